@@ -6,6 +6,7 @@ import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { makeDirectory, removeDirectory, spawnTied } from './processes.js';
 import { requestsOf } from './wire.js';
+import { measuredLatency } from './wrk-latency.js';
 
 const [script, cannon] = ['load.lua', 'cannon.js'].map((name) => fileURLToPath(new URL(name, import.meta.url)));
 /** Requests are handed over so many bytes at a time. */
@@ -49,13 +50,14 @@ export async function runWrk({ servers, connections, seconds, generator = 'wrk',
       preparing -= 1;
       if (preparing === 0) onBegin?.();
     };
-    const runs = servers.map((server, i) => {
+    const runs = servers.map(async (server, i) => {
       if (shares[i] === 0 || server.keys.length === 0) return undefined;
       preparing += 1;
       const output = join(directory, `out-${i}.json`);
       const rest = [output, load.operation];
       const program = generators[generator]({ url: server.url, connections: shares[i], seconds, rest });
-      return runOne(program, { requests: requestsOf(load, server), output, begin });
+      const result = await runOne(program, { requests: requestsOf(load, server), output, begin });
+      return generator === 'wrk' ? { ...result, latency: measuredLatency(result, shares[i]) } : result;
     });
     return merge((await Promise.all(runs)).filter((run) => run !== undefined));
   } finally {
