@@ -13,7 +13,7 @@
  * counted are its puts.
  *
  * Latency comes from the generator's full histograms, processor time from /proc. A run in which a request failed or was redirected, or a
- * leadership moved, is void, and made once more.
+ * leadership moved, is void, and made once more. The exit code is 1 when a figure misses its bar.
  */
 import { barChart, readable } from './lib/charts.js';
 import { grpcBenchmarkAvailable, runGrpcBenchmark } from './lib/grpc.js';
@@ -26,6 +26,14 @@ const figures = ['perSecond', 'p50Ms', 'p99Ms', 'cpuMicrosPerOperation', 'peakMe
 const ways = ['leader', 'forward', 'express'];
 /** Puts a second, in batches. */
 const batchedMin = 20_000;
+/** Times etcd's, by operation and connections, for load that goes to leaders: throughput at least, median latency at most. */
+const bars = {
+  http: {
+    perSecond: { 'put 64': 2.5, 'put 256': 2.5, 'get 64': 5, 'get 256': 5 },
+    p50Ms: { 'put 1': 1, 'get 1': 0.6 },
+  },
+  grpc: { perSecond: { 'put 256': 1.5, 'put 1000': 1.5 }, p50Ms: {} },
+};
 
 export async function compare(args) {
   const flags = parseFlags(args, {
@@ -83,7 +91,9 @@ export async function compare(args) {
     const cases = casesOf(runs);
     const ratios = ratiosOf(cases);
     printRatios(ratios);
-    const summary = judge(cases);
+    const summary = new Bars();
+    judgeRatios(ratios, flags.peer === 'etcd-grpc' ? bars.grpc : bars.http, summary);
+    judgeBatches(cases, summary);
     writeReport(flags, { runs, ratios, summary: summary.results }, pageOf(cases));
     if (!summary.kept) process.exitCode = 1;
   } finally {
@@ -208,8 +218,16 @@ function printRatios(all) {
   }
 }
 
-function judge(cases) {
-  const summary = new Bars();
+function judgeRatios(ratios, { perSecond, p50Ms }, summary) {
+  for (const { operation, connections, target, ratio } of ratios) {
+    if (target !== 'flotilla') continue;
+    const name = `${operation} ${connections}`;
+    if (name in perSecond) summary.least(`${name}: throughput, of etcd's`, ratio.perSecond, perSecond[name]);
+    if (name in p50Ms) summary.check(`${name}: median latency, of etcd's`, ratio.p50Ms, p50Ms[name]);
+  }
+}
+
+function judgeBatches(cases, summary) {
   for (const { operation, connections, medians } of cases) {
     if (operation !== 'batch') continue;
     for (const [target, { perSecond }] of Object.entries(medians)) {
@@ -217,7 +235,6 @@ function judge(cases) {
         summary.least(`${target}, ${connections} connections: puts in batches`, perSecond, batchedMin, '/s');
     }
   }
-  return summary;
 }
 
 function pageOf(cases) {
