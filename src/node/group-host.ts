@@ -389,7 +389,8 @@ export class GroupHost implements RoutedReplicas, LocalLeaderships, LocalChanges
   /** Those that are being destroyed among them: who drains this node lets it go by its word that nothing is left. */
   statuses(): ReplicaStatus[] {
     const { nodeId } = this.#options;
-    return [...this.#hosted.statuses(), ...this.#inDoubt.statuses(), ...this.#removed.statuses(nodeId)];
+    const hosted = this.#hosted.statuses(this.#snapshots.receiving());
+    return [...hosted, ...this.#inDoubt.statuses(), ...this.#removed.statuses(nodeId)];
   }
 
   readings(): GroupReadings {

@@ -99,8 +99,9 @@ export class HostedReplicas implements RoutedReplicas {
     return this.#overloaded(partition, this.#admission.reason());
   }
 
-  statuses(): ReplicaStatus[] {
-    return this.#replicas.values().map((replica) => this.#status(replica));
+  /** `receiving`: partitions of which a snapshot is on its way here. */
+  statuses(receiving: ReadonlySet<PartitionId>): ReplicaStatus[] {
+    return this.#replicas.values().map((replica) => this.#status(replica, receiving.has(replica.partition)));
   }
 
   /** Moves, and who may take part, are never refused for a flood of clients' writes. */
@@ -168,7 +169,7 @@ export class HostedReplicas implements RoutedReplicas {
     return { partition: replica.partition, term: term as LeaderHint['term'], nodeId: this.#nodeId };
   }
 
-  #status(replica: Replica): ReplicaStatus {
+  #status(replica: Replica, isReceiving: boolean): ReplicaStatus {
     const { partition } = replica;
     const status = replica.status();
     const machine = replica.machineState();
@@ -176,7 +177,7 @@ export class HostedReplicas implements RoutedReplicas {
       partition,
       nodeId: this.#nodeId,
       role: status.role === 'leader' ? 'leader' : isLearner(status) ? 'learner' : 'follower',
-      state: 'ok',
+      state: isReceiving ? 'snapshot' : 'ok',
       term: status.term,
       leader: replica.leader()?.nodeId,
       lastIndex: status.lastIndex,

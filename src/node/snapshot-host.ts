@@ -115,6 +115,14 @@ export class SnapshotHost {
     return this.#receiver.end(partition);
   }
 
+  /** Partitions whose state is on its way here. A transfer that broke off is kept for a while: it counts as long as it is of use. */
+  receiving(): ReadonlySet<PartitionId> {
+    const wanted = this.#receiver
+      .status()
+      .filter(({ snapshot, node }) => this.#wants({ ...snapshot, node }).type === 'yes');
+    return new Set(wanted.map(({ snapshot }) => snapshot.partition));
+  }
+
   readings(): SnapshotReadings {
     const { bytesSent, transfers } = this.#sender.status();
     return {
