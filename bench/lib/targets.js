@@ -9,6 +9,12 @@ import { makeDirectory, removeDirectory, spawnTied } from './processes.js';
 import { sleep } from './report.js';
 import { inParallel, send } from './requests.js';
 
+/**
+ * For questions between turns: each has a new connection. A turn of a minute is about as long as a node keeps an idle one, so one that was kept
+ * may be closed just as it is used again.
+ */
+const asking = new http.Agent({ keepAlive: false });
+
 async function expectSuccess(answer, what) {
   if (answer.status >= 200 && answer.status < 300) return answer;
   throw new Error(`${what}: ${answer.status} ${answer.body}`);
@@ -28,7 +34,7 @@ export async function startFlotilla({ nodes = 3, partitions = 12, settings = {},
   const agent = new http.Agent({ keepAlive: true, maxSockets: 128 });
   const urls = cluster.nodes.map((node) => node.url);
   const leaders = async () => {
-    const answer = await send(agent, 'GET', `${urls[0]}/v1/cluster/partitions`);
+    const answer = await send(asking, 'GET', `${urls[0]}/v1/cluster/partitions`);
     return JSON.parse(answer.body).map(({ id, leader, term }) => ({ id, leader, term }));
   };
   return {
@@ -46,7 +52,7 @@ export async function startFlotilla({ nodes = 3, partitions = 12, settings = {},
     anyServers: (keys) => urls.map((url) => ({ url, keys })),
     /** How many requests were sent elsewhere since the nodes started. wrk takes a redirect for a success. */
     async redirects() {
-      const pages = await Promise.all(urls.map((url) => send(agent, 'GET', `${url}/metrics`)));
+      const pages = await Promise.all(urls.map((url) => send(asking, 'GET', `${url}/metrics`)));
       const counted = /^flotilla_http_request_duration_seconds_count\{[^}]*outcome="redirected"[^}]*\} (\d+)$/gm;
       return pages
         .flatMap(({ body }) => [...body.matchAll(counted)])
@@ -124,7 +130,7 @@ export async function startEtcd() {
     removeDirectory(directory);
   };
   const status = async ({ client }) =>
-    JSON.parse((await send(agent, 'POST', `${client}/v3/maintenance/status`, { body: '{}' })).body);
+    JSON.parse((await send(asking, 'POST', `${client}/v3/maintenance/status`, { body: '{}' })).body);
   const findLeader = async () => {
     for (const member of members) {
       const { header, leader, raftTerm } = await status(member);
