@@ -35,7 +35,7 @@ export function writeBytes(bytes: Buffer, source: Uint8Array, offset: number): v
 
 /** Writes `value` as 2 bytes at `offset`; returns their end. Throws a RangeError when either is out of range, as do all below. */
 export function writeU16(bytes: Buffer, value: number, offset: number): number {
-  if ((value & 0xffff) !== value) throw new RangeError(`${value} does not fit in 2 bytes`);
+  if ((value & 0xffff) !== value) throw doesNotFit(value, 2);
   expectWithin(bytes, offset, offset + 2);
   bytes[offset] = value >>> 8;
   bytes[offset + 1] = value;
@@ -49,17 +49,27 @@ export function readU16(bytes: Buffer, offset: number): number {
 
 /** Writes `value` as 4 bytes at `offset`; returns their end. */
 export function writeU32(bytes: Buffer, value: number, offset: number): number {
-  if (value >>> 0 !== value) throw new RangeError(`${value} does not fit in 4 bytes`);
+  if (value >>> 0 !== value) throw doesNotFit(value, 4);
   expectWithin(bytes, offset, offset + 4);
+  setWord(bytes, value, offset);
+  return offset + 4;
+}
+
+/** The lowest 32 bits of `value`. Only for an offset that was checked. */
+function setWord(bytes: Buffer, value: number, offset: number): void {
   bytes[offset] = value >>> 24;
   bytes[offset + 1] = value >>> 16;
   bytes[offset + 2] = value >>> 8;
   bytes[offset + 3] = value;
-  return offset + 4;
 }
 
 export function readU32(bytes: Buffer, offset: number): number {
   expectWithin(bytes, offset, offset + 4);
+  return wordAt(bytes, offset);
+}
+
+/** Only for an offset that was checked. */
+function wordAt(bytes: Buffer, offset: number): number {
   const high = (byteAt(bytes, offset) << 24) | (byteAt(bytes, offset + 1) << 16);
   return (high | (byteAt(bytes, offset + 2) << 8) | byteAt(bytes, offset + 3)) >>> 0;
 }
@@ -70,12 +80,27 @@ function byteAt(bytes: Buffer, offset: number): number {
 }
 
 function expectWithin({ length }: Buffer, from: number, to: number): void {
-  if (!(from >= 0 && from <= to && to <= length))
-    throw new RangeError(`not all of ${from} to ${to} is within ${length} bytes`);
+  if (!(from >= 0 && from <= to && to <= length)) throw notWithin(length, from, to);
+}
+
+// Errors are made apart: V8 inlines so many bytes of code into a function and no more, and counts those that never run.
+function notWithin(length: number, from: number, to: number): RangeError {
+  return new RangeError(`not all of ${from} to ${to} is within ${length} bytes`);
+}
+
+function doesNotFit(value: number, length: number): RangeError {
+  return new RangeError(`${value} does not fit in ${length} bytes`);
 }
 
 /** Writes `value` as 8 bytes at `offset`; throws a RangeError for what `readU64` would not read back: it must never get into a log. */
 export function writeU64(bytes: Buffer, value: number, offset: number): void {
+  if (value >>> 0 !== value) return writeLargeU64(bytes, value, offset);
+  expectWithin(bytes, offset, offset + 8);
+  bytes[offset] = bytes[offset + 1] = bytes[offset + 2] = bytes[offset + 3] = 0;
+  setWord(bytes, value, offset + 4);
+}
+
+function writeLargeU64(bytes: Buffer, value: number, offset: number): void {
   const high = Math.floor(value / TWO_32);
   if (!(high < 0x20_0000)) throw new RangeError(`${value} is beyond the 64-bit fields, which end at 2^53 - 1`);
   writeU32(bytes, high, offset);
@@ -84,9 +109,10 @@ export function writeU64(bytes: Buffer, value: number, offset: number): void {
 
 /** Reads 8 bytes at `offset`; throws a RangeError for what is above 2^53 - 1. */
 export function readU64(bytes: Buffer, offset: number): number {
-  const high = readU32(bytes, offset);
+  expectWithin(bytes, offset, offset + 8);
+  const high = wordAt(bytes, offset);
   if (high >= 0x20_0000) throw new RangeError(`64-bit field at ${offset} exceeds 2^53 - 1`);
-  const low = readU32(bytes, offset + 4);
+  const low = wordAt(bytes, offset + 4);
   // A sum with a float is one, whatever it comes to, and V8 rebuilds each object whose field was an integer before.
   return high === 0 ? low : high * TWO_32 + low;
 }

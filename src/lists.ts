@@ -1,4 +1,5 @@
-const empty: unknown[] = [];
+/** Cut from a list of objects: to V8 `[]` is one of small integers, and whoever sees both kinds has to tell them apart each time. */
+const empty: unknown[] = [{}].slice(1);
 
 /**
  * An empty list for `appended`, which puts a new one in its place: always the same, as a new one each time would be one object more to make, and to collect.
@@ -9,12 +10,13 @@ export function emptyList<T>(): T[] {
 }
 
 /**
- * `list` with `item` behind it: a new one, or the same. For lists of which most never get a third item: whenever one has to grow, V8
+ * `list` with `item` behind it: a new one, or the same. For lists of which most never get a fourth item: whenever one has to grow, V8
  * puts room for sixteen more, and there are dozens of such lists in each write.
  */
 export function appended<T>(list: T[], item: T): T[] {
   if (list.length === 0) return [item];
   if (list.length === 1) return [list[0] as T, item];
+  if (list.length === 2) return [list[0] as T, list[1] as T, item];
   list.push(item);
   return list;
 }

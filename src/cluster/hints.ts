@@ -1,8 +1,9 @@
 /** Who leads which partition, as far as this node has heard. Only ever a hint: a wrong one costs time, never safety. */
+import { Numbered } from '../lists.ts';
 import type { LeaderHint, PartitionId } from '../replica/ports.ts';
 
 export class LeaderHints {
-  readonly #hints = new Map<PartitionId, LeaderHint>();
+  readonly #hints = new Numbered<LeaderHint>();
 
   get(partition: PartitionId): LeaderHint | undefined {
     return this.#hints.get(partition);

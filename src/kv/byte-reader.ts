@@ -87,10 +87,12 @@ export class ByteReader {
 
   #move(length: number): number {
     const at = this.#at;
-    if (at + length > this.#end) {
-      throw new CommandFormatError(`truncated command: ${at + length} bytes wanted, ${this.#end} there`);
-    }
+    if (at + length > this.#end) throw this.#truncated(at + length);
     this.#at = at + length;
     return at;
+  }
+
+  #truncated(wanted: number): CommandFormatError {
+    return new CommandFormatError(`truncated command: ${wanted} bytes wanted, ${this.#end} there`);
   }
 }

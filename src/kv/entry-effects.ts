@@ -1,6 +1,6 @@
 /** What one entry has done to its partition so far: its later operations see what the earlier ones did. */
 import { asBuffer } from '../bytes.ts';
-import { appended } from '../lists.ts';
+import { appended, emptyList } from '../lists.ts';
 import {
   isDue,
   type MachineState,
@@ -35,7 +35,7 @@ export class EntryEffects {
   readonly #revision: number;
   readonly #logTime: number;
   /** In the order in which the entry came to them. */
-  #touched: Touched[] = [];
+  #touched: Touched[] = emptyList();
   /** The same by their names, once there are more than are soon looked through. */
   #byName: Map<string, Touched> | undefined;
   /** Of names, which few entries have; in the order in which they changed. */
@@ -111,8 +111,8 @@ export class EntryEffects {
     readonly events: readonly StateEvent[];
     readonly state: MachineState;
   } {
-    let writes: StateWrite[] = [];
-    let events: StateEvent[] = [];
+    let writes: StateWrite[] = emptyList();
+    let events: StateEvent[] = emptyList();
     let { keys, bytes, expiring } = state;
     for (const { key, original, expired, current } of this.#touched) {
       if (current === 'original') continue;
@@ -135,7 +135,7 @@ export class EntryEffects {
         if (!expired) events = appended(events, { type: 'delete', key, revision: this.#revision });
       }
     }
-    if (this.#tableWrites !== undefined) writes.push(...this.#tableWrites);
+    if (this.#tableWrites !== undefined) writes = [...writes, ...this.#tableWrites];
     const { index, term } = entry;
     const remembered = state.remembered + this.#remembered;
     const after = { appliedIndex: index, appliedTerm: term, logTime: this.#logTime, keys, bytes, expiring, remembered };

@@ -4,7 +4,7 @@
  */
 import { assert, unreachable } from '../assert.ts';
 import { writeBytes, writeU32, writeU64 } from '../bytes.ts';
-import { appended } from '../lists.ts';
+import { appended, emptyList } from '../lists.ts';
 import { EntryKind } from '../raft/types.ts';
 import type { AppendEntriesRequest, Entry, LogIndex, Message, ReplicaId, Term } from '../raft/types.ts';
 import type { PartitionId, PeerMessage } from '../replica/ports.ts';
@@ -270,7 +270,7 @@ function decodeEntries(
   if (count * entryHeaderBytes > reader.remaining()) throw new WireError(`${count} entries do not fit in the frame`);
   if (count > indexMax - prevLogIndex) throw new WireError('an entry index exceeds 2^53 - 1');
   if (count === 0) return [];
-  let entries: Entry[] = [];
+  let entries: Entry[] = emptyList();
   let termBefore = prevLogTerm;
   for (let i = 0; i < count; i++) {
     const entryTerm = reader.u64() as Term;

@@ -79,7 +79,8 @@ export class WireReader {
   /** 0 to 2^53 - 1. */
   u64(): number {
     const at = this.#take(8);
-    if (readU16(this.#bytes, at) > 0x1f) throw new WireError('a 64-bit field exceeds 2^53 - 1');
+    if (this.#bytes[at] !== 0 || (this.#bytes[at + 1] as number) > 0x1f)
+      throw new WireError('a 64-bit field exceeds 2^53 - 1');
     return readU64(this.#bytes, at);
   }
 
@@ -114,9 +115,12 @@ export class WireReader {
 
   #take(length: number): number {
     const at = this.#at;
-    if (length > this.#bytes.length - at)
-      throw new WireError(`cut short: ${length} bytes wanted, ${this.remaining()} left`);
+    if (length > this.#bytes.length - at) throw this.#cutShort(length);
     this.#at = at + length;
     return at;
+  }
+
+  #cutShort(length: number): WireError {
+    return new WireError(`cut short: ${length} bytes wanted, ${this.remaining()} left`);
   }
 }
