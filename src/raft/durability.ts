@@ -12,11 +12,9 @@
  */
 import { assert } from '../assert.ts';
 import { appended, emptyList } from '../lists.ts';
-import type { Entry, HardState, LogIndex, Message, Persist, SnapshotPoint, Term } from './types.ts';
+import type { Completion, Entry, HardState, LogIndex, Message, Persist, SnapshotPoint, Term } from './types.ts';
 
 interface HandOut {
-  readonly sequence: number;
-  readonly term: Term;
   readonly hardState: HardState;
   /** Completions are FIFO: with this one, everything up to here is durable, unless truncated since. */
   lastIndex: LogIndex;
@@ -24,8 +22,14 @@ interface HandOut {
 }
 
 export class Durability {
+  /** Of the newest hand-out, and of the newest that has come back: #completedSequence <= #sequence. */
   #sequence = 0;
-  #outstanding: HandOut[] = emptyList();
+  #completedSequence = 0;
+  /** With `#handedOut`, the `HandOut` of the newest. Mostly no other is outstanding, and then nothing is made for it. */
+  #newestLastIndex = 0 as LogIndex;
+  #newestTruncatedSince = false;
+  /** Outstanding before the newest, oldest first. */
+  #earlier: HandOut[] = emptyList();
   #held: Message[] = emptyList();
   #install: SnapshotPoint | undefined;
   #truncateFrom: LogIndex | undefined;
@@ -71,11 +75,7 @@ export class Durability {
 
   /** The log forgot `index` and all that follows. */
   truncated(index: LogIndex): void {
-    for (const handOut of this.#outstanding) {
-      handOut.lastIndex = Math.min(handOut.lastIndex, index - 1) as LogIndex;
-      handOut.truncatedSince = true;
-    }
-    this.#durableIndex = Math.min(this.#durableIndex, index - 1) as LogIndex;
+    this.#countUpTo((index - 1) as LogIndex);
     if (index > this.#handedOutIndex) return;
     this.#handedOutIndex = (index - 1) as LogIndex;
     this.#truncateFrom = Math.min(this.#truncateFrom ?? index, index) as LogIndex;
@@ -86,15 +86,22 @@ export class Durability {
    * and nothing is durable until the hand-out with the snapshot is.
    */
   installed(point: SnapshotPoint): void {
-    for (const handOut of this.#outstanding) {
-      handOut.lastIndex = 0 as LogIndex;
-      handOut.truncatedSince = true;
-    }
-    this.#durableIndex = 0 as LogIndex;
+    this.#countUpTo(0 as LogIndex);
     this.#handedOutIndex = point.index;
     this.#truncateFrom = undefined;
     this.#compactThrough = undefined;
     this.#install = point;
+  }
+
+  /** Of what is on the disk or on its way there, nothing above `index` counts any more. */
+  #countUpTo(index: LogIndex): void {
+    for (const handOut of this.#earlier) {
+      handOut.lastIndex = Math.min(handOut.lastIndex, index) as LogIndex;
+      handOut.truncatedSince = true;
+    }
+    this.#newestLastIndex = Math.min(this.#newestLastIndex, index) as LogIndex;
+    this.#newestTruncatedSince = true;
+    this.#durableIndex = Math.min(this.#durableIndex, index) as LogIndex;
   }
 
   /** The log forgot all up to and with `through`. */
@@ -104,7 +111,7 @@ export class Durability {
 
   /** So many ticks have gone by. */
   tick(count = 1): void {
-    if (this.#outstanding.length > 0) this.#waitedTicks += count;
+    if (this.#isOutstanding()) this.#waitedTicks += count;
   }
 
   /** For so many ticks the disk has not completed what it was given; 0 when nothing is under way. */
@@ -124,6 +131,7 @@ export class Durability {
     const first = entries[0]?.index;
     assert(first === undefined || first === this.#handedOutIndex + 1, 'entries are handed out without a gap');
     assert(truncateFrom === undefined || truncateFrom === first, 'what is truncated is replaced in the same batch');
+    if (this.#isOutstanding()) this.#earlier = appended(this.#earlier, this.#newest());
     const changed = !sameHardState(this.#handedOut, hardState);
     const persist: Persist = {
       sequence: ++this.#sequence,
@@ -134,19 +142,14 @@ export class Durability {
       entries,
       messagesAfterPersist: this.#held,
     };
-    this.#held = emptyList();
+    if (this.#held.length > 0) this.#held = emptyList();
     this.#install = undefined;
     this.#truncateFrom = undefined;
     this.#compactThrough = undefined;
     this.#handedOutIndex = (this.#handedOutIndex + entries.length) as LogIndex;
-    this.#handedOut = hardState;
-    this.#outstanding = appended(this.#outstanding, {
-      sequence: persist.sequence,
-      term: hardState.currentTerm,
-      hardState,
-      lastIndex: this.#handedOutIndex,
-      truncatedSince: false,
-    });
+    if (changed) this.#handedOut = hardState;
+    this.#newestLastIndex = this.#handedOutIndex;
+    this.#newestTruncatedSince = false;
     return persist;
   }
 
@@ -154,15 +157,26 @@ export class Durability {
    * The oldest outstanding hand-out is durable. Returns the replies that may go now: none when the term has moved on
    * or a truncation has overtaken them. (They would then be stale; a lost message is repaired, a false one is not.)
    */
-  completed(persist: Persist, currentTerm: Term): readonly Message[] {
-    const [handOut] = this.#outstanding;
-    if (this.#outstanding.length > 1) this.#outstanding.shift();
-    else this.#outstanding = emptyList();
-    assert(handOut?.sequence === persist.sequence, () => `completion ${persist.sequence} out of order`);
+  completed({ sequence, messagesAfterPersist }: Completion, currentTerm: Term): readonly Message[] {
+    assert(
+      this.#isOutstanding() && sequence === this.#completedSequence + 1,
+      () => `completion ${sequence} out of order`,
+    );
+    const { hardState, lastIndex, truncatedSince } =
+      sequence === this.#sequence ? this.#newest() : (this.#earlier.shift() as HandOut);
+    this.#completedSequence = sequence;
     this.#waitedTicks = 0;
-    this.#durable = handOut.hardState;
-    this.#durableIndex = Math.max(this.#durableIndex, handOut.lastIndex) as LogIndex;
-    return handOut.term === currentTerm && !handOut.truncatedSince ? persist.messagesAfterPersist : [];
+    if (this.#durable !== hardState) this.#durable = hardState;
+    this.#durableIndex = Math.max(this.#durableIndex, lastIndex) as LogIndex;
+    return hardState.currentTerm === currentTerm && !truncatedSince ? messagesAfterPersist : emptyList();
+  }
+
+  #isOutstanding(): boolean {
+    return this.#completedSequence < this.#sequence;
+  }
+
+  #newest(): HandOut {
+    return { hardState: this.#handedOut, lastIndex: this.#newestLastIndex, truncatedSince: this.#newestTruncatedSince };
   }
 }
 

@@ -55,7 +55,8 @@ export class Invariants {
     }
     this.#term = hardState.currentTerm;
     this.#votedFor = hardState.votedFor;
-    this.#role = role.name;
+    // A store of what is no number costs V8's write barrier, though nothing changes.
+    if (this.#role !== role.name) this.#role = role.name;
     this.#leader = leader;
     this.#commitIndex = member.commitIndex;
     this.#applyingIndex = member.applyingIndex;

@@ -2,7 +2,16 @@
 import { assert } from '../assert.ts';
 import { planted } from '../planted.ts';
 import { encodeConfiguration } from './configuration.ts';
-import { appendOwn, becomeFollower, commitTo, type Leader, type Member, rareOutputOf, send } from './member.ts';
+import {
+  appendOwn,
+  becomeFollower,
+  commitTo,
+  findProgress,
+  type Leader,
+  type Member,
+  rareOutputOf,
+  send,
+} from './member.ts';
 import type { Progress } from './progress.ts';
 import { maybeFallSilent } from './quiescence.ts';
 import { isQuorum, quorumValue } from './quorum.ts';
@@ -86,7 +95,7 @@ export function settledIndex({ log, commitIndex, quiesced }: Member, role: Leade
 
 /** Whether something may be committed as soon as the own disk has it: others hold it already, or nobody else votes. */
 export function waitsForOwnDisk({ commitIndex, membership }: Member, role: Leader): boolean {
-  for (const { matchIndex } of role.progress.values()) if (matchIndex > commitIndex) return true;
+  for (const { matchIndex } of role.progress) if (matchIndex > commitIndex) return true;
   return membership.voterPeers.length === 0;
 }
 
@@ -109,7 +118,7 @@ export function tickLeader(member: Member, role: Leader): void {
     }
   }
   if (isHeartbeatDue(member, role)) {
-    for (const progress of role.progress.values()) progress.repairDue = true;
+    for (const progress of role.progress) progress.repairDue = true;
     // With reads waiting, a round of its own: the messages of the last one may have been lost.
     const readRound = role.reads.isWaiting() ? role.reads.startRound() : 0;
     broadcastHeartbeat(member, role, { to: member.membership.peers, readRound });
@@ -129,7 +138,7 @@ function isHeartbeatDue({ limits, log }: Member, role: Leader): boolean {
   role.heartbeatElapsed = 0;
   let allTook = true;
   let allAnswered = true;
-  for (const progress of role.progress.values()) {
+  for (const progress of role.progress) {
     const { tookEntries, repairDue, matchIndex } = progress;
     allTook &&= tookEntries;
     allAnswered &&= !repairDue && (tookEntries || matchIndex >= role.heartbeatIndex);
@@ -147,9 +156,9 @@ function hasQuorumContact(member: Member, role: Leader): boolean {
   const { configuration } = member.membership;
   const active = isQuorum(
     configuration,
-    (id) => id === member.replicaId || role.progress.get(id)?.recentlyActive === true,
+    (id) => id === member.replicaId || findProgress(role, id)?.recentlyActive === true,
   );
-  for (const progress of role.progress.values()) progress.listenAnew();
+  for (const progress of role.progress) progress.listenAnew();
   return active;
 }
 
@@ -208,8 +217,9 @@ function broadcastHeartbeat(
 /** Sends to every follower what its window lets through. Followers at the same place share one array of entries. */
 function replicate(member: Member, role: Leader): void {
   const { log, limits } = member;
-  let batch: readonly Entry[] = [];
-  for (const [to, progress] of role.progress) {
+  let batch: readonly Entry[] | undefined;
+  for (const progress of role.progress) {
+    const to = progress.replicaId;
     while (progress.canSend()) {
       if (progress.nextIndex > log.lastIndex) {
         if (progress.state === 'probe') sendEntries(member, { to, progress, entries: [] });
@@ -219,7 +229,7 @@ function replicate(member: Member, role: Leader): void {
         needsSnapshot(member, to, progress);
         break;
       }
-      if (batch[0]?.index !== progress.nextIndex) {
+      if (batch?.[0]?.index !== progress.nextIndex) {
         batch = log.entries(progress.nextIndex, log.lastIndex, limits.appendBytesMax);
       }
       sendEntries(member, { to, progress, entries: batch });
@@ -234,7 +244,7 @@ function needsSnapshot(member: Member, to: ReplicaId, progress: Progress): void 
 }
 
 export function snapshotEnded(member: Member, role: Leader, replica: ReplicaId): void {
-  const progress = role.progress.get(replica);
+  const progress = findProgress(role, replica);
   if (progress?.state !== 'snapshot') return;
   progress.snapshotEnded(member.log.lastIndex);
   role.replicationDue = true;
@@ -362,7 +372,7 @@ function afterCommit(member: Member, role: Leader, before: ConfigurationAt): voi
     for (const to of leftOut(before.configuration, newestCommitted.configuration)) {
       if (to !== from) send(member, { type: 'ReplicaRemoved', from, to, term: hardState.currentTerm });
     }
-    for (const progress of role.progress.values()) progress.held = false;
+    for (const progress of role.progress) progress.held = false;
     role.replicationDue = true;
   }
   finishChange(member, role);
@@ -397,7 +407,7 @@ function confirmReads(member: Member, role: Leader): void {
 }
 
 function progressOf(role: Leader, id: ReplicaId): Progress {
-  const progress = role.progress.get(id);
+  const progress = findProgress(role, id);
   assert(progress !== undefined, () => `replica ${id} has no progress`);
   return progress;
 }

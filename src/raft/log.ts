@@ -26,6 +26,8 @@ export class RaftLog {
   #termBefore: Term;
   #lastIndex: LogIndex;
   #lastTerm: Term;
+  /** From here on all entries are of `#lastTerm`; earlier ones may be. Nearly every term that is asked for is told by it, without a look at an entry. */
+  #lastTermFrom = 0 as LogIndex;
 
   /** `stored` must be durable as it stands. `cacheBytesMax` in bytes, 0 and up. */
   constructor(stored: LogReader, cacheBytesMax: number) {
@@ -36,6 +38,7 @@ export class RaftLog {
     this.#lastIndex = Math.max(stored.lastIndex(), this.#firstIndex - 1) as LogIndex;
     this.#cacheFirst = (this.#lastIndex + 1) as LogIndex;
     this.#lastTerm = this.#storedTerm(this.#lastIndex);
+    this.#lastTermFrom = this.#lastIndex;
     this.#termBeforeCache = this.#lastTerm;
   }
 
@@ -53,10 +56,13 @@ export class RaftLog {
 
   /** The term at `index`, `firstIndex - 1` included (0 at index 0); undefined outside. */
   term(index: LogIndex): Term | undefined {
-    if (index === this.#lastIndex) return this.#lastTerm;
-    if (index > this.#lastIndex) return undefined;
+    if (index > this.#lastIndex || index < this.#firstIndex - 1) return undefined;
+    return index >= this.#lastTermFrom ? this.#lastTerm : this.#earlierTerm(index);
+  }
+
+  #earlierTerm(index: LogIndex): Term {
     if (index === this.#cacheFirst - 1) return this.#termBeforeCache;
-    if (index < this.#firstIndex) return index === this.#firstIndex - 1 ? this.#termBefore : undefined;
+    if (index === this.#firstIndex - 1) return this.#termBefore;
     if (index >= this.#cacheFirst) return this.#cached(index).term;
     return this.#storedTerm(index);
   }
@@ -68,6 +74,7 @@ export class RaftLog {
     this.#cache = appended(this.#cache, entry);
     this.#cacheBytes += entry.body.length + entryOverheadBytes;
     this.#lastIndex = entry.index;
+    if (entry.term > this.#lastTerm) this.#lastTermFrom = entry.index;
     this.#lastTerm = entry.term;
   }
 
@@ -83,6 +90,7 @@ export class RaftLog {
     }
     this.#lastIndex = (index - 1) as LogIndex;
     this.#lastTerm = lastTerm;
+    this.#lastTermFrom = this.#lastIndex;
   }
 
   /**
@@ -133,6 +141,7 @@ export class RaftLog {
     this.#termBeforeCache = term;
     this.#lastIndex = index;
     this.#lastTerm = term;
+    this.#lastTermFrom = index;
   }
 
   /** Body bytes of the entries `from`..`to`, both included; all must still be in memory. O(entries named). */
@@ -148,15 +157,15 @@ export class RaftLog {
    */
   evict(to: LogIndex): void {
     if (this.#cacheBytes <= this.#cacheBytesMax || to < this.#cacheFirst) return;
-    this.#termBeforeCache = this.#cached(to).term;
+    this.#termBeforeCache = this.term(to) as Term;
     this.#letGo(to - this.#cacheFirst + 1);
   }
 
-  /** The oldest `count` of those in memory. What is left is counted anew if that is less: it was looked at lately, the others were not. */
+  /** The oldest `count` of those in memory. What is left is counted anew if that is no more: it was looked at lately, the others were not. */
   #letGo(count: number): void {
     const left = this.#cache.length - count;
-    if (left < count) {
-      this.#cache = left === 0 ? emptyList() : this.#cache.slice(count);
+    if (left <= count) {
+      this.#cache = left === 0 ? emptyList() : left === 1 ? [this.#cached(this.#lastIndex)] : this.#cache.slice(count);
       this.#cacheBytes = bytesOf(this.#cache);
     } else {
       this.#cacheBytes -= bytesOf(this.#cache.splice(0, count));

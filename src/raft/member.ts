@@ -56,7 +56,7 @@ export interface Transfer {
 export interface Leader {
   readonly name: 'leader';
   /** All others who receive the log. Its own place is `durability.durableIndex`. */
-  readonly progress: Map<ReplicaId, Progress>;
+  progress: readonly Progress[];
   transfer: Transfer | undefined;
   /** Told in this term to take over: each may yet, even where its transfer was given up, for the word may come late. */
   readonly told: Set<ReplicaId>;
@@ -133,6 +133,11 @@ export function rareOutputOf(member: Member): RareOutput {
   return (member.rareOutput ??= { reads: [], readsRefused: [], snapshotsDue: [] });
 }
 
+/** Undefined for a replica that is no peer of this leader. */
+export function findProgress({ progress }: Leader, id: ReplicaId): Progress | undefined {
+  return progress.find(({ replicaId }) => replicaId === id);
+}
+
 export function leaderOf(member: Member): ReplicaId {
   if (member.role.name === 'leader') return member.replicaId;
   return member.role.name === 'follower' ? member.role.leader : noReplica;
@@ -180,15 +185,14 @@ export function adoptConfiguration(member: Member): void {
   member.configurationChanged = true;
   if (role.name !== 'leader') return;
   const { peers } = member.membership;
-  for (const id of [...role.progress.keys()]) if (!peers.includes(id)) role.progress.delete(id);
-  for (const id of peers) {
-    if (!role.progress.has(id)) role.progress.set(id, newProgress(member, id, log.lastIndex));
-  }
+  const staying = role.progress.filter(({ replicaId }) => peers.includes(replicaId));
+  const newcomers = peers.filter((id) => findProgress(role, id) === undefined);
+  role.progress = [...staying, ...newcomers.map((id) => newProgress(member, id, log.lastIndex))];
 }
 
 function newProgress(member: Member, id: ReplicaId, nextIndex: LogIndex): Progress {
   const { limits, membership, configurations } = member;
-  const progress = new Progress(nextIndex, limits);
+  const progress = new Progress(id, nextIndex, limits);
   // A voter never waits: a quorum may need it. It was a learner of a committed configuration before.
   const isLearner = membership.configuration.learners.includes(id);
   progress.held = isLearner && !configurations.newestCommitted.configuration.hosts.has(id);
@@ -238,7 +242,7 @@ export function becomeLeader(member: Member): Leader {
   const termStartIndex = (log.lastIndex + 1) as LogIndex;
   const role: Leader = {
     name: 'leader',
-    progress: new Map(member.membership.peers.map((peer) => [peer, newProgress(member, peer, termStartIndex)])),
+    progress: member.membership.peers.map((peer) => newProgress(member, peer, termStartIndex)),
     transfer: undefined,
     told: new Set(),
     idleTicks: 0,

@@ -12,6 +12,7 @@ import type { LogIndex, ProgressStatus, RaftLimits, ReplicaId } from './types.ts
 type Window = Pick<RaftLimits, 'inflightMessagesMax' | 'inflightBytesMax'>;
 
 export class Progress {
+  readonly replicaId: ReplicaId;
   readonly #inflight: Inflight;
   #state: ProgressStatus['state'] = 'probe';
   #matchIndex = 0 as LogIndex;
@@ -34,7 +35,8 @@ export class Progress {
   /** It has not answered the last heartbeat, or none yet: the first answer repairs what may have been lost, further ones don't. */
   repairDue = true;
 
-  constructor(nextIndex: LogIndex, window: Window) {
+  constructor(replicaId: ReplicaId, nextIndex: LogIndex, window: Window) {
+    this.replicaId = replicaId;
     this.#nextIndex = nextIndex;
     this.#inflight = new Inflight(window);
   }
@@ -159,9 +161,9 @@ export class Progress {
     return this.recentlyActive || this.#activeBefore;
   }
 
-  status(replicaId: ReplicaId): ProgressStatus {
+  status(): ProgressStatus {
     return {
-      replicaId,
+      replicaId: this.replicaId,
       matchIndex: this.#matchIndex,
       nextIndex: this.#nextIndex,
       state: this.#state,

@@ -15,7 +15,7 @@ export function maybeFallSilent(member: Member, role: Leader): boolean {
   role.idleTicks = isIdle(member, role) ? role.idleTicks + 1 : 0;
   if (quiesceTicks === 0 || role.idleTicks < quiesceTicks) return false;
   // Whoever does not answer may be gone, and nobody would notice.
-  for (const progress of role.progress.values()) {
+  for (const progress of role.progress) {
     if (!progress.recentlyActive || !progress.answeredSinceSilence) return false;
   }
   member.quiesced = true;
@@ -28,7 +28,7 @@ function isIdle(member: Member, role: Leader): boolean {
   const { lastIndex } = log;
   if (commitIndex !== lastIndex || appliedIndex !== lastIndex || durability.durableIndex !== lastIndex) return false;
   if (!isSettled || role.transfer !== undefined || role.reads.isWaiting()) return false;
-  for (const { matchIndex } of role.progress.values()) if (matchIndex !== lastIndex) return false;
+  for (const { matchIndex } of role.progress) if (matchIndex !== lastIndex) return false;
   return true;
 }
 
@@ -47,7 +47,7 @@ export function wake(member: Member): void {
   member.electionElapsed = 0;
   if (member.role.name !== 'leader') return;
   member.role.idleTicks = 0;
-  for (const progress of member.role.progress.values()) progress.answeredSinceSilence = false;
+  for (const progress of member.role.progress) progress.answeredSinceSilence = false;
   member.role.heartbeatElapsed = member.limits.heartbeatTicks;
 }
 

@@ -48,6 +48,7 @@ import { RaftLog } from './log.ts';
 import {
   adoptConfiguration,
   becomeFollower,
+  findProgress,
   hardStateOf,
   leaderOf,
   type Member,
@@ -59,6 +60,7 @@ import { breaksSilence, wake } from './quiescence.ts';
 import { transferLeadership } from './transfer.ts';
 import {
   type ChangeResult,
+  type Completion,
   type ConfigurationAt,
   type ConfigurationChange,
   type Entry,
@@ -80,7 +82,7 @@ import {
   type TransferResult,
 } from './types.ts';
 
-const none: readonly never[] = [];
+const none: readonly never[] = emptyList();
 
 export class Raft implements RaftCore {
   readonly #member: Member;
@@ -202,7 +204,7 @@ export class Raft implements RaftCore {
     evict(this.#member);
   }
 
-  persisted(persist: Persist): readonly Message[] {
+  persisted(persist: Completion): readonly Message[] {
     const member = this.#member;
     const released = member.durability.completed(persist, member.hardState.currentTerm);
     if (member.role.name === 'candidate' && member.durability.holds(member.hardState))
@@ -217,7 +219,7 @@ export class Raft implements RaftCore {
     const { role } = this.#member;
     if (role.name !== 'leader') return;
     wake(this.#member);
-    role.progress.get(replica)?.restarted(this.#member.log.lastIndex);
+    findProgress(role, replica)?.restarted(this.#member.log.lastIndex);
     // It is probed at once, and learns so who leads.
     role.replicationDue = true;
   }
@@ -283,7 +285,7 @@ export class Raft implements RaftCore {
       quiesced,
       removed,
       transferee: (role.name === 'leader' && role.transfer?.to) || noReplica,
-      progress: role.name === 'leader' ? [...role.progress].map(([id, progress]) => progress.status(id)) : [],
+      progress: role.name === 'leader' ? role.progress.map((progress) => progress.status()) : [],
     };
   }
 
@@ -470,8 +472,7 @@ function maybeHear(member: Member, message: Message): boolean {
       return isPeer(member, from) || !maybeTellOfRemoval(member, message);
     case 'AppendEntriesResponse':
     case 'HeartbeatResponse':
-      // A leader has a place for each of its peers, and looks it up in any case.
-      return member.role.name === 'leader' ? member.role.progress.has(from) : isPeer(member, from);
+      return isPeer(member, from);
     default:
       return true;
   }
@@ -577,14 +578,14 @@ function takePersist(member: Member): Persist | undefined {
   const { log, durability, hardState } = member;
   if (!durability.isDue(log.lastIndex, hardState)) return undefined;
   const from = (durability.handedOutIndex + 1) as LogIndex;
-  const entries = from <= log.lastIndex ? log.entries(from, log.lastIndex, Infinity) : [];
+  const entries = from <= log.lastIndex ? log.entries(from, log.lastIndex, Infinity) : none;
   return durability.handOut(entries, hardState);
 }
 
 /** The next chunk of what is committed; the rest follows in the next Ready. */
 function takeCommitted(member: Member): readonly Entry[] {
   const { commitIndex, applyingIndex, log, limits } = member;
-  if (commitIndex === applyingIndex || isCommittedHeld(member)) return [];
+  if (commitIndex === applyingIndex || isCommittedHeld(member)) return none;
   const entries = log.entries((applyingIndex + 1) as LogIndex, commitIndex, limits.applyBytesMax);
   member.applyingIndex = (applyingIndex + entries.length) as LogIndex;
   return entries;

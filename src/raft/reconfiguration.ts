@@ -8,7 +8,7 @@
  */
 import { planted } from '../planted.ts';
 import { membersOf } from './configuration.ts';
-import type { Leader, Member } from './member.ts';
+import { findProgress, type Leader, type Member } from './member.ts';
 import { type ChangeResult, type Configuration, type ConfigurationChange, noReplica, type ReplicaId } from './types.ts';
 
 type Planned = { readonly type: 'planned'; readonly configuration: Configuration };
@@ -68,7 +68,7 @@ function changeVoters(member: Member, role: Leader, voters: readonly ReplicaId[]
 
 /** One that lags or can't be reached would count in the majority and not help to make it. */
 function whyNoVoter(member: Member, role: Leader, id: ReplicaId): string | undefined {
-  const progress = role.progress.get(id);
+  const progress = findProgress(role, id);
   if (progress === undefined || !member.membership.configuration.learners.includes(id)) {
     return `replica ${id} is no learner`;
   }

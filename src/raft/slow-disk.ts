@@ -5,19 +5,19 @@
  *
  * Safety does not hang on any of this: an entry counts here only once it is on this disk.
  */
-import type { Leader, Member } from './member.ts';
+import { findProgress, type Leader, type Member } from './member.ts';
 import { handOverAndStepDown, transferLeadership } from './transfer.ts';
 import type { LogIndex, ReplicaId } from './types.ts';
 
 /** Once a tick. Returns whether it has stepped down. */
 export function maybeGiveWay(member: Member, role: Leader): boolean {
   const { limits, membership, replicaId, durability } = member;
-  if (durability.waitedTicks === 0) {
+  if (durability.waitedTicks === 0 || role.progress.every(({ matchIndex }) => matchIndex <= durability.durableIndex)) {
     role.overtakenTicks = 0;
     return false;
   }
   const { voters, votersOutgoing } = membership.configuration;
-  const matchIndex = (id: ReplicaId): LogIndex => role.progress.get(id)?.matchIndex ?? (0 as LogIndex);
+  const matchIndex = (id: ReplicaId): LogIndex => findProgress(role, id)?.matchIndex ?? (0 as LogIndex);
   const others = [...voters, ...votersOutgoing].filter((id) => id !== replicaId);
   countOvertaken(member, role, Math.max(0, ...others.map(matchIndex)));
   if (role.overtakenTicks >= limits.diskBehindTicksMax + limits.electionTicksMin) {

@@ -7,7 +7,7 @@
  * committed before it is told keeps the hand-over short, and leaves nobody waiting for an answer from the old leader.
  */
 import { planted } from '../planted.ts';
-import { becomeFollower, type Leader, type Member, send } from './member.ts';
+import { becomeFollower, findProgress, type Leader, type Member, send } from './member.ts';
 import { noReplica, type ReplicaId, type TransferResult } from './types.ts';
 
 /** A second request takes the place of the first. */
@@ -53,13 +53,13 @@ export function repeatToTransferee(member: Member, role: Leader): void {
 /** Steps down in favour of the voter that can take over at once, if there is one. */
 export function handOverAndStepDown(member: Member, role: Leader): void {
   const { voters } = member.membership.configuration;
-  const heir = voters.find((id) => role.progress.get(id)?.isThere === true && isCaughtUp(member, role, id));
+  const heir = voters.find((id) => findProgress(role, id)?.isThere === true && isCaughtUp(member, role, id));
   if (heir !== undefined) tellToCampaign(member, heir);
   becomeFollower(member, member.hardState.currentTerm, noReplica);
 }
 
 function isCaughtUp(member: Member, role: Leader, id: ReplicaId): boolean {
-  return role.progress.get(id)?.matchIndex === member.log.lastIndex;
+  return findProgress(role, id)?.matchIndex === member.log.lastIndex;
 }
 
 function tellToCampaign(member: Member, to: ReplicaId): void {

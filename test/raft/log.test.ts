@@ -57,6 +57,15 @@ describe.each([0, 3, 6])('with %i of six entries on disk', (stored) => {
   });
 });
 
+test('a snapshot that ends below where the last term began, or a cut there, leaves nothing of that term', () => {
+  const { log } = logOf(0);
+  log.truncateFrom(at(3));
+  for (let index = 3; index <= 7; index += 1) log.append(command({ index, term: index < 7 ? 1 : 6 }));
+  expect([2, 6, 7].map((index) => log.term(at(index)))).toEqual([1, 1, 6]);
+  log.reset({ index: at(4), term: inTerm(7) });
+  expect([3, 4, 5].map((index) => log.term(at(index)))).toEqual([undefined, 7, undefined]);
+});
+
 test('gaps and falling terms are bugs', () => {
   const { log } = logOf(3);
   expect(() => log.append(command({ index: 8, term: 9 }))).toThrow('without a gap');

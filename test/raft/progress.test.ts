@@ -7,19 +7,19 @@ import { at, replica } from './member.ts';
 const window = { inflightMessagesMax: 3, inflightBytesMax: 100 };
 
 function replicating(matchIndex: number): Progress {
-  const progress = new Progress(at(matchIndex + 1), window);
+  const progress = new Progress(replica(2), at(matchIndex + 1), window);
   progress.succeeded(at(matchIndex));
   return progress;
 }
 
 const shape = (progress: Progress) => {
-  const { state, matchIndex, nextIndex } = progress.status(replica(2));
+  const { state, matchIndex, nextIndex } = progress.status();
   return [state, matchIndex, nextIndex];
 };
 
 describe('probing', () => {
   test('sends one at a time, and again once allowed', () => {
-    const progress = new Progress(at(5), window);
+    const progress = new Progress(replica(2), at(5), window);
     expect(progress.canSend()).toBe(true);
     progress.sent(at(6), 10);
     expect(progress.canSend()).toBe(false);
@@ -29,7 +29,7 @@ describe('probing', () => {
   });
 
   test('goes back to the hint on a refusal, but never up', () => {
-    const progress = new Progress(at(10), window);
+    const progress = new Progress(replica(2), at(10), window);
     expect(progress.refused(at(9), at(4))).toBe(true);
     expect(shape(progress)).toEqual(['probe', 0, 5]);
     expect(progress.refused(at(4), at(8))).toBe(true);
@@ -37,7 +37,7 @@ describe('probing', () => {
   });
 
   test('ignores a refusal of another probe than the one under way', () => {
-    const progress = new Progress(at(10), window);
+    const progress = new Progress(replica(2), at(10), window);
     progress.sent(at(9), 0);
     expect(progress.refused(at(7), at(2))).toBe(false);
     expect(shape(progress)).toEqual(['probe', 0, 10]);
@@ -54,7 +54,7 @@ describe('probing', () => {
   });
 
   test('ends with the first success', () => {
-    const progress = new Progress(at(10), window);
+    const progress = new Progress(replica(2), at(10), window);
     expect(progress.succeeded(at(12))).toBe(true);
     expect(shape(progress)).toEqual(['replicate', 12, 13]);
   });
@@ -151,7 +151,7 @@ describe('replicating', () => {
 });
 
 test('while it needs a snapshot nothing is sent, and refusals change nothing', () => {
-  const progress = new Progress(at(3), window);
+  const progress = new Progress(replica(2), at(3), window);
   progress.becomeSnapshot();
   expect(progress.canSend()).toBe(false);
   expect(progress.refused(at(0), at(0))).toBe(false);
