@@ -56,7 +56,7 @@ function isWorthIt(
   { limits, bytesMax }: { readonly limits: CompactionLimits; readonly bytesMax: number },
 ): boolean {
   const entries = through - log.firstIndex() + 1;
-  return entries >= limits.compactEntriesMin || log.bytesThrough(through) >= bytesMax * stepPart;
+  return entries >= limits.compactEntriesMin || log.hasBytesThrough(through, bytesMax * stepPart);
 }
 
 /** The first entry that a follower who is there still needs from the log; infinite when none does. */

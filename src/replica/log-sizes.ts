@@ -31,6 +31,8 @@ export class LogSizes {
   /** The next mark is due when the log has come so far: told without looking at the last one. */
   #dueIndex = 0;
   #dueTotal = 0;
+  /** No entry is accounted for with more. */
+  #entryBytesMax = 0;
 
   /** Of a log that was found at start only the whole is known. `bytes`: roughly. */
   constructor(log: { readonly firstIndex: LogIndex; readonly lastIndex: LogIndex; readonly bytes: number }) {
@@ -42,6 +44,7 @@ export class LogSizes {
     // The database may say 0 of what it has not merged into a table yet.
     this.#lastIndex = log.lastIndex;
     this.#lastTotal = entries === 0 ? 0 : Math.max(log.bytes, entries * entryOverheadBytes);
+    if (entries > 0) this.#entryBytesMax = Math.ceil(this.#lastTotal / entries);
     this.#mark();
   }
 
@@ -66,6 +69,11 @@ export class LogSizes {
   /** Bytes of the entries up to and with `index`. */
   bytesThrough(index: LogIndex): number {
     return this.#totalAt(index) - this.#beforeTotal;
+  }
+
+  /** Whether `bytesThrough(index)` comes to `bytes`. A full log is asked at every tick, and of small entries it is told without a search. */
+  hasBytesThrough(index: LogIndex, bytes: number): boolean {
+    return (index - this.#beforeIndex) * this.#entryBytesMax >= bytes && this.bytesThrough(index) >= bytes;
   }
 
   /** The first of the newest entries that have at most `bytesMax` together; `lastIndex() + 1` if the last alone has more. */
@@ -94,6 +102,7 @@ export class LogSizes {
   #append({ index, body }: Entry): void {
     assert(index === this.#lastIndex + 1, () => `entry ${index} is accounted for after ${this.#lastIndex}`);
     const bytes = body.length + entryOverheadBytes;
+    this.#entryBytesMax = Math.max(this.#entryBytesMax, bytes);
     // A large one gets a mark on either side: its bytes are not spread over its neighbours.
     if (bytes >= bytesBetweenMarks) this.#mark();
     this.#lastIndex = index;

@@ -263,3 +263,16 @@ describe('a log is compacted', () => {
     );
   });
 });
+
+it('whether the front of a log has so many bytes is told as a search would, also of a log that was found at the start', () => {
+  fc.assert(
+    fc.property(fc.nat(50), fc.nat(1000 * KiB), bodies, (found, bytes, added) => {
+      const log = new LogSizes({ firstIndex: at(1), lastIndex: at(found), bytes });
+      log.written({ ...nothing, entries: added.map((length, i) => entry(found + 1 + i, length)) });
+      for (let index = 1; index <= log.lastIndex(); index += 7) {
+        const has = Math.floor(log.bytesThrough(at(index)));
+        expect([log.hasBytesThrough(at(index), has), log.hasBytesThrough(at(index), has + 1)]).toEqual([true, false]);
+      }
+    }),
+  );
+});
