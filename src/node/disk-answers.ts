@@ -1,4 +1,4 @@
-import { sendAnswer, type LogWriteUnderWay } from '../replica/log-writes.ts';
+import type { Answer } from '../replica/log-writes.ts';
 import type { Driven } from '../replica/options.ts';
 import type { Transport } from '../replica/ports.ts';
 
@@ -12,23 +12,21 @@ export class DiskAnswers implements Driven {
   isWaiting = false;
   readonly #transport: Pick<Transport, 'send'>;
   readonly #wake: (driven: Driven) => void;
-  #due: LogWriteUnderWay[] = [];
+  #due: Answer[] = [];
 
   constructor(transport: Pick<Transport, 'send'>, wake: (driven: Driven) => void) {
     this.#transport = transport;
     this.#wake = wake;
   }
 
-  readonly add = (write: LogWriteUnderWay): void => {
-    this.#due.push(write);
+  readonly add = (answer: Answer): void => {
+    this.#due.push(answer);
     this.#wake(this);
   };
 
   drive(): void {
     const due = this.#due;
     this.#due = [];
-    for (const write of due) {
-      sendAnswer(write, ({ to, partition, message }) => this.#transport.send(to, partition, message));
-    }
+    for (const { from, to, message } of due) if (!from.isStopped) this.#transport.send(to, from.partition, message);
   }
 }

@@ -4,7 +4,7 @@ import type { LogIndex, Message, RaftLimits, ReplicaId, RoleName, Term } from '.
 import type { ChangePoint } from './change-log.ts';
 import type { CompactionLimits } from './compaction.ts';
 import type { JoinLimits } from './join-proposals.ts';
-import type { LogWriteUnderWay } from './log-writes.ts';
+import type { Answer } from './log-writes.ts';
 import type { SweepLimits } from './sweeper.ts';
 import type { Clock, LeaderHint, NodeId, PartitionId, ReplicaDescriptor, Storage } from './ports.ts';
 
@@ -48,8 +48,8 @@ export interface ReplicaOptions {
   readonly campaignsFirst: boolean;
   /** Asks the node for a `drive` in this or the next loop turn. The same for all of a node: one for each would be one more object to look into at each turn. */
   readonly wake: (replica: Driven) => void;
-  /** Has the answer to a durable write leave (`sendAnswer`) in the node's next turn, without a `drive` of the replica; never, if there is no turn any more. */
-  readonly answerAhead: (write: LogWriteUnderWay) => void;
+  /** Has the answer to a durable write leave in the node's next turn, without a `drive` of the replica; never, if there is no turn any more. */
+  readonly answerAhead: (answer: Answer) => void;
   readonly onLeader: (hint: LeaderHint | undefined) => void;
   /** Its role, or the term of it, has changed: heard before `onLeader`. */
   readonly onRole?: ((role: RoleName) => void) | undefined;

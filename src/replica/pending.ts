@@ -70,8 +70,8 @@ export class PendingProposals<Outcome> {
   }
 
   #takeAll(isMeant: (proposal: Proposal<Outcome>) => boolean): readonly Waiting<Outcome>[] {
+    if (!this.#proposals.some(isMeant)) return emptyList();
     const taken = this.#proposals.filter(isMeant).map(({ waiting }) => waiting);
-    if (taken.length === 0) return taken;
     this.#proposals = this.#proposals.filter((proposal) => !isMeant(proposal));
     for (const { requests } of taken) this.#requests -= requests;
     return taken;

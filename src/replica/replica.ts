@@ -40,7 +40,7 @@ import { configurationOf } from './founding.ts';
 import { LinearizableReads } from './linearizable-reads.ts';
 import { LogClock, type TermTime } from './log-clock.ts';
 import { LogSizes } from './log-sizes.ts';
-import { answerAhead, holdBack, type LogWriteUnderWay } from './log-writes.ts';
+import { LogWrites } from './log-writes.ts';
 import { MemberHosts } from './member-hosts.ts';
 import type {
   Driven,
@@ -101,8 +101,8 @@ export class Replica implements Driven {
   // The mailbox.
   #messages: Message[] = emptyList();
   #proposals: Proposed[] = emptyList();
-  /** Given to the log's disk, in that order. Those that are durable are mail. */
-  #logWrites: LogWriteUnderWay[] = emptyList();
+  /** Given to the log's disk. Those that are durable are mail. */
+  readonly #logWrites = new LogWrites();
   #ticks = 0;
   /** See `RaftCore`: what may be left in the mailbox until something else comes. Two of three answers to a leader's write are of that kind. */
   #settledIndex: LogIndex | undefined;
@@ -130,6 +130,7 @@ export class Replica implements Driven {
   readonly #hosts: MemberHosts;
   readonly partition: PartitionId;
   readonly replicaId: ReplicaId;
+  readonly #nodeId: NodeId;
   readonly #state: StateReader;
   readonly #epoch: number;
   readonly #wakeOne: ReplicaOptions['wake'];
@@ -143,7 +144,6 @@ export class Replica implements Driven {
   readonly #named: NamedRequests;
 
   readonly #options: ReplicaOptions;
-  readonly #nodeId: NodeId;
   readonly #reads: LinearizableReads;
   readonly #sweeper: Sweeper;
   readonly #freshness: Freshness;
@@ -445,7 +445,7 @@ export class Replica implements Driven {
 
   #hasMail(): boolean {
     if (this.#messages.length > 0 || this.#proposals.length > 0 || this.#hasRareMail) return true;
-    return this.#logWrites[0]?.isDurable === true;
+    return this.#logWrites.hasDurable;
   }
 
   #wake(): void {
@@ -553,6 +553,10 @@ export class Replica implements Driven {
     return result;
   }
 
+  get isStopped(): boolean {
+    return this.#stopped;
+  }
+
   get leads(): boolean {
     return this.#leads;
   }
@@ -618,7 +622,6 @@ export class Replica implements Driven {
   /** It does nothing any more. Whoever waits learns what is true now; of writes whose end nobody knows, `why`. */
   stop(why = 'The node stopped before the write was known to be committed.'): void {
     this.#stopped = true;
-    holdBack(this.#logWrites);
     this.#options.stamps?.termEntered();
     this.changes.wake();
     for (const { done } of this.#installs.splice(0)) done('stopped');
@@ -634,7 +637,7 @@ export class Replica implements Driven {
 
   #takeMail(): void {
     // First, as some of it may have waited: a message may ask whether all is durable.
-    if (this.#logWrites.length > 0) this.#takeDurable();
+    if (this.#logWrites.hasDurable) this.#takeDurable();
     if (this.#messages.length > 0) this.#takeMessages();
     // After the messages: what a leader sent before it died does not bring it back.
     if (this.#hasRareMail) this.#takeRareMail();
@@ -679,13 +682,8 @@ export class Replica implements Driven {
   /** One batch of the disk may complete what several turns gave it: of their answers the last one speaks for those before it. */
   #takeDurable(): void {
     let released: Message[] = emptyList();
-    for (let write = this.#logWrites[0]; write?.isDurable === true; write = this.#logWrites[0]) {
-      if (this.#logWrites.length > 1) this.#logWrites.shift();
-      else this.#logWrites = emptyList();
-      write.answer = undefined;
-      const messages = this.#raft.persisted(write.persist);
-      if (write.isAnswered) continue;
-      for (const message of messages) {
+    while (this.#logWrites.hasDurable) {
+      for (const message of this.#raft.persisted(this.#logWrites.takeDurable())) {
         if (isCovered(released.at(-1), message)) released.pop();
         released = appended(released, message);
       }
@@ -706,6 +704,7 @@ export class Replica implements Driven {
       waiting.answer({ type: 'unknown', detail: 'No majority confirmed the write within its deadline.' });
     }
     this.#writesWait = this.#pending.size > 0;
+    if (!this.#readsWait) return;
     this.#reads.expire(nowMs);
     this.#readsWait = this.#reads.needTicks;
   }
@@ -833,25 +832,17 @@ export class Replica implements Driven {
     const { partition } = this;
     const { install, hardState, truncateFrom, entries, compactThrough } = persist;
     const installed = install === undefined ? undefined : this.#onInstalled;
-    const write = this.#logWriteBegun(persist);
-    const answerSoon = this.#answerAhead;
+    const message = this.#logWrites.begin(persist);
+    const to = message && this.#hosts.hostOf(message.to);
     this.#storage.appendLog({ partition, install, hardState, truncateFrom, entries, compactThrough }, () => {
-      write.isDurable = true;
+      // Of several that become durable together, the last one's answer speaks for all.
+      const goesAhead =
+        message !== undefined && to !== undefined && !this.#stopped && this.#logWrites.isNewest(persist);
+      this.#logWrites.durable(persist, goesAhead);
       installed?.();
-      if (write.answer !== undefined) answerSoon(write);
+      if (goesAhead) this.#answerAhead({ from: this, to, message });
       else if (this.#waitsForOwnDisk || entries.length === 0) this.#wake();
     });
-  }
-
-  #logWriteBegun(persist: Persist): LogWriteUnderWay {
-    const message = this.#logWrites.length === 0 ? answerAhead(persist) : undefined;
-    // Of several that become durable together, the last one's answer speaks for all.
-    if (this.#logWrites.length > 0) holdBack(this.#logWrites);
-    const to = message && this.#hosts.hostOf(message.to);
-    const answer = message && to && { to, partition: this.partition, message };
-    const write = { persist, isDurable: false, answer, isAnswered: false };
-    this.#logWrites = appended(this.#logWrites, write);
-    return write;
   }
 
   /**

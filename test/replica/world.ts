@@ -8,7 +8,6 @@ import type { Message, ReplicaId } from '../../src/raft/types.ts';
 import type { Clock, LeaderHint, NodeId, PartitionId, ReplicaDescriptor } from '../../src/replica/ports.ts';
 import type { ReplicaOutcome, SnapshotDue } from '../../src/replica/options.ts';
 import { foundingConfiguration } from '../../src/replica/founding.ts';
-import { sendAnswer } from '../../src/replica/log-writes.ts';
 import { Replica } from '../../src/replica/replica.ts';
 import { SnapshotReceiver } from '../../src/replica/snapshot-receiver.ts';
 import { SnapshotSender } from '../../src/replica/snapshot-sender.ts';
@@ -114,7 +113,7 @@ export class World {
       },
       campaignsFirst: self.replicaId === 1,
       wake: () => void this.#dirty.add(nodeId),
-      answerAhead: (write) => sendAnswer(write, ({ to, message }) => this.#sent({ from: nodeId, to, message })),
+      answerAhead: ({ to, message }) => this.#sent({ from: nodeId, to, message }),
       onLeader: (hint) => {
         this.leaders.set(nodeId, hint);
         if (hint?.nodeId !== nodeId) snapshots.sender.cancelPartition(partition);
