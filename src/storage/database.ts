@@ -35,10 +35,20 @@ export interface DatabaseSnapshot extends DatabaseReader {
   close(): Promise<void>;
 }
 
+/** A record in one stretch of memory: its key, and behind it its value but for the last four bytes, which are `checksum`. */
+export interface SealedBytes {
+  readonly content: Buffer;
+  readonly keyBytes: number;
+  readonly checksum: number;
+}
+
 /** Changes that become durable together or not at all. */
 export interface DatabaseBatch {
   /** Copies both before it returns. */
   put(key: Buffer, value: Buffer): void;
+  /** The same as `put` of its key and value, where a database keeps these side by side as well and needs no view of either. */
+  putSealed?(record: SealedBytes): void;
+  /** Copies the key before it returns. */
   delete(key: Buffer): void;
   /** Resolves once the batch has been fsynced. After a rejection nothing is known of it. */
   write(): Promise<void>;

@@ -25,6 +25,7 @@ import { StorageDamage } from './damage.ts';
 import type { Databases, DatabaseName } from './database.ts';
 import { nobodyDead, type DestructionWrite } from './destruction.ts';
 import { Group } from './group.ts';
+import { EntriesInBatch } from './group-log.ts';
 import { stagedBytes, type SharedState } from './group-state.ts';
 import { HeaderCache } from './header-cache.ts';
 import { HeaderReading } from './header-reading.ts';
@@ -97,6 +98,7 @@ export class GroupCommit implements OfflineStorage {
   readonly #log: CommitQueue<QueuedLogWrite>;
   readonly #state: StateQueue;
   readonly #shared: SharedState;
+  readonly #inBatch = new EntriesInBatch();
   readonly #headerReading: HeaderReading;
   readonly #groups = new Numbered<Group>();
   readonly #snapshots: OpenSnapshots;
@@ -127,6 +129,7 @@ export class GroupCommit implements OfflineStorage {
       sequence: new BatchSequence({ config, incarnation, recovered: recovered.logSequence }),
       batchBytesMax,
       encode: (items, batch, scratch) => {
+        this.#inBatch.clear();
         const encode = (item: QueuedLogWrite): number =>
           item.type === 'append'
             ? item.group.encodeLogWrite(item.write, batch, scratch)
@@ -478,6 +481,7 @@ export class GroupCommit implements OfflineStorage {
       databases: this.#options.databases,
       recovered,
       shared: this.#shared,
+      inBatch: this.#inBatch,
       founded,
       queue: { push: (write) => this.#stage(write) },
       onBackgroundFailure: (error) => {

@@ -1,11 +1,11 @@
 import { assert } from '../assert.ts';
-import type { Scratch } from '../bytes.ts';
+import { type Scratch, writeU64 } from '../bytes.ts';
 import { appended, emptyList } from '../lists.ts';
 import type { Entry, LogIndex, LogReader, SnapshotPoint, Term } from '../raft/types.ts';
 import type { LogWrite, PartitionId } from '../replica/ports.ts';
 import { StorageDamage } from './damage.ts';
 import type { Database, DatabaseBatch } from './database.ts';
-import { indexKey, RecordKind } from './keys.ts';
+import { indexKey, keyPrefixBytes, RecordKind } from './keys.ts';
 import { decodeEntry, encodeEntry, encodeLogStart, type ChainedEntry, type LogStart } from './records.ts';
 import { putRecord } from './sealing.ts';
 
@@ -14,6 +14,25 @@ export interface ChainPosition {
   readonly index: LogIndex;
   readonly term: Term;
   readonly checksum: number;
+}
+
+/** The entries of all groups in the batch that is being made: not to be found in the database yet. Hardly ever asked, so no group keeps a list of its own. */
+export class EntriesInBatch {
+  #positions: (ChainPosition & { readonly partition: PartitionId })[] = [];
+
+  /** Another batch begins. */
+  clear(): void {
+    this.#positions = [];
+  }
+
+  add(partition: PartitionId, { index, term }: Entry, checksum: number): void {
+    this.#positions.push({ partition, index, term, checksum });
+  }
+
+  /** Of an entry that the log has: what was put last under its index has replaced all before it. */
+  find(partition: PartitionId, index: LogIndex): ChainPosition | undefined {
+    return this.#positions.findLast((position) => position.index === index && position.partition === partition);
+  }
 }
 
 /**
@@ -35,8 +54,7 @@ export class GroupLog implements LogReader {
   /** The last entry put into a batch, and its checksum as a signed number: V8 keeps that in place, and the next entry of a group needs no look elsewhere. */
   #encodedLast = 0 as LogIndex;
   #encodedChecksum = 0;
-  /** Entries of the batch under way: not to be found in the database yet. */
-  #inBatch: ChainPosition[] = emptyList();
+  readonly #inBatch: EntriesInBatch;
   /** What may be read: durable, and not cut off by a truncation that waits. */
   #readableLast: LogIndex;
   /** Where truncations cut that are not durable yet, oldest first. */
@@ -49,9 +67,11 @@ export class GroupLog implements LogReader {
     readonly partition: PartitionId;
     readonly start: LogStart;
     readonly last: ChainPosition;
+    readonly inBatch: EntriesInBatch;
   }) {
     this.#database = options.database;
     this.#partition = options.partition;
+    this.#inBatch = options.inBatch;
     const { firstIndex, previousTerm } = options.start;
     this.#start = { index: (firstIndex - 1) as LogIndex, term: previousTerm };
     this.#encodedStart = options.start;
@@ -128,11 +148,9 @@ export class GroupLog implements LogReader {
     if (write.truncateFrom !== undefined) this.#truncate(write.truncateFrom, batch);
     for (const entry of write.entries) {
       const record = encodeEntry(scratch, this.#partition, entry, this.#encodedChecksum >>> 0);
-      batch.put(record.key, record.value);
-      bytes += record.key.length + record.value.length;
-      const position = { index: entry.index, term: entry.term, checksum: record.checksum };
-      this.#encodedTo(position);
-      this.#inBatch = appended(this.#inBatch, position);
+      bytes += putRecord(batch, record);
+      this.#encodedTo({ index: entry.index, term: entry.term, checksum: record.checksum });
+      this.#inBatch.add(this.#partition, entry, record.checksum);
     }
     return bytes;
   }
@@ -151,7 +169,6 @@ export class GroupLog implements LogReader {
   }
 
   durable(write: LogWrite): void {
-    this.#inBatch = emptyList();
     if (write.install !== undefined) this.#installsWaiting -= 1;
     if (write.truncateFrom !== undefined) {
       this.#truncations = this.#truncations.length > 1 ? this.#truncations.slice(1) : emptyList();
@@ -167,7 +184,6 @@ export class GroupLog implements LogReader {
     this.#delete(this.#encodedStart.firstIndex, this.#encodedLast, batch);
     const position = { index, term, checksum: 0 };
     this.#encodedTo(position);
-    this.#inBatch = emptyList();
     return this.#putStart(position, batch, scratch);
   }
 
@@ -178,8 +194,10 @@ export class GroupLog implements LogReader {
   }
 
   #delete(from: LogIndex, to: LogIndex, batch: DatabaseBatch): void {
+    const key = indexKey(this.#partition, RecordKind.logEntry, from);
     for (let index = from; index <= to; index = (index + 1) as LogIndex) {
-      batch.delete(indexKey(this.#partition, RecordKind.logEntry, index));
+      writeU64(key, index, keyPrefixBytes);
+      batch.delete(key);
     }
   }
 
@@ -187,7 +205,6 @@ export class GroupLog implements LogReader {
     this.#delete(from, this.#encodedLast, batch);
     if (from > this.#encodedLast) return;
     this.#encodedTo(this.#positionAt((from - 1) as LogIndex));
-    this.#inBatch = this.#inBatch.filter((position) => position.index < from);
   }
 
   #encodedTo({ index, checksum }: ChainPosition): void {
@@ -198,7 +215,7 @@ export class GroupLog implements LogReader {
   #positionAt(index: LogIndex): ChainPosition {
     const { firstIndex, previousTerm: term, previousChecksum: checksum } = this.#encodedStart;
     if (index === firstIndex - 1) return { index, term, checksum };
-    const inBatch = this.#inBatch.find((position) => position.index === index);
+    const inBatch = this.#inBatch.find(this.#partition, index);
     if (inBatch !== undefined) return inBatch;
     // No other batch is under way while one is made, so what is not in this one is in the database.
     const record = this.#read(index);

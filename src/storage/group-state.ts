@@ -1,6 +1,6 @@
 import { assert } from '../assert.ts';
 import { asBuffer, type Scratch } from '../bytes.ts';
-import { appended } from '../lists.ts';
+import { appended, emptyList } from '../lists.ts';
 import { planted } from '../planted.ts';
 import type {
   DueKey,
@@ -112,11 +112,17 @@ export class GroupState implements StateReader {
   #area: Area;
   #configurationIndex: LogIndex | undefined;
   #newestOrdinal = 0;
+  /** Of the newest change that wrote a key which the overlay had already: nothing staged since is overwritten. */
+  #overwritingOrdinal = 0;
   #pendingOrdinal: number | undefined;
-  #newestState: MachineState;
+  /** Of the newest machine state. Numbers, as V8 has to take note of each new object that an old one is given. */
+  #appliedIndex = 0;
+  #remembered = 0;
   #durableAppliedIndex: LogIndex;
   /** Whether any batch written or waiting has a machine state. */
   #founded: boolean;
+  /** The newest for as long as none has. */
+  readonly #firstState: MachineState;
 
   constructor(database: StateDatabase, recovered: StoredGroup, { headers, values, heads }: SharedState) {
     this.#database = database;
@@ -129,7 +135,8 @@ export class GroupState implements StateReader {
     if (recovered.kept.length > 0) this.#kept = new KeptChanges(database, recovered.partition, recovered.kept);
     this.#area = recovered.area;
     this.#configurationIndex = recovered.configuration?.index;
-    this.#newestState = recovered.machineState;
+    this.#firstState = recovered.machineState;
+    this.#noteState(recovered.machineState);
     this.#durableAppliedIndex = recovered.durableAppliedIndex;
     this.#founded = recovered.stateFounded;
   }
@@ -150,7 +157,7 @@ export class GroupState implements StateReader {
   }
 
   get appliedIndex(): number {
-    return this.#newestState.appliedIndex;
+    return this.#appliedIndex;
   }
 
   durableAppliedIndex(): LogIndex {
@@ -229,7 +236,7 @@ export class GroupState implements StateReader {
   remembered(name: RequestName): RememberedResult | undefined {
     const staged = this.#rememberedOverlay?.get(overlayKey(name));
     if (staged !== undefined) return staged.record;
-    if (this.#newestState.remembered === 0) return undefined;
+    if (this.#remembered === 0) return undefined;
     const stored = spaceKey(this.partition, this.#area, Space.remembered, name);
     const value = this.#database.get(stored);
     this.#database.expectWhole(stored, stored);
@@ -310,7 +317,7 @@ export class GroupState implements StateReader {
     machineState: MachineState,
     { configuration, kept, logStart }: StagedBesides,
   ): StagedChange {
-    let overlayKeys: string[] = [];
+    let overlayKeys: string[] = emptyList();
     for (const write of writes) {
       if (write.type === 'remember' || write.type === 'forget') {
         const record = write.type === 'remember' ? write.remembered : undefined;
@@ -322,20 +329,29 @@ export class GroupState implements StateReader {
       const record = write.type === 'put' ? write.record : undefined;
       const name = overlayKey(write.key);
       overlayKeys = appended(overlayKeys, name);
-      (this.#overlay ??= new Map()).set(name, { ordinal, record });
+      const overlay = (this.#overlay ??= new Map());
+      const keysBefore = overlay.size;
+      overlay.set(name, { ordinal, record });
+      if (overlay.size === keysBefore) this.#overwritingOrdinal = ordinal;
       this.#headers.put(this.#group, write.key, headerOf(record));
     }
     this.#newestOrdinal = ordinal;
     this.#pendingOrdinal = ordinal;
-    this.#newestState = machineState;
+    this.#noteState(machineState);
     this.#founded = true;
     if (configuration !== undefined) this.#configurationIndex = configuration.index;
     if (kept !== undefined) {
       this.#kept ??= new KeptChanges(this.#database, this.partition, []);
       this.#kept.stage(machineState.appliedIndex as LogIndex, kept);
     }
-    const [area, configurationIndex] = [this.#area, this.#configurationIndex];
+    const area = this.#area;
+    const configurationIndex = this.#configurationIndex;
     return { ordinal, writes, overlayKeys, machineState, area, configuration, configurationIndex, kept, logStart };
+  }
+
+  #noteState({ appliedIndex, remembered }: MachineState): void {
+    this.#appliedIndex = appliedIndex;
+    this.#remembered = remembered;
   }
 
   /**
@@ -348,7 +364,7 @@ export class GroupState implements StateReader {
     this.#group = this.#headers.newGroup(false);
     this.#area = area;
     this.#pendingOrdinal = undefined;
-    this.#newestState = machineState;
+    this.#noteState(machineState);
     this.#configurationIndex = configuration?.index;
     this.#founded = true;
   }
@@ -384,7 +400,7 @@ export class GroupState implements StateReader {
   found(): StateHead | undefined {
     if (this.#founded) return undefined;
     this.#founded = true;
-    return { machineState: this.#newestState, area: this.#area, configurationIndex: this.#configurationIndex };
+    return { machineState: this.#firstState, area: this.#area, configurationIndex: this.#configurationIndex };
   }
 
   /** What `found` returned goes into the batch that is being encoded. */
@@ -401,13 +417,15 @@ export class GroupState implements StateReader {
     let bytes = 0;
     let position = 0;
     for (const write of change.writes) {
-      const name = change.overlayKeys[position++] ?? '';
       if (write.type === 'remember' || write.type === 'forget') {
         bytes += this.#encodeRemembering(write, change.area, batch, scratch);
       } else {
-        const isOverwritten = overwritten(this.#overlay?.get(name)?.ordinal ?? 0);
+        const isOverwritten =
+          change.ordinal < this.#overwritingOrdinal &&
+          overwritten(this.#overlay?.get(change.overlayKeys[position] ?? '')?.ordinal ?? 0);
         bytes += this.#encodeValueWrite(write, { area: change.area, isOverwritten }, batch, scratch);
       }
+      position += 1;
     }
     const { area, configuration, configurationIndex, kept, logStart } = change;
     if (kept !== undefined) {
@@ -419,7 +437,9 @@ export class GroupState implements StateReader {
     }
     if (overwritten(this.#newestOrdinal)) return bytes;
     if (logStart !== undefined) this.#kept?.encodeForgotten(logStart, batch);
-    const machineState = planted('applied-index-apart') ? this.#newestState : change.machineState;
+    const machineState = planted('applied-index-apart')
+      ? { ...change.machineState, appliedIndex: this.#appliedIndex }
+      : change.machineState;
     this.#heads.set(this.partition, { machineState, area, configurationIndex });
     return bytes;
   }

@@ -4,7 +4,7 @@ import { noReplica, type LogIndex, type ReplicaId } from '../raft/types.ts';
 import type { DeadReplicas, LogWrite, RemovedReplica } from '../replica/ports.ts';
 import type { DatabaseBatch, Databases } from './database.ts';
 import { destroy, destroyRemains, type DestructionOptions } from './destruction.ts';
-import { GroupLog } from './group-log.ts';
+import { type EntriesInBatch, GroupLog } from './group-log.ts';
 import { GroupState, type SharedState } from './group-state.ts';
 import { encodeDead, encodeHardState, encodeLogStart, encodeReplica, type DeadRecord } from './records.ts';
 import { emptyGroup, type StoredGroup } from './recovery.ts';
@@ -16,6 +16,7 @@ export interface GroupOptions {
   readonly databases: Databases;
   readonly recovered: StoredGroup;
   readonly shared: SharedState;
+  readonly inBatch: EntriesInBatch;
   /** Whether the log database holds the group already. */
   readonly founded: boolean;
   readonly queue: StagingQueue;
@@ -35,7 +36,7 @@ export class Group {
   constructor(options: GroupOptions) {
     const { databases, recovered, shared, founded, onBackgroundFailure } = options;
     this.recovered = recovered;
-    this.log = new GroupLog({ database: databases.log, ...recovered });
+    this.log = new GroupLog({ database: databases.log, inBatch: options.inBatch, ...recovered });
     this.state = new GroupState(databases.state, recovered, shared);
     this.staging = new StagingArea({
       database: databases.state,

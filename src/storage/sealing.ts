@@ -7,7 +7,7 @@ import { crc32 } from 'node:zlib';
 import { readU32, readU64, type Scratch, viewOf, writeBytes, writeU32, writeU64 } from '../bytes.ts';
 import type { PartitionId } from '../replica/ports.ts';
 import { StorageDamage } from './damage.ts';
-import type { DatabaseBatch } from './database.ts';
+import type { DatabaseBatch, SealedBytes } from './database.ts';
 import {
   indexKeyBytes,
   keyPrefixBytes,
@@ -22,10 +22,28 @@ export const version = 1;
 export const checksumBytes = 4;
 
 /** Views into the scratch memory they were encoded in: good until the next record is encoded there. */
-export interface EncodedRecord {
-  readonly key: Buffer;
-  readonly value: Buffer;
+export class EncodedRecord implements SealedBytes {
+  readonly #bytes: Buffer;
+  readonly content: Buffer;
+  readonly keyBytes: number;
   readonly checksum: number;
+
+  /** Writes the checksum of what lies before `end` there. */
+  constructor(bytes: Buffer, keyBytes: number, end: number) {
+    this.#bytes = bytes;
+    this.content = viewOf(bytes, 0, end);
+    this.keyBytes = keyBytes;
+    this.checksum = crc32(this.content);
+    writeU32(bytes, this.checksum, end);
+  }
+
+  get key(): Buffer {
+    return viewOf(this.#bytes, 0, this.keyBytes);
+  }
+
+  get value(): Buffer {
+    return viewOf(this.#bytes, this.keyBytes, this.content.length + checksumBytes);
+  }
 }
 
 /** What a row of numbers may carry besides. */
@@ -87,14 +105,13 @@ export function decodeNumbersAndBody(
 
 /** Returns the bytes put. */
 export function putRecord(batch: DatabaseBatch, record: EncodedRecord): number {
-  batch.put(record.key, record.value);
-  return record.key.length + record.value.length;
+  if (batch.putSealed === undefined) batch.put(record.key, record.value);
+  else batch.putSealed(record);
+  return record.content.length + checksumBytes;
 }
 
 export function seal(bytes: Buffer, keyBytes: number, end: number): EncodedRecord {
-  const checksum = crc32(viewOf(bytes, 0, end));
-  writeU32(bytes, checksum, end);
-  return { key: viewOf(bytes, 0, keyBytes), value: viewOf(bytes, keyBytes, end + checksumBytes), checksum };
+  return new EncodedRecord(bytes, keyBytes, end);
 }
 
 /** Checks checksum, version and least length; returns the checksum. */

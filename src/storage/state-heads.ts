@@ -5,36 +5,48 @@
  * Safety: a batch brings the heads of all groups that it changes anything of, as they are behind its last change, and other groups' as the batch before
  * left them. So what is stored of a group is of one moment, as if its head had a record to itself.
  */
-import type { Scratch } from '../bytes.ts';
+import { type Scratch, viewOf } from '../bytes.ts';
 import type { PartitionId } from '../replica/ports.ts';
 import { StorageDamage } from './damage.ts';
 import type { DatabaseBatch, DatabaseReader } from './database.ts';
 import { indexKey, nodePartition, RecordKind } from './keys.ts';
 import { putRecord } from './sealing.ts';
-import { decodeHeads, encodeHeadMark, encodeHeads, type StateHead } from './state-records.ts';
+import {
+  decodeHeads,
+  encodeHeadMark,
+  encodeHeads,
+  headsRowBytes,
+  type StateHead,
+  writeHeadsRow,
+} from './state-records.ts';
 
 /** Partitions to a record. A change of only one writes the others' heads once more, less than 3 KiB of them. */
 const partitionsPerRecord = 32;
 
 export type StoredHeads = ReadonlyMap<PartitionId, StateHead>;
 
+/** Kept as it is stored: a head is encoded while its group is at hand, and a batch looks at no group for it. */
+interface HeadsRecord {
+  /** In the order of their rows. */
+  readonly partitions: PartitionId[];
+  readonly rows: Buffer;
+}
+
 export class StateHeads {
-  /** By the number of their record. */
-  readonly #records = new Map<number, Map<PartitionId, StateHead>>();
+  /** By their numbers. */
+  readonly #records = new Map<number, HeadsRecord>();
   /** Numbers of the records that are to be written again. */
   readonly #changed = new Set<number>();
   /** Those that had no head before. */
   #unmarked: PartitionId[] = [];
 
   constructor(stored: StoredHeads) {
-    for (const [partition, head] of stored) this.#recordOf(partition).set(partition, head);
+    for (const [partition, head] of stored) this.#write(partition, head);
   }
 
   /** From within the encoding of a batch, which `encode` ends. */
   set(partition: PartitionId, head: StateHead): void {
-    const record = this.#recordOf(partition);
-    if (!record.has(partition)) this.#unmarked.push(partition);
-    record.set(partition, head);
+    if (this.#write(partition, head) === 'added') this.#unmarked.push(partition);
     this.#changed.add(recordNumber(partition));
   }
 
@@ -44,16 +56,27 @@ export class StateHeads {
     for (const partition of this.#unmarked) bytes += putRecord(batch, encodeHeadMark(scratch, partition));
     this.#unmarked = [];
     for (const number of this.#changed) {
-      bytes += putRecord(batch, encodeHeads(scratch, number, this.#records.get(number) ?? new Map()));
+      const { partitions, rows } = this.#record(number);
+      bytes += putRecord(batch, encodeHeads(scratch, number, viewOf(rows, 0, partitions.length * headsRowBytes)));
     }
     this.#changed.clear();
     return bytes;
   }
 
-  #recordOf(partition: PartitionId): Map<PartitionId, StateHead> {
-    const number = recordNumber(partition);
+  #write(partition: PartitionId, head: StateHead): 'added' | 'replaced' {
+    const { partitions, rows } = this.#record(recordNumber(partition));
+    const known = partitions.indexOf(partition);
+    const row = known < 0 ? partitions.push(partition) - 1 : known;
+    writeHeadsRow(rows, row * headsRowBytes, partition, head);
+    return known < 0 ? 'added' : 'replaced';
+  }
+
+  #record(number: number): HeadsRecord {
     let record = this.#records.get(number);
-    if (record === undefined) this.#records.set(number, (record = new Map<PartitionId, StateHead>()));
+    if (record === undefined) {
+      record = { partitions: [], rows: Buffer.alloc(partitionsPerRecord * headsRowBytes) };
+      this.#records.set(number, record);
+    }
     return record;
   }
 }

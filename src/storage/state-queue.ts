@@ -54,6 +54,8 @@ export class StateQueue {
   /** Cancels the wait of staged state for more of it. */
   #cancelFlush: (() => void) | undefined;
   #due = false;
+  /** Of the batch under way, in the order in which they were encoded. */
+  #inBatch: readonly QueuedStateWrite[] = [];
 
   constructor(options: StateQueueOptions) {
     const { database, sequence, onFailure, config } = options;
@@ -68,7 +70,8 @@ export class StateQueue {
           item.type === 'staging'
             ? item.write.encode(batch, scratch)
             : item.state.encode(item.change, end, batch, scratch);
-        const bytes = byGroup(items).reduce((sum, item) => sum + encode(item), 0);
+        this.#inBatch = byGroup(items);
+        const bytes = this.#inBatch.reduce((sum, item) => sum + encode(item), 0);
         return bytes + options.heads.encode(batch, scratch);
       },
       onDurable: (items) => this.#durable(items),
@@ -140,7 +143,9 @@ export class StateQueue {
   #durable(items: readonly QueuedStateWrite[]): void {
     if (!this.#options.onSynced()) return;
     const end = items.at(-1)?.ordinal ?? 0;
-    for (const item of byGroup(items)) {
+    const encoded = this.#inBatch;
+    this.#inBatch = [];
+    for (const item of encoded) {
       if (item.type === 'applied') {
         item.state.durable(item.change, end);
         continue;
@@ -161,12 +166,13 @@ export class StateQueue {
 function byGroup(items: readonly QueuedStateWrite[]): readonly QueuedStateWrite[] {
   if (!items.every(isChange)) return items;
   // As numbers, which sort several times as fast as objects do: the group, and behind it the place in the queue.
+  const placeEnd = 2 ** (32 - Math.clz32(items.length));
   const places = new Float64Array(items.length);
   for (let place = 0; place < items.length; place += 1) {
-    places[place] = (items[place] as QueuedChange).partition * items.length + place;
+    places[place] = (items[place] as QueuedChange).partition * placeEnd + place;
   }
   const sorted: QueuedChange[] = [];
-  for (const place of places.sort()) sorted.push(items[place % items.length] as QueuedChange);
+  for (const place of places.sort()) sorted.push(items[place & (placeEnd - 1)] as QueuedChange);
   return sorted;
 }
 

@@ -1,5 +1,5 @@
 /** The records of the state machine's database but values. Golden bytes in `test/storage/records.test.ts` hold these layouts still. */
-import type { Scratch } from '../bytes.ts';
+import { type Scratch, writeU64 } from '../bytes.ts';
 import type { MachineState } from '../kv/types.ts';
 import type { LogIndex } from '../raft/types.ts';
 import type { PartitionId, StoredConfiguration } from '../replica/ports.ts';
@@ -41,21 +41,28 @@ const headsRowFields = 1 + headFields;
 const headMarkVersion = 2;
 const headMarkBytes = 1 + checksumBytes;
 
-/** Record `number` of the node's heads: of each partition its number, and what its head says. */
-export function encodeHeads(
-  scratch: Scratch,
-  number: number,
-  heads: ReadonlyMap<PartitionId, StateHead>,
-): EncodedRecord {
-  const fields: number[] = [];
-  for (const [partition, { machineState, area, configurationIndex }] of heads) {
-    const { appliedIndex, appliedTerm, logTime, keys, bytes, expiring, remembered } = machineState;
-    const configured = configurationIndex === undefined ? 0 : 1;
-    // Not by `fieldsOf`: all groups that are written to come by here ten times a second.
-    fields.push(partition, appliedIndex, appliedTerm, logTime, keys, bytes, expiring, remembered);
-    fields.push(area, configured, configurationIndex ?? 0);
-  }
-  return encodeNumbers(scratch, nodePartition, RecordKind.heads, fields, { index: number });
+export const headsRowBytes = 8 * headsRowFields;
+
+/** What a record of heads has of one partition: its number, and what its head says. */
+export function writeHeadsRow(rows: Buffer, at: number, partition: PartitionId, head: StateHead): void {
+  const { machineState, area, configurationIndex } = head;
+  // Not by `fieldsOf`: all groups that are written to come by here ten times a second.
+  writeU64(rows, partition, at);
+  writeU64(rows, machineState.appliedIndex, at + 8);
+  writeU64(rows, machineState.appliedTerm, at + 16);
+  writeU64(rows, machineState.logTime, at + 24);
+  writeU64(rows, machineState.keys, at + 32);
+  writeU64(rows, machineState.bytes, at + 40);
+  writeU64(rows, machineState.expiring, at + 48);
+  writeU64(rows, machineState.remembered, at + 56);
+  writeU64(rows, area, at + 64);
+  writeU64(rows, configurationIndex === undefined ? 0 : 1, at + 72);
+  writeU64(rows, configurationIndex ?? 0, at + 80);
+}
+
+/** Record `number` of the node's heads, of rows that `writeHeadsRow` wrote one behind the other. */
+export function encodeHeads(scratch: Scratch, number: number, rows: Buffer): EncodedRecord {
+  return encodeNumbers(scratch, nodePartition, RecordKind.heads, [], { index: number, body: rows });
 }
 
 export function decodeHeads(key: Buffer, value: Buffer): ReadonlyMap<PartitionId, StateHead> {

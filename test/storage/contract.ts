@@ -196,6 +196,19 @@ export function storageContract(name: string, makeHarness: () => StorageHarness)
       expect(read(await harness.reopen(), p1, 1, 9)).toEqual(expected);
     });
 
+    test('groups that are cut back within one batch each go on from their own entries', async () => {
+      const steps = [
+        logWrite(p1, { hardState: hardState(1), entries: entries(1, 3, 1) }),
+        logWrite(p2, { hardState: hardState(2), entries: entries(1, 3, 2) }),
+        logWrite(p1, { hardState: hardState(3), truncate: 3, entries: entries(3, 3, 3) }),
+      ];
+      for (const step of steps) storage.appendLog(step, () => undefined);
+      await append(storage, logWrite(p2, { hardState: hardState(4), truncate: 2, entries: entries(2, 2, 4) }));
+      storage = await harness.reopen();
+      expect(read(storage, p1, 1, 9)).toEqual(bodies([...entries(1, 2, 1), entry(3, 3)]));
+      expect(read(storage, p2, 1, 9)).toEqual(bodies([entry(1, 2), entry(2, 4)]));
+    });
+
     test('staged state is read at once, and from the database once it is durable', async () => {
       await append(storage, logWrite(p1, { hardState: hardState(1), entries: entries(1, 4, 1) }));
       storage.stageState(p1, [put('a', 'one'), put('b', 'one')], machineState(1));

@@ -35,6 +35,8 @@ import {
   encodeHeads,
   encodeStagedSnapshot,
   encodeUnswept,
+  headsRowBytes,
+  writeHeadsRow,
 } from '../../src/storage/state-records.ts';
 import {
   decodeDue,
@@ -133,15 +135,13 @@ const written: Record<
     content: { firstIndex: 259, previousTerm: 7, previousChecksum: 0xdeadbeef },
   },
   "two groups' machine states, one without a configuration of its own": {
-    encode: () =>
-      encodeHeads(
-        scratch,
-        2,
-        new Map([
-          [partition, { machineState, area: 1, configurationIndex: 17 as LogIndex }],
-          [65 as PartitionId, { machineState: emptyMachineState, area: 0, configurationIndex: undefined }],
-        ]),
-      ),
+    encode: () => {
+      const rows = Buffer.alloc(2 * headsRowBytes);
+      writeHeadsRow(rows, 0, partition, { machineState, area: 1, configurationIndex: 17 as LogIndex });
+      const empty = { machineState: emptyMachineState, area: 0, configurationIndex: undefined } as const;
+      writeHeadsRow(rows, headsRowBytes, 65 as PartitionId, empty);
+      return encodeHeads(scratch, 2, rows);
+    },
     decode: decodeHeads,
     key: 'ffffffff 0e 0000000000000002',
     //      version; of each: partition, applied index, applied term, log time, keys, bytes, keys with a due time, results, live area, has a

@@ -1,5 +1,6 @@
-import { viewOf, writeBytes } from '../../bytes.ts';
-import type { DatabaseBatch } from '../database.ts';
+import { viewOf, writeBytes, writeU32 } from '../../bytes.ts';
+import type { DatabaseBatch, SealedBytes } from '../database.ts';
+import { checksumBytes } from '../sealing.ts';
 import { recordHeaderBytes, writeRecordHeader } from './frames.ts';
 
 const firstBytes = 64 * 1024;
@@ -41,6 +42,14 @@ export class RecordBatch implements DatabaseBatch {
 
   put(key: Buffer, value: Buffer): void {
     this.#record(key, value);
+  }
+
+  putSealed({ content, keyBytes, checksum }: SealedBytes): void {
+    const at = this.#memory.take(recordHeaderBytes + content.length + checksumBytes);
+    const { bytes } = this.#memory;
+    writeRecordHeader(bytes, at, keyBytes, content.length - keyBytes + checksumBytes);
+    writeBytes(bytes, content, at + recordHeaderBytes);
+    writeU32(bytes, checksum, at + recordHeaderBytes + content.length);
   }
 
   delete(key: Buffer): void {
