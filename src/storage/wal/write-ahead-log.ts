@@ -22,6 +22,7 @@ import { RecordIndex, type Records } from './record-index.ts';
 import { replay } from './replay.ts';
 import { Segment, segmentNumberMax } from './segment.ts';
 import { SyncedFile } from './synced-file.ts';
+import { UnusedSegments } from './unused-segments.ts';
 
 export interface WriteAheadLogOptions {
   readonly directory: string;
@@ -40,8 +41,6 @@ interface Head {
 
 type Prepared = Pick<Head, 'segment' | 'file'>;
 
-/** Files that are kept to be used again. */
-const unusedMax = 2;
 /** What is alive in old segments is written anew in frames of about so much: nobody waits long behind one. */
 const movedBytes = 256 * 1024;
 const pieceRecords = 64;
@@ -67,7 +66,7 @@ export class WriteAheadLog implements Database {
   #unindexedBytes = 0;
   #aliveBytes = 0;
   #fileBytes = 0;
-  #unused: Segment[] = [];
+  readonly #unused = new UnusedSegments((error) => void this.#refuseWrites(error));
   #newestSegment = 0;
   #lastFrame = 0;
   #head: Head | undefined;
@@ -155,7 +154,7 @@ export class WriteAheadLog implements Database {
     this.#isLow = isLow;
     if (!isLow) return;
     this.#bringUpIndex();
-    for (const { path } of this.#unused.splice(0)) fs.rmSync(path, { force: true });
+    this.#unused.removeKept();
     this.#maybeTidy();
   }
 
@@ -164,6 +163,7 @@ export class WriteAheadLog implements Database {
     await this.#tidying;
     // Whoever waited for what could not be written was told so.
     await this.#written.catch(() => undefined);
+    await this.#unused.settled();
     const prepared = await this.#next?.catch(() => undefined);
     await prepared?.file.close();
     if (prepared !== undefined) fs.rmSync(prepared.segment.path, { force: true });
@@ -255,7 +255,7 @@ export class WriteAheadLog implements Database {
     this.#newestSegment += 1;
     assert(this.#newestSegment <= segmentNumberMax, 'the numbers of segments last for ever');
     const segment = new Segment(directory, { number: this.#newestSegment, salt: randomInt(2 ** 32) }, bytes);
-    const reused = bytes === config.logSegmentBytes ? this.#unused.pop() : undefined;
+    const reused = bytes === config.logSegmentBytes ? this.#unused.take() : undefined;
     if (reused !== undefined) await fs.promises.rename(reused.path, segment.path);
     const file = await SyncedFile.open({ path: segment.path, sync: config.sync, roomEnd: wholeBlocks(bytes) });
     await sync(directory);
@@ -290,10 +290,7 @@ export class WriteAheadLog implements Database {
   }
 
   #unuse(segment: Segment): void {
-    segment.close();
-    const isUseful = !this.#isLow && segment.fileBytes <= this.#options.config.logSegmentBytes;
-    if (isUseful && this.#unused.length < unusedMax) this.#unused.push(segment);
-    else fs.rmSync(segment.path, { force: true });
+    this.#unused.add(segment, !this.#isLow && segment.fileBytes <= this.#options.config.logSegmentBytes);
   }
 
   /** Whether files take too much beside what is alive: at least as much as that, so that each byte that is moved makes room for another. */
@@ -336,9 +333,9 @@ export class WriteAheadLog implements Database {
     await this.#append(() => new BatchMemory());
   }
 
-  #refuseWrites(damage: StorageDamage): Promise<void> {
+  #refuseWrites(reason: unknown): Promise<void> {
     return this.#append(() => {
-      throw damage;
+      throw reason;
     });
   }
 }

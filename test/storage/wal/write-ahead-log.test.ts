@@ -175,6 +175,68 @@ test('on a full disk what is not needed goes at once', async () => {
   expect(log.get(kept[0])).toEqual(kept[1]);
 });
 
+describe('files that are not needed any more', () => {
+  /** Many segments at once. */
+  async function leaveBehind(model: Model): Promise<void> {
+    const keys = Array.from({ length: 20 }, (_, index) => entryKey(1, index + 1));
+    for (const key of keys) await write(model, [[key, Buffer.alloc(40 * KiB)]]);
+    await write(
+      model,
+      keys.map((key) => [key, undefined]),
+    );
+    log.get(stateKey(1));
+    await write(model, [[stateKey(1), Buffer.from('says that they are not needed')]]);
+  }
+
+  /** What a start would find after a crash now. */
+  async function contentAfterCrash(): Promise<[string, string][]> {
+    const copy = path.join(root, 'copy');
+    fs.cpSync(directory, copy, { recursive: true });
+    const reopened = await open(copy, false);
+    return contentOf(reopened).finally(() => reopened.close());
+  }
+
+  test('go one at a time, while writes go on; a crash meanwhile loses nothing, and closing waits for them', async () => {
+    const { rm } = fs.promises;
+    let release = (): void => undefined;
+    const slow = new Promise<void>((resolve) => (release = resolve));
+    const removing = vi.spyOn(fs.promises, 'rm').mockImplementationOnce((file) => slow.then(() => rm(file)));
+    const model: Model = new Map();
+    try {
+      await leaveBehind(model);
+      await write(model, [[stateKey(2), Buffer.from('meanwhile')]]);
+      expect(segments().length).toBeGreaterThanOrEqual(20);
+      expect(removing).toHaveBeenCalledTimes(1);
+      expect(await contentAfterCrash()).toEqual(contentOfModel(model));
+    } finally {
+      release();
+    }
+    await log.close();
+    const left = segments();
+    log = await open();
+    expect(left.length).toBeLessThanOrEqual(3);
+  });
+
+  test('one that cannot be removed fails the writes that follow', async () => {
+    vi.spyOn(fs.promises, 'rm').mockRejectedValueOnce(new Error('EIO: i/o error, unlink'));
+    const writeOn = async (): Promise<void> => {
+      await leaveBehind(new Map());
+      for (const partition of [2, 3]) await write(new Map(), [[stateKey(partition), Buffer.from('later')]]);
+    };
+    await expect(writeOn()).rejects.toThrow('EIO');
+  });
+
+  test('an empty one that a large batch passed over may still be there after a crash', async () => {
+    const model: Model = new Map();
+    await write(model, [[stateKey(1), Buffer.from('before')]]);
+    // The crash comes before anything is used again under another name.
+    vi.spyOn(fs.promises, 'rename').mockRejectedValue(new Error('not yet'));
+    await write(model, [[entryKey(1, 1), Buffer.alloc(100 * KiB)]]);
+    vi.restoreAllMocks();
+    expect(await contentAfterCrash()).toEqual(contentOfModel(model));
+  });
+});
+
 describe('what is alive in an old segment is moved, and missed where it is not there any more', () => {
   /** Goes on writing until the log has gone through its oldest segment, which holds a record that is still needed. Resolves to whether it could. */
   async function writeOn(spoil: (file: string) => void): Promise<void> {
