@@ -157,7 +157,9 @@ export class RaftLog {
    */
   evict(to: LogIndex): void {
     if (this.#cacheBytes <= this.#cacheBytesMax || to < this.#cacheFirst) return;
-    this.#termBeforeCache = this.term(to) as Term;
+    const term = this.term(to);
+    assert(term !== undefined, 'what is let go is in the log');
+    this.#termBeforeCache = term;
     this.#letGo(to - this.#cacheFirst + 1);
   }
 
