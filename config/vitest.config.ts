@@ -15,7 +15,7 @@ const undisturbed = ['test/process/{crash,bad-input}.test.ts', 'test/cluster/pla
  */
 const alone = [
   'test/*.test.ts',
-  'test/{cli,process}/*.test.ts',
+  'test/{cli,process,release}/*.test.ts',
   'test/history/cli.test.ts',
   'test/sim/simulation.test.ts',
   'test/storage/install.test.ts',

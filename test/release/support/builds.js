@@ -1,0 +1,39 @@
+/** Runs nodes from any build of Flotilla: the working tree or a released commit. */
+import { execFile } from 'node:child_process';
+import { mkdirSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { fileURLToPath, pathToFileURL } from 'node:url';
+import { promisify } from 'node:util';
+
+const run = promisify(execFile);
+
+export const workingTree = fileURLToPath(new URL('../../..', import.meta.url));
+
+/** Builds a commit of this repository in `directory`, with the dependencies it was released with. */
+export async function buildCommit(commit, directory) {
+  mkdirSync(directory, { recursive: true });
+  const archive = join(directory, 'source.tar');
+  await run('git', ['archive', '--output', archive, commit], { cwd: workingTree }).catch((cause) => {
+    throw new Error(`Commit ${commit} is not available. Use a full clone, or run "git fetch --unshallow".`, { cause });
+  });
+  await run('tar', ['-xf', archive], { cwd: directory });
+  await run('npm', ['ci', '--prefer-offline', '--include=dev'], { cwd: directory });
+  await run('npm', ['run', 'build'], { cwd: directory });
+}
+
+/** Imports a compiled module of a build. */
+export function load(build, path) {
+  return import(/* @vite-ignore */ pathToFileURL(join(build, 'dist', path)).href);
+}
+
+/**
+ * Starts a node that keeps its files in `directory`. `ready` resolves when it prints its ready line.
+ * @returns {Promise<{ node: import('../../../src/testing/node-process.ts').NodeProcess, ready: Promise<void> }>}
+ */
+export async function launch(build, directory, config) {
+  const { NodeProcess } = await load(build, 'testing/node-process.js');
+  const dataDir = join(directory, config.nodeId);
+  writeFileSync(`${dataDir}.json`, JSON.stringify({ ...config, dataDir }));
+  const node = new NodeProcess({ nodeId: config.nodeId, configFile: `${dataDir}.json`, logFile: `${dataDir}.log` });
+  return { node, ready: node.start() };
+}
