@@ -1,28 +1,42 @@
 /**
- * Puts what a node runs into a few files: `node config/bundle.js <directory>` reads the compiled program there and writes
- * `flotilla.js` beside it, with `bundle/`. Three hundred modules, those of packages most of them, take longer to find and to read
- * than to run: it makes a quarter of a second of a start. Packages with files of their own (native code, threads) stay what they are, and so do
- * the commands that start other programs or threads from the files beside them.
+ * `node config/bundle.js <directory>` bundles the compiled program in that directory into `flotilla.js` and `bundle/`.
+ * Resolving and reading three hundred modules would add a quarter of a second to every start.
  */
+import { readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { build } from 'rolldown';
 
 const [directory] = process.argv.slice(2);
 if (directory === undefined) throw new Error('usage: node config/bundle.js <directory of the compiled program>');
 
-const packagesLeft = ['classic-level', '@node-rs/crc32', 'pino', 'undici'];
-/** Node makes these globals by getters, which V8 does not see through: to say `Buffer` takes 20 ns each time, and nothing when it is imported. */
+/** These load native code, threads or programs from files next to them, so they cannot move into the bundle. */
+const externalPackages = ['classic-level', '@node-rs/crc32', 'pino'];
+const externalCommands = /\/cli\/(?:sim|dev|check)\.js$/;
+/** Node defines these globals as getters, which cost 20 ns per use. Imports cost nothing. */
 const imported = {
   Buffer: ['node:buffer', 'Buffer'],
   process: ['node:process', 'default'],
   performance: ['node:perf_hooks', 'performance'],
 };
-const commandsLeft = /\/cli\/(?:sim|dev|check)\.js$/;
 
-await build({
+rmSync(`${directory}/bundle`, { recursive: true, force: true });
+const { output } = await build({
   input: `${directory}/main.js`,
   platform: 'node',
   transform: { inject: imported },
-  external: (id) => packagesLeft.includes(id) || commandsLeft.test(id),
+  external: (id) => externalPackages.includes(id) || externalCommands.test(id),
   output: { dir: directory, format: 'esm', entryFileNames: 'flotilla.js', chunkFileNames: 'bundle/[name].js' },
   logLevel: 'warn',
 });
+writeFileSync(`${directory}/bundle/LICENSES.txt`, licenses(output.flatMap((chunk) => chunk.moduleIds ?? [])));
+
+/** The bundle redistributes other packages, so it carries their license texts. */
+function licenses(modules) {
+  const packages = new Set(modules.flatMap((id) => /^.*\/node_modules\/(?:@[^/]+\/)?[^/]+/.exec(id) ?? []));
+  const notices = [...packages].map((root) => {
+    const { name, version, license } = JSON.parse(readFileSync(`${root}/package.json`, 'utf8'));
+    const files = readdirSync(root).filter((file) => /^(licen[cs]e|notice)/i.test(file));
+    const texts = files.map((file) => readFileSync(`${root}/${file}`, 'utf8'));
+    return [`== ${name} ${version} (${license}) ==`, ...texts].join('\n\n');
+  });
+  return notices.sort().join('\n\n');
+}

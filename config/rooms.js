@@ -49,10 +49,10 @@ export const rooms = {
   },
   api: { values: shared, types: ['kv/types'], packages: ['node:', 'ajv'] },
   /** The key hash is frozen for good and imports nothing: by it a client finds the leader without asking. */
-  client: { values: ['api', 'cluster/hash', ...shared], packages: ['node:', 'undici'] },
+  client: { values: ['api', 'cluster/hash', ...shared], packages: ['node:'] },
   dashboard: { values: ['api'], packages: ['node:'] },
   history: { values: shared },
-  testing: { values: ['client', 'api', 'history', ...shared], packages: ['node:', 'undici'] },
+  testing: { values: ['client', 'api', 'history', ...shared], packages: ['node:'] },
   /** Chance is drawn as in the simulator; of the wire it reads who dials. */
   chaos: { values: ['testing', 'history', 'sim/random', 'transport', ...shared], packages: ['node:'] },
   cli: {

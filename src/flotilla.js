@@ -1,9 +1,12 @@
-#!/usr/bin/env -S MALLOC_ARENA_MAX=2 MALLOC_MMAP_THRESHOLD_=33554432 node --heap-growing-percent=100 --max-semi-space-size=32
+#!/bin/sh
+// 2>/dev/null; export MALLOC_ARENA_MAX=2 MALLOC_MMAP_THRESHOLD_=33554432
+// 2>/dev/null; exec node --heap-growing-percent=100 --max-semi-space-size=32 "$0" "$@"
 /**
- * The committed launcher behind `bin` and `npm start`. Plain JavaScript on Node alone, because it runs before anything is
- * built: checks the Node version, builds when the sources are newer than what was built from them, then becomes the
- * program in `dist/`. A published package has `dist/` and needs neither sources nor a compiler. Why Node is given these flags and
- * variables is said where others give them (`nodeFlags`, `nodeEnvironment`).
+ * The launcher for the `flotilla` command and `npm start`. It checks the Node version, rebuilds a checkout whose sources
+ * have changed, and runs the program in `dist/`. It is plain JavaScript because it runs before the first build.
+ *
+ * The two lines above are comments to Node and commands to the shell. They apply the memory settings explained in
+ * `testing/node-process.ts`, which must be in place before Node starts. BusyBox has no `env -S` to do that.
  */
 import { spawnSync } from 'node:child_process';
 import { existsSync, readdirSync, renameSync, rmSync, statSync } from 'node:fs';
@@ -14,7 +17,7 @@ import { fileURLToPath, pathToFileURL } from 'node:url';
 const root = fileURLToPath(new URL('..', import.meta.url));
 const dist = join(root, 'dist');
 const entry = join(dist, 'main.js');
-/** The same program in a few files, which is sooner loaded. */
+/** The same program in a few files, which load faster. */
 const bundle = join(dist, 'flotilla.js');
 const bundler = join(root, 'config', 'bundle.js');
 const nodeVersionMin = [20, 19];
@@ -31,9 +34,9 @@ function checkNodeVersion() {
   );
 }
 
-/** True when every source has an output at least as new. What can't be built any more is taken as it is. */
+/** True when every source has an output at least as new. Without sources or a compiler, any build counts. */
 function isBuilt() {
-  if (!existsSync(entry)) return false;
+  if (!existsSync(entry) && !existsSync(bundle)) return false;
   const sources = compiledSources();
   if (sources.length === 0 || compiler() === undefined) return true;
   const settings = Math.max(modifiedAt(join(root, 'tsconfig.json')) ?? 0, modifiedAt(bundler) ?? 0);
@@ -56,7 +59,7 @@ function compiledSources() {
  */
 function build() {
   const tsc = compiler();
-  if (tsc === undefined) fail('there is nothing built and no compiler to build it: run "npm ci" first');
+  if (tsc === undefined) fail('dist/ is missing and TypeScript is not installed: run "npm ci" first');
   process.stderr.write('building...\n');
   const fresh = join(root, `.dist-building-${process.pid}`);
   const steps = [[tsc, '-p', root, '--outDir', fresh]];

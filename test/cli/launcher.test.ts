@@ -142,7 +142,7 @@ describe('the launcher', () => {
     expect(await launch()).toEqual({
       code: 1,
       stdout: '',
-      stderr: 'flotilla: there is nothing built and no compiler to build it: run "npm ci" first\n',
+      stderr: 'flotilla: dist/ is missing and TypeScript is not installed: run "npm ci" first\n',
     });
     expect(existsSync(join(project, 'dist'))).toBe(false);
   });
@@ -155,6 +155,15 @@ it('started by itself, it gives Node the flags and variables with which nodes ru
   source('main.ts', `process.stdout.write(JSON.stringify(${said}));\n`);
   const { stdout, status } = spawnSync(join(project, 'src', 'flotilla.js'), { encoding: 'utf8' });
   expect([status, JSON.parse(stdout)]).toEqual([0, [nodeFlags, nodeEnvironment]]);
+});
+
+it('starts with a POSIX shell alone, through a symbolic link, and passes arguments unchanged', () => {
+  // BusyBox has /bin/sh, but its `env` does not know -S.
+  expect(readFileSync(launcher, 'utf8')).toMatch(/^#!\/bin\/sh\n/);
+  const link = join(project, 'a link');
+  symlinkSync(join(project, 'src', 'flotilla.js'), link);
+  const finished = spawnSync(link, ['a b', '$HOME', '*'], { encoding: 'utf8' });
+  expect(finished).toMatchObject({ status: 0, stdout: 'onea b,$HOME,*', stderr: 'building...\n' });
 });
 
 it.each([['--version'], ['-v']])('the program says which one it is: %s', async (flag) => {

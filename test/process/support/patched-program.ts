@@ -33,9 +33,7 @@ export interface PatchedProgram {
 /** Throws when the fault no longer fits the program: then it must be put in anew, or it would show nothing. */
 export async function programWith(fault: Fault): Promise<PatchedProgram> {
   const directory = mkdtempSync(join(tmpdir(), 'flotilla-fault-'));
-  // The sources, too, because source maps name them.
-  for (const part of ['dist', 'src', 'package.json'])
-    cpSync(join(root, part), join(directory, part), { recursive: true });
+  for (const part of ['dist', 'package.json']) cpSync(join(root, part), join(directory, part), { recursive: true });
   symlinkSync(join(root, 'node_modules'), join(directory, 'node_modules'));
   const file = join(directory, 'dist', fault.file);
   const parts = readFileSync(file, 'utf8').split(fault.original);

@@ -1,0 +1,16 @@
+/** npm runs this after `npm ci`, before `npm pack`, and when it installs from a git URL. It brings `dist/` up to date. */
+import { spawnSync } from 'node:child_process';
+import { existsSync } from 'node:fs';
+
+// `npm pack` in a fresh clone installs nothing first, and a global install from a git URL skips the build tools.
+if (!existsSync('dist') && !existsSync('node_modules/typescript')) {
+  run(process.env.npm_execpath, 'ci', '--include=dev', '--ignore-scripts', '--no-global', '--no-dry-run', '--prefix=.');
+}
+// The launcher builds when needed, and then shows that the result starts.
+run('src/flotilla.js', '--version');
+
+/** Standard output stays clean, because scripts read the tarball's name from that of `npm pack`. */
+function run(...words) {
+  const { status } = spawnSync(process.execPath, words, { stdio: ['ignore', 'ignore', 'inherit'] });
+  if (status !== 0) process.exit(status ?? 1);
+}
