@@ -1,0 +1,131 @@
+/** Installs the package as a user would, from a fresh clone of the last commit, with no compiler for native code. */
+import { execFile, spawn } from 'node:child_process';
+import { once } from 'node:events';
+import { cpSync, mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { promisify } from 'node:util';
+import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest';
+import { freePorts, isPortFree } from '../../src/testing/ports.ts';
+import { workingTree } from './support/builds.js';
+
+const installTimeoutMs = 600_000;
+const root = mkdtempSync(join(tmpdir(), 'flotilla-install-'));
+const clone = join(root, 'clone');
+const env = { ...process.env, CC: 'false', CXX: 'false', npm_config_prefer_offline: 'true', npm_config_audit: 'false' };
+const run = async (cwd: string, command: string, ...words: string[]) =>
+  (await promisify(execFile)(command, words, { cwd, env })).stdout.trim();
+
+let tarball: string;
+beforeAll(async () => {
+  await run(root, 'git', 'clone', '--quiet', workingTree, clone);
+  tarball = join(clone, await run(clone, 'npm', 'pack', '--silent'));
+}, installTimeoutMs);
+afterAll(() => rmSync(root, { recursive: true }));
+
+async function expectDevClusterServes(flotilla: string) {
+  let port = 0;
+  do [port = 0] = await freePorts(1);
+  while ((await Promise.all([1, 2, 100, 101, 102].map((offset) => isPortFree(port + offset)))).includes(false));
+  const dev = spawn(flotilla, ['dev', '--ephemeral', '--port', String(port)], { cwd: root });
+  const closed = once(dev, 'close');
+  onTestFinished(async () => {
+    dev.kill();
+    await closed;
+  });
+  let output = '';
+  for (const stream of [dev.stdout, dev.stderr]) stream.on('data', (chunk) => (output += String(chunk)));
+  await expect.poll(() => output, { timeout: 60_000 }).toContain('Ctrl-C');
+  await run(root, flotilla, 'put', 'hello', 'world', '--server', `127.0.0.1:${port}`);
+  expect(await run(root, flotilla, 'get', 'hello', '--server', `127.0.0.1:${port + 1}`)).toBe('world');
+  for (const path of ['/', '/docs', '/metrics'])
+    expect((await fetch(`http://127.0.0.1:${port}${path}`)).status).toBe(200);
+}
+
+const example = `
+  import { connect } from 'flotilla';
+  import { startCluster } from 'flotilla/testing';
+  void startCluster().then(async (cluster) => {
+    const store = connect(cluster.nodes.map(({ url }) => url));
+    await store.set('hello', 'world');
+    console.log((await store.get('hello'))?.text());
+    await store.close();
+    await cluster.close();
+  });
+  // @ts-expect-error An address is not a number.
+  export const mistyped = () => connect(7001);
+`;
+
+describe.each([
+  ['tarball', () => tarball],
+  ['git URL', () => `git+file://${clone}`],
+])('installed into an empty project from a %s', (name, source) => {
+  const project = join(root, name);
+  beforeAll(async () => {
+    mkdirSync(project);
+    writeFileSync(join(project, 'package.json'), '{}');
+    await run(project, 'npm', 'install', source());
+  }, installTimeoutMs);
+
+  test('flotilla dev serves writes and reads', () =>
+    expectDevClusterServes(join(project, 'node_modules/.bin/flotilla')));
+
+  test('a TypeScript program compiles, and runs with import and with require', async () => {
+    const files = ['example.mts', 'example.cts'];
+    for (const file of files) writeFileSync(join(project, file), example);
+    const options = [
+      '--strict',
+      '--module',
+      'nodenext',
+      '--lib',
+      'es2023',
+      '--types',
+      'node',
+      '--typeRoots',
+      join(workingTree, 'node_modules/@types'),
+    ];
+    await run(project, join(workingTree, 'node_modules/.bin/tsc'), ...options, ...files);
+    expect(await run(project, 'node', 'example.mjs')).toBe('world');
+    expect(await run(project, 'node', 'example.cjs')).toBe('world');
+  });
+});
+
+describe('installed globally', () => {
+  const prefix = join(root, 'global');
+  const flotilla = join(prefix, 'bin/flotilla');
+  beforeAll(
+    async () => void (await run(root, 'npm', 'install', '--global', '--prefix', prefix, tarball)),
+    installTimeoutMs,
+  );
+
+  test('flotilla dev serves writes and reads', () => expectDevClusterServes(flotilla));
+
+  test('the commands outside the bundle find their modules', async () => {
+    expect(
+      await run(root, flotilla, 'sim', '--from', '1', '--seeds', '1', '--seconds', '1', '--workers', '1'),
+    ).not.toBe('');
+    await expect(run(root, flotilla, 'check', 'missing.jsonl')).rejects.toThrow(/^flotilla: .*missing\.jsonl/m);
+  });
+
+  test('the client loads without server code and without any dependency', async () => {
+    const alone = join(root, 'client-only');
+    for (const path of ['package.json', 'dist/client', 'dist/api', 'dist/cluster/hash.js']) {
+      cpSync(join(prefix, 'lib/node_modules/flotilla', path), join(alone, 'node_modules/flotilla', path), {
+        recursive: true,
+      });
+    }
+    expect(await run(alone, 'node', '-p', "typeof require('flotilla').connect")).toBe('function');
+  });
+});
+
+test('the tarball holds the built program and its license, and no sources or tests', async () => {
+  const files = (await run(root, 'tar', '-tzf', tarball)).split('\n').map((path) => path.replace('package/', ''));
+  expect(files.filter((path) => !/^dist\/.*\.(js|d\.ts)$/.test(path)).toSorted()).toEqual([
+    'LICENSE',
+    'README.md',
+    'dist/bundle/LICENSES.txt',
+    'package.json',
+    'src/chaos/disk.c',
+    'src/flotilla.js',
+  ]);
+});
