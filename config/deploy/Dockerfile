@@ -1,0 +1,21 @@
+# From the repository root: docker build -f config/deploy/Dockerfile -t flotilla:0.1.0 .
+FROM node:24-slim AS build
+WORKDIR /source
+COPY . .
+# Unpack the npm package, then install its dependencies at the locked versions. Native modules come prebuilt.
+RUN npm ci \
+ && tar -xzf "$(npm pack --silent)" \
+ && cp package-lock.json package/ \
+ && npm ci --prefix package --omit=dev --ignore-scripts
+
+FROM node:24-slim
+COPY --from=build /source/package /opt/flotilla
+RUN ln -s /opt/flotilla/src/flotilla.js /usr/local/bin/flotilla \
+ && install -d -o node -g node -m 0700 /var/lib/flotilla
+# The image's "node" user. Kubernetes needs the number to verify runAsNonRoot.
+USER 1000:1000
+ENV FLOTILLA_DATA_DIR=/var/lib/flotilla/data
+VOLUME /var/lib/flotilla
+EXPOSE 7001 7101
+ENTRYPOINT ["flotilla"]
+CMD ["start"]

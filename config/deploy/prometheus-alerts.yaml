@@ -1,0 +1,74 @@
+# These rules expect one scrape job per cluster, with "flotilla" in its name.
+groups:
+  - name: flotilla
+    rules:
+      - alert: FlotillaNodeDown
+        expr: up{job=~".*flotilla.*"} == 0
+        for: 2m
+        labels: { severity: warning }
+        annotations:
+          summary: 'Prometheus cannot reach {{ $labels.instance }}.'
+          description: Check the process and its log. Three replicas tolerate one failed node.
+
+      - alert: FlotillaNodeNotReady
+        expr: flotilla_ready == 0
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: '{{ $labels.instance }} is not ready.'
+          description: GET /readyz on the node gives the reason.
+
+      - alert: FlotillaPartitionWithoutLeader
+        expr: count by (job) (max by (job, partition) (flotilla_partition_leader_known) == 0)
+        for: 1m
+        labels: { severity: critical }
+        annotations:
+          summary: '{{ $value }} partitions have no leader.'
+          description: Their keys are unavailable. Bring back a majority of their nodes.
+
+      - alert: FlotillaReplicaQuarantined
+        expr: flotilla_replicas{state="in_doubt"} > 0
+        for: 1m
+        labels: { severity: warning }
+        annotations:
+          summary: '{{ $labels.instance }} has quarantined a replica.'
+          description: The replica is rebuilt from its peers. Check the disk for errors.
+
+      - alert: FlotillaDiskFull
+        expr: increase(flotilla_http_refusals_total{reason="disk_full"}[5m]) > 0
+        labels: { severity: critical }
+        annotations:
+          summary: '{{ $labels.instance }} rejects writes because a disk is nearly full.'
+          description: GET /readyz names the node. Free disk space or delete keys.
+
+      - alert: FlotillaOverloaded
+        expr: rate(flotilla_http_refusals_total{reason="overloaded"}[5m]) > 1
+        for: 10m
+        labels: { severity: warning }
+        annotations:
+          summary: '{{ $labels.instance }} rejects requests with status 429.'
+          description: Reduce the load, use faster disks or add nodes.
+
+      - alert: FlotillaSlowDisk
+        expr: histogram_quantile(0.99, rate(flotilla_storage_batch_duration_seconds_bucket{database="log"}[5m])) > 0.25
+        for: 10m
+        labels: { severity: warning }
+        annotations:
+          summary: 'The p99 fsync time of {{ $labels.instance }} exceeds 250 ms.'
+          description: Every write waits for an fsync. Look for other users of the disk.
+
+      - alert: FlotillaFrequentElections
+        expr: sum by (job) (increase(flotilla_elections_won_total[5m])) > 0
+        for: 30m
+        labels: { severity: warning }
+        annotations:
+          summary: 'Leaders have kept changing for 30 minutes.'
+          description: Look for packet loss, CPU throttling and restarting nodes.
+
+      - alert: FlotillaFollowerLagging
+        expr: max by (job, peer) (flotilla_partition_follower_lag_entries) > 10000
+        for: 10m
+        labels: { severity: warning }
+        annotations:
+          summary: 'Node {{ $labels.peer }} lags by {{ $value }} entries.'
+          description: Check its disk and network.
