@@ -352,14 +352,13 @@ function printTable(runs) {
 async function main() {
   const numbers = { ...RUN_DEFAULTS, ...DATABASE_DEFAULTS };
   const options = Object.fromEntries(Object.keys(numbers).map((name) => [name, { type: 'string' }]));
-  const date = new Date().toISOString().slice(0, 10);
   const { values } = parseArgs({
     options: {
       ...options,
       preload: { type: 'string', default: '2000000' },
       layouts: { type: 'string', default: 'one,two' },
       dir: { type: 'string', default: os.tmpdir() },
-      out: { type: 'string', default: fileURLToPath(new URL(`results/database-${date}.json`, import.meta.url)) },
+      out: { type: 'string' },
       // For several invocations on one preloaded database: leaves it under --dir, and finds it there again.
       'keep-template': { type: 'boolean', default: false },
     },
@@ -386,7 +385,7 @@ async function main() {
       const result = { ...run, at: new Date().toISOString(), ...(await runInChild({ run, keys, directory })) };
       finished.push(result);
       console.log(JSON.stringify({ ...result, levels: undefined }));
-      saveRun(values.out, keys, result);
+      if (values.out !== undefined) saveRun(values.out, keys, result);
       fs.rmSync(directory, { recursive: true, force: true });
     }
   } finally {
