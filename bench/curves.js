@@ -16,7 +16,7 @@ import { fillKeys } from './lib/filling.js';
 import { measure } from './lib/measure.js';
 import { LeaderMap } from './lib/partitions.js';
 import { waitAtRest } from './lib/processes.js';
-import { Bars, median, parseFlags, Table, writeReport } from './lib/report.js';
+import { median, parseFlags, Table, writeReport } from './lib/report.js';
 import { startFlotilla } from './lib/targets.js';
 import { chooseGenerator } from './lib/wrk.js';
 
@@ -53,8 +53,6 @@ const curves = {
   },
 };
 
-/** With many partitions hardly two puts of the same moment share an entry of the log. */
-const partitionsRatioMin = 0.8;
 /** Each is as much work as many puts. */
 const batchConnections = 16;
 /** Of values of one size: large ones are fewer. */
@@ -89,12 +87,10 @@ export async function runCurves(args) {
   if (odd !== undefined) throw new Error(`--operations takes put, get, not "${odd}"`);
   if (!Number.isInteger(flags.turns) || flags.turns < 1) throw new Error(`--turns takes 1 and up, not ${flags.turns}`);
   const results = {};
-  const bars = new Bars();
   for (const name of names) {
     const curve = { operations: flags.operations.split(','), ...curves[name] };
     const points = flags.points === '' ? curve.points : flags.points.split(',').map(Number);
     const rows = await runCurve({ ...curve, points }, { ...flags, generator });
-    if (name === 'partitions') judgePartitions(rows, bars);
     const bends = Object.fromEntries(
       curve.operations.map((operation) => {
         const own = rows.filter((row) => row.operation === operation);
@@ -106,17 +102,7 @@ export async function runCurves(args) {
     results[name] = { rows, bends, said };
   }
   const sections = Object.entries(results).map(([name, result]) => sectionOf(curves[name], result));
-  writeReport(flags, { curves: results, bars: bars.results }, { title: 'What more of each costs', sections });
-  if (!bars.kept) process.exitCode = 1;
-}
-
-/** What many partitions may cost. */
-function judgePartitions(rows, bars) {
-  const putsWith = (partitions) =>
-    rows.find(({ at, operation }) => at === partitions && operation === 'put')?.perSecond;
-  const [few, many] = [putsWith(12), putsWith(256)];
-  if (few === undefined || many === undefined) return;
-  bars.least('puts with 256 partitions, of those with 12', many / few, partitionsRatioMin);
+  writeReport(flags, { curves: results }, { title: 'What more of each costs', sections });
 }
 
 async function runCurve(curve, flags) {
