@@ -1,19 +1,20 @@
 /**
- * Puts and linearizable gets against a running three-node cluster, and the same against a three-node etcd, in turns
- * A B A B within one run.
+ * Compares put and linearizable get performance of three Flotilla nodes and three etcd nodes.
  *
- *   npm run bench [-- --peer etcd|etcd-grpc|none] [--ways leader,forward,express] [--seconds 60] [--connections 64] [--turns 2]
- *                 [--keys 100000] [--value-bytes 256] [--operations put,get,batch] [--batch-size 100] [--partitions 12]
- *                 [--settings JSON] [--generator wrk|autocannon] [--grpc-benchmark PROGRAM] [--out FILE]
+ *   npm run bench -- compare [--peer etcd|etcd-grpc|none] [--ways leader,forward,express] [--seconds 60]
+ *       [--connections 64] [--turns 2] [--keys 100000] [--value-bytes 256] [--operations put,get,batch]
+ *       [--batch-size 100] [--partitions 12] [--settings JSON] [--generator wrk|autocannon]
+ *       [--grpc-benchmark PROGRAM] [--out FILE]
  *
- * `--ways` are the ways to Flotilla that take turns, each with its own row: `leader`, load goes to each key's leader;
- * `forward`, to any node, which forwards it; `express`, to leaders of a second cluster whose fast way is off. etcd gets its
- * leader. Without `--peer` etcd is compared with if it is on the path. `etcd-grpc` is etcd under its own load generator, which speaks gRPC and is
- * not installed with it (bench/README.md); it makes only puts. A `batch` are puts that are sent together, for etcd a transaction; what is
- * counted are its puts.
+ * The systems take turns within one run. Without --peer, etcd is included if it is on the PATH. `etcd-grpc` measures
+ * puts only and needs etcd's own load generator (see docs/benchmarks.md). A batch counts as the puts it contains; etcd
+ * receives it as a transaction.
  *
- * Latency comes from the generator's full histograms, processor time from /proc. A run in which a request failed or was redirected, or a
- * leadership moved, is void, and made once more. The exit code is 1 when a figure misses its bar.
+ * --ways selects the request paths: `leader` sends to each key's leader, `forward` sends to any node, and `express`
+ * sends to the leaders of a second cluster with the fast path off. Requests to etcd go to its leader.
+ *
+ * A run with a failed request, a redirect or a leader change is invalid and is retried once. Exits with 1 if a target
+ * is missed.
  */
 import { barChart, readable } from './lib/charts.js';
 import { grpcBenchmarkAvailable, runGrpcBenchmark } from './lib/grpc.js';
@@ -107,7 +108,7 @@ async function measureOrAgain({ servers, ...contender }, run) {
     return await measure({ ...contender, load: await servers() }, run);
   } catch (error) {
     if (!(error instanceof VoidRun)) throw error;
-    console.log(`${error.message}: once more`);
+    console.log(`${error.message}; retrying`);
     return measure({ ...contender, load: await servers() }, run);
   }
 }
@@ -119,7 +120,7 @@ async function measureOrAgain({ servers, ...contender }, run) {
 async function startAll(flags, { keys, started }) {
   const wanted = flags.ways.split(',');
   const strange = wanted.find((way) => !ways.includes(way));
-  if (strange !== undefined) throw new Error(`--ways takes ${ways.join(', ')}, not "${strange}"`);
+  if (strange !== undefined) throw new Error(`--ways accepts ${ways.join(', ')}, not "${strange}"`);
   const withEtcd = wantsEtcd(flags);
   const begin = async (name, target) => {
     started.push(target);
@@ -156,14 +157,14 @@ async function startAll(flags, { keys, started }) {
 function wantsEtcd({ peer, 'grpc-benchmark': grpcBenchmark }) {
   if (peer === 'none') return false;
   if (!['etcd', 'etcd-grpc', 'if there'].includes(peer))
-    throw new Error(`--peer takes etcd, etcd-grpc or none, not "${peer}"`);
+    throw new Error(`--peer must be etcd, etcd-grpc or none, not "${peer}"`);
   if (peer === 'etcd-grpc' && !grpcBenchmarkAvailable(grpcBenchmark))
     throw new Error(
-      `${grpcBenchmark}, etcd's load generator, is not to be found: bench/README.md says how to build it`,
+      `${grpcBenchmark}, etcd's load generator, was not found: see docs/benchmarks.md for how to build it`,
     );
   if (etcdAvailable()) return true;
-  if (peer !== 'if there') throw new Error('etcd is not on the path: install it (Debian: apt-get install etcd-server)');
-  console.log('etcd is not on the path (Debian: apt-get install etcd-server): no comparison\n');
+  if (peer !== 'if there') throw new Error('etcd is not on the PATH: install it (Debian: apt-get install etcd-server)');
+  console.log('etcd is not on the PATH (Debian: apt-get install etcd-server): skipping the comparison\n');
   return false;
 }
 
@@ -203,14 +204,14 @@ function printRatios(all) {
   if (all.length === 0) return;
   const columns = [
     ['case', 9],
-    ['way', 8],
+    ['path', 8],
     ['/s', 16],
     ['p50 ms', 16],
     ['p99 ms', 16],
     ['cpu µs/op', 15],
     ['peak MiB', 14],
   ];
-  const table = new Table(columns, "Medians over the turns, and how many times etcd's they are");
+  const table = new Table(columns, 'Medians over the turns (ratio to etcd)');
   for (const { operation, connections, target, ours, ratio } of all) {
     const cell = (figure, digits) => `${ours[figure].toFixed(digits)} (${ratio[figure].toFixed(2)}x)`;
     const cells = [cell('perSecond', 0), cell('p50Ms', 2), cell('p99Ms', 2), cell('cpuMicrosPerOperation', 0)];
@@ -222,8 +223,8 @@ function judgeRatios(ratios, { perSecond, p50Ms }, summary) {
   for (const { operation, connections, target, ratio } of ratios) {
     if (target !== 'flotilla') continue;
     const name = `${operation} ${connections}`;
-    if (name in perSecond) summary.least(`${name}: throughput, of etcd's`, ratio.perSecond, perSecond[name]);
-    if (name in p50Ms) summary.check(`${name}: median latency, of etcd's`, ratio.p50Ms, p50Ms[name]);
+    if (name in perSecond) summary.least(`${name}: throughput relative to etcd`, ratio.perSecond, perSecond[name]);
+    if (name in p50Ms) summary.check(`${name}: median latency relative to etcd`, ratio.p50Ms, p50Ms[name]);
   }
 }
 
@@ -261,12 +262,12 @@ function pageOf(cases) {
       {
         note:
           `A case is an operation and its number of connections; a bar is the median over the turns` +
-          (versus ? ", and behind it how many times etcd's it is." : '.'),
+          (versus ? ', followed by its ratio to etcd.' : '.'),
         plots: [
-          plot('Throughput', 'operations per second; more is better', 'perSecond'),
-          plot('Processor time', 'µs per operation, all nodes; less is better', 'cpuMicrosPerOperation'),
-          plot('Latency, median', 'ms; less is better', 'p50Ms'),
-          plot('Latency, 99th percentile', 'ms; less is better', 'p99Ms'),
+          plot('Throughput', 'operations per second; higher is better', 'perSecond'),
+          plot('CPU time', 'µs per operation, all nodes; lower is better', 'cpuMicrosPerOperation'),
+          plot('Latency, median', 'ms; lower is better', 'p50Ms'),
+          plot('Latency, 99th percentile', 'ms; lower is better', 'p99Ms'),
         ],
       },
     ],

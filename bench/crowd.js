@@ -1,10 +1,11 @@
 /**
- * What others notice of a thousand clients that send at a crawl and five thousand that only keep a connection.
+ * Measures how slow senders and idle connections affect other clients.
  *
  *   npm run bench -- crowd [--senders 1000] [--open 5000] [--rate 600] [--seconds 20] [--turns 7] [--out FILE]
  *
- * All of the crowd is at one node. Puts and linearizable gets are sent at a fixed rate to each key's leader, that node's keys among them, without and with
- * the crowd in turns. Latency counts from when a request was to be sent. The figure is that of the node with the crowd.
+ * The slow and idle clients all connect to one node, and the results are for that node. Puts and linearizable gets go
+ * to each key's leader at a fixed rate, alternately with and without those clients. Latency counts from the scheduled
+ * send time.
  */
 import { once } from 'node:events';
 import { createInterface } from 'node:readline';
@@ -51,9 +52,9 @@ export async function crowd(args) {
       ['p99', 9],
       ['failed'],
       ['late', 8],
-      ['stolen', 7],
+      ['steal', 7],
       ['memory', 8],
-      ['there', 6],
+      ['open', 6],
       ['closed', 6],
     ]);
     const measure = async (present) => {
@@ -77,7 +78,7 @@ export async function crowd(args) {
       const times = [figures.putMs.p50, figures.putMs.p99, figures.getMs.p50, figures.getMs.p99];
       if (figures.failed > 0) console.log(JSON.stringify(figures.statuses));
       table.row([
-        present === undefined ? 'none' : 'there',
+        present === undefined ? 'no' : 'yes',
         ...times.map((ms) => `${ms.toFixed(2)} ms`),
         figures.failed,
         `${figures.lateMsMax.toFixed(0)} ms`,
@@ -100,17 +101,17 @@ export async function crowd(args) {
     const times = (of) => median(withCrowd.map(of)) / median(without.map(of));
     const summary = new Bars();
     summary.check(
-      'p99 of puts, to that without the crowd',
+      'put p99 relative to baseline',
       times(({ putMs }) => putMs.p99),
       bars.times,
     );
     summary.check(
-      'p99 of gets, to that without the crowd',
+      'get p99 relative to baseline',
       times(({ getMs }) => getMs.p99),
       bars.times,
     );
     const failed = [...without, ...withCrowd].reduce((sum, figures) => sum + figures.failed, 0);
-    summary.check('not answered with 200', failed, bars.failed);
+    summary.check('requests without a 200 response', failed, bars.failed);
     writeReport(flags, { without, withCrowd, summary: summary.results });
     if (!summary.kept) process.exitCode = 1;
   } finally {
@@ -130,7 +131,7 @@ class Crowd {
       stdio: ['ignore', 'pipe', 'inherit'],
     });
     await new Promise((resolve, reject) => {
-      crowd.#child.once('exit', () => reject(new Error('the crowd went away')));
+      crowd.#child.once('exit', () => reject(new Error('the process running the slow clients exited early')));
       createInterface({ input: crowd.#child.stdout }).on('line', (line) => {
         if (line === 'there') resolve();
         else crowd.last = JSON.parse(line);

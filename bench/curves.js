@@ -1,15 +1,18 @@
 /**
- * What more of something costs: connections, bytes of a value, keys stored, partitions, nodes, puts in a batch.
+ * Measures scaling with connections, value size, key count, partitions, nodes and batch size.
  *
- *   npm run bench -- curves [--curves connections,values,keys,partitions,nodes,batch] [--seconds 8] [--points 1,64,1024] [--turns 1]
- *                           [--operations put,get] [--connections 64] [--keys 100000] [--value-bytes 256] [--warm-up 10] [--settings JSON]
- *                           [--keep-clusters] [--generator wrk|autocannon] [--out FILE]
+ *   npm run bench -- curves [--curves connections,values,keys,partitions,nodes,batch] [--seconds 8]
+ *       [--points 1,64,1024] [--turns 1] [--operations put,get] [--connections 64] [--keys 100000]
+ *       [--value-bytes 256] [--warm-up 10] [--settings JSON] [--keep-clusters] [--generator wrk|autocannon]
+ *       [--out FILE]
  *
- * Load is closed and goes to each key's leader, a batch to any node. What a curve does not vary is as the flags say; `--points` takes the place of a
- * curve's own, when only one is wanted. With several turns a point's figures are the medians of its own. A void run is made once more, then it is left out.
+ * The load is a closed loop against each key's leader; batches go to any node. Flags set the parameters that a curve
+ * does not vary. --points replaces the default points of a single curve. Results are medians over the turns. An
+ * invalid run is retried once, then omitted.
  *
- * Each point that needs a cluster of its own has a new one in each turn. With `--keep-clusters` all of them live until the end and take many short turns: that tells two points
- * apart on a machine whose speed changes from second to second. Not too short, as groups that had fallen silent have more to do at first: 8 s or more.
+ * A point that needs its own cluster gets a new one in each turn. --keep-clusters keeps them all running and
+ * alternates between them, which cancels out changes in machine speed. Use turns of at least 8 s, because groups send
+ * extra heartbeats when they leave quiescence.
  */
 import { lineChart, short } from './lib/charts.js';
 import { fillKeys } from './lib/filling.js';
@@ -28,7 +31,7 @@ const curves = {
     run: (connections) => ({ connections }),
   },
   values: {
-    title: 'Size of a value',
+    title: 'Value size',
     text: bytesText,
     points: [16, 256, 4096, 65_536, 262_144, 1_048_576],
     run: (valueBytes, { keys, connections }) => ({
@@ -41,12 +44,12 @@ const curves = {
   partitions: { title: 'Partitions', points: [3, 12, 48, 128, 256], cluster: (partitions) => ({ partitions }) },
   nodes: {
     title: 'Nodes',
-    about: 'Each key has three copies.',
+    about: 'The replication factor is 3.',
     points: [3, 5, 7],
     cluster: (nodes) => ({ nodes }),
   },
   batch: {
-    title: 'Puts in a batch',
+    title: 'Batch size',
     points: [1, 10, 100, 1000],
     run: (batchSize) => ({ batchSize, connections: batchConnections }),
     operations: ['batch'],
@@ -81,11 +84,13 @@ export async function runCurves(args) {
   const generator = chooseGenerator(flags.generator);
   const names = flags.curves.split(',');
   const strange = names.find((name) => !Object.hasOwn(curves, name));
-  if (strange !== undefined) throw new Error(`--curves takes ${Object.keys(curves).join(', ')}, not "${strange}"`);
-  if (flags.points !== '' && names.length > 1) throw new Error('--points is for one curve: choose it by --curves');
+  if (strange !== undefined) throw new Error(`--curves accepts ${Object.keys(curves).join(', ')}, not "${strange}"`);
+  if (flags.points !== '' && names.length > 1)
+    throw new Error('--points needs a single curve: select one with --curves');
   const odd = flags.operations.split(',').find((operation) => !['put', 'get'].includes(operation));
-  if (odd !== undefined) throw new Error(`--operations takes put, get, not "${odd}"`);
-  if (!Number.isInteger(flags.turns) || flags.turns < 1) throw new Error(`--turns takes 1 and up, not ${flags.turns}`);
+  if (odd !== undefined) throw new Error(`--operations accepts put and get, not "${odd}"`);
+  if (!Number.isInteger(flags.turns) || flags.turns < 1)
+    throw new Error(`--turns must be a positive integer, not ${flags.turns}`);
   const results = {};
   for (const name of names) {
     const curve = { operations: flags.operations.split(','), ...curves[name] };
@@ -102,7 +107,7 @@ export async function runCurves(args) {
     results[name] = { rows, bends, said };
   }
   const sections = Object.entries(results).map(([name, result]) => sectionOf(curves[name], result));
-  writeReport(flags, { curves: results }, { title: 'What more of each costs', sections });
+  writeReport(flags, { curves: results }, { title: 'Scaling curves', sections });
 }
 
 async function runCurve(curve, flags) {
@@ -221,7 +226,7 @@ class Stage {
       try {
         return await measure(contender, { ...load, generator: this.#generator });
       } catch (error) {
-        console.log(`${error.message}${attempt === 1 ? ', once more' : ': left out'}`);
+        console.log(`${error.message}${attempt === 1 ? '; retrying' : '; omitting this point'}`);
         await waitAtRest(target.pids(), restTimeoutMs);
       }
     }
@@ -255,8 +260,8 @@ function bendOf(points) {
 }
 
 function sayBend(operation, bend, text = short) {
-  if (bend === undefined) return `${operation}: no bend`;
-  return `${operation}: bends at ${text(bend.at)}, where it is ${bend.times.toFixed(1)} times what a straight line between its ends would be`;
+  if (bend === undefined) return `${operation}: no knee`;
+  return `${operation}: knee at ${text(bend.at)}, ${bend.times.toFixed(1)} times the straight line between the endpoints`;
 }
 
 function sectionOf({ title, about, text }, { rows, bends, said }) {
@@ -276,10 +281,10 @@ function sectionOf({ title, about, text }, { rows, bends, said }) {
     title,
     note: [about, `${said.join('. ')}.`].filter((each) => each !== undefined).join(' '),
     plots: [
-      plot('Throughput', 'operations per second; a ring is where it bends', ['perSecond']),
+      plot('Throughput', 'operations per second; a ring marks the knee', ['perSecond']),
       plot('Latency', 'ms; line: median, dashes: 99th percentile', ['p50Ms'], ['p99Ms', 'p99']),
-      plot('Processor time', 'µs per operation, all nodes', ['cpuMicrosPerOperation']),
-      plot('Processor in use', 'cores, all nodes', ['cores']),
+      plot('CPU time', 'µs per operation, all nodes', ['cpuMicrosPerOperation']),
+      plot('CPU use', 'cores, all nodes', ['cores']),
     ],
   };
 }

@@ -1,19 +1,17 @@
 /**
- * Decides the storage layout of one node: ONE LevelDB database that holds Raft log and applied state, or TWO.
+ * Compares one LevelDB for both log and state with two separate ones. Runs no Flotilla code.
  *
- *   node bench/database.js [--seconds 130] [--preload 2000000] [--layouts one,two] [--dir DIR] [--out FILE]
+ *   npm run bench -- database [--seconds 130] [--preload 2000000] [--layouts one,two] [--dir DIR] [--out FILE]
  *
- * A layout may carry its own options: `two:buffer=16:writers=256:seconds=40`. Layouts:
- *   one       log records and state ride in the same synced batch;
- *   two       the state has its own database, written (synced too) every `flush` ms or every MiB, beside the log;
- *   two-each  as `two`, but a state batch starts as soon as the former one is durable;
- * Options, all also as --flags: seconds, writers, groups, keep (log entries per group), flush (ms), buffer / cache /
- * file (MiB of writeBufferSize / cacheSize / maxFileSize), compression (0/1), reads (0: apply without a prior read), order
- * (of log records: 0 by partition, then index; 1 by index, then partition, behind all partitions' state).
+ * Layouts: `one` writes log and state in the same synced batch. `two` syncs a separate state database every `flush` ms
+ * or every MiB. `two-each` starts a state batch as soon as the previous one is durable.
  *
- * In no layout does an unsynced write exist. Every run works on a fresh copy of one preloaded database and in a process
- * of its own, so peak memory, CPU time and bytes written are that run's. Results are added to the JSON file. Linux only:
- * it reads /proc. The machine need not be idle, but compare medians of layouts that ran in turns.
+ * Options can be given as flags or per layout, as in `two:buffer=16:writers=256`: seconds, writers, groups, keep (log
+ * entries per group), flush (ms), buffer, cache and file (writeBufferSize, cacheSize and maxFileSize in MiB),
+ * compression (0 or 1), reads (0 skips the read before each write) and order (0 sorts log records by partition first,
+ * 1 by index first).
+ *
+ * Each run uses its own process and a fresh copy of one preloaded database. --out appends the results to a JSON file.
  */
 import { fork, spawnSync } from 'node:child_process';
 import fs from 'node:fs';
@@ -344,7 +342,7 @@ function printTable(runs) {
       'disk MiB': run.diskMiB,
       'RSS MiB': run.peakRssMiB,
       'reopen ms': run.reopenMs,
-      'cores of others': run.coresOfOthers,
+      'other load (cores)': run.coresOfOthers,
     })),
   );
 }

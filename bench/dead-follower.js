@@ -1,11 +1,12 @@
 /**
- * What it costs writes that a follower is dead for some minutes, and then comes back.
+ * Measures write latency while a follower is down and after it returns.
  *
  *   npm run bench -- dead-follower [--minutes 5] [--value-bytes 256] [--rate 500] [--seconds 60] [--partitions 12]
- *                                  [--settings JSON] [--out FILE]
+ *       [--settings JSON] [--out FILE]
  *
- * Three nodes; one hands over all that it leads and is killed, so that no election is part of what is measured. Meanwhile, for `--seconds` before
- * and after its return, keys of all partitions are put at a fixed rate; latency counts from when a put was to be sent.
+ * One of three nodes transfers its leaderships and is then killed, so no election is measured. Puts go to all
+ * partitions at a fixed rate, from --seconds before the kill until --seconds after the return. Latency counts from the
+ * scheduled send time.
  */
 import { keysIn, LeaderMap, partitionsWithLeaders } from './lib/partitions.js';
 import { PacedLoad } from './lib/paced.js';
@@ -50,9 +51,9 @@ export async function deadFollower(args) {
     const { 'three nodes': before, 'one dead': during, return: after } = phases.results;
     console.log('');
     const summary = new Bars();
-    summary.check('p99 while it is dead, by that before', during.p99Ms / before.p99Ms, bars.p99Ratio);
-    summary.check('p99 from its return on, by that before', after.p99Ms / before.p99Ms, bars.p99Ratio);
-    summary.check('puts that failed', during.failed + after.failed, bars.failed);
+    summary.check('p99 with a follower down, relative to baseline', during.p99Ms / before.p99Ms, bars.p99Ratio);
+    summary.check('p99 after its return, relative to baseline', after.p99Ms / before.p99Ms, bars.p99Ratio);
+    summary.check('failed puts', during.failed + after.failed, bars.failed);
     writeReport(flags, { summary: summary.results, victim: victim.nodeId, phases: phases.results });
     if (!summary.kept) process.exitCode = 1;
   } finally {
@@ -70,6 +71,7 @@ async function handOver(cluster, partitions, victim, others) {
       body: JSON.stringify({ nodeId }),
       redirectsMax: 2,
     });
-    if (answer.status !== 200) throw new Error(`${leader} keeps partition ${id}: ${answer.status} ${answer.text()}`);
+    if (answer.status !== 200)
+      throw new Error(`${leader} did not transfer leadership of partition ${id}: ${answer.status} ${answer.text()}`);
   }
 }

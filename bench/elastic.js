@@ -1,15 +1,16 @@
 /**
- * Whether clients notice that the cluster grows, shrinks, and replaces a node that is gone.
+ * Measures write availability while the cluster grows, shrinks and replaces a lost node.
  *
  *   npm run bench -- elastic [--rate 500] [--seconds 20] [--partitions 12] [--value-bytes 256]
- *                            [--replace-after-ms 3000] [--settings JSON] [--data DIR] [--out FILE]
+ *       [--replace-after-ms 3000] [--settings JSON] [--data DIR] [--out FILE]
  *
- * Under a fixed rate of writes, spread over all partitions: three founders; two nodes join; four more join; five are drained,
- * two founders among them, one after the other; one is killed for good and replaced by what remains. A phase lasts until
- * nothing moves any more. `moved` are replicas that came to a node, of all that there are, `ideal` is the least that would do:
- * of joins by arithmetic, of drains by the plan that the cluster answered with, of the kill what the node held. A gap is
- * the longest time in which no write to a partition was acknowledged. In the end all that was acknowledged is read, and the
- * history of the keys that were also read meanwhile must be linearizable.
+ * Under a fixed write rate, three nodes grow to five and then nine, five are drained in turn, and one is killed and
+ * replaced. Each phase lasts until no replica moves. `moved` is the fraction of all replicas that moved, counting the
+ * metadata group and repeated moves; `ideal` is a lower bound for it. A gap is the longest time without an
+ * acknowledged write to a partition.
+ *
+ * At the end every acknowledged write is read back, and the history of the keys that were also read during the run is
+ * checked for linearizability.
  */
 import { changeCluster, Moves } from './lib/membership.js';
 import { partitionsWithLeaders } from './lib/partitions.js';
@@ -73,7 +74,7 @@ class Run {
     ['writes', 6],
     ['failed'],
     ['unknown'],
-    ['again', 5],
+    ['retries', 5],
     ['p99', 9],
     ['late', 6],
   ]);
@@ -162,8 +163,8 @@ function summarize(phases, verdict) {
   const [killed, others] = [phases.filter(({ name }) => name === 'kill'), phases.filter(({ name }) => name !== 'kill')];
   console.log('');
   const summary = new Bars();
-  summary.check('longest gap of a partition, but for the kill', worst(others), bars.gapMs, ' ms');
-  summary.check('longest gap of a partition with the kill', worst(killed), bars.gapOfKillMs, ' ms');
+  summary.check('longest write gap outside the kill phase', worst(others), bars.gapMs, ' ms');
+  summary.check('longest write gap in the kill phase', worst(killed), bars.gapOfKillMs, ' ms');
   checkVerdict(summary, verdict);
   printSamples(phases);
   return summary;

@@ -1,12 +1,12 @@
 /**
- * What it costs other writes when a great many keys are due at once.
+ * Measures write latency while many keys expire at once.
  *
- *   npm run bench -- expiry [--keys 1000000] [--value-bytes 100] [--due-after 150] [--rate 500] [--seconds 20] [--partitions 1]
- *                           [--settings JSON] [--out FILE]
+ *   npm run bench -- expiry [--keys 1000000] [--value-bytes 100] [--due-after 150] [--rate 500] [--seconds 20]
+ *       [--partitions 1] [--settings JSON] [--out FILE]
  *
- * Loads the keys with such times to live that all of them are due in the same second, `--due-after` seconds from now, all in one group
- * unless there are more `--partitions`. Other keys of the same groups are put at a fixed rate for `--seconds` before that second, from then on until
- * every due key is gone from its leader, and for `--seconds` after that; latency counts from when a put was to be sent.
+ * The loaded keys all expire in the same second, --due-after seconds from the start. Other keys in the same partitions
+ * are written at a fixed rate, from --seconds before that moment until --seconds after the leaders have deleted the
+ * last expired key. Latency counts from the scheduled send time.
  */
 import http from 'node:http';
 import { keysIn, LeaderMap, partitionsWithLeaders, readPartitions, sumOfTerms } from './lib/partitions.js';
@@ -44,7 +44,7 @@ export async function expiry(args) {
     console.log(`${flags.keys} keys in ${seconds.toFixed(1)} s, ${Math.round(flags.keys / seconds)}/s\n`);
     const restMs = dueAt - performance.now() - warmUpMs - flags.seconds * 1000;
     if (restMs < 0)
-      throw new Error(`loading took too long: --due-after ${Math.ceil(flags['due-after'] - restMs / 1000)}`);
+      throw new Error(`loading took too long: retry with --due-after ${Math.ceil(flags['due-after'] - restMs / 1000)}`);
     const partitions = await partitionsWithLeaders(cluster);
     const keys = keysIn(
       partitions,
@@ -61,7 +61,7 @@ export async function expiry(args) {
       ['p50', 9],
       ['p99', 9],
       ['worst', 9],
-      ['again', 5],
+      ['retries', 5],
       ['failed'],
     ]);
     const phases = {};
@@ -81,9 +81,9 @@ export async function expiry(args) {
     const elections = sumOfTerms(await partitionsWithLeaders(cluster)) - termsBefore;
     const p99Ratio = phases.due.p99Ms / phases.before.p99Ms;
     console.log(
-      `\nall ${flags.keys} gone ${phases.due.seconds.toFixed(1)} s after they were due, ` +
+      `\nall ${flags.keys} keys deleted ${phases.due.seconds.toFixed(1)} s after expiry, ` +
         `${Math.round(flags.keys / phases.due.seconds)}/s\n` +
-        `  p99 of other writes meanwhile  ${p99Ratio.toFixed(2)} times that before (${p99Ratio <= 2 ? 'within' : 'BEYOND'} 2)\n` +
+        `  p99 of other writes meanwhile  ${p99Ratio.toFixed(2)} times baseline (${p99Ratio <= 2 ? 'ok, limit' : 'MISSED, limit'} 2)\n` +
         `  elections  ${elections}`,
     );
     writeReport(flags, { summary: { p99Ratio, goneSeconds: phases.due.seconds, elections }, phases });
@@ -122,7 +122,7 @@ async function waitGone(cluster, count) {
     await sleep(pollMs);
     const left = await keysOfLeaders(cluster);
     if (left <= count) return;
-    if (performance.now() > until) throw new Error(`${left - count} due keys are there after ${goneTimeoutMs} ms`);
+    if (performance.now() > until) throw new Error(`${left - count} expired keys remain after ${goneTimeoutMs} ms`);
   }
 }
 

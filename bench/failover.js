@@ -1,18 +1,16 @@
 /**
- * How long writes are interrupted when a leader dies, or is asked to stop.
+ * Measures how long writes are interrupted when a leader is killed or shut down.
  *
  *   npm run bench -- failover [--rounds 50] [--signal SIGKILL|SIGTERM] [--pace-ms 10] [--patience-ms 100]
- *                             [--partitions 12] [--value-bytes 256] [--settings JSON] [--out FILE]
+ *       [--partitions 12] [--value-bytes 256] [--settings JSON] [--out FILE]
  *
- * Every partition is written to all the time, through each node, forwarded, by a writer of its own per node. Each round
- * ends the node that leads most partitions. The gap of a partition is the longest time between the signal and the round's
- * end in which no write that was sent after the signal was answered with 2xx through a survivor; a round's figure is the
- * worst partition that the victim led. "not known" counts writes without a known outcome: 504, or a connection lost
- * after the request was sent. After SIGKILL that is said of survivors only; with SIGTERM the victim is written to until
- * it refuses connections, and what it does to those writes counts.
+ * Every partition is written through every node. Each round signals the node that leads the most partitions, restarts
+ * it and waits for it to catch up. A partition's gap is the longest time after the signal in which no surviving node
+ * acknowledged a write sent after the signal. A round reports the worst partition that the node led; `others` shows
+ * the remaining partitions as a baseline. A writer waits at most --patience-ms before it sends the next write.
  *
- * Then the victim is started again, and once it has caught up and every partition serves through every node the next
- * round begins.
+ * `unknown` counts writes that got a 504 or lost their connection after being sent. Writes through the signalled node
+ * count with SIGTERM, but not with SIGKILL.
  */
 import { FailoverLoad } from './lib/failover-load.js';
 import { keysIn, partitionsWithLeaders, waitCaughtUp } from './lib/partitions.js';
@@ -39,7 +37,7 @@ export async function failover(args) {
     'value-bytes': 256,
     settings: '{}',
   });
-  if (bars[flags.signal] === undefined) throw new Error(`--signal takes SIGKILL or SIGTERM, not "${flags.signal}"`);
+  if (bars[flags.signal] === undefined) throw new Error(`--signal must be SIGKILL or SIGTERM, not "${flags.signal}"`);
   const { cluster, close } = await startFlotilla({
     partitions: flags.partitions,
     settings: JSON.parse(flags.settings),
@@ -65,7 +63,7 @@ export async function failover(args) {
       ['others', 11],
       ['writes', 7],
       ['refused'],
-      ['not known'],
+      ['unknown'],
     ]);
     for (let round = 1; round <= flags.rounds; round += 1) {
       const result = await runRound(cluster, load, flags.signal);
@@ -126,7 +124,7 @@ async function untilServed(round, ids, exitedAt) {
     if (silent.length === 0) return;
     if (performance.now() > until) {
       throw new Error(
-        `partitions ${silent.join(', ')} serve no writes ${roundTimeoutMs} ms after the victim has ended`,
+        `partitions ${silent.join(', ')} still accept no writes ${roundTimeoutMs} ms after the node exited`,
       );
     }
     await sleep(20);
@@ -147,10 +145,11 @@ function summarize(rounds) {
 
 function printSummary(summary, { signal, rounds }) {
   const { medianMs, worstMs, bestMs, othersMs, unknown, lost } = summary;
-  const against = (value, bar) => (bar === undefined ? '' : ` (${value <= bar ? 'within' : 'BEYOND'} ${bar})`);
+  const against = (value, bar) =>
+    bar === undefined ? '' : ` (${value <= bar ? 'ok, limit' : 'MISSED, limit'} ${bar})`;
   const bar = bars[signal];
   console.log(
-    `\n${signal}, worst partition of the victim, ${rounds} rounds:\n` +
+    `\n${signal}, worst partition led by the stopped node, ${rounds} rounds:\n` +
       `  median  ${medianMs.toFixed(0)} ms${against(medianMs, bar.medianMs)}\n` +
       `  worst   ${worstMs.toFixed(0)} ms${against(worstMs, bar.worstMs)}, best ${bestMs.toFixed(0)} ms\n` +
       `  worst of the other nodes' partitions  ${othersMs.toFixed(0)} ms\n` +

@@ -1,12 +1,11 @@
 /**
- * What nodes say to each other when nobody uses the cluster, with few partitions and with many.
+ * Measures peer traffic in an idle simulated cluster, with few and with many partitions.
  *
  *   npm run bench -- idle-nodes [--nodes 100] [--few 16] [--many 4096] [--seconds 60] [--out FILE]
  *
- * Whole nodes on the simulator's virtual time, all in this process, without HTTP and disks; each partition has a record in the
- * metadata group, as if it had moved once. Once nothing of Raft's is said any more, messages and bytes are counted for `--seconds` of
- * simulated time, for each node on average and for the one that sends most. Not counted are the transport's pings, one and its answer for
- * each pair of nodes, direction and `transport.pingIntervalMs`, whatever the number of partitions.
+ * Nodes run in this process on virtual time. Each partition has a metadata record, as if it had moved once. After all
+ * groups have quiesced, messages and payload bytes are counted for --seconds of simulated time: the mean per node and
+ * the maximum. Transport pings are excluded; they do not depend on the partition count.
  */
 import { measureIdle } from '../dist/sim/idle-world.js';
 import { parseFlags, Table, writeReport } from './lib/report.js';
@@ -17,9 +16,9 @@ export async function idleNodes(args) {
   const table = new Table([
     ['nodes'],
     ['partitions'],
-    ['silent after', 12],
+    ['quiesced after', 12],
     ['per node', 24],
-    ['at most', 24],
+    ['busiest node', 24],
     ['took'],
   ]);
   const runs = [];
@@ -41,5 +40,5 @@ function rate({ messages, bytes }) {
 
 function kindsOf(kinds) {
   const each = Object.entries(kinds).map(([kind, messages]) => `${kind} ${messages.toFixed(2)}/s`);
-  return each.length === 0 ? 'nothing is said' : each.join(', ');
+  return each.length === 0 ? 'no messages' : each.join(', ');
 }

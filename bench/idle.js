@@ -1,13 +1,13 @@
 /**
- * What partitions cost that nobody uses.
+ * Measures the cost of idle partitions.
  *
- *   npm run bench -- idle [--partitions 256] [--settle 10] [--seconds 30] [--turns 4] [--load-seconds 20] [--warm-up 10]
- *                         [--connections 64] [--keys 12000] [--value-bytes 256] [--settings JSON] [--out FILE]
+ *   npm run bench -- idle [--partitions 256] [--settle 10] [--seconds 30] [--turns 4] [--load-seconds 20]
+ *       [--warm-up 10] [--connections 64] [--keys 12000] [--value-bytes 256] [--settings JSON] [--out FILE]
  *
- * First the processor time of each of three nodes without load, as percent of one core, with `--partitions` and with one.
- * Then puts by wrk, in turns: to 12 partitions where there are no others, and to 12 of `--partitions`. Each turn has a
- * cluster of its own and the machine for itself, and is warmed up first; the busy partitions lie evenly on the nodes in
- * both. A turn in which a request failed or a leadership moved is void. `--turns 0` leaves the throughput out.
+ * First measures each node's CPU use without load, with --partitions and with one partition. Then compares put
+ * throughput to 12 partitions with and without idle partitions beside them. Each turn runs alone on a new, warmed-up
+ * cluster. A failed request or leader change invalidates a turn. --turns 0 skips the throughput comparison, which
+ * needs wrk.
  */
 import { keysIn, partitionsWithLeaders } from './lib/partitions.js';
 import { cpuSeconds, residentMemoryMiB } from './lib/processes.js';
@@ -30,9 +30,9 @@ export async function idle(args) {
     'value-bytes': 256,
     settings: '{}',
   });
-  if (flags.turns > 0 && !wrkAvailable()) throw new Error('wrk is not on the path: install it, or say --turns 0');
+  if (flags.turns > 0 && !wrkAvailable()) throw new Error('wrk is not on the PATH: install it, or pass --turns 0');
   const idleRuns = [];
-  const idleTable = new Table([['partitions'], ['node'], ['processor', 16], ['memory', 8]]);
+  const idleTable = new Table([['partitions'], ['node'], ['CPU', 16], ['memory', 8]]);
   for (const partitions of [flags.partitions, 1]) {
     const run = await measureIdle(partitions, flags);
     idleRuns.push(run);
@@ -65,7 +65,7 @@ async function measureIdle(partitions, { settle, seconds, settings }) {
 
 async function measureThroughput(flags) {
   console.log('');
-  const table = new Table([['turn'], ['partitions'], ['busy'], ['puts', 9], ['p50', 9], ['p99', 9], ['processor', 13]]);
+  const table = new Table([['turn'], ['partitions'], ['busy'], ['puts', 9], ['p50', 9], ['p99', 9], ['CPU', 13]]);
   const turns = [];
   for (let turn = 1; turn <= flags.turns; turn += 1) {
     // A B, B A: the machine's speed drifts.
@@ -86,7 +86,7 @@ async function measureThroughput(flags) {
   }
   const ratio = ratioOf(turns, flags);
   console.log(
-    `\n${busyPartitions} busy of ${flags.partitions} against ${busyPartitions} in all: ${ratio.toFixed(3)} times the throughput`,
+    `\n${busyPartitions} busy partitions out of ${flags.partitions}, relative to ${busyPartitions} alone: ${ratio.toFixed(3)} times the throughput`,
   );
   return turns;
 }
@@ -103,8 +103,8 @@ async function measureLoad(partitions, flags) {
     const result = await runWrk({ ...load, seconds: flags['load-seconds'] });
     const cpu = cpuSeconds(target.pids()) - before;
     const failures = Object.entries(result.errors).filter(([, count]) => count > 0);
-    if (failures.length > 0) throw new Error(`void turn: ${JSON.stringify(Object.fromEntries(failures))}`);
-    if ((await target.leadership()) !== leadership) throw new Error('void turn: a leadership moved');
+    if (failures.length > 0) throw new Error(`invalid turn: ${JSON.stringify(Object.fromEntries(failures))}`);
+    if ((await target.leadership()) !== leadership) throw new Error('invalid turn: a leader changed');
     return {
       partitions,
       perSecond: result.requests / result.seconds,
@@ -124,7 +124,7 @@ async function busyServers(cluster, keys) {
   return cluster.nodes.map(({ nodeId, url }) => {
     const led = partitions.filter(({ leader }) => leader === nodeId).map(({ id }) => id);
     if (led.length < share)
-      throw new Error(`${nodeId} leads ${led.length} partitions, not the ${share} that it is to be busy with`);
+      throw new Error(`${nodeId} leads ${led.length} partitions, but the benchmark needs ${share}`);
     const count = Math.ceil(keys / cluster.nodes.length);
     return { url, keys: keysIn(partitions, led.slice(0, share), { count, prefix: 'idle' }) };
   });

@@ -1,13 +1,12 @@
 /**
- * Whether retries under idempotency keys lose or double anything while leaders are killed.
+ * Checks that idempotent retries lose and duplicate no writes while leaders are killed.
  *
  *   npm run bench -- increments [--increments 5000] [--seconds 60] [--kill-every 2] [--counters 6] [--workers 12]
- *                               [--timeout-ms 30000] [--settings JSON] [--out FILE]
+ *       [--timeout-ms 30000] [--settings JSON] [--out FILE]
  *
- * Workers count counters up through the client library: read, then compare-and-set to one more, until together they have done
- * `--increments` of them, spread over `--seconds`. What ends without a known outcome is sent again under the same idempotency key until it is known.
- * Every `--kill-every` seconds the node that leads most of the counters' partitions is killed by SIGKILL, and started again at once. In the end each counter
- * has to be exactly what its workers were told. The last lines say how many writes came to their end by a repeat.
+ * Workers increment counters by compare-and-set through the client library, and retry unknown outcomes with the same
+ * idempotency key. Every --kill-every seconds the node that leads the most counters is killed and restarted. At the
+ * end each counter must equal its number of acknowledged increments.
  */
 import { connect, FlotillaError } from '../dist/client/connect.js';
 import { Killer } from './lib/killer.js';
@@ -42,14 +41,14 @@ export async function increments(args) {
     const wrong = [];
     for (const key of keys) {
       const found = Number((await store.get(key))?.text() ?? 0);
-      if (found !== run.told.get(key)) wrong.push(`${key} is ${found}, and ${run.told.get(key)} were told`);
+      if (found !== run.told.get(key)) wrong.push(`${key} is ${found}, expected ${run.told.get(key)}`);
     }
     const summary = { told, wrong, kills: killer.kills, seconds: run.seconds, ...run.counts };
     console.log(
       `${told} increments in ${run.seconds.toFixed(1)} s, ${killer.kills} kills\n` +
-        `  the longest took ${run.counts.longestMs.toFixed(0)} ms; ${run.counts.conflicts} found that another was first\n` +
-        `  sent again by us after an unknown outcome: ${run.counts.unknown} times; more often by the client itself\n` +
-        `  ${wrong.length === 0 ? 'none lost, none doubled' : `WRONG: ${wrong.join('; ')}`}`,
+        `  the longest took ${run.counts.longestMs.toFixed(0)} ms; ${run.counts.conflicts} compare-and-set conflicts\n` +
+        `  retries after an unknown outcome: ${run.counts.unknown}, excluding the client library's own\n` +
+        `  ${wrong.length === 0 ? 'none lost, none duplicated' : `WRONG: ${wrong.join('; ')}`}`,
     );
     writeReport(flags, { summary });
     if (wrong.length > 0) process.exitCode = 1;

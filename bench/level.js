@@ -1,10 +1,9 @@
 /**
- * The baseline: `level` on one machine, one process, no network and no replication, what a Node program would use if it
- * did not care to lose its data with the machine.
+ * Measures the `level` package in one process, as a baseline without network or replication.
  *
  *   npm run bench -- level [--seconds 20] [--keys 100000] [--writers 64] [--value-bytes 256]
  *
- * Writes are synced (each writer waits for its own `put`), reads are `get`s of preloaded keys.
+ * Each writer waits for its own synced put. Gets read preloaded keys.
  */
 import { parseArgs } from 'node:util';
 import { build } from 'hdr-histogram-js';

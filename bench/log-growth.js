@@ -1,13 +1,13 @@
 /**
- * Whether the log on disk stays bounded under writes that do not end.
+ * Measures whether disk use stays bounded under continuous writes.
  *
  *   npm run bench -- log-growth [--minutes 10] [--every 30] [--rate 1000] [--value-bytes 1024] [--keys 20000]
- *                               [--partitions 12] [--settings JSON] [--out FILE]
+ *       [--partitions 12] [--settings JSON] [--out FILE]
  *
- * One cluster is written to at a fixed rate over a bounded set of keys. Every `--every` seconds it shows the bytes of all
- * files in each node's `log/` and `state/`. LevelDB drops what was deleted only when it merges tables, so sizes go up and
- * down; what counts is the slope over the second half of the run (least squares over a look every second), beside the rate
- * at which values were written: a log that is never compacted grows at that rate or faster. Flat is less than a tenth of it.
+ * Overwrites a fixed set of keys at a fixed rate and prints the size of each node's log/ and state/ every --every
+ * seconds. Sizes fluctuate with compaction, so the result is the least-squares slope over the second half of the run.
+ * A slope below a tenth of the write rate counts as flat. Runs under five minutes mostly show the log filling for the
+ * first time.
  */
 import { join } from 'node:path';
 import { LeaderMap, keysIn, partitionsWithLeaders } from './lib/partitions.js';
@@ -120,10 +120,10 @@ function slopeOf(points) {
 
 function printSummary(summary, { puts, failed, writtenMiBPerMinute, wanted }) {
   console.log(
-    `\n${puts} puts acknowledged of ${Math.round(wanted)} due, ${failed} failed: ` +
+    `\n${puts} puts acknowledged of ${Math.round(wanted)} scheduled, ${failed} failed: ` +
       `${writtenMiBPerMinute.toFixed(1)} MiB of values a minute. Second half of the run:\n`,
   );
-  const table = new Table([['node'], ['directory'], ['least', 10], ['most', 10], ['slope', 14], ['', 8]]);
+  const table = new Table([['node'], ['directory'], ['min', 10], ['max', 10], ['slope', 14], ['', 8]]);
   for (const { node, directory, minMiB, maxMiB, slopeMiBPerMinute, flat } of summary) {
     table.row([
       node,

@@ -1,14 +1,12 @@
 /**
- * What it costs the others when a large partition moves to another node.
+ * Measures write latency and memory while a large partition moves to another node.
  *
  *   npm run bench -- move [--mib 1024] [--value-bytes 65536] [--rate 500] [--foreground-bytes 256] [--seconds 20]
- *                         [--partitions 12] [--settings JSON] [--out FILE]
+ *       [--partitions 12] [--settings JSON] [--out FILE]
  *
- * Three founders and one that joined. First some such values are put to few keys of all partitions, so that every node has
- * had them in its memory. One partition that the newcomer does not hold is filled with `--mib` of values; then a node that holds it
- * and does not lead it is drained, so that it moves, with what else is there. Meanwhile, and for `--seconds` before and after, keys of
- * all partitions are put at a fixed rate; latency counts from when a put was to be sent. Memory is a node's own, the
- * highest of a phase; beside it the pages of files that it has mapped, which the kernel may take back.
+ * In a warmed-up four-node cluster, one partition is filled with --mib of values and one of its followers is drained.
+ * Puts go to all partitions at a fixed rate, from --seconds before the drain until --seconds after it. Latency counts
+ * from the scheduled send time. Memory is the peak of each phase, shown as anonymous + file-mapped.
  */
 import { loadKeys } from './lib/loader.js';
 import { changeCluster, Moves } from './lib/membership.js';
@@ -85,7 +83,7 @@ export async function move(args) {
 /** Four nodes and three replicas of each: some partition has none at the newcomer, unless there are very few. */
 function choose(partitions, newcomer) {
   const large = partitions.find(({ replicas }) => replicas.every(({ nodeId }) => nodeId !== newcomer.nodeId));
-  if (large === undefined) throw new Error(`${newcomer.nodeId} holds every partition: take more --partitions`);
+  if (large === undefined) throw new Error(`${newcomer.nodeId} holds every partition: increase --partitions`);
   return { large, leaving: large.replicas.find(({ nodeId }) => nodeId !== large.leader).nodeId };
 }
 
@@ -102,13 +100,13 @@ function fill(leaders, keys, mib, flags) {
 
 function summarize({ alone, moving, after }, peaksBefore, mib) {
   const { seconds } = moving;
-  console.log(`\nthe drain took ${seconds.toFixed(1)} s: ${(mib / seconds).toFixed(1)} MiB of the partition a second`);
+  console.log(`\nthe drain took ${seconds.toFixed(1)} s: ${(mib / seconds).toFixed(1)} MiB/s`);
   const summary = new Bars();
-  summary.check('p99 while it moves, by that alone', moving.p99Ms / alone.p99Ms, bars.p99Ratio);
+  summary.check('p99 during the move, relative to baseline', moving.p99Ms / alone.p99Ms, bars.p99Ratio);
   for (const [nodeId, { own }] of Object.entries(moving.peaksMiB)) {
     const extra = Math.max(own, after.peaksMiB[nodeId].own) - peaksBefore[nodeId].own;
-    summary.check(`memory of ${nodeId} above its peak before`, extra, bars.extraMiB, ' MiB');
+    summary.check(`memory of ${nodeId} above its earlier peak`, extra, bars.extraMiB, ' MiB');
   }
-  summary.check('puts that failed', moving.failed, bars.failed);
+  summary.check('failed puts', moving.failed, bars.failed);
   return summary;
 }

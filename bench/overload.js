@@ -1,12 +1,13 @@
 /**
- * What becomes of a cluster whose disks take about a thousand writes a second when ten times as many come in.
+ * Measures behaviour when writes arrive much faster than slow disks can store them.
  *
- *   npm run bench -- overload [--seconds 30] [--times 10] [--connections 256] [--sync-ms 20] [--sync-ms-per-kib 2.5] [--settings JSON] [--out FILE]
+ *   npm run bench -- overload [--seconds 30] [--times 10] [--connections 256] [--sync-ms 20]
+ *       [--sync-ms-per-kib 2.5] [--settings JSON] [--out FILE]
  *
- * Nodes run on disks of which each fdatasync takes `--sync-ms` longer, and longer by `--sync-ms-per-kib` for all that is to be synced: so what
- * they take in a second is bounded, however many writes share a sync. How much that is, is measured first, on a cluster that refuses nothing. Then an
- * open loop sends `--times` as much, to each key's leader, over `--connections` to each node; latency counts from when a put was to be sent.
- * Beside it, keys are read, linearizably.
+ * A preloaded library (which needs a C compiler) delays each sync by --sync-ms plus --sync-ms-per-kib, also during
+ * warm-up. Disk capacity is measured first on a cluster that rejects nothing. An open loop then sends --times that
+ * rate to the leaders over --connections per node, alongside linearizable reads. Latency counts from the scheduled
+ * send time.
  */
 import { build } from 'hdr-histogram-js';
 import { FaultyDisks } from '../dist/chaos/disk.js';
@@ -37,7 +38,7 @@ export async function overload(args) {
     settings: '{}',
   });
   const cap = await capOf(flags);
-  console.log(`the disks take ${cap.toFixed(0)} puts a second`);
+  console.log(`disk capacity: ${cap.toFixed(0)} puts/s`);
   const slow = await SlowCluster.start(flags, JSON.parse(flags.settings));
   const { cluster, writes, reads } = slow;
   try {
@@ -49,10 +50,10 @@ export async function overload(args) {
       ['p99', 9],
       ['refused/s'],
       ['p99', 9],
-      ['neither'],
+      ['errors'],
       ['read p99', 9],
       ['late', 8],
-      ['stolen', 7],
+      ['steal', 7],
     ]);
     const phase = async (name, run) => {
       const stolenBefore = stolenSeconds();
@@ -88,14 +89,14 @@ export async function overload(args) {
     const grown = cluster.nodes.map(({ nodeId }) => peaks.get(nodeId).own - rest.get(nodeId).own);
     console.log(`memory of the nodes grew by ${grown.map((mib) => mib.toFixed(0)).join(', ')} MiB`);
     const summary = new Bars();
-    summary.least('accepted, of what the disks take', during.perSecond / cap, bars.acceptedOfCap);
-    summary.check('p99 of refusals', during.refusedP99Ms, bars.refusalP99Ms, ' ms');
-    summary.check('p99 of the accepted, to that of the unloaded', during.p99Ms / before.p99Ms, bars.acceptedTimes);
-    summary.check('answered neither with 2xx nor with 429', during.others + after.others, 0);
+    summary.least('accepted writes relative to disk capacity', during.perSecond / cap, bars.acceptedOfCap);
+    summary.check('p99 of rejected writes', during.refusedP99Ms, bars.refusalP99Ms, ' ms');
+    summary.check('p99 of accepted writes relative to baseline', during.p99Ms / before.p99Ms, bars.acceptedTimes);
+    summary.check('responses other than 2xx or 429', during.others + after.others, 0);
     summary.check('elections', elections, bars.elections);
-    summary.check('memory, the most that a node took more', Math.max(...grown), bars.memoryMiB, ' MiB');
-    summary.check('refused from 2 s after the flood on', after.refused, 0);
-    summary.check('p99 from 2 s after the flood on, to that before', after.p99Ms / before.p99Ms, bars.afterTimes);
+    summary.check('largest memory growth of a node', Math.max(...grown), bars.memoryMiB, ' MiB');
+    summary.check('rejections after 2 s of recovery', after.refused, 0);
+    summary.check('p99 after 2 s of recovery, relative to baseline', after.p99Ms / before.p99Ms, bars.afterTimes);
     writeReport(flags, { cap, before, during, after, elections, grown, summary: summary.results });
     if (!summary.kept) process.exitCode = 1;
   } finally {

@@ -1,15 +1,12 @@
 /**
- * How long a node that was killed takes to serve again, with much state and full logs.
+ * Measures how long a killed node with a large state and full logs takes to serve again.
  *
  *   npm run bench -- restart [--keys 1000000] [--value-bytes 256] [--rounds 9] [--partitions 12] [--settings JSON]
- *                            [--out FILE]
+ *       [--out FILE]
  *
- * Loads the keys, then writes on until each partition's log holds what is kept behind the applied index (`raft.logKeepEntries`
- * and `raft.logKeepBytes` both, in values that are as large as an entry may be on average). Then each round kills one node
- * by SIGKILL, in turn, and starts it again. From the start of the process it measures the time to the `ready` line, to the first
- * 200 for a linearizable read through that node, and until it has answered one for a key of every partition. Each round
- * begins with all nodes at rest: what LevelDB still merges of the load, or of the round before, would be merged on the
- * cores that the victim starts on, as no node has cores of its own here.
+ * Loads the keys and fills each log to its retention limit. Each round waits until the nodes are idle, then kills one
+ * and restarts it. Times count from process start to the `ready` line, to the first linearizable read, and to a read
+ * of every partition. The page cache is usually warm.
  */
 import { join } from 'node:path';
 import { defaults } from '../dist/config.js';

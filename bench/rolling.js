@@ -1,12 +1,12 @@
 /**
- * Whether clients notice that every node is stopped and started again, one after the other, as for a new version.
+ * Measures write availability during a rolling restart.
  *
  *   npm run bench -- rolling [--rounds 1] [--rate 500] [--seconds 10] [--partitions 12] [--value-bytes 256]
- *                            [--settings JSON] [--data DIR] [--out FILE]
+ *       [--settings JSON] [--data DIR] [--out FILE]
  *
- * Three nodes under a fixed rate of writes. Each in turn is sent SIGTERM, waited for, started again on its directory, and
- * waited for until it is ready and has caught up; `--seconds` before the first, and two after each. Clients send again by
- * themselves what was `not applied` or met nobody who listened. A gap is the longest time in which no write to a partition was acknowledged.
+ * Under a fixed write rate, each of three nodes in turn gets SIGTERM, restarts and catches up. Clients retry refused
+ * connections and writes that were not applied. A gap is the longest time without an acknowledged write to a
+ * partition.
  */
 import { partitionsWithLeaders, waitCaughtUp } from './lib/partitions.js';
 import { Bars, parseFlags, sleep, Table, writeReport } from './lib/report.js';
@@ -51,7 +51,7 @@ export async function rolling(args) {
       ['writes', 6],
       ['failed'],
       ['unknown'],
-      ['again', 5],
+      ['retries', 5],
       ['p99', 9],
       ['late', 6],
     ]);
@@ -71,7 +71,7 @@ export async function rolling(args) {
     };
     await run('before', () => sleep(flags.seconds * 1000));
     for (let round = 1; round <= flags.rounds; round += 1) {
-      for (const node of cluster.nodes) await run(`${node.nodeId} again`, () => startAgain(cluster, node));
+      for (const node of cluster.nodes) await run(`restart ${node.nodeId}`, () => startAgain(cluster, node));
     }
     await load.stop();
     const verdict = await load.verify(urls);
@@ -99,10 +99,10 @@ async function startAgain(cluster, node) {
 function summarize(phases, verdict) {
   const restarts = phases.slice(1);
   const sum = (outcome) => restarts.reduce((total, { counts }) => total + counts[outcome], 0);
-  console.log(`\nrestarts, one node after the other:`);
+  console.log(`\nrolling restart:`);
   const summary = new Bars();
-  summary.check('longest gap of a partition', Math.max(...restarts.map(({ gapMs }) => gapMs)), bars.gapMs, ' ms');
-  summary.check('writes that failed', sum('not_applied'), bars.failed);
+  summary.check('longest write gap', Math.max(...restarts.map(({ gapMs }) => gapMs)), bars.gapMs, ' ms');
+  summary.check('failed writes', sum('not_applied'), bars.failed);
   summary.check('writes of unknown outcome', sum('unknown'), bars.unknown);
   checkVerdict(summary, verdict);
   printSamples(restarts);

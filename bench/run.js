@@ -1,4 +1,5 @@
-/** `npm run bench [-- NAME [flags]]`: see README.md for what each measures and how to read it. */
+/** Entry point of `npm run bench`. docs/benchmarks.md explains the method and the results. */
+import { readFileSync } from 'node:fs';
 import { constants } from 'node:os';
 
 const [first, ...rest] = process.argv.slice(2);
@@ -39,9 +40,30 @@ const benches = {
   },
 };
 
-if (Object.hasOwn(benches, name)) {
-  await benches[name]();
-} else {
-  console.error(`there is no bench "${name}": ${Object.keys(benches).join(', ')}`);
+/** A benchmark's help text is the comment at the top of its file. The first line is its summary. */
+function helpOf(benchmark) {
+  const source = readFileSync(new URL(`${benchmark}.js`, import.meta.url), 'utf8');
+  return source
+    .slice('/**'.length, source.indexOf('*/'))
+    .replace(/^ \* ?/gm, '')
+    .trim();
+}
+
+function overview() {
+  return [
+    'Usage: npm run bench -- [NAME] [flags]',
+    '',
+    ...Object.keys(benches).map((each) => `  ${each.padEnd(15)}${helpOf(each).split('\n')[0]}`),
+    '',
+    'NAME defaults to compare. Use NAME --help to list its flags.',
+  ].join('\n');
+}
+
+if (!Object.hasOwn(benches, name)) {
+  console.error(`Unknown benchmark "${name}". Choose one of: ${Object.keys(benches).join(', ')}`);
   process.exitCode = 2;
+} else if (args.includes('--help') || args.includes('-h')) {
+  console.log(named ? helpOf(name) : overview());
+} else {
+  await benches[name]();
 }

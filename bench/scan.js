@@ -1,13 +1,12 @@
 /**
- * A scan of everything, page by page through one node: how long pages take, and what memory it takes that node.
+ * Measures page latency and memory for a full scan through one node under write load.
  *
- *   npm run bench -- scan [--keys 1000000] [--value-bytes 100] [--page 1000] [--rate 500] [--seconds 20] [--first-pages 50]
- *                         [--cold-pages 30] [--stream] [--partitions 12] [--settings JSON] [--out FILE]
+ *   npm run bench -- scan [--keys 1000000] [--value-bytes 100] [--page 1000] [--rate 500] [--seconds 20]
+ *       [--first-pages 50] [--cold-pages 30] [--stream] [--partitions 12] [--settings JSON] [--out FILE]
  *
- * Meanwhile other keys are put at a fixed rate to all partitions. `--seconds` of that alone come first: memory is compared with them.
- * Then `--first-pages` scans are begun one after the other, and ended behind their first page; before them `--cold-pages`, which are told
- * apart: the first that a process ever answers run code that was not compiled yet. Then one goes through all keys, which are
- * counted. `--stream` reads it as one answer of lines instead.
+ * Puts first run alone for --seconds as a baseline. Then --cold-pages first pages are read while V8 is still
+ * compiling, followed by --first-pages warm ones and one scan of all keys. --stream reads the full scan as a single
+ * NDJSON response.
  */
 import http from 'node:http';
 import { loadKeys } from './lib/loader.js';
@@ -71,7 +70,7 @@ export async function scan(args) {
     const read = flags.stream ? readLines : readPages;
     const whole = await watched(() => read(agent, node, flags));
     const found = whole.result.count;
-    if (found !== flags.keys) throw new Error(`the scan gave ${found} keys of ${flags.keys}`);
+    if (found !== flags.keys) throw new Error(`the scan returned ${found} keys, expected ${flags.keys}`);
     const summary = {
       coldPageMs: { median: median(cold.result), worst: Math.max(...cold.result) },
       firstPageMs: { median: median(firsts.result), worst: Math.max(...firsts.result) },
@@ -121,7 +120,7 @@ async function readPages(agent, node, { page }) {
 
 async function readPage(agent, { url }, query) {
   const answer = await send(agent, 'GET', `${url}/v1/kv?${query}`);
-  if (answer.status !== 200) throw new Error(`the scan was answered ${answer.status}: ${answer.body}`);
+  if (answer.status !== 200) throw new Error(`the scan failed with status ${answer.status}: ${answer.body}`);
   return JSON.parse(answer.body);
 }
 
@@ -145,27 +144,25 @@ async function readLines(agent, { url }) {
       }
     }
   }
-  if (ended?.end !== true) throw new Error(`the answer ended with ${JSON.stringify(ended)}`);
+  if (ended?.end !== true) throw new Error(`the scan stream ended unexpectedly with ${JSON.stringify(ended)}`);
   return { count };
 }
 
 function inOrder(last, key) {
-  if (key <= last) throw new Error(`${key} came behind ${last}`);
+  if (key <= last) throw new Error(`keys out of order: ${key} came after ${last}`);
   return key;
 }
 
 function printSummary({ coldPageMs, firstPageMs, wholeSeconds, pageMs, grownMiB, p99Ms }, flags) {
-  const within = (value, bar) => `(${value < bar ? 'within' : 'BEYOND'} ${bar})`;
+  const within = (value, bar) => `(${value < bar ? 'ok, limit' : 'MISSED, limit'} ${bar})`;
   const pages =
-    pageMs === undefined
-      ? ''
-      : `, a page ${pageMs.median.toFixed(1)} ms in the median, worst ${pageMs.worst.toFixed(0)}`;
+    pageMs === undefined ? '' : `, median page ${pageMs.median.toFixed(1)} ms, worst ${pageMs.worst.toFixed(0)}`;
   console.log(
-    `\nthe node's first ${flags['cold-pages']} pages of ${flags.page} ever: median ${coldPageMs.median.toFixed(1)} ms, worst ${coldPageMs.worst.toFixed(1)} ms\n` +
+    `\n${flags['cold-pages']} cold pages of ${flags.page} keys: median ${coldPageMs.median.toFixed(1)} ms, worst ${coldPageMs.worst.toFixed(1)} ms\n` +
       `first page of ${flags.page}: median ${firstPageMs.median.toFixed(1)} ms ${within(firstPageMs.median, bars.firstPageMs)}, ` +
       `worst of ${flags['first-pages']} ${firstPageMs.worst.toFixed(1)} ms ${within(firstPageMs.worst, bars.firstPageMs)}\n` +
       `all ${flags.keys}: ${wholeSeconds.toFixed(1)} s, ${Math.round(flags.keys / wholeSeconds)} keys/s${pages}\n` +
-      `  memory of the node asked  ${grownMiB.toFixed(0)} MiB more than under the puts alone ${within(grownMiB, bars.grownMiB)}\n` +
+      `  memory of the scanning node  ${grownMiB.toFixed(0)} MiB above baseline ${within(grownMiB, bars.grownMiB)}\n` +
       `  p99 of the puts  ${p99Ms.alone.toFixed(1)} ms alone, ${p99Ms.whole.toFixed(1)} ms during the scan`,
   );
 }

@@ -1,14 +1,12 @@
 /**
- * What it costs the others when a node comes back that needs snapshots.
+ * Measures write latency and memory while a returning node catches up from snapshots.
  *
  *   npm run bench -- snapshot [--gib 1] [--value-bytes 4096] [--state-mib 64] [--rate 500] [--seconds 20]
- *                             [--partitions 12] [--settings JSON] [--out FILE]
+ *       [--partitions 12] [--settings JSON] [--out FILE]
  *
- * Three nodes that hold `--state-mib` of keys; the one that leads least is killed. Then `--gib` of values are written over the
- * same keys, so the state stays bounded and the log goes far beyond what is kept. The node is started again. Meanwhile, and for `--seconds`
- * before the kill, before the start, and after the node has caught up, other keys are put at a fixed rate; latency counts
- * from when a put was to be sent. Memory is the highest of a phase: a node's own, and beside it the pages of files that it
- * has mapped, which the kernel may take back.
+ * Three nodes hold --state-mib of data. One is killed, --gib of values overwrite the same keys so that the logs are
+ * compacted, and the node restarts. Other keys are written at a fixed rate in each measured phase. Latency counts from
+ * the scheduled send time. Memory is the peak of each phase, shown as anonymous + file-mapped.
  */
 import {
   LeaderMap,
@@ -119,7 +117,7 @@ function printSummary(summary) {
   const perNode = (extra) => Object.entries(extra).map(([nodeId, mib]) => `${nodeId} ${mib.toFixed(0)} MiB`);
   console.log(
     `\n${victim} had caught up ${(caughtUpMs / 1000).toFixed(1)} s after its start\n` +
-      `  p99 during it  ${p99Ratio.toFixed(2)} times that of three nodes, ` +
+      `  catch-up p99   ${p99Ratio.toFixed(2)} times that of three nodes, ` +
       `${p99RatioToTwoNodes.toFixed(2)} times that of two; after it ${p99RatioAfter.toFixed(2)} times\n` +
       `  extra memory   ${perNode(summary.extraMiB).join(', ')}; mapped files ${perNode(summary.extraMappedMiB).join(', ')}\n` +
       `  elections      ${elections}`,

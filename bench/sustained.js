@@ -1,12 +1,13 @@
 /**
- * Whether a cluster that holds much keeps up a high rate of writes, and what becomes of latency, memory and disk meanwhile.
+ * Measures latency, memory and disk use under sustained writes to a large data set.
  *
- *   npm run bench -- sustained [--minutes 10] [--keys 5000000] [--share 0.7] [--value-bytes 256] [--connections 256]
- *                              [--balance-seconds 300] [--peak-seconds 60] [--partitions 12] [--settings JSON] [--out FILE]
+ *   npm run bench -- sustained [--minutes 10] [--keys 5000000] [--share 0.7] [--value-bytes 256]
+ *       [--connections 256] [--balance-seconds 300] [--peak-seconds 60] [--partitions 12] [--settings JSON]
+ *       [--out FILE]
  *
- * Stores the keys, waits until the nodes are at rest, and finds how many puts a second they take at most: what they begin with is a loan, as each put is
- * merged into the database's levels later, so that they first take as many as they can for `--balance-seconds`. Then puts come at `--share` of that rate, to
- * random ones of all keys, each to its leader, whatever the answers take. At the end a node is killed and started again.
+ * Loads the keys, writes at full speed for --balance-seconds so that compaction reaches a steady state, then measures
+ * peak throughput. An open loop then writes random keys at --share of the peak. Finally one node is killed and
+ * restarted.
  */
 import { join } from 'node:path';
 import { build } from 'hdr-histogram-js';
@@ -51,12 +52,12 @@ export async function sustained(args) {
     const first = await load.closedLoop(flags['balance-seconds']);
     console.log(`${(first.puts / first.seconds).toFixed(0)} puts/s in the first ${flags['balance-seconds']} s`);
     const peak = await load.closedLoop(flags['peak-seconds']);
-    if (Object.keys(peak.failed).length > 0) console.log(`not done, by status: ${JSON.stringify(peak.failed)}`);
+    if (Object.keys(peak.failed).length > 0) console.log(`failed, by status: ${JSON.stringify(peak.failed)}`);
     const peakPerSecond = peak.puts / peak.seconds;
     const rate = Math.round(peakPerSecond * flags.share);
     const generatorMicros = (peak.cpuMicros / peak.puts).toFixed(1);
     console.log(
-      `at most ${peakPerSecond.toFixed(0)} puts/s with ${connections} connections (generator: ${generatorMicros} µs each)`,
+      `peak: ${peakPerSecond.toFixed(0)} puts/s with ${connections} connections (generator: ${generatorMicros} µs each)`,
     );
     const slices = await putSteadily({
       cluster,
@@ -87,7 +88,7 @@ async function fill({ cluster, pids, keys, valueBytes }) {
   const rest = (performance.now() - startedAt) / 1000;
   await evenOutLeaders(cluster);
   console.log(
-    `${keys} keys stored in ${seconds.toFixed(0)} s, ${Math.round(keys / seconds)}/s; at rest ${rest.toFixed(0)} s later`,
+    `${keys} keys stored in ${seconds.toFixed(0)} s, ${Math.round(keys / seconds)}/s; idle ${rest.toFixed(0)} s later`,
   );
 }
 
@@ -104,7 +105,7 @@ async function putSteadily({ cluster, load, rate, minutes: length, bytes }) {
       ['written', 7],
       ['disk', 8],
       ['cpu µs/put'],
-      ['stolen'],
+      ['steal'],
     ],
     `${rate} puts/s`,
   );
@@ -128,7 +129,7 @@ async function putSteadily({ cluster, load, rate, minutes: length, bytes }) {
       const minutes = minutesOf(slices);
       const { notDone } = minutes.at(-1);
       table.row(rowOf(minutes.length, minutes.at(-1)));
-      if (countOf(notDone) > 0) console.log(`  not done, by status (0: connection lost): ${JSON.stringify(notDone)}`);
+      if (countOf(notDone) > 0) console.log(`  failed, by status (0: connection lost): ${JSON.stringify(notDone)}`);
     }
   };
   try {
@@ -230,9 +231,9 @@ async function reviveOne({ cluster, keys }) {
 function judge(minutes, restart) {
   const summary = new Bars();
   const most = (of) => Math.max(...minutes.map(of));
-  summary.check("last minute's p99, to the first's", minutes.at(-1).p99Ms / minutes[0].p99Ms, bars.p99Times);
+  summary.check('p99 of the last minute relative to the first', minutes.at(-1).p99Ms / minutes[0].p99Ms, bars.p99Times);
   summary.check(
-    'puts not answered with 2xx',
+    'puts without a 2xx response',
     minutes.reduce((sum, { notDone }) => sum + countOf(notDone), 0),
     bars.notDone,
   );
@@ -243,8 +244,8 @@ function judge(minutes, restart) {
     ' ms',
   );
   const own = most(({ memoryMiB }) => Math.max(...Object.values(memoryMiB).map((node) => node.own)));
-  summary.check("a node's own memory", own, bars.memoryMiB, ' MiB');
-  summary.check('killed and started: every partition read after', restart.everyPartitionMs, bars.restartMs, ' ms');
+  summary.check('peak anonymous memory per node', own, bars.memoryMiB, ' MiB');
+  summary.check('time to read every partition after a restart', restart.everyPartitionMs, bars.restartMs, ' ms');
   return summary;
 }
 
@@ -264,7 +265,7 @@ function pageOf({ rate, peakPerSecond, slices }, { keys, 'value-bytes': valueByt
     });
   const nodes = Object.keys(slices[0].memoryMiB);
   const note =
-    `${rate.toLocaleString('en')} puts a second, ${Math.round((100 * rate) / peakPerSecond)} % of the most that was possible, to random ones of ` +
+    `${rate.toLocaleString('en')} puts a second, ${Math.round((100 * rate) / peakPerSecond)}% of peak throughput, spread randomly over ` +
     `${keys.toLocaleString('en')} keys with values of ${valueBytes} bytes. A point is ${sliceSeconds} seconds.`;
   return {
     title: 'Sustained writes',
@@ -272,21 +273,21 @@ function pageOf({ rate, peakPerSecond, slices }, { keys, 'value-bytes': valueByt
       {
         note,
         plots: [
-          plot('Latency', 'ms, from when a put was due', [
+          plot('Latency', 'ms from the scheduled send time', [
             ['median', (slice) => slice.p50Ms],
             ['p99', (slice) => slice.p99Ms],
             ['p99.9', (slice) => slice.p999Ms],
           ]),
-          plot('Longest pause', 'ms in which no put was answered', [['pause', (slice) => slice.pauseMsMax]]),
-          plot('Memory', 'MiB; line: own, dashes: mapped files', [
+          plot('Longest pause', 'ms without a response', [['pause', (slice) => slice.pauseMsMax]]),
+          plot('Memory', 'MiB; line: anonymous, dashes: mapped files', [
             ...nodes.map((name) => [name, (slice) => slice.memoryMiB[name].own]),
             ...nodes.map((name) => [name, (slice) => slice.memoryMiB[name].mapped, 'mapped']),
           ]),
-          plot('Written to disk', 'times the bytes of keys and values put, all nodes', [
+          plot('Write amplification', 'bytes written per byte of keys and values, all nodes', [
             ['written', (slice) => slice.writtenTimes],
           ]),
           plot('Size on disk', 'GiB, the largest node', [['size', (slice) => slice.diskGiB]]),
-          plot('Processor time', 'µs for each put, all nodes', [['time', (slice) => slice.cpuMicrosPerPut]]),
+          plot('CPU time', 'µs per put, all nodes', [['time', (slice) => slice.cpuMicrosPerPut]]),
         ],
       },
     ],

@@ -1,10 +1,11 @@
 /**
- * Puts of large values through a cluster, against LevelDB alone that writes the same to the same disk.
+ * Compares puts of large values through a cluster with standalone LevelDB on the same disk.
  *
- *   npm run bench -- values [--value-bytes 262144] [--seconds 20] [--turns 2] [--connections 32] [--keys 1000] [--settings JSON] [--out FILE]
+ *   npm run bench -- values [--value-bytes 262144] [--seconds 20] [--turns 2] [--connections 32] [--keys 1000]
+ *       [--settings JSON] [--out FILE]
  *
- * LevelDB writes log entries and values to two databases, in three processes at once, as a cluster has three copies (lib/raw-copy.js). The two take turns,
- * A B A B, each when both are at rest; the ratio is of the medians.
+ * The baseline runs three processes, one per replica, each writing log entries and values to two databases. Cluster
+ * and baseline take turns, each starting when both are idle. The result is the ratio of the medians.
  */
 import { mkdirSync } from 'node:fs';
 import { join } from 'node:path';
@@ -65,7 +66,7 @@ export async function values(args) {
     const of = (target) => median(runs.filter((run) => run.target === target).map(({ perSecond }) => perSecond));
     const summary = new Bars();
     console.log('');
-    summary.least("the cluster's puts, to those of LevelDB alone", of('cluster') / of('leveldb'), shareMin);
+    summary.least('throughput relative to standalone LevelDB', of('cluster') / of('leveldb'), shareMin);
     writeReport(flags, { runs, summary: summary.results }, pageOf(runs, flags));
     if (!summary.kept) process.exitCode = 1;
   } finally {
@@ -150,10 +151,10 @@ function pageOf(runs, { 'value-bytes': valueBytes }) {
     title: `Values of ${readable(valueBytes / 1024)} KiB`,
     sections: [
       {
-        note: 'A three-node cluster, and LevelDB alone that writes the same log entries and values three times, to the same disk.',
+        note: 'A three-node cluster and standalone LevelDB, each writing three copies to the same disk.',
         plots: [
-          plot('Throughput', 'MiB of values a second; more is better', 'mibPerSecond'),
-          plot('Processor time', 'µs for each put, all processes; less is better', 'cpuMicrosPerPut'),
+          plot('Throughput', 'MiB of values a second; higher is better', 'mibPerSecond'),
+          plot('CPU time', 'µs per put, all processes; lower is better', 'cpuMicrosPerPut'),
         ],
       },
     ],

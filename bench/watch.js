@@ -1,13 +1,12 @@
 /**
- * Whether watchers hear of everything, once and in order, while leaders are killed; and what watchers cost that hear of nothing.
+ * Checks watch delivery while leaders are killed, and measures the memory of idle watchers.
  *
- *   npm run bench -- watch [--rate 500] [--seconds 60] [--kill-every 2] [--watchers 6] [--idle-watchers 1000] [--partitions 12] [--settings JSON] [--out FILE]
+ *   npm run bench -- watch [--rate 500] [--seconds 60] [--kill-every 2] [--watchers 6] [--idle-watchers 1000]
+ *       [--partitions 12] [--settings JSON] [--out FILE]
  *
- * Writers put new keys at a fixed rate through the client library, one in ten with two seconds to live, and delete one in ten of what they
- * have put. The watchers watch through the client library as well, each beginning at another node, so that some hang on the node that is
- * killed. In the end each of them has to have been told of every acknowledged write exactly once, of each key in the order of its revisions, and of every
- * expiry. Then `--idle-watchers` watches are opened at one node, warmed up by writes, of which no key changes: what that adds to its own memory is
- * the figure.
+ * Writers put new keys at a fixed rate; one in ten expires after two seconds and one in ten is deleted. Watchers are
+ * spread over the nodes. Each must receive every acknowledged write and every expiry exactly once, in revision order
+ * per key. Then --idle-watchers watches are opened on one node and the growth of its anonymous memory is reported.
  */
 import http from 'node:http';
 import { connect, FlotillaError } from '../dist/client/connect.js';
@@ -60,16 +59,16 @@ export async function watch(args) {
     await untilTold(watchers, writes);
     const wrong = watchers.flatMap((watcher, at) => watcher.wrong(writes).map((what) => `watcher ${at}: ${what}`));
     console.log(
-      `${writes.made.length} writes acknowledged in ${flags.seconds} s, ${writes.expiring.size} of them to expire, ${killer.kills} kills\n` +
-        `each of ${watchers.length} watchers was told of ${watchers.map(({ told }) => told.length).join(', ')} changes`,
+      `${writes.made.length} writes acknowledged in ${flags.seconds} s, ${writes.expiring.size} with a TTL, ${killer.kills} kills\n` +
+        `${watchers.length} watchers received ${watchers.map(({ told }) => told.length).join(', ')} changes`,
     );
     for (const what of wrong.slice(0, 20)) console.log(`  WRONG: ${what}`);
-    summary.check('changes that are missing, doubled or out of order', wrong.length, bars.wrong);
+    summary.check('missing, duplicate or out-of-order events', wrong.length, bars.wrong);
     for (const watcher of watchers) await watcher.stop();
     if (flags['idle-watchers'] > 0) {
       await keepBusy(store);
       const mib = await idleMiB(cluster.nodes[0], flags['idle-watchers']);
-      summary.check(`${flags['idle-watchers']} idle watchers cost their node`, mib, bars.idleMiB, ' MiB');
+      summary.check(`memory for ${flags['idle-watchers']} idle watchers`, mib, bars.idleMiB, ' MiB');
     }
     writeReport(flags, { summary: summary.results, kills: killer.kills, writes: writes.made.length });
     if (!summary.kept) process.exitCode = 1;
@@ -179,12 +178,12 @@ class Watcher {
       if ((newest.get(key) ?? 0) >= Number(revision)) wrong.push(`${one} comes after revision ${newest.get(key)}`);
       newest.set(key, Number(revision));
     }
-    for (const [one, count] of times) if (count > 1) wrong.push(`${one} was told ${count} times`);
-    for (const one of made) if (!times.has(one)) wrong.push(`${one} was not told`);
+    for (const [one, count] of times) if (count > 1) wrong.push(`${one} was delivered ${count} times`);
+    for (const one of made) if (!times.has(one)) wrong.push(`${one} was not delivered`);
     const expired = this.told.filter((one) => one.startsWith('expire ')).map((one) => one.split(' ')[1]);
     for (const key of expiring) {
       const count = expired.filter((one) => one === key).length;
-      if (count !== 1) wrong.push(`that ${key} expired was told ${count} times`);
+      if (count !== 1) wrong.push(`the expiry of ${key} was delivered ${count} times`);
     }
     return wrong;
   }
@@ -215,7 +214,7 @@ async function idleMiB(node, count) {
   const open = () =>
     new Promise((resolve, reject) => {
       const request = http.get(`${node.url}/v1/watch?prefix=idle/`, { agent }, (response) => {
-        if (response.statusCode !== 200) reject(new Error(`a watch was answered ${response.statusCode}`));
+        if (response.statusCode !== 200) reject(new Error(`a watch failed with status ${response.statusCode}`));
         response.resume();
         resolve(response);
       });

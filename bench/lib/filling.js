@@ -59,7 +59,7 @@ async function store(agent, { url, keys, valueBytes }) {
     const answer = await attempt(agent, 'POST', `${url}/v1/batch`, { body, headers });
     // A batch is answered with 200 whatever became of its operations.
     if (answer.status === 200 && !/"status":[45]/.test(answer.body)) return;
-    if (performance.now() > until) throw new Error(`keys can't be stored: ${answer.body ?? answer.error.message}`);
+    if (performance.now() > until) throw new Error(`failed to load keys: ${answer.body ?? answer.error.message}`);
     await sleep(pauseMs);
   }
 }

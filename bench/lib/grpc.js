@@ -1,4 +1,4 @@
-/** Puts into etcd by gRPC, made by etcd's own load generator `benchmark` (bench/README.md says how to build it). */
+/** Puts into etcd by gRPC, made by etcd's own load generator `benchmark` (docs/benchmarks.md says how to build it). */
 import { spawnSync } from 'node:child_process';
 import { once } from 'node:events';
 import { spawnTied } from './processes.js';
@@ -19,7 +19,8 @@ export function grpcBenchmarkAvailable(program) {
  */
 export async function runGrpcBenchmark(program, { servers: [{ url, keys }], ...run }) {
   const { operation, connections, seconds, valueBytes, onBegin } = run;
-  if (operation !== 'put') throw new Error(`by gRPC only puts are measured, not "${operation}"`);
+  if (operation !== 'put')
+    throw new Error(`the gRPC comparison does not support "${operation}": pass --operations put`);
   const put = async (total) => {
     const clients = ['--clients', connections, '--conns', Math.min(connections, connectionsMax)];
     const puts = ['--key-size', keys[0].length, '--val-size', valueBytes, '--key-space-size', keys.length];
@@ -35,7 +36,7 @@ async function outputOf(program, args) {
   let output = '';
   child.stdout.on('data', (chunk) => (output += chunk));
   const [code] = await once(child, 'close');
-  if (code !== 0) throw new Error(`${program} ended with ${code}: ${output}`);
+  if (code !== 0) throw new Error(`${program} exited with code ${code}: ${output}`);
   return output;
 }
 
@@ -43,7 +44,7 @@ async function outputOf(program, args) {
 function resultOf(output) {
   const number = (pattern) => {
     const found = pattern.exec(output);
-    if (found === null) throw new Error(`this is no report of etcd's benchmark: ${output}`);
+    if (found === null) throw new Error(`cannot parse the output of etcd's benchmark tool: ${output}`);
     return Number(found[1]);
   };
   const seconds = number(/Total:\s+([\d.]+) secs/);

@@ -27,7 +27,7 @@ export class Helper {
   /** The next message. Rejects when the process has ended. */
   async answer() {
     const { value, done } = await this.#messages.next();
-    if (done) throw new Error(`a process of the bench ended: ${this.#child.spawnargs.join(' ')}`);
+    if (done) throw new Error(`a benchmark subprocess exited early: ${this.#child.spawnargs.join(' ')}`);
     return value[0];
   }
 

@@ -47,7 +47,7 @@ class LoadRun {
       const now = performance.now();
       if (this.#acknowledged > before) [before, since] = [this.#acknowledged, now];
       else if (now - since > silenceMaxMs) {
-        throw new Error(`${this.#acknowledged} of ${count} puts are acknowledged, and none for ${silenceMaxMs} ms`);
+        throw new Error(`loading stalled for ${silenceMaxMs} ms after ${this.#acknowledged} of ${count} puts`);
       }
     }
     return { seconds: (performance.now() - startedAt) / 1000, again: this.#again };

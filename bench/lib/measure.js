@@ -17,10 +17,10 @@ export async function measure({ name, target, load: servers, dialect, makeLoad =
   const cpu = cpuSeconds(target.pids()) - cpuBefore;
   const cores = (cpu * 1000) / (performance.now() - begunAt);
   const failures = Object.entries(errors).filter(([, count]) => count > 0);
-  if (failures.length > 0) throw new VoidRun(`void run of ${name}: ${JSON.stringify(Object.fromEntries(failures))}`);
-  if ((await target.leadership()) !== leadership) throw new VoidRun(`void run: a leadership of ${name} moved`);
+  if (failures.length > 0) throw new VoidRun(`invalid run of ${name}: ${JSON.stringify(Object.fromEntries(failures))}`);
+  if ((await target.leadership()) !== leadership) throw new VoidRun(`invalid run of ${name}: a leader changed`);
   const redirected = (await target.redirects()) - redirects;
-  if (redirected > 0) throw new VoidRun(`void run of ${name}: ${redirected} requests were redirected`);
+  if (redirected > 0) throw new VoidRun(`invalid run of ${name}: ${redirected} requests were redirected`);
   const operations = requests * (run.operation === 'batch' ? run.batchSize : 1);
   const at = (share) => percentile(histogram, share) / 1000;
   return {

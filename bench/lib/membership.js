@@ -9,12 +9,12 @@ const restMs = 1000;
 
 /** One answer to a GET, from the first running node that has one. Throws when none has. */
 export async function readCluster(cluster, path) {
-  let reason = 'no node runs';
+  let reason = 'no node is running';
   for (const node of cluster.nodes.filter(({ state }) => state === 'running')) {
     try {
       const answer = await cluster.request('GET', path, { node, timeoutMs: requestTimeoutMs });
       if (answer.status === 200) return answer.json();
-      reason = `${node.nodeId} answered ${answer.status}: ${answer.text()}`;
+      reason = `${node.nodeId} returned ${answer.status}: ${answer.text()}`;
     } catch (error) {
       reason = `${node.nodeId}: ${error.message}`;
     }
@@ -30,7 +30,7 @@ export async function changeCluster(cluster, method, path, { not, timeoutMs = 30
     const answer = await cluster.request(method, path, { node, timeoutMs: requestTimeoutMs });
     if (answer.status === 200 || answer.status === 202) return answer.json().plan;
     if (answer.status < 500 || performance.now() > until) {
-      throw new Error(`${method} ${path} answered ${answer.status}: ${answer.text()}`);
+      throw new Error(`${method} ${path} returned ${answer.status}: ${answer.text()}`);
     }
     await sleep(pollMs);
   }
@@ -46,7 +46,7 @@ export async function evenOutLeaders(cluster, { timeoutMs = 60_000 } = {}) {
     const counts = [...led.values()];
     if (Math.max(...counts) - Math.min(...counts) <= 1) return;
     if (performance.now() > until)
-      throw new Error(`leaderships are not even after ${timeoutMs} ms: ${counts.join(', ')}`);
+      throw new Error(`leaders are still unbalanced after ${timeoutMs} ms: ${counts.join(', ')}`);
     await sleep(pollMs);
   }
 }
@@ -107,7 +107,7 @@ export class Moves {
         const members = nodes.map(({ nodeId, state, replicas }) => `${nodeId} ${state}, ${replicas} replicas`);
         const bad = partitions.filter(({ replicas }) => replicas.some(({ state }) => state !== 'ok'));
         throw new Error(
-          `not at rest after ${timeoutMs} ms: ${members.join('; ')}; operations ${JSON.stringify(operations)}; ` +
+          `the cluster has not settled after ${timeoutMs} ms: ${members.join('; ')}; operations ${JSON.stringify(operations)}; ` +
             `partitions ${JSON.stringify(bad)}`,
         );
       }

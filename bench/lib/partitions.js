@@ -11,12 +11,12 @@ const pollMs = 50;
  */
 export async function readPartitions(cluster, { not } = {}) {
   let best;
-  let reason = 'no node runs';
+  let reason = 'no node is running';
   for (const node of cluster.nodes) {
     if (node.state !== 'running' || node === not) continue;
     try {
       const answer = await cluster.request('GET', '/v1/cluster/partitions', { node, timeoutMs: requestTimeoutMs });
-      if (answer.status !== 200) throw new Error(`${node.nodeId} answered ${answer.status}: ${answer.text()}`);
+      if (answer.status !== 200) throw new Error(`${node.nodeId} returned ${answer.status}: ${answer.text()}`);
       const partitions = answer.json().toSorted((a, b) => a.range[0] - b.range[0]);
       const led = partitions.filter(({ leader }) => leader !== null).length;
       if (led === partitions.length) return partitions;
@@ -25,7 +25,7 @@ export async function readPartitions(cluster, { not } = {}) {
       reason = error.message;
     }
   }
-  if (best === undefined) throw new Error(`no node tells the state of its partitions: ${reason}`);
+  if (best === undefined) throw new Error(`cannot get the partition status from any node: ${reason}`);
   return best.partitions;
 }
 

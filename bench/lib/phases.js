@@ -19,7 +19,7 @@ export class Phases {
       ['p50', 9],
       ['p99', 9],
       ['worst', 9],
-      ['again', 5],
+      ['retries', 5],
       ['failed'],
       ...cluster.nodes.map(({ nodeId }) => [`${nodeId} peak`, 13]),
     ]);

@@ -40,7 +40,7 @@ export async function waitAtRest(pids, timeoutMs = 120_000) {
     const percent = ((cpuSeconds(pids) - before) * 100_000) / (performance.now() - startedAt);
     if (percent < restPercent) return;
     if (performance.now() > until)
-      throw new Error(`the nodes still take ${percent.toFixed(0)} % of a core after ${timeoutMs} ms`);
+      throw new Error(`the nodes still use ${percent.toFixed(0)}% of a core after ${timeoutMs} ms`);
   }
 }
 

@@ -20,7 +20,7 @@ export function parseFlags(args, defaults) {
   for (const [name, value] of Object.entries(defaults)) {
     if (typeof value !== 'number') continue;
     flags[name] = Number(values[name]);
-    if (!Number.isFinite(flags[name])) throw new Error(`--${name} takes a number, not "${values[name]}"`);
+    if (!Number.isFinite(flags[name])) throw new Error(`--${name} must be a number, not "${values[name]}"`);
   }
   return flags;
 }
@@ -80,18 +80,24 @@ export class Bars {
 
   check(what, value, most, unit = '') {
     const kept = value <= most;
-    this.#note({ what, value, most, kept }, `${figure(value)}${unit} (${kept ? 'within' : 'BEYOND'} ${most}${unit})`);
+    this.#note(
+      { what, value, most, kept },
+      `${figure(value)}${unit} (${kept ? 'ok, limit' : 'MISSED, limit'} ${most}${unit})`,
+    );
   }
 
   /** Of a figure that is to be large. */
   least(what, value, least, unit = '') {
     const kept = value >= least;
-    this.#note({ what, value, least, kept }, `${figure(value)}${unit} (${kept ? 'above' : 'BELOW'} ${least}${unit})`);
+    this.#note(
+      { what, value, least, kept },
+      `${figure(value)}${unit} (${kept ? 'ok, minimum' : 'MISSED, minimum'} ${least}${unit})`,
+    );
   }
 
   #note(result, text) {
     if (this.results.length === 0) {
-      printed.push({ caption: 'Bars', columns: ['', 'measured'], numeric: [false, false], rows: this.#rows });
+      printed.push({ caption: 'Targets', columns: ['', 'measured'], numeric: [false, false], rows: this.#rows });
     }
     this.kept &&= result.kept;
     this.results.push(result);

@@ -28,7 +28,7 @@ export function attempt(agent, method, url, { body, headers, timeoutMs = 20_000 
         resolve({ type: 'answered', status: response.statusCode, headers: response.headers, body: text });
       });
     });
-    const timer = setTimeout(() => request.destroy(new Error(`no answer within ${timeoutMs} ms`)), timeoutMs);
+    const timer = setTimeout(() => request.destroy(new Error(`no response within ${timeoutMs} ms`)), timeoutMs);
     const fail = (error) => {
       clearTimeout(timer);
       resolve(connected ? { type: 'lost', error, reused: request.reusedSocket } : { type: 'refused', error });

@@ -53,7 +53,7 @@ async function readEach(agent, url, keys) {
 /** Resolves to when a read of `url` was first answered with 200. */
 async function firstRead(agent, url) {
   const until = performance.now() + readTimeoutMs;
-  let last = 'no answer';
+  let last = 'no response';
   while (performance.now() < until) {
     const result = await attempt(agent, 'GET', url);
     if (result.type === 'answered' && result.status === 200) return performance.now();

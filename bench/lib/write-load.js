@@ -133,8 +133,8 @@ export class WriteLoad {
 
 /** Of what `verify` resolved to: nothing that was acknowledged may be gone, and the history must be shown to be linearizable. */
 export function checkVerdict(bars, { acknowledged, lost, unread, history }) {
-  bars.check(`lost, of ${acknowledged} acknowledged`, lost.length, 0);
-  bars.check('keys that nobody answered for', unread.length, 0);
+  bars.check(`lost writes out of ${acknowledged} acknowledged`, lost.length, 0);
+  bars.check('keys that could not be read', unread.length, 0);
   const about = `${history.operations} operations on ${history.keys} keys`;
   bars.check(`not linearizable: ${about}`, history.type === 'linearizable' ? 0 : 1, 0);
   if (history.words !== undefined) console.log(`\nhistory: ${history.type}\n  ${history.words.join('\n  ')}`);

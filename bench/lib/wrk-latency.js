@@ -21,7 +21,7 @@ export function measuredLatency({ requests, durationUs, errors, latency }, conne
     .filter(([, count]) => count > 0);
   if (totalOf(measured) === answered) return measured;
   throw new Error(
-    `wrk has ${totalOf(measured)} latencies for ${answered} answers: it does not count as wrk 4.1 does. Use that, or --generator autocannon`,
+    `wrk has ${totalOf(measured)} latencies for ${answered} answers: its histogram differs from wrk 4.1's. Use wrk 4.1 or --generator autocannon`,
   );
 }
 

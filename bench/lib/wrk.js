@@ -27,13 +27,11 @@ const generators = {
 export function chooseGenerator(wanted) {
   if (wanted === 'wrk if there') {
     if (spawnSync('wrk', ['-v']).error === undefined) return 'wrk';
-    console.log(
-      'wrk is not on the path (Debian: apt-get install wrk): autocannon makes the load, and takes more of the processor\n',
-    );
+    console.log('wrk is not on the PATH (Debian: apt-get install wrk): using autocannon, which needs more CPU time\n');
     return 'autocannon';
   }
   if (Object.hasOwn(generators, wanted)) return wanted;
-  throw new Error(`--generator takes ${Object.keys(generators).join(' or ')}, not "${wanted}"`);
+  throw new Error(`--generator must be ${Object.keys(generators).join(' or ')}, not "${wanted}"`);
 }
 
 /**
@@ -84,7 +82,7 @@ async function runOne([command, args], { requests, output, begin }) {
   try {
     return JSON.parse(readFileSync(output, 'utf8'));
   } catch {
-    throw new Error(`${command} left no result (exit ${code}): ${said}`);
+    throw new Error(`${command} produced no result (exit ${code}): ${said}`);
   }
 }
 
