@@ -22,6 +22,8 @@ rmSync(`${directory}/bundle`, { recursive: true, force: true });
 const { output } = await build({
   input: `${directory}/main.js`,
   platform: 'node',
+  // The package's main entry is UMD, whose `require` calls a bundler cannot follow.
+  resolve: { alias: { 'jsonc-parser': 'jsonc-parser/lib/esm/main.js' } },
   transform: { inject: imported },
   external: (id) => externalPackages.includes(id) || externalCommands.test(id),
   output: { dir: directory, format: 'esm', entryFileNames: 'flotilla.js', chunkFileNames: 'bundle/[name].js' },

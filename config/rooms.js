@@ -57,7 +57,7 @@ export const rooms = {
   chaos: { values: ['testing', 'history', 'sim/random', 'transport', ...shared], packages: ['node:'] },
   cli: {
     values: ['client', 'api', 'testing', 'history', 'sim', 'chaos', 'recovery', ...shared],
-    packages: ['node:', 'commander', 'ajv'],
+    packages: ['node:', 'commander', 'ajv', 'jsonc-parser'],
   },
   /** The one room that may plant a bug. */
   sim: {

@@ -5,6 +5,7 @@ import { checkHistory, type CheckResult } from '../history/check.ts';
 import { describeViolation } from '../history/describe.ts';
 import { readHistory } from '../history/jsonl.ts';
 import { shortPath, usageExitCode } from './report.ts';
+import { decodeStream } from './text-encoding.ts';
 
 export interface CheckOptions {
   /** `-` for standard input. */
@@ -37,13 +38,14 @@ async function operationsOf(file: string, name: string): ReturnType<typeof readO
   } catch (error) {
     const { code, message } = error as NodeJS.ErrnoException;
     if (code === undefined) throw error;
+    // Replacing invalid bytes would make different values equal, and could hide a violation.
+    if (code === 'ERR_ENCODING_INVALID_ENCODED_DATA') return refuse(`${name}: invalid text encoding; save it as UTF-8`);
     return refuse(code === 'ENOENT' ? `${name}: there is no such file` : `${name}: ${message}`);
   }
 }
 
 async function readOperations(file: string, name: string): Promise<Parameters<typeof checkHistory>[0] | undefined> {
-  const text = file === '-' ? process.stdin.setEncoding('utf8') : createReadStream(file, 'utf8');
-  const read = await readHistory(text as AsyncIterable<string>);
+  const read = await readHistory(decodeStream(file === '-' ? process.stdin : createReadStream(file)));
   if (read.type === 'malformed') return refuse(`${name}, line ${read.line}: ${read.problem}`);
   // Taken for a pass, a recorder that recorded nothing would never be noticed.
   if (read.operations.length === 0) return refuse(`${name}: there is no operation in it`);

@@ -88,7 +88,7 @@ function dotted(instancePath: string): string {
 function expectation(path: string): string {
   const founderField = /^bootstrap\.nodes\[\d+\]\.(\w+)/.exec(path)?.[1];
   if (founderField !== undefined) return founderFields[founderField]?.expected ?? 'a known field';
-  const [first = '', second = ''] = path.split('.');
+  const [first = '', second = ''] = path.split(/[.[]/);
   return (configKeys.get(`${first}.${second}`) ?? configKeys.get(first))?.expected ?? `an object with ${path}'s keys`;
 }
 

@@ -40,9 +40,9 @@ export class Draft {
   /** One line for each: the key, what was expected, what was found and where. */
   problemLines(): string[] {
     // What follows from a wrong value is not a mistake of its own.
-    const own = this.#problems.filter(({ path }) => this.#sourceOf(path) !== 'derived');
+    const own = this.#problems.filter(({ path, source }) => (source ?? this.sourceOf(path)) !== 'derived');
     const shown = own.length > 0 ? own : this.#problems;
-    return shown.map((problem) => this.#describe(problem));
+    return shown.map((problem) => describeProblem(problem, problem.source ?? this.sourceOf(problem.path)));
   }
 
   settings(): Setting[] {
@@ -63,16 +63,15 @@ export class Draft {
     return result;
   }
 
-  #sourceOf(path: string): string | undefined {
+  sourceOf(path: string): string | undefined {
     return this.#values.get(path.replace(/\[.*$/, ''))?.source; // `bootstrap.nodes[0].peer` is within `bootstrap.nodes`.
   }
+}
 
-  #describe({ path, expected, found, source }: Problem): string {
-    const place = source ?? this.#sourceOf(path);
-    const subject = place === undefined ? path : `${path} (${place})`;
-    if (expected === undefined) return `${subject}: no such key, did you mean ${nearest(path)}?`;
-    return `${subject}: expected ${expected}, found ${found === undefined ? 'nothing' : shorten(JSON.stringify(found))}`;
-  }
+export function describeProblem({ path, expected, found, source }: Problem, place = source): string {
+  const subject = place === undefined ? path : `${path} (${place})`;
+  if (expected === undefined) return `${subject}: no such key, did you mean ${nearest(path)}?`;
+  return `${subject}: expected ${expected}, found ${found === undefined ? 'nothing' : shorten(JSON.stringify(found))}`;
 }
 
 function shorten(json: string): string {

@@ -14,8 +14,8 @@ export interface Section {
 
 /** One key: what `--set`, one environment variable and one line of `flotilla config` speak of. */
 export interface Leaf {
-  /** How the text of a flag or variable is read: `json` for lists and maps. */
-  readonly reads: 'text' | 'number' | 'boolean' | 'json';
+  /** How `readValue` converts the text of a flag or variable. */
+  readonly reads: 'text' | 'path' | 'choice' | 'number' | 'boolean' | 'list' | 'json';
   /** Completes "expected …" in an error. */
   readonly expected: string;
   /** What ajv checks. */
@@ -41,7 +41,7 @@ const milliseconds = (minimum: number, maximum: number): Leaf => whole(minimum, 
 const bytes = (minimum: number, maximum: number): Leaf => whole(minimum, maximum, 'bytes');
 const boolean: Leaf = { reads: 'boolean', expected: 'true or false', check: { type: 'boolean' } };
 const oneOf = (...values: readonly (string | number)[]): Leaf => ({
-  reads: typeof values[0] === 'number' ? 'number' : 'text',
+  reads: typeof values[0] === 'number' ? 'number' : 'choice',
   expected: `one of ${values.join(', ')}`,
   check: { enum: values },
 });
@@ -81,13 +81,13 @@ export const founderFields: Readonly<Record<string, Leaf>> = { nodeId, peer: hos
 export const configSchema: Section = section({
   nodeId,
   clusterName: text('1 to 64 of the characters A-Z a-z 0-9 . _ -', { pattern: nodeIdPattern }),
-  dataDir: text('a directory', { minLength: 1, maxLength: 4096 }),
+  dataDir: { ...text('a directory', { minLength: 1, maxLength: 4096 }), reads: 'path' },
   http: section({ host, port, advertise: httpUrl }),
   peer: section({ host, port, advertise: hostPort }),
   labels,
   bootstrap: section({ partitions: whole(1, 4096), replicationFactor: oneOf(1, 3, 5, 7), nodes: founders }),
   join: {
-    reads: 'json',
+    reads: 'list',
     expected: 'a list of URLs of members, like ["http://127.0.0.1:7001"]',
     check: { type: 'array', maxItems: 64, items: { type: 'string', pattern: plainHttpUrlPattern } },
   },

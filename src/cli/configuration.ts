@@ -1,13 +1,14 @@
 /**
- * A node's configuration, layer over layer: flags over environment over file over default. Every key remembers where its
- * value came from, so that an error names the place to mend and `flotilla config` can show it.
+ * Merges a node's configuration: flags override the environment, which overrides the file and then the defaults. Each
+ * setting records its source, for error messages and `flotilla config`.
  */
-import { readFileSync } from 'node:fs';
 import { defaults, type Config } from '../config.ts';
-import { checkKeys, checkTogether, type Problem } from './config-checks.ts';
+import { checkKeys, checkTogether } from './config-checks.ts';
 import { Draft, type Setting } from './config-draft.ts';
-import { configKeys, configSchema, environmentName, isSection, type Leaf } from './config-schema.ts';
-import { nearest } from './nearest-key.ts';
+import { readEnvironment, type Environment } from './config-environment.ts';
+import { readConfigFile } from './config-file.ts';
+import { configKeys, configSchema, environmentName, isSection } from './config-schema.ts';
+import { readValue } from './config-values.ts';
 
 /** One value given on the command line. */
 export interface Flag {
@@ -23,7 +24,7 @@ export interface ConfigurationInput {
   readonly file: string | undefined;
   /** A later flag wins over an earlier one. */
   readonly flags: readonly Flag[];
-  readonly environment: Readonly<Record<string, string | undefined>>;
+  readonly environment: Environment;
 }
 
 export type ConfigurationResult =
@@ -31,14 +32,11 @@ export type ConfigurationResult =
       readonly type: 'ok';
       readonly config: Config;
       readonly settings: readonly Setting[];
-      /** What the user should hear though nothing is wrong: one line each. */
+      /** Warnings that do not prevent a start, one line each. */
       readonly notices: readonly string[];
     }
   /** One line each: the key, what was expected, what was found and where. */
   | { readonly type: 'bad'; readonly problems: readonly string[] };
-
-/** Variables of the same family that are not configuration of a node. */
-const otherVariables = new Set(['FLOTILLA_SERVER']);
 
 const bootstrapKeys = [...configKeys.keys()].filter((path) => path.startsWith('bootstrap.'));
 
@@ -46,11 +44,14 @@ export function loadConfiguration(input: ConfigurationInput): ConfigurationResul
   const draft = new Draft();
   addDefaults(draft);
   if (input.file !== undefined && !addFile(draft, input.file)) return bad(draft);
-  addEnvironment(draft, input.environment);
+  const environment = readEnvironment(input.environment);
+  draft.notices.push(...environment.notices);
+  for (const [path, text] of environment.values) addValue(draft, { path, given: text, source: environmentName(path) });
   for (const flag of input.flags) addFlag(draft, flag);
   derive(draft, input.file);
+  refuseAccidentalStore(draft, environment.empty);
   const result = draft.toObject();
-  // It founds nothing: without this, each of bootstrap's keys would be missed.
+  // A joining node needs no bootstrap section, so its settings must not be reported as missing.
   if (draft.has('join') && !bootstrapKeys.some((path) => draft.has(path))) delete result['bootstrap'];
   for (const problem of checkKeys(result)) draft.add(problem);
   if (draft.hasProblems()) return bad(draft);
@@ -67,104 +68,71 @@ function addDefaults(draft: Draft): void {
   for (const path of configKeys.keys()) draft.set(path, valueAt(defaults, path), 'default');
 }
 
-/** False when there is nothing to go on with. */
+/** Returns false if the file could not be parsed. */
 function addFile(draft: Draft, file: string): boolean {
   const source = `file ${file}`;
-  let content: unknown;
-  try {
-    content = JSON.parse(readFileSync(file, 'utf8'));
-  } catch (error) {
-    draft.add({ path: 'config', expected: 'a readable JSON file', found: oneLine(error), source });
+  const read = readConfigFile(file);
+  if (read.type === 'bad') {
+    draft.add(read.problem);
     return false;
   }
-  if (!isPlainObject(content)) {
-    draft.add({ path: 'config', expected: 'a JSON object', found: content, source });
-    return false;
-  }
-  for (const [name, value] of Object.entries(content)) {
-    const schema = Object.hasOwn(configSchema.properties, name) ? configSchema.properties[name] : undefined;
-    if (schema === undefined) draft.add(unknownKey(name, source));
-    else if (!isSection(schema)) draft.set(name, value, source);
+  draft.notices.push(...read.notices);
+  for (const [name, value] of Object.entries(read.content)) {
+    if (name.includes('.') && configKeys.has(name)) {
+      const expected = `nested objects, like { "${name.replace('.', '": { "')}": ${JSON.stringify(value)} } }`;
+      draft.add({ path: name, expected, found: name, source });
+    } else if (!isSectionName(name)) addValue(draft, { path: name, given: value, source });
     else if (!isPlainObject(value)) draft.add({ path: name, expected: 'an object', found: value, source });
-    else {
-      for (const [key, inner] of Object.entries(value)) {
-        if (configKeys.has(`${name}.${key}`)) draft.set(`${name}.${key}`, inner, source);
-        else draft.add(unknownKey(`${name}.${key}`, source));
-      }
-    }
+    else for (const [key, given] of Object.entries(value)) addValue(draft, { path: `${name}.${key}`, given, source });
   }
   return true;
 }
 
-function unknownKey(path: string, source: string): Problem {
-  return { path, expected: undefined, found: undefined, source };
-}
-
-/**
- * An unknown variable is only pointed out: others name variables too (Kubernetes sets FLOTILLA_PORT for a service
- * called flotilla), and a node must not fail to start by that.
- */
-function addEnvironment(draft: Draft, environment: ConfigurationInput['environment']): void {
-  const known = new Set(otherVariables);
-  for (const [path, leaf] of configKeys) {
-    const name = environmentName(path);
-    known.add(name);
-    const given = environment[name];
-    if (given !== undefined) addText(draft, { path, leaf, text: given, source: name });
-  }
-  for (const name of Object.keys(environment)) {
-    if (name.startsWith('FLOTILLA_') && !known.has(name)) {
-      draft.notices.push(`environment variable ${name} means nothing here, did you mean ${nearest(name)}?`);
-    }
-  }
-}
-
 function addFlag(draft: Draft, { name, path, text }: Flag): void {
-  const leaf = configKeys.get(path);
-  if (leaf !== undefined) {
-    addText(draft, { path, leaf, text, source: name });
-    return;
-  }
   if (path.startsWith('labels.') && path !== 'labels.') {
     const before = draft.get('labels');
     draft.set('labels', { ...(isPlainObject(before) ? before : {}), [path.slice('labels.'.length)]: text }, name);
-    return;
-  }
-  draft.add(unknownKey(path, name));
+  } else if (isSectionName(path)) {
+    draft.add({ path, expected: `a setting in this section (${path}.<name>=<value>)`, found: text, source: name });
+  } else addValue(draft, { path, given: text, source: name });
 }
 
-interface TextValue {
+function isSectionName(name: string): boolean {
+  const schema = Object.hasOwn(configSchema.properties, name) ? configSchema.properties[name] : undefined;
+  return schema !== undefined && isSection(schema);
+}
+
+interface GivenValue {
   readonly path: string;
-  readonly leaf: Leaf;
-  readonly text: string;
+  readonly given: unknown;
   readonly source: string;
 }
 
-function addText(draft: Draft, { path, leaf, text, source }: TextValue): void {
-  const value = readText(leaf, text);
-  if (value === undefined) draft.add({ path, expected: leaf.expected, found: text, source });
-  else draft.set(path, value, source);
+function addValue(draft: Draft, { path, given, source }: GivenValue): void {
+  const leaf = configKeys.get(path);
+  if (leaf === undefined) return draft.add({ path, expected: undefined, found: undefined, source });
+  const value = typeof given === 'string' ? readValue(leaf, given) : given;
+  if (value === undefined) return draft.add({ path, expected: leaf.expected, found: given, source });
+  if (typeof value === 'string' && value !== value.trim()) {
+    draft.notices.push(`${path} ${JSON.stringify(value)} begins or ends with whitespace and is used as is (${source})`);
+  }
+  draft.set(path, value, source);
 }
 
-/** Undefined when the text is no such value; ranges are checked later. */
-function readText(leaf: Leaf, text: string): unknown {
-  switch (leaf.reads) {
-    case 'text':
-      return text;
-    case 'number':
-      return /^-?[0-9]+(\.[0-9]+)?$/.test(text) ? Number(text) : undefined;
-    case 'boolean':
-      return text === 'true' ? true : text === 'false' ? false : undefined;
-    case 'json':
-      try {
-        return JSON.parse(text) as unknown;
-      } catch {
-        return undefined;
-      }
+/**
+ * An empty variable counts as unset, unless the fallback would choose the node's identity, directory or cluster. A
+ * template that failed to expand must not start a new, empty store that reports ready.
+ */
+function refuseAccidentalStore(draft: Draft, emptyPaths: readonly string[]): void {
+  for (const path of emptyPaths) {
+    if (!['nodeId', 'dataDir', 'bootstrap.nodes', 'join'].includes(path)) continue;
+    if (draft.sourceOf(path === 'join' ? 'bootstrap.nodes' : path) !== 'derived') continue;
+    const expected = 'a value (unset the variable to use the default, which may start a new store)';
+    draft.add({ path, expected, found: '', source: environmentName(path) });
   }
 }
 
-/** What follows from the rest. Without a file, `bootstrap` and `join` the node founds a store of its own. */
+/** Fills in defaults that depend on other settings. With no file, `bootstrap` or `join`, the node runs alone. */
 function derive(draft: Draft, file: string | undefined): void {
   const byItself = file === undefined && !draft.has('bootstrap.nodes');
   const alone = byItself && !draft.has('join');
@@ -203,7 +171,7 @@ function ownEntry(draft: Draft): Record<string, unknown> | undefined {
   return (founders as unknown[]).filter(isPlainObject).find((founder) => founder['nodeId'] === draft.get('nodeId'));
 }
 
-/** The address others reach, when it is the one bound to; undefined for a wildcard, which says nothing to them. */
+/** The bind address in advertised form. Undefined for a wildcard, which other hosts cannot connect to. */
 function reachable(draft: Draft, listener: 'http' | 'peer', scheme: string): string | undefined {
   const host = draft.get(`${listener}.host`);
   const port = draft.get(`${listener}.port`);
@@ -225,8 +193,4 @@ function valueAt(root: unknown, path: string): unknown {
 
 function isPlainObject(value: unknown): value is Record<string, unknown> {
   return typeof value === 'object' && value !== null && !Array.isArray(value);
-}
-
-function oneLine(error: unknown): string {
-  return (error instanceof Error ? error.message : String(error)).replaceAll(/\s+/g, ' ');
 }

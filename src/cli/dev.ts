@@ -1,5 +1,5 @@
 /** `flotilla dev`: a whole cluster on this machine, one real process for each node. What `npm start` runs. */
-import { existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { existsSync, mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { performance } from 'node:perf_hooks';
@@ -9,8 +9,10 @@ import { HttpClient } from '../testing/http.ts';
 import { NodeProcess } from '../testing/node-process.ts';
 import { isPortFree } from '../testing/ports.ts';
 import { everyPartitionReads } from '../testing/readiness.ts';
-import { configKeys, environmentName } from './config-schema.ts';
-import type { Setting } from './config-draft.ts';
+import { readEnvironment } from './config-environment.ts';
+import { readConfigFile } from './config-file.ts';
+import { configKeys } from './config-schema.ts';
+import { describeProblem, type Setting } from './config-draft.ts';
 import { loadConfiguration, type Flag } from './configuration.ts';
 import { leadersAt, readyBlock } from './dev-block.ts';
 import { watchNodes } from './dev-watch.ts';
@@ -127,6 +129,7 @@ function prepareNodes({ nodes: count, port, flags }: DevOptions, root: string): 
   const refused = flags
     .filter(({ path }) => chosenByDev.test(path))
     .map(({ path }) => `${path} (--set): dev chooses it for each node`);
+  const environment = readEnvironment(process.env);
   const loaded = founders.map(({ nodeId }, index) => {
     const chosen: readonly (readonly [path: string, text: string])[] = [
       ['nodeId', nodeId],
@@ -144,7 +147,7 @@ function prepareNodes({ nodes: count, port, flags }: DevOptions, root: string): 
       ['bootstrap.replicationFactor', String(Math.min(count, replicationFactorMax))],
     ];
     // What stands in the environment was asked for, and a flag would win over it.
-    const shapeLeft = shape.filter(([path]) => process.env[environmentName(path)] === undefined);
+    const shapeLeft = shape.filter(([path]) => !environment.values.has(path));
     const asFlags = (pairs: typeof chosen): Flag[] => pairs.map(([path, text]) => ({ name: 'dev', path, text }));
     return loadConfiguration({
       file: undefined,
@@ -165,6 +168,7 @@ function prepareNodes({ nodes: count, port, flags }: DevOptions, root: string): 
     process.exitCode = startFailedExitCode;
     return undefined;
   }
+  for (const notice of environment.notices) process.stderr.write(`flotilla: ${notice}\n`);
   mkdirSync(root, { recursive: true });
   return good.map(({ config, settings }) => toDevNode(root, config, settings));
 }
@@ -191,7 +195,9 @@ function withoutDefaults(settings: readonly Setting[]): Record<string, unknown> 
 /** The founders and the number of partitions are for good. Another number of nodes over the same data would never form. */
 function conflictWithEarlier(config: Config, earlierFile: string): string | undefined {
   if (!existsSync(earlierFile)) return undefined;
-  const earlier = (JSON.parse(readFileSync(earlierFile, 'utf8')) as Partial<Config>).bootstrap;
+  const read = readConfigFile(earlierFile);
+  if (read.type === 'bad') return describeProblem(read.problem);
+  const earlier = (read.content as Partial<Config>).bootstrap;
   if (isDeepStrictEqual(earlier, config.bootstrap)) return undefined;
   const shape = (bootstrap: Config['bootstrap']): string =>
     `${bootstrap?.nodes.length ?? 0} nodes from ${bootstrap?.nodes[0]?.http ?? 'nowhere'}, ${bootstrap?.partitions ?? 0} partitions, ${bootstrap?.replicationFactor ?? 0} replicas each`;

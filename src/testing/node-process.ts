@@ -77,7 +77,7 @@ export class NodeProcess {
 
   /** Starts the process and resolves once it printed its ready line. Rejects with its last words when it exits before. */
   start(): Promise<void> {
-    if (this.state !== 'exited') throw new Error(`${this.nodeId} runs already, as process ${String(this.pid)}`);
+    if (this.state !== 'exited') throw new Error(`${this.nodeId} is already running as process ${String(this.pid)}`);
     const log = openSync(this.#options.logFile, 'a');
     const child = spawn(process.execPath, [...nodeFlags, program, 'start', '--config', this.#options.configFile], {
       stdio: ['ignore', 'pipe', log, 'ipc'],

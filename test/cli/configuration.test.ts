@@ -224,11 +224,7 @@ describe('one clear line for each mistake', () => {
       { ...good, bootstrap: { ...good.bootstrap, nodes: [{ ...founders[0], url: 'x' }, ...founders.slice(1)] } },
       'bootstrap.nodes[0].url (file /node.json): expected only nodeId, peer, http, labels here, found "url"',
     ],
-    [
-      'no JSON',
-      '{ "nodeId": ',
-      'config (file /node.json): expected a readable JSON file, found "Unexpected end of JSON input"',
-    ],
+    ['no JSON', '{ "nodeId": ', 'config (file /node.json, line 1, column 13): expected a value, found nothing'],
     ['no object', '[]', 'config (file /node.json): expected a JSON object, found []'],
   ];
   it.each(fromFile)('in a file: %s', (_, content, line) => {
@@ -333,8 +329,8 @@ describe('one clear line for each mistake', () => {
       ['raft.tickMs='],
       'raft.tickMs (--set): expected a whole number from 1 to 1000 milliseconds, found ""',
     ],
-    ['no boolean', ['insecure=yes'], 'insecure (--set): expected true or false, found "yes"'],
-    ['a section', ['raft=1'], 'raft (--set): no such key, did you mean raft?'],
+    ['no boolean', ['insecure=maybe'], 'insecure (--set): expected true or false, found "maybe"'],
+    ['a section', ['raft=1'], 'raft (--set): expected a setting in this section (raft.<name>=<value>), found "1"'],
   ];
   it.each(together)('on the command line: %s', (_, sets, line) => {
     expect(problems(load({ flags: sets.map(set) }))).toEqual([line]);
@@ -379,9 +375,9 @@ describe('one clear line for each mistake', () => {
 });
 
 describe('the environment', () => {
-  it('only points out a variable it does not know: Kubernetes names some too', () => {
+  it('only points out a variable it does not know', () => {
     const environment = {
-      FLOTILLA_PORT: 'tcp://10.0.0.1:7001',
+      FLOTILLA_PORT: '7001',
       FLOTILLA_RAFT_TICKMS: '5',
       FLOTILLA_SERVER: 'x',
       HOME: '/',
@@ -390,9 +386,9 @@ describe('the environment', () => {
     expect(config.raft.tickMs).toBe(defaults.raft.tickMs);
     expect(notices.slice(0, 2)).toEqual([
       expect.stringMatching(
-        /^environment variable FLOTILLA_PORT means nothing here, did you mean FLOTILLA_(HTTP|PEER)_PORT\?$/,
+        /^ignoring unknown environment variable FLOTILLA_PORT, did you mean FLOTILLA_(HTTP|PEER)_PORT\?$/,
       ),
-      'environment variable FLOTILLA_RAFT_TICKMS means nothing here, did you mean FLOTILLA_RAFT_TICK_MS?',
+      'ignoring unknown environment variable FLOTILLA_RAFT_TICKMS, did you mean FLOTILLA_RAFT_TICK_MS?',
     ]);
   });
 

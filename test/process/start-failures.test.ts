@@ -99,7 +99,7 @@ describe('a node refuses to start', () => {
   it('when the configuration is wrong, naming the key', async () => {
     const { code, lines } = await refusal(['--port', '70000', '--set', 'raft.tikMs=5', '--set', 'insecure=maybe']);
     expect(lines).toEqual([
-      'flotilla: bad configuration: raft.tikMs (--set): no such key, did you mean raft.tickMs?',
+      'flotilla: bad configuration: raft.tikMs (--set): unknown setting, did you mean raft.tickMs?',
       'flotilla: bad configuration: insecure (--set): expected true or false, found "maybe"',
       'flotilla: bad configuration: http.port (--port): expected a whole number from 1 to 65535, found 70000',
     ]);
@@ -120,7 +120,7 @@ describe('a node that was started', () => {
   it('prints one line on stdout, and only logs on stderr', async () => {
     expect(running.stdout()).toBe(`ready nodeId=n1 http=http://127.0.0.1:${ports[0]}\n`);
     expect(said(running.stderr())).toEqual([]);
-    expect(running.stderr()).toContain('a one-node store: replication factor 1');
+    expect(running.stderr()).toContain('single-node store: the replication factor is 1');
   });
 
   it('survives whoever read its output', async () => {

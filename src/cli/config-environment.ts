@@ -1,0 +1,48 @@
+/** Picks the settings out of the environment. Other software sets `FLOTILLA_` variables too, so none is an error. */
+import { configKeys, environmentName } from './config-schema.ts';
+import { nearest } from './nearest-key.ts';
+
+export type Environment = Readonly<Record<string, string | undefined>>;
+
+export interface EnvironmentSettings {
+  /** The text of each setting, by dotted path. */
+  readonly values: ReadonlyMap<string, string>;
+  /** Paths of the settings whose variable is defined but empty. */
+  readonly empty: readonly string[];
+  readonly notices: readonly string[];
+}
+
+/** Read by the client commands, not by a node. */
+const clientVariables = new Set(['FLOTILLA_SERVER']);
+const pathsByVariable = new Map([...configKeys.keys()].map((path) => [environmentName(path), path]));
+
+export function readEnvironment(environment: Environment): EnvironmentSettings {
+  const values = new Map<string, string>();
+  const empty: string[] = [];
+  const links: string[] = [];
+  const notices: string[] = [];
+  for (const [name, text] of Object.entries(environment)) {
+    if (text === undefined || !name.startsWith('FLOTILLA_') || clientVariables.has(name)) continue;
+    const path = pathsByVariable.get(name);
+    if (isServiceLink(name, text)) links.push(name);
+    else if (path === undefined) {
+      notices.push(`ignoring unknown environment variable ${name}, did you mean ${nearest(name)}?`);
+    } else if (text.trim() === '') empty.push(path);
+    else values.set(path, text);
+  }
+  if (empty.length > 0) notices.push(`ignoring empty environment variables: ${empty.map(environmentName).join(', ')}`);
+  if (links.length > 0) {
+    const advice = 'set enableServiceLinks: false in the pod spec to remove them';
+    notices.push(`ignoring Kubernetes Service variables (${advice}): ${links.join(', ')}`);
+  }
+  return { values, empty, notices };
+}
+
+/**
+ * Kubernetes injects these for every Service in the namespace. For a Service named flotilla-peer or flotilla-http,
+ * `<SERVICE>_PORT` is also the name of a setting, so only its value tells them apart.
+ */
+function isServiceLink(name: string, text: string): boolean {
+  if (name.endsWith('_PORT') && /^(tcp|udp|sctp):\/\//.test(text)) return true;
+  return /_(SERVICE_HOST|SERVICE_PORT(_\w+)?|PORT_\d+_(TCP|UDP|SCTP)(_PROTO|_PORT|_ADDR)?)$/.test(name);
+}

@@ -1,0 +1,34 @@
+/** Converts the text of a flag, a variable or a quoted value in the file to the type of its setting. */
+import type { Leaf } from './config-schema.ts';
+
+/** Returns undefined if the text is not of that type. Ranges are checked later. */
+export function readValue({ reads }: Leaf, given: string): unknown {
+  // Environment files with CRLF and mounted secrets leave line endings on their values.
+  const text = given.trim();
+  switch (reads) {
+    case 'path':
+      return given; // Whitespace is legal in a path: trimming it could point a node away from its data.
+    case 'text':
+      return text;
+    case 'choice':
+      return text.toLowerCase();
+    case 'number':
+      // Templates may render a large integer with an exponent.
+      return /^-?\d+(\.\d+)?(e[+-]?\d{1,2})?$/i.test(text) ? Number(text) : undefined;
+    case 'boolean':
+      if (/^(true|yes|on|1)$/i.test(text)) return true;
+      return /^(false|no|off|0)$/i.test(text) ? false : undefined;
+    case 'list':
+      return text.startsWith('[') ? parseJson(text) : text.split(',').map((item) => item.trim());
+    case 'json':
+      return parseJson(text);
+  }
+}
+
+function parseJson(text: string): unknown {
+  try {
+    return JSON.parse(text);
+  } catch {
+    return undefined;
+  }
+}
