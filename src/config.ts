@@ -1,38 +1,74 @@
 /**
- * The configuration's shape. Every limit and timeout of a node is named here, unit last, with its reason; `defaults`
- * below are what a node runs with when nothing else is said. Checking and merging (flags over environment over file
- * over default) is `cli/configuration.ts`.
+ * The types, descriptions and defaults of a node's settings. The comments here are published in docs/configuration.md.
+ *
+ * To add a setting, declare it with a comment, give it a value in `defaults` and a range in `cli/config-schema.ts`, and
+ * run `npm run docs`. A setting whose default depends on others describes it in a `default` tag instead.
  */
+
+/** One initial member of a new cluster. */
 export interface FounderConfig {
   readonly nodeId: string;
-  /** host:port that other nodes reach. */
+  /** The `host:port` that other nodes connect to. */
   readonly peer: string;
-  /** URL that clients reach, without a trailing slash. */
+  /** The URL that clients connect to, without a trailing slash. */
   readonly http: string;
   readonly labels?: Readonly<Record<string, string>>;
 }
 
 export interface BootstrapConfig {
-  /** How many partitions, for good: 1 to 4,096. */
+  /**
+   * Number of partitions. It cannot be changed after the cluster is created.
+   * @default 12 in a single-node store
+   */
   readonly partitions: number;
-  /** Replicas of each partition: 1, 3, 5 or 7, at most the number of founders. */
+  /**
+   * Replicas per partition, at most the number of initial members. It cannot be changed later, even when nodes join.
+   * @default 1 in a single-node store
+   */
   readonly replicationFactor: number;
+  /**
+   * The initial members, including this node. Give every initial member the same `bootstrap` section.
+   * @default this node in a single-node store
+   */
   readonly nodes: readonly FounderConfig[];
 }
 
 export interface Config {
+  /**
+   * Name of this node, unique in the cluster.
+   * @default required, or `n1` in a single-node store
+   */
   readonly nodeId: string;
+  /** Name of the cluster. A data directory or a joining node with a different name is rejected. */
   readonly clusterName: string;
+  /**
+   * Directory for this node's data. A relative path is resolved against the working directory.
+   * @default required, or `data/<nodeId>` in a quick start
+   */
   readonly dataDir: string;
-  readonly http: { readonly host: string; readonly port: number; readonly advertise: string };
-  readonly peer: { readonly host: string; readonly port: number; readonly advertise: string };
+  readonly http: HttpConfig;
+  readonly peer: PeerConfig;
+  /**
+   * Location of this node. Replicas of a partition are spread over different `zone` and `host` values where possible.
+   */
   readonly labels: Readonly<Record<string, string>>;
-  /** The founders. A node has either these, or `join`. */
+  /** Creates a new cluster. A node has either this section or `join`. */
   readonly bootstrap: BootstrapConfig | undefined;
-  /** HTTP addresses of members of the cluster that it is to join; of none: it waits to be let in. */
+  /**
+   * Members of an existing cluster to join, instead of `bootstrap`. With an empty list, the node waits for `flotilla
+   * node add`.
+   * @default none
+   */
   readonly join?: readonly string[] | undefined;
-  /** Says aloud that other machines may reach this node without TLS and tokens. */
+  /**
+   * Allows binding to addresses other than loopback. There is no TLS or authentication, so use it only on a trusted
+   * network.
+   */
   readonly insecure: boolean;
+  /**
+   * How a node handles a request for a partition it does not lead: redirect the client with 307, or forward the request
+   * to the leader. A request can override it.
+   */
   readonly routing: 'redirect' | 'forward';
   readonly raft: RaftConfig;
   readonly state: StateConfig;
@@ -44,376 +80,560 @@ export interface Config {
   readonly limits: LimitsConfig;
   readonly watch: WatchConfig;
   readonly metrics: MetricsConfig;
+  /** Lowest severity that is logged. */
   readonly logLevel: 'debug' | 'info' | 'warn' | 'error';
 }
 
+export interface HttpConfig {
+  /**
+   * Address that the HTTP API binds to. Anything but loopback requires `insecure`.
+   * @default `127.0.0.1`
+   */
+  readonly host: string;
+  /**
+   * Port of the HTTP API.
+   * @default required, or 7001 in a quick start
+   */
+  readonly port: number;
+  /**
+   * URL at which clients reach this node, used in redirects. It cannot be derived from a wildcard `http.host`.
+   * @default from `bootstrap.nodes`, else host and port
+   */
+  readonly advertise: string;
+}
+
+export interface PeerConfig {
+  /**
+   * Address that the listener for other nodes binds to. Anything but loopback requires `insecure`.
+   * @default `127.0.0.1`
+   */
+  readonly host: string;
+  /**
+   * Port for traffic between nodes.
+   * @default required, or `http.port` + 100 in a quick start
+   */
+  readonly port: number;
+  /**
+   * Address at which other nodes reach this node. It cannot be derived from a wildcard `peer.host`.
+   * @default from `bootstrap.nodes`, else host and port
+   */
+  readonly advertise: string;
+}
+
+/** Elections, replication and log compaction. Limits apply to each partition unless stated otherwise. */
 export interface RaftConfig {
-  /** Length of one Raft tick. */
+  /** Length of one Raft tick, the unit of the heartbeat interval and the election timeouts. */
   readonly tickMs: number;
+  /** Interval between a leader's heartbeats. */
   readonly heartbeatTicks: number;
+  /**
+   * Lower bound of the randomized election timeout. At least 3 times `raft.heartbeatTicks`, so that two lost heartbeats
+   * do not start an election.
+   */
   readonly electionTicksMin: number;
+  /** Upper bound of the election timeout. It must exceed `raft.electionTicksMin` to avoid repeated split votes. */
   readonly electionTicksMax: number;
+  /** Size of the entries in one AppendEntries message. A single larger entry is still sent. */
   readonly appendBytesMax: number;
+  /** Unacknowledged AppendEntries messages per follower. */
   readonly inflightMessagesMax: number;
+  /** Size of the unacknowledged entries per follower. At least `raft.appendBytesMax`. */
   readonly inflightBytesMax: number;
+  /** Size of the uncommitted entries above which a leader rejects proposals. At least `limits.commandBytesMax`. */
   readonly uncommittedBytesMax: number;
+  /** Size of the committed entries applied in one round. */
   readonly applyBytesMax: number;
   /**
-   * Durable entries that the groups of a node keep in memory together, for followers that lag a little and for watchers; each its part. Entries that
-   * outlive V8's young generation cost several times as much as those that do not.
+   * Cache of durable entries for watchers and slightly lagging followers, divided among a node's partitions. It is
+   * small because entries that outlive V8's young generation cost several times as much.
    */
   readonly logCacheBytesMax: number;
-  /** Messages that wait for one replica; more are dropped, and Raft repairs. */
+  /** Messages queued for one replica. Further messages are dropped, and Raft retransmits them. */
   readonly mailboxMessagesMax: number;
-  /** Requests that wait for one replica to propose, commit or confirm them; more are refused with 429. */
+  /** Requests waiting for one replica to propose, commit or confirm them. Further requests get 429. */
   readonly pendingRequestsMax: number;
-  /** Small writes that come to a partition in the same turn of the loop share entries of the log of up to so many bytes; 0 for one entry each. */
+  /**
+   * Small writes that reach a partition in the same event loop turn are batched into log entries of up to this size. 0
+   * gives each write its own entry.
+   */
   readonly joinedBytesMax: number;
-  /** Ranges of one partition that a node reads from its disk at a time; more are refused with 429. */
+  /** Concurrent range reads from disk. Further reads get 429. */
   readonly rangeReadsMax: number;
-  /** Rounds of step, persist and apply that one replica gets in a turn of the loop, so that a long catch-up starves no other. */
+  /**
+   * Rounds of step, persist and apply that a replica gets per event loop turn, so that a long catch-up does not starve
+   * other replicas.
+   */
   readonly readiesPerTurnMax: number;
-  /** A learner may become a voter when it lacks no more entries than this. */
+  /** A learner can be promoted to voter once it lags by at most this many entries. */
   readonly promotionLagMax: number;
   /**
-   * A leader whose disk has completed nothing for so many ticks, while another voter's did, hands over. The others commit without it meanwhile, and LevelDB
-   * alone holds up a log for up to two seconds while it merges large values.
+   * A leader transfers leadership if its disk completes no write for this long while another voter's does. The
+   * followers keep committing meanwhile, and LevelDB alone can stall the log for two seconds when it compacts large
+   * values.
    */
   readonly diskBehindTicksMax: number;
-  /** Ticks without anything to do after which a group falls silent, so that idle partitions cost nothing; 0 for never. */
+  /**
+   * Idle time after which a partition stops sending heartbeats, so that idle partitions cost nothing. 0 disables it.
+   */
   readonly quiesceTicks: number;
-  /** Once the leader's process is known to be gone, voters ask for votes one after the other, so long apart: mostly the first wins. */
+  /**
+   * When the leader's process is known to be dead, voters campaign in turn at this interval, so the first usually wins.
+   */
   readonly earlyCampaignDelayMs: number;
-  /** Entries and bytes of the log that are kept behind the applied index: a follower that was away for a moment needs no snapshot. */
+  /** Applied entries retained in the log, so that a follower needs no snapshot after a short absence. */
   readonly logKeepEntries: number;
+  /** Size limit on the entries that `raft.logKeepEntries` retains. */
   readonly logKeepBytes: number;
-  /** A log that is kept longer for a follower that lags grows up to this; then the follower gets a snapshot. */
+  /**
+   * Size to which the log may grow for a lagging follower before it is sent a snapshot. At least `raft.logKeepBytes`.
+   */
   readonly logBytesMax: number;
-  /** Old entries go in steps of so many, as each step is a write. */
+  /** Old entries are removed in steps of at least this many, because each step costs a write. */
   readonly compactEntriesMin: number;
-  /** And never more in one write: deleting them takes a few microseconds each. */
+  /** Most entries removed in one write. Each takes a few microseconds. */
   readonly compactEntriesMax: number;
-  /** A node that was asked to stop spends so long on handing over its leaderships. */
+  /** Time that a stopping node spends transferring leadership. */
   readonly handOverTimeoutMs: number;
 }
 
-/** What becomes of a partition's state as it grows old. */
+/**
+ * Removal of expired keys and idempotency records. A sweep is a log entry that removes a batch of them. Log time is the
+ * clock that a partition replicates in its log.
+ */
 export interface StateConfig {
-  /** Keys that are due, and results kept long enough, that one entry takes out at most: other writes find their place between two of them. */
+  /** Most keys and records removed by one sweep. Other writes run between sweeps. */
   readonly sweepItemsMax: number;
-  /** So many while nothing is long due. Each costs its group some 50 µs of a core, over all its replicas. */
+  /**
+   * Items per sweep while none is overdue by `state.sweepLateMs`. Each costs about 50 µs of CPU time across all
+   * replicas.
+   */
   readonly sweepItemsUnhurried: number;
-  /** Of its time, what a group spends on such entries while nothing is long due, in percent: the rest is left to other writes. */
+  /** Percentage of a partition's time spent on sweeps while no item is overdue. The rest is left for other writes. */
   readonly sweepPercent: number;
-  /** What is due for so long is taken out as fast as it goes: else more could fall due all the time than goes. Log time. */
+  /** Items that expired this long ago, in log time, are swept at full speed, so that expiry cannot outpace removal. */
   readonly sweepLateMs: number;
-  /** An entry that takes them out and was not applied within this time is given up; what it names is looked for anew. */
+  /** A sweep that is not applied within this time is abandoned, and its items are looked up again. */
   readonly sweepTimeoutMs: number;
-  /** The result of a request that came with an idempotency key is kept for its repeats for so long, in log time. */
+  /** How long, in log time, the result of a request with an idempotency key is kept for retries. */
   readonly idempotencyRetentionMs: number;
   /**
-   * Results that one partition keeps, some 200 bytes each on disk; then requests with new idempotency keys are refused with 429, as none
-   * is forgotten early. A million in ten minutes is 1,600 a second in one partition, of clients that name all they write.
+   * Idempotency records per partition, about 200 bytes each on disk. Records are never evicted early, so at the limit
+   * new idempotency keys get 429. A million records in ten minutes is about 1,600 writes per second.
    */
   readonly idempotencyEntriesMax: number;
 }
 
-/** How the state of a partition is carried to a replica that needs what the log no longer has. */
+/** Transfer of a partition's state to a replica that needs entries the log no longer has. */
 export interface SnapshotConfig {
-  /** Bytes of one chunk: what sender and receiver hold in memory. Below `transport.frameBytesMax`. */
+  /** Size of one chunk, which both sender and receiver hold in memory. Less than `transport.frameBytesMax`. */
   readonly chunkBytes: number;
-  /** Transfers that a node sends at a time, and those that it takes. */
+  /** Concurrent transfers per node, in each direction. */
   readonly transfersMax: number;
-  /** A chunk is durable at its receiver within this time, or the transfer is broken off; it goes on where it was. */
+  /** Time for the receiver to make a chunk durable. After a timeout, the transfer resumes where it stopped. */
   readonly chunkTimeoutMs: number;
   /**
-   * So many times as long as a chunk took, from its reading to its being durable, its sender does nothing before the next: a transfer has a part of
-   * the machines that way, and less of busy ones. 0 for as fast as the rate lets it.
+   * After each chunk, the sender pauses for this multiple of the time the chunk took, so transfers slow down on busy
+   * machines. With 0, only `placement.moveBytesPerSecondMax` limits them.
    */
   readonly pauseFactor: number;
-  /** A transfer that was broken off can go on for so long; then what was sent is dropped. */
+  /** How long an interrupted transfer can be resumed before its data is discarded. */
   readonly resumeMs: number;
-  /** A transfer that came to nothing is reported, and so asked for again, only after so long: a busy receiver is not pestered. */
+  /** Delay before a failed transfer is retried, which protects a busy receiver. */
   readonly retryDelayMs: number;
 }
 
-/** Who holds which partition, as nodes come and go. The controller, which leads the metadata group, goes by its own. */
+/**
+ * Placement of replicas as nodes join and leave. The controller runs on the leader of the metadata group and uses that
+ * node's settings.
+ */
 export interface PlacementConfig {
-  /** This node's share of replicas relative to others, when it joins. */
+  /** This node's share of replicas relative to other nodes. It is read when the node joins. */
   readonly weight: number;
-  /** Points on the placement ring of a node of weight 1. More even out a first guess, and cost time. */
+  /**
+   * Points on the placement ring for a node of weight 1. More points give a more even first placement but take longer.
+   */
   readonly virtualNodes: number;
-  /** A node that is down for so long is replaced: long enough for a restart or a new kernel, as replacing it copies all it has. */
+  /**
+   * Downtime after which a node's replicas are rebuilt on other nodes. That copies all its data, so allow enough time
+   * for a reboot or kernel upgrade.
+   */
   readonly replaceDownAfterMs: number;
   /**
-   * Leaderships that moved in a failover are evened out again once all nodes have been up, and none has moved, for so long: longer than a rolling restart
-   * takes from one node to the next. 0 for never, unless it is asked for.
+   * Leaders are rebalanced after a failover once all nodes have been up, with no leader change, for this long. Keep it
+   * above the gap between two nodes in a rolling restart. 0 rebalances only on request.
    */
   readonly evenLeadersAfterMs: number;
-  /** Moves that are under way at a time. */
+  /** Concurrent replica moves in the cluster. */
   readonly movesMax: number;
-  /** Of all states that this node sends to others, for moves and to followers that lag: the foreground keeps the rest. */
+  /**
+   * Snapshot data that this node sends per second, for moves and lagging followers together. The limit leaves bandwidth
+   * for client requests.
+   */
   readonly moveBytesPerSecondMax: number;
-  /** Between two looks at the moves that are under way, and at everything else that may have to be done. */
+  /** Interval between controller passes while there is work in progress. */
   readonly stepMs: number;
+  /** Interval between controller passes while it is idle. */
   readonly idleStepMs: number;
-  /** What one step asks of a group's leader is answered within this time, or the step is taken anew. */
+  /** Time for a partition's leader to respond to one step of a move before the step is retried. */
   readonly stepTimeoutMs: number;
-  /** A node that is to join is in reach within this time. */
+  /** Time within which a joining node must be reachable. */
   readonly contactTimeoutMs: number;
-  /** A node asks for a newer map so often, besides being told of it; and how long an answer may take. */
+  /** Interval at which a node polls for a newer partition map, in addition to being notified. */
   readonly mapPollMs: number;
+  /** Timeout of a request for the partition map. */
   readonly mapTimeoutMs: number;
-  /** The map is stored for the next start so long after a change: several changes share a write. */
+  /** Delay before a changed partition map is saved for the next start, so that several changes share one write. */
   readonly mapSaveDelayMs: number;
 }
 
-/** How often replicas are read from the disk and compared with each other. */
+/** A scrub reads the replicas of a partition from disk and compares their digests. */
 export interface ScrubConfig {
-  /** Each partition that this node leads, so often; 0 for never. Damage that no checksum shows is found within it; all that a node stores takes hours. */
+  /**
+   * Interval between scrubs of each partition that this node leads. A scrub compares replicas to find corruption that
+   * checksums miss, and can take hours for a whole node. 0 disables it.
+   */
   readonly everyMs: number;
-  /** Read from this node's disk for it: the foreground keeps the rest. 2 MiB take 3 % of a core, and come to 170 GiB a day. */
+  /**
+   * Data that scrubs read per second on this node. 2 MiB per second uses about 3% of a core and covers 170 GiB a day.
+   */
   readonly bytesPerSecondMax: number;
-  /** Read, verified and summed up at a time: for so long nothing else is done. */
+  /** Data read, verified and hashed in one step, during which the node does nothing else. */
   readonly pieceBytes: number;
-  /** A replica that does not come to the index within this time is left out of a round. */
+  /** A replica that does not reach the log index of a scrub within this time is skipped. */
   readonly trapTimeoutMs: number;
-  /** A round comes to nothing after so long: until then LevelDB keeps what is overwritten. At `bytesPerSecondMax` 7 GiB of a partition. */
+  /**
+   * Time limit for one scrub, during which LevelDB retains overwritten data. The defaults cover a partition of 7 GiB.
+   */
   readonly timeoutMs: number;
-  /** The leader asks the others so often whether they are done, and waits so long for an answer. */
+  /** Interval at which the leader polls the other replicas for their digests. */
   readonly askEveryMs: number;
+  /** Timeout of one poll for a digest. */
   readonly askTimeoutMs: number;
-  /** A replica that nobody asks for so long ends its reading, as its leader has gone; one that does not answer for so long is left out. */
+  /**
+   * A replica stops scrubbing if its leader has not polled for this long. The leader skips a replica that has not
+   * responded for this long.
+   */
   readonly silenceMs: number;
-  /** A round that came to nothing, since a node was busy with another or a leader was lost, is begun anew after about so long. */
+  /** Approximate delay before retrying a scrub that failed because a node was busy or the leader changed. */
   readonly retryMs: number;
 }
 
+/** The write-ahead log, the LevelDB state database, caches and disk space. Limits apply to each node. */
 export interface StorageConfig {
-  /** False only in tests that show what it protects: acknowledged writes are then lost by a power cut. */
+  /**
+   * Fsyncs writes before acknowledging them. Disable it only in tests: a power failure then loses acknowledged writes.
+   */
   readonly sync: boolean;
-  /** Applied changes gather this long before they are written: fewer and larger batches, for more to apply again after a crash. */
+  /**
+   * Time that applied changes are buffered before they are written. A longer delay gives fewer, larger batches and more
+   * entries to replay after a crash.
+   */
   readonly stateFlushDelayMs: number;
-  /** Staged and not yet durable bytes above which proposals are refused. */
+  /** Data waiting to become durable above which proposals are rejected. At least `storage.batchBytesMax`. */
   readonly pendingBytesMax: number;
-  /** Bytes in one LevelDB batch; what waits beyond goes in the next. */
+  /** Size of one write batch. The remainder goes into the next. At least `limits.commandBytesMax`. */
   readonly batchBytesMax: number;
-  /** LevelDB's memtable. Larger ones are merged into tables less often, and take longer to replay at a start. */
+  /** Size of LevelDB's memtable. A larger one is flushed less often but takes longer to replay at startup. */
   readonly writeBufferBytes: number;
-  /** One table on disk. LevelDB syncs it in one piece, and what the log writes meanwhile waits behind it; but it keeps no more than some 1,000 of them open. */
+  /**
+   * Size of one LevelDB table. A table is synced at once, so large tables delay log writes. Small ones reach LevelDB's
+   * limit of about 1,000 open tables sooner.
+   */
   readonly tableBytesMax: number;
-  /** What of a table is read, and summed up, at a time. LevelDB writes each block with two calls of the system: of 4 KiB, its own choice, they were most of a put's. */
+  /**
+   * Size of a table block, the unit of reads and checksums. LevelDB makes two system calls per block written; at its
+   * own default of 4 KiB these were most of a put's system calls.
+   */
   readonly blockBytes: number;
-  /** One file of the write-ahead log. Twice as much of it is in memory, for whoever lags a little. */
+  /** Size of one write-ahead log file. Twice this much is kept in memory for slightly lagging readers. */
   readonly logSegmentBytes: number;
-  /** What deleted log entries and unused room take on the disk, or as much as is alive, if that is more: then the oldest files are cleared. */
+  /**
+   * The oldest log files are reclaimed when deleted entries and unused space exceed both this size and that of the live
+   * entries.
+   */
   readonly logUnusedBytesMax: number;
-  /** By how much LevelDB's merges give way to requests, where the system lets threads do so: as Unix counts niceness, from 0 to 19. */
+  /** Unix niceness of LevelDB's compaction thread, where the system supports it. Higher values favor requests. */
   readonly mergeNiceness: number;
-  /** After a disk has got little room, or large values were deleted: how often it is looked what can be given back. */
+  /** Interval between checks for reclaimable space, after the disk ran low or large values were deleted. */
   readonly spaceCheckMs: number;
-  /** Blocks of the state database's tables that are kept in memory. */
+  /** Size of LevelDB's block cache. */
   readonly blockCacheBytes: number;
-  /** How often it is looked whether tables were changed by somebody else, 16 at a time; those that a read needs are looked at behind it in any case. */
+  /**
+   * Interval between checks for tables modified by another process, 16 tables at a time. The tables that a read uses
+   * are also checked after that read.
+   */
   readonly tableCheckMs: number;
-  /** Whether tables on disk are compressed (Snappy): less disk for more processor time. */
+  /** Compresses tables with Snappy, trading CPU time for disk space. */
   readonly compression: boolean;
   /**
-   * Headers of records of all partitions, 28 bytes each, kept so that a write need not read the database first; 0 for none. What is allowed is
-   * taken as it is needed.
+   * Cache of record headers, 28 bytes per key, which saves a database read on each write. Memory is allocated as
+   * needed. 0 disables it.
    */
   readonly headerCacheBytes: number;
-  /** After a start a node reads the headers of all its keys, some 64 at a time, and pauses so long in between: 5 million take two minutes. 0: each is read when its key is written. */
+  /**
+   * Pause between batches of about 64 keys while the header cache is warmed at startup. By default, 5 million keys take
+   * two minutes. With 0, a header is loaded only when its key is written.
+   */
   readonly headerReadPauseMs: number;
-  /** Small values that were read lately, of all partitions that the node leads, kept so that a read need not go to the database; 0 for none. */
+  /** Cache of recently read small values, shared by the partitions that this node leads. 0 disables it. */
   readonly valueCacheBytes: number;
-  /** Damaged and old data directories that are kept beside the one in use; more in a row are no accident, and the node does not start. */
+  /**
+   * Quarantined (corrupt or stale) data directories to keep. Needing more suggests a persistent fault, so the node then
+   * refuses to start.
+   */
   readonly setAsideMax: number;
-  /** Replicas of a node that are in doubt each by itself, at a time; with one more it is the disk that is damaged, and the whole directory is in doubt. */
+  /**
+   * Replicas that can be quarantined individually at one time. One more suggests a failing disk and quarantines the
+   * whole data directory.
+   */
   readonly replicasInDoubtMax: number;
   /**
-   * With less than this free on its disk a node takes in nothing that needs more room: such writes are refused wherever it is a voter. What
-   * lies between this and `diskFreeBytesStop` is for deletes, votes, what is under way (`pendingBytesMax`, once in the log and once in
-   * the state) and LevelDB's merges, which write the new tables before they remove the old (eight memtables in each database).
+   * Free space below which writes that add data get 507 in every partition where this node votes. The reserve down to
+   * `storage.diskFreeBytesStop` is for deletes, votes, writes in flight (twice `storage.pendingBytesMax`) and
+   * compactions, which write new tables before removing old ones (about eight memtables).
    */
   readonly diskFreeBytesMin: number;
-  /** So much more has to be free before it takes in everything again: about what a merge moves, so that it does not turn back and forth. */
+  /**
+   * Free space above `storage.diskFreeBytesMin` needed before writes resume. About one compaction's worth avoids
+   * flapping.
+   */
   readonly diskFreeBytesMargin: number;
-  /** With less than this a node stops, in order, and does not start: what closing and opening may still write. */
+  /**
+   * Free space below which the node shuts down cleanly and refuses to start. It covers the writes of closing and
+   * opening the database. At most `storage.diskFreeBytesMin`.
+   */
   readonly diskFreeBytesStop: number;
-  /** Free space is looked at so often: what is written until then has to fit in between. */
+  /** Interval between checks of free space. The data written in one interval must fit in the reserve. */
   readonly diskCheckMs: number;
-  /** A node with little space tells the others at each look; they go by its word for so long. A dead one holds nobody up for longer. */
+  /**
+   * How long peers honor a node's low-space report, which it repeats at every check. This bounds how long a dead node
+   * can block writes. At least 3 times `storage.diskCheckMs`.
+   */
   readonly diskToldMs: number;
-  /** True only in tests that cut the power: the length of each log file is noted after each fsync. */
+  /** Records the length of each log file after every fsync. Only for power failure tests. */
   readonly recordSyncPoints: boolean;
 }
 
+/**
+ * Connections between nodes. Each peer has two lanes: one for Raft messages and requests, and a bulk lane for
+ * snapshots.
+ */
 export interface TransportConfig {
-  /** Bytes queued to one peer, on each lane; beyond it messages to that peer are dropped and requests fail. */
+  /**
+   * Data queued per peer and lane. Beyond it, messages are dropped and requests fail. At least
+   * `transport.frameBytesMax`.
+   */
   readonly peerQueueBytesMax: number;
-  /** One frame's payload. Above `limits.valueBytesMax` plus `raft.appendBytesMax`. */
+  /**
+   * Payload size of one frame. At least `limits.commandBytesMax` plus the larger of `raft.appendBytesMax` and
+   * `snapshots.chunkBytes`.
+   */
   readonly frameBytesMax: number;
+  /** Timeout for opening a connection to a peer. */
   readonly connectTimeoutMs: number;
+  /** Timeout for the handshake on a new connection. */
   readonly handshakeTimeoutMs: number;
-  /** A connection on which nothing arrives for so long is closed: a black hole. Heartbeats flow far more often. */
+  /** A connection that receives nothing for this long is closed as dead. At least 3 heartbeat intervals. */
   readonly silenceTimeoutMs: number;
+  /** Initial delay before reconnecting to a peer. */
   readonly reconnectDelayMsMin: number;
+  /** Longest delay between reconnection attempts. At least `transport.reconnectDelayMsMin`. */
   readonly reconnectDelayMsMax: number;
-  /** Inbound peer connections not yet past the handshake. */
+  /** Inbound connections that have not completed the handshake. */
   readonly pendingConnectionsMax: number;
-  /** Requests to one peer that wait for an answer, and requests of one peer that this node works on; on each lane. */
+  /** Requests in flight per peer, lane and direction. */
   readonly requestsMax: number;
-  /** A node asks each peer "are you there?" so often; well below `silenceTimeoutMs`. */
+  /** Interval between pings to each peer. Keep it well below `transport.silenceTimeoutMs`. */
   readonly pingIntervalMs: number;
-  /** Kept above `peerQueueBytesMax` for votes, heartbeats and small answers, so that entries and values never crowd them out. */
+  /**
+   * Queue space beyond `transport.peerQueueBytesMax` for votes, heartbeats and small responses, so that entries and
+   * values cannot crowd them out.
+   */
   readonly controlReserveBytes: number;
-  /** An answer up to this size may use that reserve: what a write came to, and not what was read. */
+  /** Largest response that may use `transport.controlReserveBytes`. It is meant to fit write results, not values. */
   readonly smallAnswerBytesMax: number;
-  /** Messages to one peer share a frame up to this size; one larger message has a frame of its own. */
+  /** Messages to one peer share a frame up to this size. A larger message gets its own frame. */
   readonly coalesceBytesMax: number;
-  /** One frame of a connection that has not shaken hands. */
+  /** Size of a frame before the handshake is complete. */
   readonly helloBytesMax: number;
-  /** A bulk connection without requests is closed after so long: longer than the pauses within a snapshot's transfer. Checked every `pingIntervalMs`. */
+  /**
+   * Idle time after which a bulk connection is closed, checked at each ping. It should outlast the pauses in a snapshot
+   * transfer. At least `snapshots.chunkTimeoutMs`.
+   */
   readonly bulkIdleMs: number;
-  /** What a bulk connection keeps of the memory that large frames came in, for those to come: room for a few chunks of a snapshot. */
+  /** Receive buffers that a bulk connection keeps for reuse, enough for a few snapshot chunks. */
   readonly bulkSpareBytesMax: number;
 }
 
+/** Request sizes, timeouts and overload protection. Limits apply to each node. */
 export interface LimitsConfig {
+  /** Maximum size of a key. */
   readonly keyBytesMax: number;
+  /** Maximum size of a value. Raising it may require raising `limits.commandBytesMax`. */
   readonly valueBytesMax: number;
-  /** One log entry: a transaction, or a part of a batch. Below `transport.frameBytesMax`. */
+  /** Size of one log entry: a transaction or part of a batch. At least the largest key and value plus 64 KiB. */
   readonly commandBytesMax: number;
-  /** JSON bodies. */
+  /** Size of a JSON request body. */
   readonly jsonBytesMax: number;
-  /** Values that one batch may read, together: its answer is made in one piece. */
+  /** Total size of the values that one batch may read, because its response is built in memory. */
   readonly batchReadBytesMax: number;
   /**
-   * Values that one batch reads at a time, of all partitions together: those of one partition share a confirmation of its leadership. How large they are
-   * is known only then, so this times `valueBytesMax` is what a batch may take for a moment.
+   * Concurrent reads per batch. Reads in one partition share a leadership check. Sizes are unknown in advance, so a
+   * batch can briefly hold up to this many times `limits.valueBytesMax`.
    */
   readonly batchReadsAtOnce: number;
-  /** Keys of one page of a scan, when nobody says how many, and at most. */
+  /** Keys per scan page when the request gives no limit. */
   readonly scanKeysDefault: number;
+  /** Most keys per scan page. */
   readonly scanKeysMax: number;
-  /** Values of one page of a scan, together: it ends before it grows beyond. One value comes whatever it takes. */
+  /** Total size of the values in one scan page. A single larger value is still returned. */
   readonly scanPageBytesMax: number;
-  /** What one scan holds of all partitions' keys and values; shared out evenly, at least 16 KiB and at most half of `transport.frameBytesMax` each. */
+  /**
+   * Read-ahead buffer of one scan, divided among the partitions. Each gets at least 16 KiB and at most half of
+   * `transport.frameBytesMax`.
+   */
   readonly scanBytesMax: number;
-  /** Keys that a scan reads of a partition at a time. */
+  /** Keys that a scan reads from one partition at a time. */
   readonly scanPieceKeysMax: number;
-  /** Partitions that one scan asks at a time. */
+  /** Partitions that one scan reads concurrently. */
   readonly scanPiecesAtOnce: number;
-  /** A reader of a stream, or of any other answer, who takes nothing for so long is gone. */
+  /** A client that reads nothing of a stream or other response for this long is disconnected. */
   readonly streamStallTimeoutMs: number;
+  /** Total size of the request headers. */
   readonly headerBytesMax: number;
-  /** The request target (path and query). Above three times `keyBytesMax`, which is a key wholly percent-encoded. */
+  /** Size of the path and query. It must exceed 3 times `limits.keyBytesMax` to fit a fully percent-encoded key. */
   readonly urlBytesMax: number;
-  /** A value's Content-Type. */
+  /** Size of the Content-Type stored with a value. */
   readonly contentTypeBytesMax: number;
+  /** Timeout of a request that does not specify one. */
   readonly requestTimeoutMsDefault: number;
+  /** Longest timeout that a request can have. At least `limits.requestTimeoutMsDefault`. */
   readonly requestTimeoutMsMax: number;
-  /** All headers must have arrived. */
+  /** Time for a client to send the request headers. */
   readonly headersTimeoutMs: number;
-  /** The whole request must have arrived. */
+  /** Time for a client to send the whole request. At least `limits.headersTimeoutMs`. */
   readonly receiveTimeoutMs: number;
+  /** Idle time after which an HTTP connection is closed. */
   readonly keepAliveTimeoutMs: number;
   /**
-   * How often connections are checked against `headersTimeoutMs`, `receiveTimeoutMs` and `streamStallTimeoutMs`: they hold to within twice this.
-   * All that are due are cut off in one go, while everybody else waits: the fewer at a time the better.
+   * Interval between checks of the header, receive and stall timeouts, which are accurate to twice this value. Expired
+   * connections are closed in one blocking pass, so a short interval keeps that pass short.
    */
   readonly connectionCheckIntervalMs: number;
-  /** After refusing a body unread, the connection takes and drops what still comes for so long, so that the answer is not lost to a reset. */
+  /**
+   * After rejecting a request with an unread body, the node discards input for this long, so that a TCP reset does not
+   * destroy the response.
+   */
   readonly lingerTimeoutMs: number;
-  /** A body that nobody wants (of a GET, of a refused request) is read past up to so many bytes; a larger one costs the connection. */
+  /**
+   * An unwanted body (of a GET or a rejected request) is discarded up to this size. A larger one closes the connection.
+   */
   readonly unreadBytesMax: number;
+  /** Maximum number of open HTTP connections per node. */
   readonly connectionsMax: number;
-  /** Requests of one connection that are not yet answered; beyond it 429. */
+  /** Requests in flight on one connection. Further requests get 429. */
   readonly pipelinedRequestsMax: number;
-  /** Requests under way in one node; beyond it 429. */
+  /** Requests in flight per node. Further requests get 429. */
   readonly requestsMax: number;
   /**
-   * Writes that would wait longer than this for the node's disk, by what it was seen to take, are refused with 429: a client that has to wait
-   * is better off asking again than at the end of a queue. Above two fsyncs of the slowest disk that is to be used in earnest.
+   * Writes get 429 when their estimated wait for the disk exceeds this, because a retry is better than a long queue.
+   * Keep it above two fsyncs of the slowest production disk.
    */
   readonly writeWaitMs: number;
-  /** So many writes are taken on at a time whatever the disk takes: enough for each fsync to be shared by many. */
+  /** Concurrent writes that are admitted however slow the disk is, so that many writes share each fsync. */
   readonly writesUnderWayMin: number;
   /**
-   * Of writes that come while the log's disk, which is quick otherwise, stands still: they wait so long at most, and then are refused with 429. Longer
-   * than disks pause for their own housekeeping.
+   * Time that writes wait for a normally fast disk that has stalled, before they get 429. It should outlast the disk's
+   * housekeeping pauses.
    */
   readonly stallWaitMs: number;
-  /** What they may take of memory meanwhile, all together; beyond it 429. */
+  /** Memory for all writes waiting on a stalled disk. Further writes get 429. */
   readonly stalledBytesMax: number;
-  /** While the event loop has been late by more than this for about a second, requests are refused with 429, but for health and metrics. */
+  /** When event loop lag has exceeded this for about a second, requests get 429, except health checks and metrics. */
   readonly loopLagMsMax: number;
-  /** A node that was asked to stop waits so long for what is under way. */
+  /** Time that a stopping node waits for requests in flight. */
   readonly drainTimeoutMs: number;
-  /** Of these, connections that look idle are kept open: a request may be on its way on them. Above a client's usual pause between two. */
+  /**
+   * Time that a stopping node keeps idle connections open, because a request may be in transit. Keep it above a
+   * client's usual pause between requests.
+   */
   readonly drainIdleMs: number;
-  /** Forwarding ends after so many hops. */
+  /** How many times a request can be forwarded. */
   readonly hopsMax: number;
-  /** A request waits so long for a leader that answers before it is refused with `no_leader`: longer than a usual election. */
+  /** Time that a request waits for a leader before it fails with `no_leader`. It should outlast a typical election. */
   readonly leaderWaitMsMax: number;
-  /** Pace at which a waiting request looks again for a leader that nobody told it of. */
+  /** Interval at which a waiting request looks for a leader again. */
   readonly leaderRetryDelayMs: number;
-  /** A forwarded request is given so much less time than its caller has, so that the answer still gets back. */
+  /** Time subtracted from the deadline of a forwarded request, so that the response gets back in time. */
   readonly forwardReturnMs: number;
-  /** Deadlines are looked at so often: a caller waits at most this much beyond its own. */
+  /** Interval between deadline checks. A request can overrun its deadline by this much. */
   readonly deadlineSweepMs: number;
-  /** A node that does not tell its status within this time is shown as unreachable. */
+  /** A node that does not report its status within this time is shown as unreachable. */
   readonly statusTimeoutMs: number;
-  /** A replica on another node that does not answer a stale read in this time is passed over. */
+  /** A remote replica that does not respond to a stale read within this time is skipped. */
   readonly staleReadTimeoutMs: number;
-  /** While the cluster is being founded: pause between two rounds of asking the other founders, and how long one may take to answer. */
+  /** Delay between rounds of contacting the other initial members during bootstrap. */
   readonly formationRetryDelayMs: number;
+  /** Timeout of a request to another initial member during bootstrap. */
   readonly formationRequestTimeoutMs: number;
-  /** A node that comes back waits so long for members that can't be asked whether its data directory is an old copy; those in reach answer at once. */
+  /**
+   * Time that a restarting node waits for unreachable members when it checks whether its data directory is stale.
+   * Reachable members respond immediately.
+   */
   readonly oldCopyWaitMs: number;
-  /** Single-key requests may be answered in front of Express, and plain ones without Node's HTTP server. */
+  /** Lets single-key requests bypass Express, and simple ones also Node's HTTP server. */
   readonly fastPath: boolean;
   /**
-   * A request that takes longer has a line in the log: a second is far beyond what disks and a quiet network take, and about what an election
-   * does, so that a line says that something was the matter. 0 for none.
+   * Requests slower than this are logged. The default is far above normal disk and network latency, and about as long
+   * as an election. 0 disables it.
    */
   readonly slowRequestMs: number;
-  /** Such lines in a second at most; of the others it is said how many they were. A flood of slow requests must not make a node slower. */
+  /** Slow requests logged per second. The rest are only counted, so that logging does not slow the node further. */
   readonly slowRequestLinesMax: number;
 }
 
-/** What `/metrics` tells. */
+/** The `/metrics` endpoint. */
 export interface MetricsConfig {
-  /** With more partitions on a node none has series of its own: some ten lines each, of which Prometheus keeps each as a series of its own. */
+  /**
+   * A node with more partitions than this exports no per-partition metrics. Each partition adds about ten time series.
+   */
   readonly partitionsMax: number;
-  /** The event loop is asked so often how late it is; each costs a microsecond. */
+  /** Interval between samples of event loop lag. A sample costs about a microsecond. */
   readonly loopSampleMs: number;
 }
 
-/** Who watches changes at this node. */
+/** Watch streams served by this node. */
 export interface WatchConfig {
-  /** Watches that are open at one node; beyond it 429. */
+  /** Open watches per node. Further watches get 429. */
   readonly watchersMax: number;
-  /** Watches that begin while a partition's leader is being asked how far it is share the next such question, and wait so long at most until it begins. */
+  /**
+   * Watches that start while the node is asking a leader for its position share the next such request. This is the
+   * longest they wait for it to be sent.
+   */
   readonly sharedQuestionMs: number;
-  /** A watcher is told so often that nothing is missing: with two times `confirmMs` for finding out, every five seconds at least. */
+  /**
+   * Interval between bookmarks, which confirm that a watcher has missed nothing. Confirmation adds up to twice
+   * `watch.confirmMs`, so the defaults give one at least every five seconds.
+   */
   readonly bookmarkMs: number;
-  /** A partition's leader says within this time how far it is, and what it has is here within as much again. */
+  /** Time for a leader to report its position, and again for this node to catch up to it. */
   readonly confirmMs: number;
-  /** A watcher to whom that could not be said for so long is cut off: another node may know more. Longer than an election. */
+  /**
+   * A watcher that could not be sent a bookmark for this long is disconnected, so that it can try another node. It
+   * should outlast an election.
+   */
   readonly contactMs: number;
-  /** A node without a replica of a partition waits so long for changes of it at one that has, and asks again. */
+  /** Duration of a long poll for changes in a partition that has no replica on this node. */
   readonly pollMs: number;
-  /** An answer to that takes so much longer at most. */
+  /** Extra time allowed for the response to a long poll. */
   readonly pollReturnMs: number;
-  /** Nobody could be asked for changes: they are asked for again after so long. */
+  /** Delay before polling again when no replica could be reached. */
   readonly retryMs: number;
-  /** Changes that are read at a time; one value comes whatever it takes. */
+  /** Size of the changes read at a time. A single larger value is still read. */
   readonly pageBytesMax: number;
-  /** Told to one watcher and not taken by it: beyond it the watcher goes through the log at its own pace. */
+  /** Unread events buffered for one watcher. Beyond it, the watcher reads from the log at its own pace. */
   readonly bufferBytesMax: number;
-  /** The same of all watchers of a node together. */
+  /** Unread events buffered for all watchers of a node together. */
   readonly buffersBytesMax: number;
 }
 

@@ -1,6 +1,6 @@
 /**
- * The one description of every configuration key: its type, its range and how it reads in an error. `config.ts` has the
- * shape, the reasons and the defaults; a test holds both to the same keys.
+ * The type and range of every setting. `config.ts` has the descriptions and defaults; a test checks that both files
+ * list the same settings.
  */
 import { hostPortPattern, labels as labelsCheck, nodeIdPattern, plainHttpUrlPattern } from '../api/member-fields.ts';
 
