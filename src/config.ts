@@ -352,7 +352,10 @@ export interface StorageConfig {
    * entries.
    */
   readonly logUnusedBytesMax: number;
-  /** Unix niceness of LevelDB's compaction thread, where the system supports it. Higher values favor requests. */
+  /**
+   * Niceness of LevelDB's compaction thread, on Linux only. Higher values favor requests, but at 10 or more compaction
+   * falls behind under full load.
+   */
   readonly mergeNiceness: number;
   /** Interval between checks for reclaimable space, after the disk ran low or large values were deleted. */
   readonly spaceCheckMs: number;
@@ -366,8 +369,8 @@ export interface StorageConfig {
   /** Compresses tables with Snappy, trading CPU time for disk space. */
   readonly compression: boolean;
   /**
-   * Cache of record headers, 28 bytes per key, which saves a database read on each write. Memory is allocated as
-   * needed. 0 disables it.
+   * Cache of record headers, which saves a database read on each write. At 28 bytes per key, the default covers about
+   * 5 million keys per node. Memory is allocated as needed. 0 disables it.
    */
   readonly headerCacheBytes: number;
   /**
@@ -375,7 +378,7 @@ export interface StorageConfig {
    * two minutes. With 0, a header is loaded only when its key is written.
    */
   readonly headerReadPauseMs: number;
-  /** Cache of recently read small values, shared by the partitions that this node leads. 0 disables it. */
+  /** Cache of recently read values up to 4 KiB, shared by the partitions that this node leads. 0 disables it. */
   readonly valueCacheBytes: number;
   /**
    * Quarantined (corrupt or stale) data directories to keep. Needing more suggests a persistent fault, so the node then

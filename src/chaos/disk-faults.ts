@@ -39,14 +39,15 @@ export const diskFaults = {
         await rig.restart(victims);
         // All that was ever promised had been synced: a node that finds something missing had promised too early.
         const aside = victims.flatMap((victim) => rig.setAside(victim)).filter((name) => !asideBefore.has(name));
-        if (aside.length > 0) throw new Error(`a power cut left what could not be believed: ${aside.join(', ')}`);
+        if (aside.length > 0)
+          throw new Error(`data directories were quarantined after a power cut: ${aside.join(', ')}`);
       },
     };
   },
   'slow disk': disk(async (rig, victim, random) => {
     const syncDelayMs = Math.round(random.magnitude(5, 400));
     disksOf(rig).set(victim.nodeId, { syncDelayMs });
-    return `${victim.nodeId}, ${syncDelayMs} ms each fsync`;
+    return `${victim.nodeId}, ${syncDelayMs} ms per fsync`;
   }),
   'disk stall': disk(async (rig, victim) => {
     disksOf(rig).set(victim.nodeId, { stalled: true });
@@ -88,7 +89,7 @@ function disk(
   return async (rig, random) => {
     const [leader, ...others] = await rig.byLeading();
     const victim = random.chance(0.6) ? leader : random.pick(others);
-    if (victim === undefined) throw new Error('a cluster has nodes');
+    if (victim === undefined) throw new Error('the cluster has no nodes');
     let words = victim.nodeId;
     return {
       get words() {
@@ -114,18 +115,18 @@ async function refusesOnlyWrites(rig: Rig): Promise<void> {
     for (const method of ['GET', 'DELETE']) {
       const answer = await ask(method);
       if (answer.status !== 200 && answer.status !== 404)
-        throw new Error(`on a full disk ${method} was answered ${answer.status}: ${answer.text()}`);
+        throw new Error(`${method} on a full disk unexpectedly returned ${answer.status}: ${answer.text()}`);
     }
     return;
   }
-  throw new Error(`no write was refused within ${refusesWithinMs} ms, though a disk was low`);
+  throw new Error(`no write was rejected within ${refusesWithinMs} ms of a disk running low on space`);
 }
 
 /** Resolves when the node has ended by itself. Throws when it goes on although its disk fails. */
 async function stopped(node: TestNode): Promise<void> {
   let timer: NodeJS.Timeout | undefined;
   const late = new Promise<never>((_, reject) => {
-    const why = `${node.nodeId} still runs ${stopsWithinMs} ms after its fsyncs began to fail`;
+    const why = `${node.nodeId} is still running ${stopsWithinMs} ms after its fsyncs began to fail`;
     timer = setTimeout(() => reject(new Error(why)), stopsWithinMs);
   });
   try {

@@ -62,8 +62,8 @@ export class FaultyDisks {
     const disks = new FaultyDisks(directory);
     const words = ['-O1', '-Wall', '-Werror', '-shared', '-fPIC', '-o', disks.#library(), source, '-ldl'];
     const { error, status, stderr } = spawnSync('cc', words, { timeout: compileMsMax });
-    if (error !== undefined) return 'there is no C compiler (cc)';
-    if (status !== 0) throw new Error(`cc failed: ${stderr.toString()}`);
+    if (error !== undefined) return 'no C compiler (cc) was found';
+    if (status !== 0) throw new Error(`could not compile the disk fault library: ${stderr.toString()}`);
     disks.forget();
     return disks;
   }

@@ -40,7 +40,7 @@ function network(
   return async (rig, random) => {
     const [leader, ...others] = await rig.byLeading();
     const victim = random.chance(0.6) ? leader : random.pick(others);
-    if (victim === undefined) throw new Error('a cluster has nodes');
+    if (victim === undefined) throw new Error('the cluster has no nodes');
     let words = victim.nodeId;
     return {
       get words() {
@@ -88,7 +88,7 @@ const processFaults = {
   pause: async (rig, random) => {
     const [leader, ...others] = await rig.byLeading();
     const victim = random.chance(0.7) ? leader : random.pick(others);
-    if (victim === undefined) throw new Error('a cluster has nodes');
+    if (victim === undefined) throw new Error('the cluster has no nodes');
     return {
       words: victim.nodeId,
       lastsMs: random.magnitude(100, 30_000),
@@ -127,7 +127,7 @@ const networkFaults = {
         rig.links.set(other, one, { lost: true });
       }
     }
-    return `over ${victim.nodeId}`;
+    return `via ${victim.nodeId}`;
   }),
   flapping: network(async (rig, victim, random) => {
     const other = random.pick(rig.others(victim));

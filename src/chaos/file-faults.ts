@@ -47,7 +47,7 @@ export const fileFaults = {
           // Its name may be gone by now; then it is a file of long ago that is there again.
           copyFileSync(old, file);
           rmSync(old);
-          words = `${victim.nodeId}: ${nameIn(victim, file)} as it was ${olderByMs} ms before`;
+          words = `${victim.nodeId}: ${nameIn(victim, file)} rolled back by ${olderByMs} ms`;
         } else words = `${victim.nodeId}: ${damage(victim, random.pick(filesOf(victim)), random)}`;
       },
       end: async () => {
@@ -139,11 +139,11 @@ function damage(node: TestNode, file: string, random: Random): string {
     rmSync(file);
     return `${name} removed`;
   }
-  if (size === 0) return `${name}, which is empty`;
+  if (size === 0) return `${name} unchanged (empty file)`;
   const at = random.whole(0, size - 1);
   if (kind === 'cut') {
     truncateSync(file, at);
-    return `${name} cut from ${size} to ${at} bytes`;
+    return `${name} truncated from ${size} to ${at} bytes`;
   }
   const length = kind === 'flip' ? 1 : Math.min(size - at, Math.round(random.magnitude(2, 4096)));
   const bytes = Buffer.alloc(length);
@@ -156,7 +156,9 @@ function damage(node: TestNode, file: string, random: Random): string {
   } finally {
     closeSync(descriptor);
   }
-  return kind === 'flip' ? `a bit of ${name} at ${at} of ${size}` : `${length} bytes of ${name} at ${at} of ${size}`;
+  return kind === 'flip'
+    ? `one bit of ${name} flipped at offset ${at} of ${size}`
+    : `${length} bytes of ${name} overwritten at offset ${at} of ${size}`;
 }
 
 /** All but those that are only locked. */

@@ -106,7 +106,7 @@ export class Load {
       for (let key = keys.pop(); key !== undefined; key = keys.pop()) {
         const node = nodes[keys.length % nodes.length];
         while (node !== undefined && !(await this.#read(key, node, 'forward'))) {
-          if (node.state !== 'running') throw new Error(`${node.nodeId} stopped by itself:\n${node.stderr()}`);
+          if (node.state !== 'running') throw new Error(`${node.nodeId} exited unexpectedly:\n${node.stderr()}`);
         }
       }
     };
@@ -199,7 +199,7 @@ export class Load {
     if (answer.status === 200 || answer.status === 201) return 'acknowledged';
     const { outcome } = answer.json() as { readonly outcome?: unknown };
     const promised = answer.status === 504 ? 'unknown' : 'not_applied';
-    if (outcome !== promised) this.unexpected.push(`a write was answered ${answer.status}: ${answer.text()}`);
+    if (outcome !== promised) this.unexpected.push(`a write unexpectedly returned ${answer.status}: ${answer.text()}`);
     return outcome === 'not_applied' ? 'not_applied' : 'unknown';
   }
 
@@ -209,7 +209,7 @@ export class Load {
     if (answer.status === 307 || answer.status === 429 || answer.status === 503) return undefined;
     const version = Number(answer.text().slice(key.length + 1));
     if (answer.status === 200 && answer.text() === valueOf(key, version)) return version;
-    this.unexpected.push(`a read of ${key} was answered ${answer.status}: ${answer.text()}`);
+    this.unexpected.push(`a read of ${key} unexpectedly returned ${answer.status}: ${answer.text()}`);
     return undefined;
   }
 
@@ -225,7 +225,7 @@ export class Load {
   #anyNode(): TestNode {
     const entrances = this.#entrances();
     const node = entrances[Math.floor(this.#random() * entrances.length)];
-    if (node === undefined) throw new Error('a cluster has nodes');
+    if (node === undefined) throw new Error('the cluster has no nodes');
     return node;
   }
 

@@ -125,7 +125,7 @@ export class Rig {
       this.#believedTimer = setInterval(() => {
         if (this.#filesDamaged) return;
         const aside = this.nodes.flatMap((node) => this.setAside(node)).map((directory) => basename(directory));
-        if (aside.length > 0) reject(new Error(`${aside.join(', ')}: set aside, and nothing had damaged it`));
+        if (aside.length > 0) reject(new Error(`${aside.join(', ')}: quarantined although no corruption was injected`));
       }, believedPollMs);
     });
   }
@@ -140,7 +140,7 @@ export class Rig {
         const aside = nodes.flatMap((node) => this.setAside(node)).map((directory) => basename(directory));
         reject(
           new Error(
-            `${names} are not ready ${this.#restartMsMax} ms after their start; set aside: ${aside.join(', ') || 'nothing'}`,
+            `${names} not ready ${this.#restartMsMax} ms after starting; quarantined directories: ${aside.join(', ') || 'none'}`,
           ),
         );
       }, this.#restartMsMax);
@@ -155,13 +155,13 @@ export class Rig {
   /** Resolves when this node, which runs, holds all that it should. */
   async ready(node: TestNode): Promise<void> {
     const endsAt = performance.now() + this.#restartMsMax;
-    let last = 'no answer';
+    let last = 'no response';
     for (; performance.now() < endsAt; await delay(readyPollMs)) {
       const answer = await this.cluster.request('GET', '/readyz', { node }).catch(() => undefined);
       if (answer?.status === 200) return;
       last = answer?.text() ?? last;
     }
-    throw new Error(`${node.nodeId} is not whole ${this.#restartMsMax} ms after its start: ${last}`);
+    throw new Error(`${node.nodeId} has not recovered ${this.#restartMsMax} ms after starting: ${last}`);
   }
 
   /** The data directories that this node could not believe. */

@@ -66,7 +66,7 @@ export async function run(options: RunOptions): Promise<RunResult> {
     const differing = await differences(rig.nodes, load.keys());
     const verdict = checkHistory(operationsOf(history), { stepsMax });
     const lines = verdict.type === 'violation' ? describeViolation(verdict) : [];
-    const broken = [...lines, ...load.unexpected, ...differing.map((line) => `replicas differ under ${line}`)];
+    const broken = [...lines, ...load.unexpected, ...differing.map((line) => `replicas differ for key ${line}`)];
     if (verdict.type === 'undecided') broken.push(`the history of ${verdict.keys.join(', ')} could not be checked`);
     const totals: Totals = {
       ...noTotals,
@@ -105,7 +105,7 @@ async function inflictAll(rig: Rig, load: Load, options: RunOptions): Promise<To
   for (let bag: FaultKind[] = []; !isEnough();) {
     if (bag.length === 0) bag = random.shuffle(possible);
     const kind = bag.pop();
-    if (kind === undefined) throw new Error(`none of ${options.kinds.join(', ')} can be tried here`);
+    if (kind === undefined) throw new Error(`cannot inject ${options.kinds.join(', ')} on this machine`);
     const gaps = await inflict(rig, load, kind, { random, partitions, say });
     kinds[kind] = sum(kinds[kind], {
       count: 1,
@@ -140,12 +140,12 @@ async function inflict(
   const to = performance.now();
   const gaps = longestGaps(load.writes, partitions, { from, ends, to });
   const words = ({ ms, partition, from: since }: Gap): string =>
-    `${Math.round(ms)} ms (partition ${partition}, from ${Math.round(since - from)} ms on)`;
+    `${Math.round(ms)} ms (partition ${partition}, starting at ${Math.round(since - from)} ms)`;
   const [lasted, whole] = [ends - from, to - from].map((ms) => (ms / 1000).toFixed(1));
-  say(`${kind} (${fault.words}) for ${lasted} s: longest gap ${words(gaps.during)}`);
-  say(`  and then ${words(gaps.after)}; well again after ${whole} s`);
+  say(`${kind} (${fault.words}) for ${lasted} s: longest write gap ${words(gaps.during)}`);
+  say(`  after the fault: ${words(gaps.after)}; recovered after ${whole} s`);
   for (const node of rig.nodes) {
-    if (node.state !== 'running') throw new Error(`${node.nodeId} is ${node.state}, and should run`);
+    if (node.state !== 'running') throw new Error(`${node.nodeId} is ${node.state} but should be running`);
   }
   return gaps;
 }
@@ -162,7 +162,7 @@ async function untilWell(load: Load, partitions: number): Promise<void> {
     }
     if (waiting.size > 0 && performance.now() - since > wellWithinMs) {
       const which = [...waiting].join(', ');
-      throw new Error(`${wellWithinMs} ms after nothing was wrong any more, partitions ${which} have taken no write`);
+      throw new Error(`partitions ${which} accepted no write for ${wellWithinMs} ms with no fault active`);
     }
   }
 }

@@ -38,7 +38,7 @@ function summaryOf(totals: Totals): string[] {
   return [
     `${runs} runs, ${(seconds / 60).toFixed(1)} min, ${faults} faults`,
     `${writes} writes, ${unknown} of them with unknown outcome, ${reads} reads`,
-    `${histories} histories: ${illegal} illegal, ${undecided} undecided; ${comparisons} comparisons of replicas: ${differing} differed`,
-    `verdict: ${sound ? 'every acknowledged write is there, and all that was read is linearizable' : 'A PROMISE WAS BROKEN'}`,
+    `${histories} histories: ${illegal} illegal, ${undecided} undecided; ${comparisons} replica comparisons: ${differing} differed`,
+    `verdict: ${sound ? 'no acknowledged write was lost and all reads were linearizable' : 'FAILED'}`,
   ];
 }

@@ -86,7 +86,7 @@ export function readTotals(file: string): Totals {
   }
   const parsed = JSON.parse(text) as Partial<Totals> | null;
   if (typeof parsed?.runs !== 'number' || typeof parsed.kinds !== 'object') {
-    throw new Error(`${file} holds something else than the totals of earlier runs: name another file`);
+    throw new Error(`${file} does not contain totals of earlier runs; choose another file`);
   }
   return { ...noTotals, ...parsed };
 }

@@ -15,7 +15,7 @@ export const trafficFaults = {
     const node = random.pick(rig.nodes);
     let sockets: readonly Socket[] = [];
     return {
-      words: `${node.nodeId}, ${connectionsMax}`,
+      words: `${node.nodeId}, ${connectionsMax} connections`,
       lastsMs: random.magnitude(500, 3000),
       begin: async () => {
         sockets = Array.from({ length: connectionsMax }, () => dial(node.url));
@@ -28,7 +28,7 @@ export const trafficFaults = {
     let sockets: readonly Socket[] = [];
     let timer: NodeJS.Timeout | undefined;
     return {
-      words: `${node.nodeId}, ${slowSenders}`,
+      words: `${node.nodeId}, ${slowSenders} connections`,
       lastsMs: random.magnitude(500, 5000),
       begin: async () => {
         sockets = Array.from({ length: slowSenders }, () => dial(node.url));

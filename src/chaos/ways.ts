@@ -36,7 +36,7 @@ export class Ways {
     const fewest = Math.min(...takenBy);
     const free = all.filter((_, index) => takenBy[index] === fewest);
     const way = free[Math.floor(this.#random() * free.length)];
-    if (way === undefined) throw new Error('a cluster has nodes');
+    if (way === undefined) throw new Error('the cluster has no nodes');
     this.#taken.set(nameOf(partition, way), fewest + 1);
     return way;
   }

@@ -25,7 +25,9 @@ export function faultsNamed(
   if (text === undefined) return { kinds: faultKinds };
   const names = text.split(',').map((name) => name.trim());
   const kinds = names.flatMap((name) => faultKinds.find((kind) => kind === name) ?? []);
-  return kinds.length === names.length ? { kinds } : { problem: `--faults takes ${faultKinds.join(', ')}` };
+  return kinds.length === names.length
+    ? { kinds }
+    : { problem: `unknown fault in --faults; choose from ${faultKinds.join(', ')}` };
 }
 
 /** Exit code 1 when a promise was broken, or the cluster did not recover. */
@@ -34,7 +36,9 @@ export async function runChaos(words: ChaosWords): Promise<void> {
   const endsAt = performance.now() + words.minutes * 60_000;
   for (let seed = words.seed; performance.now() < endsAt && process.exitCode === undefined; seed += 1) {
     const seconds = Math.min(runSecondsMax, (endsAt - performance.now()) / 1000);
-    say(`seed ${seed}: ${words.nodes} nodes, ${words.partitions} partitions, ${words.rate} writes and reads a second`);
+    say(
+      `seed ${seed}: ${words.nodes} nodes, ${words.partitions} partitions, ${words.rate} writes and reads per second`,
+    );
     try {
       const result = await run({ ...words, seed, seconds, perSecond: words.rate, say: (line) => say(`  ${line}`) });
       totals = added(totals, result.totals);

@@ -40,7 +40,7 @@ async function operationsOf(file: string, name: string): ReturnType<typeof readO
     if (code === undefined) throw error;
     // Replacing invalid bytes would make different values equal, and could hide a violation.
     if (code === 'ERR_ENCODING_INVALID_ENCODED_DATA') return refuse(`${name}: invalid text encoding; save it as UTF-8`);
-    return refuse(code === 'ENOENT' ? `${name}: there is no such file` : `${name}: ${message}`);
+    return refuse(code === 'ENOENT' ? `${name}: no such file` : `${name}: ${message}`);
   }
 }
 
@@ -48,7 +48,7 @@ async function readOperations(file: string, name: string): Promise<Parameters<ty
   const read = await readHistory(decodeStream(file === '-' ? process.stdin : createReadStream(file)));
   if (read.type === 'malformed') return refuse(`${name}, line ${read.line}: ${read.problem}`);
   // Taken for a pass, a recorder that recorded nothing would never be noticed.
-  if (read.operations.length === 0) return refuse(`${name}: there is no operation in it`);
+  if (read.operations.length === 0) return refuse(`${name}: the history contains no operations`);
   return read.operations;
 }
 
@@ -68,7 +68,7 @@ function summary(name: string, result: CheckResult, tookMs: number): string[] {
     case 'undecided': {
       const keys = result.keys.map((key) => JSON.stringify(key)).join(', ');
       return [
-        `${name}: undecided after ${count(result.steps, 'step')}: neither shown nor refuted for the keys ${keys}`,
+        `${name}: undecided after ${count(result.steps, 'step')}: the time limit (--seconds) or step limit was reached for keys ${keys}`,
       ];
     }
   }

@@ -5,11 +5,11 @@ import type { ClientWords } from './client-session.ts';
 import type { AddWords, ChangeWords } from './cluster-run.ts';
 
 export function addClusterCommands(program: Command): void {
-  const node = program.command('node').description('who is in the cluster: list, add, drain');
+  const node = program.command('node').description('list, add and remove cluster members');
   addNodeList(node);
   addNodeAdd(node);
   addNodeDrain(node);
-  const partition = program.command('partition').description('what the cluster consists of: list, move leaderships');
+  const partition = program.command('partition').description('list partitions and transfer leadership');
   addPartitionList(partition);
   addPartitionTransfer(partition);
   addRebalance(program);
@@ -27,12 +27,12 @@ function addNodeList(node: Command): void {
 
 function addNodeAdd(node: Command): void {
   clientCommand(node, 'add')
-    .description('take a node in and give it its share; prints the plan')
+    .description('add a node, start moving replicas to it, and print the plan')
     .argument('<nodeId>')
-    .requiredOption('--http <url>', 'where it serves clients, like http://10.0.0.4:7001')
-    .requiredOption('--peer <host:port>', 'where it listens for the other nodes, like 10.0.0.4:7101')
+    .requiredOption('--http <url>', 'client URL of the node, like http://10.0.0.4:7001')
+    .requiredOption('--peer <host:port>', 'peer address of the node, like 10.0.0.4:7101')
     .addOption(labelOption())
-    .option('--weight <number>', 'its share relative to others, up to 1000 (default: 1)', weightNumber)
+    .option('--weight <number>', 'share of replicas relative to other nodes, up to 1000 (default: 1)', weightNumber)
     .addOption(dryRunOption())
     .action(async (nodeId: string, words: AddWords) => {
       const { runNodeAdd } = await import('./cluster-run.ts');
@@ -43,7 +43,7 @@ function addNodeAdd(node: Command): void {
 function addNodeDrain(node: Command): void {
   clientCommand(node, 'drain')
     .alias('remove')
-    .description('move all that a node holds elsewhere, then take it out of the cluster; prints the plan')
+    .description('move all replicas off a node, then remove it from the cluster; prints the plan')
     .argument('<nodeId>')
     .addOption(dryRunOption())
     .action(async (nodeId: string, words: ChangeWords) => {
@@ -54,7 +54,7 @@ function addNodeDrain(node: Command): void {
 
 function addPartitionList(partition: Command): void {
   clientCommand(partition, 'ls')
-    .description('list the partitions, with who leads them and who lags')
+    .description('list the partitions with their leaders and replica lag')
     .action(async (words: ClientWords) => {
       const { runPartitionList } = await import('./cluster-run.ts');
       await runPartitionList(words);
@@ -63,9 +63,9 @@ function addPartitionList(partition: Command): void {
 
 function addPartitionTransfer(partition: Command): void {
   clientCommand(partition, 'transfer')
-    .description('let another of its replicas lead a partition')
-    .argument('<id>', 'of the partition', partitionId)
-    .argument('<nodeId>', 'that is to lead')
+    .description('transfer leadership of a partition to another of its replicas')
+    .argument('<id>', 'partition number', partitionId)
+    .argument('<nodeId>', 'the new leader')
     .action(async (id: number, nodeId: string, words: ClientWords) => {
       const { runPartitionTransfer } = await import('./cluster-run.ts');
       await runPartitionTransfer({ partition: id, nodeId }, words);
@@ -74,7 +74,7 @@ function addPartitionTransfer(partition: Command): void {
 
 function addRebalance(program: Command): void {
   clientCommand(program, 'rebalance')
-    .description('even out what the nodes hold and lead; prints the plan')
+    .description('balance replicas and leaders across the nodes, and print the plan')
     .addOption(dryRunOption())
     .action(async (words: ChangeWords) => {
       const { runRebalance } = await import('./cluster-run.ts');
@@ -84,7 +84,7 @@ function addRebalance(program: Command): void {
 
 function addOperations(program: Command): void {
   clientCommand(program, 'ops')
-    .description('what moves from node to node now, how far it is, and what holds it up')
+    .description('list replica moves in progress and what blocks them')
     .action(async (words: ClientWords) => {
       const { runOperations } = await import('./cluster-run.ts');
       await runOperations(words);
@@ -92,11 +92,11 @@ function addOperations(program: Command): void {
 }
 
 function dryRunOption(): Option {
-  return new Option('--dry-run', 'change nothing, only print what would move');
+  return new Option('--dry-run', 'print the plan without applying it');
 }
 
 function labelOption(): Option {
-  return new Option('--label <name=value>', 'where it stands, like zone=a; repeatable')
+  return new Option('--label <name=value>', 'placement label, like zone=a; repeatable')
     .default({}, 'none')
     .argParser((text: string, previous: Readonly<Record<string, string>>) => {
       const at = text.indexOf('=');
@@ -113,5 +113,5 @@ function weightNumber(text: string): number {
 
 function partitionId(text: string): number {
   if (/^(?:0|[1-9][0-9]{0,9})$/.test(text)) return Number(text);
-  throw new InvalidArgumentError('Expected the number of a partition.');
+  throw new InvalidArgumentError('Expected a partition number.');
 }

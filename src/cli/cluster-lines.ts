@@ -43,15 +43,15 @@ export function planLines({ moves, replicas, bytes, fraction, ideal, risks }: Pl
     ...(more === 0 ? [] : [`and ${more} more`]),
     moves.length === 0
       ? 'No replica moves.'
-      : `${sum}: ${percent(fraction)} of all replicas; any plan has to move ${percent(ideal)}.`,
+      : `${sum}: ${percent(fraction)} of all replicas; the minimum is ${percent(ideal)}.`,
     ...risks.map((risk) => `risk: ${risk}`),
   ];
 }
 
 function moveLine({ partition, from, to, bytes }: PlannedMove): string {
   const size = shownBytes(bytes);
-  if (from === null) return `partition ${partition}: one more, on ${to ?? 'no node'}, ${size}`;
-  if (to === null) return `partition ${partition}: one fewer, off ${from}`;
+  if (from === null) return `partition ${partition}: add a replica on ${to ?? 'no node'}, ${size}`;
+  if (to === null) return `partition ${partition}: remove the replica on ${from}`;
   return `partition ${partition}: ${from} -> ${to}, ${size}`;
 }
 

@@ -26,21 +26,21 @@ export async function runNodeAdd(nodeId: string, words: AddWords): Promise<void>
     const { http, peer, label: labels, weight } = words;
     const node = { nodeId, http, peer, labels, ...(weight === undefined ? {} : { weight }) };
     const plan = await cluster.addNode(node, { dryRun: words.dryRun === true });
-    return printPlan(plan, words, `${nodeId} joins.`);
+    return printPlan(plan, words, `${nodeId} is joining.`);
   });
 }
 
 export async function runNodeDrain(nodeId: string, words: ChangeWords): Promise<void> {
   await withStore(words, async ({ cluster }) => {
     const plan = await cluster.removeNode(nodeId, { dryRun: words.dryRun === true });
-    return printPlan(plan, words, `${nodeId} is drained first, and leaves the cluster once it holds nothing.`);
+    return printPlan(plan, words, `${nodeId} is draining and will leave the cluster once it holds no replicas.`);
   });
 }
 
 export async function runRebalance(words: ChangeWords): Promise<void> {
   await withStore(words, async ({ cluster }) => {
     const plan = await cluster.rebalance({ dryRun: words.dryRun === true });
-    return printPlan(plan, words, 'Leaderships are evened out behind that.');
+    return printPlan(plan, words, 'Leaders are rebalanced after any moves finish.');
   });
 }
 
@@ -71,8 +71,7 @@ export async function runOperations(words: ClientWords): Promise<void> {
 
 /** `said`: what has been decided, besides the moves. */
 function printPlan(plan: Plan, words: ChangeWords, said: string): Promise<boolean> {
-  const end =
-    words.dryRun === true ? 'This was a dry run: nothing is changed.' : `${said} What moves is told by: flotilla ops`;
+  const end = words.dryRun === true ? 'Dry run: nothing was changed.' : `${said} Follow progress with: flotilla ops`;
   return printLines(words, plan, [...planLines(plan), end]);
 }
 

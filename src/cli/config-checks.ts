@@ -89,7 +89,7 @@ function expectation(path: string): string {
   const founderField = /^bootstrap\.nodes\[\d+\]\.(\w+)/.exec(path)?.[1];
   if (founderField !== undefined) return founderFields[founderField]?.expected ?? 'a known field';
   const [first = '', second = ''] = path.split(/[.[]/);
-  return (configKeys.get(`${first}.${second}`) ?? configKeys.get(first))?.expected ?? `an object with ${path}'s keys`;
+  return (configKeys.get(`${first}.${second}`) ?? configKeys.get(first))?.expected ?? 'an object';
 }
 
 /** Rules between keys. Called with a configuration whose every key passed by itself. */
@@ -101,7 +101,11 @@ export function checkTogether(config: Config): Problem[] {
 function belonging({ bootstrap, join }: Config): Problem[] {
   if (bootstrap === undefined && join === undefined) {
     return [
-      { path: 'bootstrap', expected: "an object with bootstrap's keys, or join instead of it", found: undefined },
+      {
+        path: 'bootstrap',
+        expected: 'a bootstrap section to create a cluster, or join to enter an existing one',
+        found: undefined,
+      },
     ];
   }
   if (bootstrap === undefined || join === undefined || join.length === 0) return [];
@@ -244,11 +248,11 @@ function addresses(config: Config): Problem[] {
   const { http, peer } = config;
   const exposed = [http, peer].find(({ host }) => !isLoopback(host));
   return rules([
-    [http.port !== peer.port || http.host !== peer.host, 'peer.port', 'another port than http.port', peer.port],
+    [http.port !== peer.port || http.host !== peer.host, 'peer.port', 'a port different from http.port', peer.port],
     [
       exposed === undefined || config.insecure,
       'insecure',
-      `true, said aloud, because ${exposed?.host ?? ''} can be reached from other machines and there is no TLS or token check yet`,
+      `true, because ${exposed?.host ?? ''} is reachable from other machines and Flotilla has no TLS or authentication`,
       config.insecure,
     ],
   ]);
@@ -264,21 +268,21 @@ function founding({ nodeId, http, peer, bootstrap }: Config): Problem[] {
   const self = founders.find((founder) => founder.nodeId === nodeId);
   const ids = founders.map((founder) => founder.nodeId);
   return rules([
-    [self !== undefined, 'bootstrap.nodes', `this node (${nodeId}) among the founders`, ids],
-    [new Set(ids).size === ids.length, 'bootstrap.nodes', 'a different nodeId for each founder', ids],
+    [self !== undefined, 'bootstrap.nodes', `this node (${nodeId}) among the initial members`, ids],
+    [new Set(ids).size === ids.length, 'bootstrap.nodes', 'a different nodeId for each initial member', ids],
     ...(['peer', 'http'] as const).map((field): Rule => {
       const given = founders.map((founder) => founder[field]);
       return [
         new Set(given).size === given.length,
         'bootstrap.nodes',
-        `a different ${field} address for each founder`,
+        `a different ${field} address for each initial member`,
         given,
       ];
     }),
     [
       bootstrap.replicationFactor <= founders.length,
       'bootstrap.replicationFactor',
-      `at most the number of founders (${founders.length})`,
+      `at most the number of initial members (${founders.length})`,
       bootstrap.replicationFactor,
     ],
     // The founders' list is what all nodes and clients are told.

@@ -1,6 +1,6 @@
 import type { Problem } from './config-checks.ts';
 import { configKeys, configSchema, isSection } from './config-schema.ts';
-import { nearest } from './nearest-key.ts';
+import { suggestion } from './nearest-key.ts';
 
 /** One key of the result. */
 export interface Setting {
@@ -70,7 +70,7 @@ export class Draft {
 
 export function describeProblem({ path, expected, found, source }: Problem, place = source): string {
   const subject = place === undefined ? path : `${path} (${place})`;
-  if (expected === undefined) return `${subject}: no such key, did you mean ${nearest(path)}?`;
+  if (expected === undefined) return `${subject}: unknown setting${suggestion(path)}`;
   return `${subject}: expected ${expected}, found ${found === undefined ? 'nothing' : shorten(JSON.stringify(found))}`;
 }
 

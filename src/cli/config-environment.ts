@@ -1,6 +1,6 @@
 /** Picks the settings out of the environment. Other software sets `FLOTILLA_` variables too, so none is an error. */
 import { configKeys, environmentName } from './config-schema.ts';
-import { nearest } from './nearest-key.ts';
+import { suggestion } from './nearest-key.ts';
 
 export type Environment = Readonly<Record<string, string | undefined>>;
 
@@ -26,7 +26,7 @@ export function readEnvironment(environment: Environment): EnvironmentSettings {
     const path = pathsByVariable.get(name);
     if (isServiceLink(name, text)) links.push(name);
     else if (path === undefined) {
-      notices.push(`ignoring unknown environment variable ${name}, did you mean ${nearest(name)}?`);
+      notices.push(`ignoring unknown environment variable ${name}${suggestion(name)}`);
     } else if (text.trim() === '') empty.push(path);
     else values.set(path, text);
   }

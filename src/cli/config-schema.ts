@@ -54,14 +54,14 @@ const hostPort = text('host:port', { pattern: hostPortPattern });
 const httpUrl = text('a URL like http://host:7001, without a path or trailing slash', { pattern: plainHttpUrlPattern });
 const labels: Leaf = {
   reads: 'json',
-  expected: 'names with text values, like { "zone": "a" }',
+  expected: 'an object with string values, like { "zone": "a" }',
   check: labelsCheck,
 };
 
 /** The founders' list is one key: it is given as a whole. Its entries' fields are checked by `founderFields`. */
 const founders: Leaf = {
   reads: 'json',
-  expected: '1 to 256 founding nodes, each { "nodeId", "peer": "host:port", "http": "http://host:port", "labels"? }',
+  expected: '1 to 256 initial members, each { "nodeId", "peer": "host:port", "http": "http://host:port", "labels"? }',
   check: {
     type: 'array',
     minItems: 1,
@@ -88,7 +88,7 @@ export const configSchema: Section = section({
   bootstrap: section({ partitions: whole(1, 4096), replicationFactor: oneOf(1, 3, 5, 7), nodes: founders }),
   join: {
     reads: 'list',
-    expected: 'a list of URLs of members, like ["http://127.0.0.1:7001"]',
+    expected: 'a list of member URLs, like ["http://127.0.0.1:7001"]',
     check: { type: 'array', maxItems: 64, items: { type: 'string', pattern: plainHttpUrlPattern } },
   },
   insecure: boolean,

@@ -154,7 +154,7 @@ function derive(draft: Draft, file: string | undefined): void {
   for (const listener of ['http', 'peer']) {
     const host = draft.get(`${listener}.host`);
     if (draft.has(`${listener}.advertise`) || typeof host !== 'string' || !isWildcard(host)) continue;
-    const expected = `an address that others can reach, because ${listener}.host is ${host}`;
+    const expected = `an address that other machines can reach, because ${listener}.host is ${host}`;
     draft.add({ path: `${listener}.advertise`, expected, found: undefined });
   }
   if (!alone) return;
@@ -162,7 +162,7 @@ function derive(draft: Draft, file: string | undefined): void {
   fill('bootstrap.replicationFactor', 1);
   const self = { nodeId: draft.get('nodeId'), peer: draft.get('peer.advertise'), http: draft.get('http.advertise') };
   fill('bootstrap.nodes', [self]);
-  draft.notices.push('a one-node store: replication factor 1, every value is on this disk only');
+  draft.notices.push('running as a single-node store: the replication factor is 1, so data is not replicated');
 }
 
 function ownEntry(draft: Draft): Record<string, unknown> | undefined {

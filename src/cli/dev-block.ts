@@ -35,14 +35,13 @@ export async function readyBlock({ nodes, client, leaders, tookMs }: ReadyBlockO
   const shape = `${count(nodes.length, 'node')}, ${count(bootstrap.partitions, 'partition')}, ${count(bootstrap.replicationFactor, 'replica')} each`;
   return [
     '',
-    `Flotilla ${version()}: ${shape}. Every partition has answered a read, after ${(tookMs / 1000).toFixed(1)} s.`,
+    `Flotilla ${version()}: ${shape}. All partitions ready in ${(tookMs / 1000).toFixed(1)} s.`,
     '',
     ...table([['node', 'process', 'page and API', 'data', 'log', 'leads'], ...rows]).map((row) => `  ${row}`),
     ...others
       .filter(({ state }) => state !== 'removed')
       .map(
-        ({ nodeId, http, state }) =>
-          `  ${nodeId} joined later and is ${state}: this command does not start it. ${http}`,
+        ({ nodeId, http, state }) => `  ${nodeId} joined later and is ${state}; it must be started separately: ${http}`,
       ),
     '',
     `  page    ${first.config.http.advertise}/`,

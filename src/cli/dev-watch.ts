@@ -41,7 +41,7 @@ export function watchNodes(given: WatchOptions): void {
       if (options.isStopping()) return;
       up.delete(node.config.nodeId);
       if (up.size === 0) {
-        say('every node is lost');
+        say('all nodes have exited; see their log files for the cause');
         options.onAllLost();
         return;
       }
@@ -79,7 +79,7 @@ async function tellLoss(options: Cluster, lost: DevNode, up: ReadonlySet<string>
   if (waiting > 0) say(`${nodeId} lost, ${partitions(waiting)} without a leader after ${tookMs} ms: is a majority up?`);
   else if (orphaned.length === 0) say(`${nodeId} lost, it led no partition`);
   else say(`${nodeId} lost, ${partitions(orphaned.length)} re-elected in ${tookMs} ms`);
-  say(`  bring it back with: npx flotilla start --config ${shortPath(lost.configFile)}`);
+  say(`  restart it with: npx flotilla start --config ${shortPath(lost.configFile)}`);
 }
 
 async function tellReturn({ client, isStopping }: WatchOptions, node: DevNode, up: Set<string>): Promise<void> {
@@ -97,7 +97,7 @@ async function tellReturn({ client, isStopping }: WatchOptions, node: DevNode, u
 
 const words: ReadonlyMap<string, string> = new Map([
   ['joining', 'is joining'],
-  ['up', 'is a member and up'],
+  ['up', 'is up'],
   ['down', 'is down'],
   ['draining', 'is being drained'],
   ['removed', 'has left the cluster'],

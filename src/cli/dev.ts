@@ -71,7 +71,7 @@ export async function runDev(options: DevOptions): Promise<void> {
   onStopRequest({
     stop: () => {
       stopping.abort();
-      process.stdout.write('\nstopping: each node finishes what is under way\n');
+      process.stdout.write('\nstopping: waiting for requests in flight\n');
       for (const node of nodes) node.process.requestStop();
       void Promise.all(nodes.map((node) => node.process.exited())).then(() => end(0));
     },
@@ -106,7 +106,7 @@ async function takenPort(nodes: readonly DevNode[]): Promise<string | undefined>
       const { host, port } = config[listener];
       if (await isPortFree(port)) continue;
       const name = listener === 'http' ? 'HTTP' : 'peer';
-      return `${config.nodeId}: the ${name} listener cannot open ${host}:${port}: the port is in use`;
+      return `${config.nodeId}: the ${name} listener cannot open ${host}:${port}: the port is in use; choose another with --port`;
     }
   }
   return undefined;
@@ -128,7 +128,7 @@ function prepareNodes({ nodes: count, port, flags }: DevOptions, root: string): 
   }));
   const refused = flags
     .filter(({ path }) => chosenByDev.test(path))
-    .map(({ path }) => `${path} (--set): dev chooses it for each node`);
+    .map(({ path }) => `${path} (--set): flotilla dev sets this for each node; use flotilla start to set it yourself`);
   const environment = readEnvironment(process.env);
   const loaded = founders.map(({ nodeId }, index) => {
     const chosen: readonly (readonly [path: string, text: string])[] = [
@@ -200,7 +200,7 @@ function conflictWithEarlier(config: Config, earlierFile: string): string | unde
   const earlier = (read.content as Partial<Config>).bootstrap;
   if (isDeepStrictEqual(earlier, config.bootstrap)) return undefined;
   const shape = (bootstrap: Config['bootstrap']): string =>
-    `${bootstrap?.nodes.length ?? 0} nodes from ${bootstrap?.nodes[0]?.http ?? 'nowhere'}, ${bootstrap?.partitions ?? 0} partitions, ${bootstrap?.replicationFactor ?? 0} replicas each`;
+    `${bootstrap?.nodes.length ?? 0} nodes from ${bootstrap?.nodes[0]?.http ?? 'an unknown address'}, ${bootstrap?.partitions ?? 0} partitions, ${bootstrap?.replicationFactor ?? 0} replicas each`;
   const root = shortPath(dirname(earlierFile));
-  return `${root} holds a cluster of another shape (${shape(earlier)}; asked for ${shape(config.bootstrap)}): name another directory with --data, or remove this one`;
+  return `${root} holds a cluster with a different layout (${shape(earlier)}; requested: ${shape(config.bootstrap)}): choose another directory with --data, or delete this one to discard its data`;
 }

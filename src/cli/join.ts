@@ -23,7 +23,9 @@ export async function askToJoin({ config, addresses, onWaiting }: JoinOptions): 
     // A label may hold a quote, which would end the shell's.
     const body = JSON.stringify(node).replaceAll("'", '\\u0027');
     const type = 'Content-Type: application/json';
-    onWaiting(`waiting to be let in: curl -X POST <any member>/v1/cluster/nodes -H '${type}' -d '${body}'`);
+    onWaiting(
+      `waiting to join; add this node with: curl -X POST <any member>/v1/cluster/nodes -H '${type}' -d '${body}'`,
+    );
     return;
   }
   const store = connect(addresses);
@@ -35,7 +37,7 @@ export async function askToJoin({ config, addresses, onWaiting }: JoinOptions): 
         return;
       } catch (error) {
         if (!(error instanceof FlotillaError) || isFinal(error)) throw error;
-        if (error.message !== said) onWaiting(`waiting to be let in: ${error.message}`);
+        if (error.message !== said) onWaiting(`waiting to join: ${error.message}`);
         said = error.message;
       }
       await sleep(retryMs, undefined, { ref: false });

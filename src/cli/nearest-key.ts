@@ -1,7 +1,7 @@
 import { configKeys, configSchema, environmentName } from './config-schema.ts';
 
-/** The known key (or variable) that `name` was most likely meant to be. */
-export function nearest(name: string): string {
+/** A "did you mean" clause naming the closest setting or variable. Empty if none is similar. */
+export function suggestion(name: string): string {
   const spell = name.startsWith('FLOTILLA_') ? environmentName : (path: string): string => path;
   const lastPart = (path: string): string => path.slice(path.lastIndexOf('.') + 1);
   const distance = (path: string): number => {
@@ -11,7 +11,8 @@ export function nearest(name: string): string {
     return Math.min(whole, 0.5 + namesake);
   };
   const paths = [...configKeys.keys(), ...Object.keys(configSchema.properties)];
-  return spell(paths.reduce((best, path) => (distance(path) < distance(best) ? path : best)));
+  const nearest = paths.reduce((best, path) => (distance(path) < distance(best) ? path : best));
+  return distance(nearest) <= name.length / 2 ? `, did you mean ${spell(nearest)}?` : '';
 }
 
 /** Levenshtein's distance: how many characters to insert, delete or replace (Wagner and Fischer 1974). */

@@ -43,7 +43,7 @@ export async function runCommandLine(
 
 function addStart(program: Command, runNode: (start: NodeStart) => Promise<void>): void {
   nodeOptions(program.command('start'))
-    .description('start one node; without --config a one-node store')
+    .description('start one node (a single-node store unless configured otherwise)')
     .action(async (options: NodeOptions) => {
       const loaded = configurationOf(options);
       if (loaded.type === 'ok') await runNode(loaded);
@@ -52,7 +52,7 @@ function addStart(program: Command, runNode: (start: NodeStart) => Promise<void>
 
 function addConfig(program: Command): void {
   nodeOptions(program.command('config'))
-    .description('print each configuration value and where it came from; starts nothing')
+    .description('validate the configuration and print each setting with its source')
     .action((options: NodeOptions) => {
       const loaded = configurationOf(options);
       if (loaded.type === 'bad') return;
@@ -68,15 +68,15 @@ function addConfig(program: Command): void {
 function addDev(program: Command): void {
   program
     .command('dev')
-    .description('run a whole cluster on this machine: what npm start does')
-    .addOption(new Option('--nodes <count>', 'how many nodes').choices(['1', '3', '5', '7']).default('3'))
-    .option('--port <port>', 'HTTP port of the first node; the others follow, peers are 100 above', wholeNumber, 7001)
-    .option('--data <directory>', 'where the nodes keep their data (default: data)')
-    .option('--ephemeral', 'keep data in a temporary directory and remove it at the end')
+    .description('run a development cluster on this machine')
+    .addOption(new Option('--nodes <count>', 'number of nodes').choices(['1', '3', '5', '7']).default('3'))
+    .option('--port <port>', 'first of the consecutive HTTP ports; peer ports are 100 higher', wholeNumber, 7001)
+    .option('--data <directory>', 'directory for data and logs (default: data)')
+    .option('--ephemeral', 'keep data in a temporary directory and remove it on exit')
     .addOption(setOption())
     .action(async (options: DevWords) => {
       if (options.ephemeral === true && options.data !== undefined) {
-        program.error('flotilla: --ephemeral keeps no data: leave out --data');
+        program.error('flotilla: --ephemeral and --data cannot be used together');
       }
       const { runDev } = await import('./dev.ts');
       await runDev({
@@ -91,20 +91,24 @@ function addDev(program: Command): void {
 function addSim(program: Command): void {
   program
     .command('sim')
-    .description('run whole clusters in a simulated world, where everything goes wrong, and judge all that they do')
-    .option('--seed <number>', 'run this one seed, the same on every machine', seedNumber)
-    .option('--seeds <count>', 'run so many seeds of this commit (default: 200)', countNumber)
-    .option('--from <number>', 'begin with this seed instead of the first of this commit', seedNumber)
-    .option('--minutes <minutes>', 'run seeds of this commit for so long', countNumber)
-    .option('--trace', 'print what happens, line by line (with --seed)')
-    .option('--minimize', 'look for a shorter run that fails too (with --seed)')
-    .option('--bug <name>', 'plant a bug that must be found (see flotilla mutants)')
-    .option('--seconds <seconds>', 'let things go wrong for so many simulated seconds (default: 60)', countNumber)
-    .option('--clients <count>', 'instead of ten', countNumber)
-    .option('--nodes <count>', 'instead of what the seed draws; replication factor 3', countNumber)
-    .option('--partitions <count>', 'instead of what the seed draws', countNumber)
-    .option('--faults <kinds>', 'only these kinds of fault, separated by commas')
-    .option('--workers <count>', 'threads (default: one for each core)', countNumber)
+    .description('simulate clusters under injected faults and check their invariants')
+    .option('--seed <number>', 'run one seed; the result is the same on every machine', seedNumber)
+    .option('--seeds <count>', 'number of seeds to run (default: 200)', countNumber)
+    .option('--from <number>', 'first seed (default: derived from the Flotilla commit or version)', seedNumber)
+    .option('--minutes <minutes>', 'keep running seeds for this long', countNumber)
+    .option('--trace', 'print every event (with --seed)')
+    .option('--minimize', 'search for a shorter run with the same failure (with --seed)')
+    .option('--bug <name>', 'inject a known bug that the simulator should detect (see flotilla mutants)')
+    .option('--seconds <seconds>', 'simulated seconds of fault injection per run (default: 60)', countNumber)
+    .option('--clients <count>', 'number of clients (default: 10)', countNumber)
+    .option(
+      '--nodes <count>',
+      'number of nodes, with up to 3 replicas per partition (default: chosen by the seed)',
+      countNumber,
+    )
+    .option('--partitions <count>', 'number of partitions (default: chosen by the seed)', countNumber)
+    .option('--faults <kinds>', 'comma-separated kinds of fault to inject')
+    .option('--workers <count>', 'worker threads (default: one per core)', countNumber)
     .action(async (options: SimOptions) => {
       const { runSim, simWords } = await import('./sim.ts');
       const words = simWords(options);
@@ -113,10 +117,10 @@ function addSim(program: Command): void {
     });
   program
     .command('mutants')
-    .description('show that the simulator finds each of the bugs that can be planted')
-    .option('--only <name>', 'only this bug')
-    .option('--from <number>', 'begin with this seed instead of the first of this commit', seedNumber)
-    .option('--workers <count>', 'threads (default: one for each core)', countNumber)
+    .description('inject known bugs one at a time and verify that the simulator detects each')
+    .option('--only <name>', 'test only this bug')
+    .option('--from <number>', 'first seed (default: derived from the Flotilla commit or version)', seedNumber)
+    .option('--workers <count>', 'worker threads (default: one per core)', countNumber)
     .action(async (options: { readonly only?: string; readonly from?: number; readonly workers?: number }) => {
       const { runMutants, simWords } = await import('./sim.ts');
       const words = simWords(options.only === undefined ? {} : { bug: options.only });
@@ -129,14 +133,14 @@ function addSim(program: Command): void {
 function addChaos(program: Command): void {
   program
     .command('chaos')
-    .description('run a cluster of real nodes to which everything happens, and check all that it answered')
-    .option('--minutes <minutes>', 'for so long', countNumber, 5)
-    .option('--seed <number>', 'what happens, in which order', seedNumber, 1)
-    .addOption(new Option('--nodes <count>', 'how many nodes').choices(['3', '5', '7']).default('3'))
-    .option('--partitions <count>', 'how many partitions', countNumber, 12)
-    .option('--rate <perSecond>', 'writes a second, and as many reads', countNumber, 300)
-    .option('--faults <kinds>', 'only these kinds of fault, separated by commas')
-    .option('--totals <file>', 'add to the counts in this file')
+    .description('inject faults into a temporary local cluster and check its responses')
+    .option('--minutes <minutes>', 'duration of the test', countNumber, 5)
+    .option('--seed <number>', 'seed for the sequence of faults', seedNumber, 1)
+    .addOption(new Option('--nodes <count>', 'number of nodes').choices(['3', '5', '7']).default('3'))
+    .option('--partitions <count>', 'number of partitions', countNumber, 12)
+    .option('--rate <perSecond>', 'writes per second, and the same number of reads', countNumber, 300)
+    .option('--faults <kinds>', 'comma-separated kinds of fault to inject')
+    .option('--totals <file>', 'accumulate results across runs in this JSON file')
     .action(async (options: ChaosOptions) => {
       const { faultsNamed, runChaos } = await import('./chaos.ts');
       const named = faultsNamed(options.faults);
@@ -174,9 +178,9 @@ interface SimOptions {
 function addCheck(program: Command): void {
   program
     .command('check')
-    .description('check a recorded history, one JSON operation a line, for linearizability')
-    .argument('<history>', 'JSON lines file, - for standard input')
-    .option('--seconds <seconds>', 'give up after so long, which is no pass', seconds, 60)
+    .description('check a recorded history for linearizability')
+    .argument('<history>', 'JSON Lines file with one operation per line, or - for standard input')
+    .option('--seconds <seconds>', 'time limit; an undecided check exits with code 1', seconds, 60)
     .action(async (file: string, options: { readonly seconds: number }) => {
       const { runCheck } = await import('./check.ts');
       await runCheck({ file, seconds: options.seconds });
@@ -204,13 +208,13 @@ interface NodeOptions {
 
 function nodeOptions(command: Command): Command {
   return command
-    .option('--config <file>', 'JSON configuration file')
+    .option('--config <file>', 'JSON configuration file; comments are allowed')
     .option('--port <port>', 'HTTP port (http.port)')
     .option('--host <host>', 'address to bind the HTTP port to (http.host)')
-    .option('--peer-port <port>', 'port for the other nodes (peer.port)')
+    .option('--peer-port <port>', 'port for traffic between nodes (peer.port)')
     .option('--data <directory>', 'data directory (dataDir)')
     .option('--node-id <id>', "this node's name (nodeId)")
-    .option('--join <address>', 'HTTP address of a member of the cluster to join; repeatable (join)', gather)
+    .option('--join <address>', 'URL of a member of the cluster to join; repeatable (join)', gather)
     .addOption(setOption());
 }
 
@@ -219,7 +223,7 @@ function gather(text: string, previous: readonly string[] = []): readonly string
 }
 
 function setOption(): Option {
-  return new Option('--set <path=value>', 'any other configuration key, like raft.tickMs=20; repeatable')
+  return new Option('--set <path=value>', 'override any setting, like raft.tickMs=20; repeatable')
     .default([], 'none')
     .argParser((text: string, previous: readonly Flag[]) => {
       const at = text.indexOf('=');
@@ -236,7 +240,8 @@ function seedNumber(text: string): number {
 }
 
 function countNumber(text: string): number {
-  if (!/^[0-9]{1,9}$/.test(text) || Number(text) === 0) throw new InvalidArgumentError('Expected a number above 0.');
+  if (!/^[0-9]{1,9}$/.test(text) || Number(text) === 0)
+    throw new InvalidArgumentError('Expected a whole number above 0.');
   return Number(text);
 }
 

@@ -33,12 +33,12 @@ export function simWords({
 }: SimText): { type: 'ok'; words: SimWords } | { type: 'bad'; problem: string } {
   const knownBug = seededBugs.find((name) => name === bug);
   if (bug !== undefined && knownBug === undefined) {
-    return { type: 'bad', problem: `there is no bug ${JSON.stringify(bug)}; there are ${seededBugs.join(', ')}` };
+    return { type: 'bad', problem: `unknown bug ${JSON.stringify(bug)}; choose from ${seededBugs.join(', ')}` };
   }
   const names = faults?.split(',').map((name) => name.trim());
   const knownFaults = names?.flatMap((name) => faultKinds.find((kind) => kind === name) ?? []);
   if (names !== undefined && knownFaults?.length !== names.length) {
-    return { type: 'bad', problem: `--faults takes ${faultKinds.join(', ')}` };
+    return { type: 'bad', problem: `unknown fault in --faults; choose from ${faultKinds.join(', ')}` };
   }
   return {
     type: 'ok',
@@ -69,14 +69,14 @@ export async function runSim(words: SimWords): Promise<void> {
   process.exitCode = 1;
   printViolation(report.violation, commandFor(seed, words));
   if (words.minimize !== true) return;
-  say('looking for a shorter run that fails in the same way...');
+  say('searching for a shorter run with the same failure...');
   const shorter = await minimize({ seed, swarm }, report, (description) => say(`  ${description}`));
   say(`replay: ${commandFor(seed, { ...words, ...shorter, minimize: false })}`);
 }
 
 async function runSeeds(words: SimWords): Promise<void> {
   const firstSeed = words.from ?? firstSeedOfCommit();
-  say(`seeds from ${firstSeed} on, at commit ${commit()}`);
+  say(`starting at seed ${firstSeed}, commit ${commit()}`);
   let saidAt = performance.now();
   const campaign = await runCampaign({
     firstSeed,
@@ -106,7 +106,9 @@ export async function runMutants(words: {
 }): Promise<void> {
   const bugs = words.only === undefined ? seededBugs : [words.only];
   const firstSeed = words.from ?? firstSeedOfCommit();
-  say(`seeds from ${firstSeed} on, at commit ${commit()}, at most ${mutantSeedsMax} and ${mutantMsMax / 1000} s each`);
+  say(
+    `starting at seed ${firstSeed}, commit ${commit()}, at most ${mutantSeedsMax} seeds and ${mutantMsMax / 1000} s per bug`,
+  );
   const missed: string[] = [];
   for (const bug of bugs) {
     const { failure, runs, idle, realMs } = await runCampaign({
@@ -124,7 +126,7 @@ export async function runMutants(words: {
       const { judge, message } = failure.violation;
       const nth = failure.seed - firstSeed + 1;
       say(
-        `caught  ${bug.padEnd(34)} ${judge.padEnd(20)} seed ${failure.seed} (the ${nth}.), ${time}: ${message.split('\n', 1)[0]}`,
+        `caught  ${bug.padEnd(34)} ${judge.padEnd(20)} seed ${failure.seed} (attempt ${nth}), ${time}: ${message.split('\n', 1)[0]}`,
       );
     }
   }
@@ -161,12 +163,12 @@ function printReport(report: SimulationReport, realMs: number): void {
       `${swarm.hotKeys} hot keys`,
   );
   say(
-    `${(simulatedMs / 1000).toFixed(1)} simulated s in ${(realMs / 1000).toFixed(2)} s (${Math.round(simulatedMs / realMs)} times), ` +
+    `${(simulatedMs / 1000).toFixed(1)} simulated s in ${(realMs / 1000).toFixed(2)} s (${Math.round(simulatedMs / realMs)}x real time), ` +
       `${report.events} events, ${report.messages} messages`,
   );
   say(
-    `${report.operations} operations, ${report.failed} failed, ${report.unknown} unknown (away from faults ${calm.unknown} of ${calm.operations}); ` +
-      `${report.entries} entries committed, ${report.elections} elections, ${report.starts} starts, ${report.inDoubt} nodes in doubt`,
+    `${report.operations} operations, ${report.failed} failed, ${report.unknown} unknown (${calm.unknown} of ${calm.operations} in fault-free periods); ` +
+      `${report.entries} entries committed, ${report.elections} elections, ${report.starts} starts, ${report.inDoubt} nodes quarantined`,
   );
   say(happenedList(report.happened));
   say(`faults: ${faultList(report.faults)}`);
@@ -181,16 +183,16 @@ function progress(campaign: Campaign): string {
 function printSummary(campaign: Campaign): void {
   const { runs, idle, simulatedMs, workedMs, operations, unknown, elections, starts, inDoubt } = campaign;
   say(
-    `${runs} runs (and ${idle} too quiet to count), ${hours(simulatedMs)} simulated in ${(campaign.realMs / 1000).toFixed(0)} s`,
+    `${runs} runs (and ${idle} with too little activity to count), ${hours(simulatedMs)} simulated in ${(campaign.realMs / 1000).toFixed(0)} s`,
   );
-  say(`${Math.round(simulatedMs / workedMs)} simulated seconds per second and core`);
+  say(`${Math.round(simulatedMs / workedMs)} simulated seconds per second per core`);
   say(
-    `${operations} operations (${((100 * unknown) / Math.max(1, operations)).toFixed(1)} % unknown), ${elections} elections, ${starts} starts, ${inDoubt} nodes in doubt`,
+    `${operations} operations (${((100 * unknown) / Math.max(1, operations)).toFixed(1)}% unknown), ${elections} elections, ${starts} starts, ${inDoubt} nodes quarantined`,
   );
   say(happenedList(campaign.happened));
   say(`faults: ${faultList(campaign.faults)}`);
-  say(`pairs of faults that met: ${campaign.pairs.size} of ${pairsInAll}`);
-  if (campaign.failure === undefined) say('no promise was broken');
+  say(`fault pairs covered: ${campaign.pairs.size} of ${pairsInAll}`);
+  if (campaign.failure === undefined) say('no violations found');
 }
 
 function printViolation(
@@ -206,9 +208,9 @@ function printViolation(
 function happenedList(happened: Happened): string {
   const { installs, compactions, transfers, silences, memberChanges, destructions, returns, emptied } = happened;
   const { digests, rotten, lowDisks, changesTold } = happened;
-  const groups = `${compactions} logs cut at the front, ${installs} replaced by a snapshot`;
-  const members = `${memberChanges} changes of members, ${destructions} destroyed, ${returns} back on their node, ${emptied} nodes emptied, ${lowDisks} disks low`;
-  return `groups: ${groups}, ${members}, ${transfers} hand-overs, ${silences} silences, ${digests} states summed up, ${rotten} rotten values, ${changesTold} changes told to watchers`;
+  const groups = `${compactions} log compactions, ${installs} snapshots installed`;
+  const members = `${memberChanges} membership changes, ${destructions} replicas destroyed, ${returns} replicas re-added, ${emptied} nodes wiped, ${lowDisks} disks low on space`;
+  return `groups: ${groups}, ${members}, ${transfers} leadership transfers, ${silences} groups quiesced, ${digests} state digests, ${rotten} corrupted values, ${changesTold} watch events`;
 }
 
 function faultList(faults: ReadonlyMap<FaultKind, number>): string {

@@ -30,8 +30,8 @@ export function onStopRequest(handlers: StopHandlers): void {
   }
   if (!process.connected) return;
   process.on('message', (message) => {
-    if (message === stopMessage) stop('the parent process asked');
+    if (message === stopMessage) stop('requested by the parent process');
   });
   // The kernel closes the channel however the parent ended, SIGKILL included.
-  process.on('disconnect', () => stop('the parent process is gone'));
+  process.on('disconnect', () => stop('the parent process exited'));
 }

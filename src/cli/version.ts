@@ -5,6 +5,6 @@ export function version(): string {
   const file = ['../package.json', '../../package.json']
     .map((path) => new URL(path, import.meta.url))
     .find((url) => existsSync(url));
-  if (file === undefined) throw new Error('package.json is missing: install Flotilla anew');
+  if (file === undefined) throw new Error('package.json is missing: reinstall Flotilla');
   return (JSON.parse(readFileSync(file, 'utf8')) as { readonly version: string }).version;
 }

@@ -83,7 +83,7 @@ function attempt(operations: readonly Operation[], budget: Budget): Attempt {
   if (verdict === 'undecided') return { type: verdict };
   return {
     type: verdict,
-    reason: 'no order of what came before explains its answer',
+    reason: 'no ordering of the earlier operations explains this result',
     operations: [],
     at: search.reached(),
   };

@@ -30,9 +30,9 @@ function wrongRefusal(known: readonly Known[]): Contradiction | undefined {
     const alone = (reason: string): Contradiction => ({ reason, operations: [operation], at: returned });
     if (isRefused(output)) {
       const held = wanted === 'any' ? output.refused !== null : wanted === output.refused;
-      if (held) return alone('it was refused though its condition held');
+      if (held) return alone('a write was rejected although its condition held');
     } else if ('created' in output && output.created !== (wanted === null)) {
-      return alone('it was done though its condition did not hold');
+      return alone('a write was applied although its condition did not hold');
     }
   }
   return undefined;
@@ -44,10 +44,10 @@ function unwrittenRead(known: readonly Known[], puts: ReadonlyMap<string, Puts>)
     if (kind !== Kind.seesValue) continue;
     const first = puts.get(valueRead(operation))?.first;
     if (first === undefined) {
-      return { reason: 'it read a value that no put can have written', operations: [operation], at: returned };
+      return { reason: 'a get returned a value that no put could have written', operations: [operation], at: returned };
     }
     if (first.call <= returned) continue;
-    return { reason: 'it read a value before anyone put it', operations: [operation, first], at: returned };
+    return { reason: 'a get returned a value before it was written', operations: [operation, first], at: returned };
   }
   return undefined;
 }
@@ -58,7 +58,7 @@ function wrongRevision(known: readonly Known[], puts: ReadonlyMap<string, Puts>)
   for (const put of known) {
     if (put.kind !== Kind.writes || put.revision === undefined) continue;
     const other = writers.get(put.revision);
-    if (other !== undefined) return twoRevisions(`revision ${put.revision} was given twice`, put, other);
+    if (other !== undefined) return twoRevisions(`revision ${put.revision} was assigned to two writes`, put, other);
     writers.set(put.revision, put);
   }
   const readers = new Map<number, Known>();
@@ -68,10 +68,11 @@ function wrongRevision(known: readonly Known[], puts: ReadonlyMap<string, Puts>)
     const writer = writers.get(revision);
     const other = writer ?? readers.get(revision);
     if (other === undefined) readers.set(revision, get);
-    else if (other.value !== get.value) return twoRevisions(`revision ${revision} is of two values`, get, other);
+    else if (other.value !== get.value)
+      return twoRevisions(`revision ${revision} has two different values`, get, other);
     const put = writer?.operation ?? puts.get(valueRead(get.operation))?.firstWithoutRevision;
     if (put !== undefined && put.call <= get.return) continue;
-    const reason = `no put of that value can have had revision ${revision} by then`;
+    const reason = `no put of that value could have had revision ${revision} by then`;
     return { reason, operations: [get.operation], at: get.return };
   }
   return undefined;
@@ -95,7 +96,7 @@ function staleRead(known: readonly Known[], puts: ReadonlyMap<string, Puts>): Co
     const written = puts.get(valueRead(operation))?.returned ?? Infinity;
     const change = firstDone[firstCalledAfter(changes, written)];
     if (change === undefined || change.return >= call) continue;
-    const reason = 'it read a value that was overwritten or deleted before';
+    const reason = 'a get returned a value that had already been overwritten or deleted';
     return { reason, operations: [operation, change.operation], at: returned };
   }
   return undefined;

@@ -16,12 +16,12 @@ export function describeOperation(operation: Operation): string {
     if (outcome !== 'ok') return outcome;
     if (output === null) return 'not found';
     if ('refused' in output)
-      return output.refused === null ? 'refused, nothing there' : `refused, revision ${output.refused}`;
+      return output.refused === null ? 'rejected, key absent' : `rejected, revision ${output.refused}`;
     if ('deleted' in output) return output.deleted ? 'deleted' : 'nothing to delete';
     const words = 'value' in output ? [JSON.stringify(output.value)] : createdWords(output.created);
     const revision = revisionOf({ output });
-    const due = output.expiresAt === undefined || output.expiresAt === 0 ? [] : [`due at ${output.expiresAt}`];
-    const at = operation.at === undefined ? [] : [`told at ${operation.at}`];
+    const due = output.expiresAt === undefined || output.expiresAt === 0 ? [] : [`expires at ${output.expiresAt}`];
+    const at = operation.at === undefined ? [] : [`observed at ${operation.at}`];
     return [
       ...words,
       ...(revision === undefined ? [] : [`revision ${revision}`]),
@@ -33,7 +33,7 @@ export function describeOperation(operation: Operation): string {
 
 function askedWords({ op, input, condition, ttl }: Operation): string {
   const words = [input === null ? op : `${op} ${JSON.stringify(input)}`];
-  if (ttl !== undefined) words.push(`for ${ttl} ms`);
+  if (ttl !== undefined) words.push(`with TTL ${ttl} ms`);
   if (condition?.revision === null) words.push('if absent');
   else if (condition !== undefined) words.push(`if revision ${condition.revision}`);
   return words.join(' ');
@@ -50,14 +50,18 @@ export function describeViolation({ key, reason, unplaced, linearized, pending }
   return [
     `key ${JSON.stringify(key)} is not linearizable: ${reason}`,
     `  ${culprit ?? ''}`,
-    ...section('against:', contradicted),
-    ...section('until then all is explained by this order:', linearized.map(describeOperation)),
-    ...section('not yet in effect, or never:', pending.map(describeOperation)),
+    ...section('conflicts with:', contradicted),
+    ...section('valid ordering up to this point:', linearized.map(describeOperation)),
+    ...section('pending or never applied:', pending.map(describeOperation)),
   ];
 }
 
 function section(title: string, lines: readonly string[]): string[] {
   if (lines.length === 0) return [];
   const left = lines.length - linesMax;
-  return [title, ...(left > 0 ? [`  (${left} before)`] : []), ...lines.slice(-linesMax).map((line) => `  ${line}`)];
+  return [
+    title,
+    ...(left > 0 ? [`  (${left} earlier operations omitted)`] : []),
+    ...lines.slice(-linesMax).map((line) => `  ${line}`),
+  ];
 }

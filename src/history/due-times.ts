@@ -41,20 +41,20 @@ export function wrongExpiry(known: readonly Known[], puts: ReadonlyMap<string, P
     if (expiresAt === undefined) continue;
     const alone = (reason: string): Contradiction => ({ reason, operations: [operation], at: returned });
     if (kind === Kind.seesValue && expiresAt !== 0 && operation.at !== undefined && operation.at >= expiresAt) {
-      return alone(`it read a value that was due ${operation.at - expiresAt} ms of log time before`);
+      return alone(`a get returned a value that had expired ${operation.at - expiresAt} ms earlier in log time`);
     }
     const { output } = operation;
     const put =
       kind === Kind.writes ? operation : onlyPut(puts, output !== null && 'value' in output ? output.value : '');
     if (put !== undefined && (put.ttl === undefined) !== (expiresAt === 0)) {
-      return alone(expiresAt === 0 ? 'it lost its time to live' : 'it is due, though it was put for ever');
+      return alone(expiresAt === 0 ? 'a value lost its TTL' : 'a value written without a TTL has an expiry time');
     }
     if (revision === undefined) continue;
     const other = byRevision.get(revision);
     if (other === undefined) byRevision.set(revision, one);
     else if (expiryOf(other.operation) !== expiresAt) {
       const at = Math.max(returned, other.return);
-      return { reason: 'the time at which it is due has changed', operations: [operation, other.operation], at };
+      return { reason: 'the expiry time of a revision changed', operations: [operation, other.operation], at };
     }
   }
   return undefined;

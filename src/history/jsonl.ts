@@ -46,9 +46,12 @@ export function parseOperation(text: string): ParsedLine {
   try {
     parsed = JSON.parse(text);
   } catch {
-    return { type: 'malformed', problem: 'not JSON' };
+    return {
+      type: 'malformed',
+      problem: 'invalid JSON; expected one complete object per line, without comments, trailing commas or NaN',
+    };
   }
-  if (!isObject(parsed)) return { type: 'malformed', problem: 'not an object' };
+  if (!isObject(parsed)) return { type: 'malformed', problem: 'expected one JSON object per line' };
   const problem = problemOf(parsed);
   if (problem !== undefined) return { type: 'malformed', problem };
   return { type: 'ok', operation: parsed as unknown as Operation };
@@ -78,7 +81,7 @@ function problemOf(fields: Fields): string | undefined {
 
 function conditionProblem(op: Operation['op'], condition: unknown): string | undefined {
   if (condition === undefined) return undefined;
-  if (op === 'get') return '"condition" is for puts and deletes';
+  if (op === 'get') return '"condition" is only allowed on puts and deletes';
   const revision = isObject(condition) ? condition['revision'] : undefined;
   if (revision === null || revision === 'any' || Number.isSafeInteger(revision)) return undefined;
   return '"condition" must be { "revision": whole number, "any" or null }';
@@ -86,7 +89,7 @@ function conditionProblem(op: Operation['op'], condition: unknown): string | und
 
 function timesProblem(op: Operation['op'], { ttl, at }: Fields): string | undefined {
   if (ttl !== undefined && (op !== 'put' || !isNumber(ttl) || ttl <= 0))
-    return '"ttl" must be a number of ms, of a put';
+    return '"ttl" must be a positive number of milliseconds, and is only allowed on puts';
   return at === undefined || isNumber(at) ? undefined : '"at" must be a number';
 }
 

@@ -325,13 +325,13 @@ class RunningCluster implements TestCluster {
 
   #anyRunning(): ClusterNode {
     const node = this.nodes.find(({ state }) => state === 'running');
-    if (node === undefined) throw new Error('no node of the cluster runs');
+    if (node === undefined) throw new Error('no node is running; restart one first');
     return node;
   }
 
   async #json(path: string): Promise<unknown> {
     const response = await this.request('GET', path);
-    if (response.status !== 200) throw new Error(`GET ${path} answered ${response.status}: ${response.text()}`);
+    if (response.status !== 200) throw new Error(`GET ${path} returned ${response.status}: ${response.text()}`);
     return response.json();
   }
 
@@ -343,7 +343,10 @@ class RunningCluster implements TestCluster {
 async function within<T>(timeoutMs: number, promise: Promise<T>, detail: () => string): Promise<T> {
   let timer: NodeJS.Timeout | undefined;
   const late = new Promise<never>((_, reject) => {
-    timer = setTimeout(() => reject(new Error(`not ready within ${timeoutMs} ms\n${detail()}`)), timeoutMs);
+    timer = setTimeout(
+      () => reject(new Error(`the cluster was not ready within ${timeoutMs} ms\n${detail()}`)),
+      timeoutMs,
+    );
   });
   try {
     return await Promise.race([promise, late]);

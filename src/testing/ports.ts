@@ -62,7 +62,8 @@ function listen(port: number): Promise<Server | undefined> {
 
 function portOf(server: Server): number {
   const address = server.address();
-  if (address === null || typeof address === 'string') throw new Error('a listening server has no port');
+  if (address === null || typeof address === 'string')
+    throw new Error('could not determine the port of the listening server');
   return address.port;
 }
 

@@ -26,11 +26,11 @@ export async function everyPartitionReads({
   const deadlineAt = performance.now() + timeoutMs;
   const partitions = await partitionCount({ client, url, timeoutMs });
   const answered = new Map<number, string>();
-  let lastRefusal = 'no answer yet';
+  let lastRefusal = 'no response yet';
   for (let first = 0; answered.size < partitions; first += keysInParallel) {
     if (performance.now() > deadlineAt) {
       throw new Error(
-        `after ${timeoutMs} ms ${answered.size} of ${partitions} partitions answer reads at ${url}; last: ${lastRefusal}`,
+        `after ${timeoutMs} ms, only ${answered.size} of ${partitions} partitions serve reads at ${url}; last error: ${lastRefusal}`,
       );
     }
     const keys = Array.from({ length: keysInParallel }, (_, offset) => `readiness-${first + offset}`);
@@ -78,6 +78,6 @@ async function partitionCount({ client, url, timeoutMs }: WaitOptions): Promise<
   const response = await client.request('GET', `${url}/v1/cluster`, { timeoutMs });
   const partitions = (response.json() as { readonly partitions?: unknown }).partitions;
   if (typeof partitions !== 'number')
-    throw new Error(`${url}/v1/cluster answered ${response.status}: ${response.text()}`);
+    throw new Error(`${url}/v1/cluster returned ${response.status}: ${response.text()}`);
   return partitions;
 }

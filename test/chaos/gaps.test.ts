@@ -39,6 +39,6 @@ test('totals add up, kind by kind', () => {
   );
   expect(both).toMatchObject({ runs: 3, writes: 11, kinds: { pause: { count: 2, gapsMs: [5, 3], longestGapMs: 5 } } });
   expect(tableOf(both)[1]).toBe('pause      2         5 ms  5 ms     5 ms             10 ms  10 ms    10 ms');
-  expect(tableOf(both).at(-1)).toContain('every acknowledged write is there');
-  expect(tableOf({ ...both, illegal: 1 }).at(-1)).toContain('BROKEN');
+  expect(tableOf(both).at(-1)).toContain('no acknowledged write was lost');
+  expect(tableOf({ ...both, illegal: 1 }).at(-1)).toContain('FAILED');
 });

@@ -24,7 +24,7 @@ test('a read that overlaps a write may see the version before it or the new one'
 
 test('a read begun after an acknowledgement and seeing less is a lost or stale write', () => {
   expect(violations({ writes: [first, second], reads: [read(1, [31, 32])] }).slice(0, 2)).toEqual([
-    'key "k" is not linearizable: it read a value that was overwritten or deleted before',
+    'key "k" is not linearizable: a get returned a value that had already been overwritten or deleted',
     '  [31, 32] reader get -> "1", revision 1',
   ]);
   expect(violations({ writes: [first], reads: [read(0, [11, 12])] })).not.toEqual([]);
@@ -33,7 +33,7 @@ test('a read begun after an acknowledgement and seeing less is a lost or stale w
 test('a read begun after another read and seeing less went back in time, whatever became of the write', () => {
   const reads = [read(2, [22, 23]), read(1, [24, 25])];
   expect(violations({ writes: [first, write(2, [20, 90], 'unknown')], reads }).slice(0, 2)).toEqual([
-    'key "k" is not linearizable: no order of what came before explains its answer',
+    'key "k" is not linearizable: no ordering of the earlier operations explains this result',
     '  [24, 25] reader get -> "1", revision 1',
   ]);
 });
@@ -52,7 +52,7 @@ test('an unknown write may be seen or not, and once seen it stays', () => {
 test('a write answered "not applied" is never seen', () => {
   const refused = { ...write(2, [20, 30], 'not_applied'), answer: '503' };
   expect(violations({ writes: [first, refused], reads: [read(2, [90, 91])] }).slice(0, 2)).toEqual([
-    'key "k" is not linearizable: it read a value that no put can have written',
+    'key "k" is not linearizable: a get returned a value that no put could have written',
     '  [90, 91] reader get -> "2", revision 2',
   ]);
 });

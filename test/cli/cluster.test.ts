@@ -34,9 +34,9 @@ const plan = {
 };
 const planText =
   'partition 3: n1 -> n4, 2.0 kB\n' +
-  'partition 4: one more, on n4, 1.0 MB\n' +
-  'partition 5: one fewer, off n2\n' +
-  '2 replicas move, 1.0 MB: 25.0% of all replicas; any plan has to move 20.0%.\n' +
+  'partition 4: add a replica on n4, 1.0 MB\n' +
+  'partition 5: remove the replica on n2\n' +
+  '2 replicas move, 1.0 MB: 25.0% of all replicas; the minimum is 20.0%.\n' +
   'risk: zone a has one node\n';
 const planned: Script = () => ({ ...ok({ plan }), status: 202 });
 
@@ -47,7 +47,7 @@ describe('node add', () => {
     const labelled = [...add, '--label', 'zone=a', '--label', 'note=x=y', '--weight', '0.5'];
     const ran = await flotilla(labelled, planned);
     expect(ran).toMatchObject(done);
-    expect(ran.stdout).toBe(`${planText}n4 joins. What moves is told by: flotilla ops\n`);
+    expect(ran.stdout).toBe(`${planText}n4 is joining. Follow progress with: flotilla ops\n`);
     const labels = '{"zone":"a","note":"x=y"}';
     expect(ran.asked).toEqual([
       `POST /v1/cluster/nodes {"nodeId":"n4","http":"http://h:1","peer":"h:2","labels":${labels},"weight":0.5}`,
@@ -57,7 +57,7 @@ describe('node add', () => {
   it('only shows the plan when that is asked for', async () => {
     const ran = await flotilla([...add, '--dry-run'], planned);
     expect(ran).toMatchObject(done);
-    expect(ran.stdout).toBe(`${planText}This was a dry run: nothing is changed.\n`);
+    expect(ran.stdout).toBe(`${planText}Dry run: nothing was changed.\n`);
     expect(ran.asked[0]).toMatch(/^POST \/v1\/cluster\/nodes\?dry_run=true \{"nodeId":"n4",/);
   });
 
@@ -73,11 +73,11 @@ describe.each(['drain', 'remove'])('node %s', (name) => {
     const ran = await flotilla(['node', name, 'n2'], planned);
     expect(ran).toMatchObject(done);
     expect(ran.stdout).toBe(
-      `${planText}n2 is drained first, and leaves the cluster once it holds nothing. What moves is told by: flotilla ops\n`,
+      `${planText}n2 is draining and will leave the cluster once it holds no replicas. Follow progress with: flotilla ops\n`,
     );
     expect(ran.asked).toEqual(['DELETE /v1/cluster/nodes/n2']);
     const dry = await flotilla(['node', name, 'n2', '--dry-run'], planned);
-    expect(dry.stdout).toBe(`${planText}This was a dry run: nothing is changed.\n`);
+    expect(dry.stdout).toBe(`${planText}Dry run: nothing was changed.\n`);
     expect(dry.asked).toEqual(['DELETE /v1/cluster/nodes/n2?dry_run=true']);
   });
 });
@@ -86,13 +86,15 @@ describe('rebalance', () => {
   it('prints the plan, and what comes behind it', async () => {
     const ran = await flotilla(['rebalance'], planned);
     expect(ran).toMatchObject(done);
-    expect(ran.stdout).toBe(`${planText}Leaderships are evened out behind that. What moves is told by: flotilla ops\n`);
+    expect(ran.stdout).toBe(
+      `${planText}Leaders are rebalanced after any moves finish. Follow progress with: flotilla ops\n`,
+    );
     expect(ran.asked).toEqual(['POST /v1/cluster/rebalance']);
   });
 
   it('only shows the plan when that is asked for', async () => {
     const ran = await flotilla(['rebalance', '--dry-run'], planned);
-    expect(ran.stdout).toBe(`${planText}This was a dry run: nothing is changed.\n`);
+    expect(ran.stdout).toBe(`${planText}Dry run: nothing was changed.\n`);
     expect(ran.asked).toEqual(['POST /v1/cluster/rebalance?dry_run=true']);
   });
 });
@@ -101,7 +103,7 @@ describe('a plan', () => {
   it('says so where nothing moves', async () => {
     const nothing = { moves: [], replicas: 0, bytes: 0, fraction: 0, ideal: 0, risks: [] };
     const { stdout } = await flotilla(['node', 'drain', 'n2', '--dry-run'], () => ok({ plan: nothing }));
-    expect(stdout).toBe('No replica moves.\nThis was a dry run: nothing is changed.\n');
+    expect(stdout).toBe('No replica moves.\nDry run: nothing was changed.\n');
   });
 
   it('is cut short where it is long, and not as JSON', async () => {
@@ -111,7 +113,7 @@ describe('a plan', () => {
     expect(lines.slice(39, 42)).toEqual([
       'partition 39: n1 -> n2, 1 B',
       'and 2 more',
-      '42 replicas move, 42 B: 25.0% of all replicas; any plan has to move 20.0%.',
+      '42 replicas move, 42 B: 25.0% of all replicas; the minimum is 20.0%.',
     ]);
     const json = JSON.parse((await flotilla(['node', 'drain', 'n1', '--json'], long)).stdout) as typeof plan;
     expect(json.moves).toHaveLength(42);

@@ -66,6 +66,10 @@ describe('the configuration file', () => {
     expect(accepted(Buffer.from(sample, 'latin1')).notices).toEqual([expect.stringMatching(/line 4.*as UTF-8/)]);
   });
 
+  it('suggests no setting for an unrelated name', () => {
+    expect(problems(withMembers('"remarks": ""'))).toBe(`remarks (file ${file}): unknown setting`);
+  });
+
   it('explains that a dotted name must be nested', () => {
     expect(problems(withMembers('"raft.tickMs": 20'))).toContain('like { "raft": { "tickMs": 20 } }');
   });

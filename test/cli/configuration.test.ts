@@ -141,7 +141,7 @@ describe('a store of one node', () => {
         nodes: [{ nodeId: 'n1', peer: '127.0.0.1:7601', http: 'http://127.0.0.1:7501' }],
       },
     });
-    expect(notices).toEqual(['a one-node store: replication factor 1, every value is on this disk only']);
+    expect(notices).toEqual(['running as a single-node store: the replication factor is 1, so data is not replicated']);
   });
 
   it('is not what a file without founders means', () => {
@@ -149,28 +149,28 @@ describe('a store of one node', () => {
     expect(problems(load({ file: writeFile(withoutFounders) }))).toEqual([
       'bootstrap.partitions: expected a whole number from 1 to 4096, found nothing',
       'bootstrap.replicationFactor: expected one of 1, 3, 5, 7, found nothing',
-      'bootstrap.nodes: expected 1 to 256 founding nodes, each { "nodeId", "peer": "host:port", "http": "http://host:port", "labels"? }, found nothing',
+      'bootstrap.nodes: expected 1 to 256 initial members, each { "nodeId", "peer": "host:port", "http": "http://host:port", "labels"? }, found nothing',
     ]);
   });
 });
 
 describe('one clear line for each mistake', () => {
   const fromFile: readonly (readonly [string, unknown, string])[] = [
-    ['an unknown key', { ...good, rafft: {} }, 'rafft (file /node.json): no such key, did you mean raft?'],
+    ['an unknown key', { ...good, rafft: {} }, 'rafft (file /node.json): unknown setting, did you mean raft?'],
     [
       'an unknown key within',
       { ...good, raft: { tickMS: 1 } },
-      'raft.tickMS (file /node.json): no such key, did you mean raft.tickMs?',
+      'raft.tickMS (file /node.json): unknown setting, did you mean raft.tickMs?',
     ],
     [
       'a key in the wrong section',
       { ...good, http: { port: 7001, keyBytesMax: 9 } },
-      'http.keyBytesMax (file /node.json): no such key, did you mean limits.keyBytesMax?',
+      'http.keyBytesMax (file /node.json): unknown setting, did you mean limits.keyBytesMax?',
     ],
     [
       'a key that is everywhere',
       JSON.stringify(good).replace('{', '{"__proto__":{"insecure":true},'),
-      expect.stringMatching(/^__proto__ \(file \/node.json\): no such key/) as string,
+      expect.stringMatching(/^__proto__ \(file \/node.json\): unknown setting/) as string,
     ],
     [
       'a word for a number',
@@ -305,20 +305,24 @@ describe('one clear line for each mistake', () => {
     [
       'an open port unsaid',
       ['http.host=10.0.0.7'],
-      'insecure (default): expected true, said aloud, because 10.0.0.7 can be reached from other machines and there is no TLS or token check yet, found false',
+      'insecure (default): expected true, because 10.0.0.7 is reachable from other machines and Flotilla has no TLS or authentication, found false',
     ],
     [
       'every address and none to tell',
       ['http.host=0.0.0.0', 'insecure=true'],
-      'http.advertise: expected an address that others can reach, because http.host is 0.0.0.0, found nothing',
+      'http.advertise: expected an address that other machines can reach, because http.host is 0.0.0.0, found nothing',
     ],
-    ['one port for both', ['peer.port=7001'], 'peer.port (--set): expected another port than http.port, found 7001'],
+    [
+      'one port for both',
+      ['peer.port=7001'],
+      'peer.port (--set): expected a port different from http.port, found 7001',
+    ],
     [
       'more replicas than nodes',
       ['bootstrap.replicationFactor=3'],
-      'bootstrap.replicationFactor (--set): expected at most the number of founders (1), found 3',
+      'bootstrap.replicationFactor (--set): expected at most the number of initial members (1), found 3',
     ],
-    ['an unknown key', ['raft.tick=1'], 'raft.tick (--set): no such key, did you mean raft.tickMs?'],
+    ['an unknown key', ['raft.tick=1'], 'raft.tick (--set): unknown setting, did you mean raft.tickMs?'],
     [
       'no number',
       ['raft.tickMs=fast'],
@@ -336,10 +340,10 @@ describe('one clear line for each mistake', () => {
     expect(problems(load({ flags: sets.map(set) }))).toEqual([line]);
   });
 
-  it('when this node is not among the founders', () => {
+  it('when this node is not among the initial members', () => {
     const file = writeFile({ ...good, nodeId: 'n9' });
     expect(problems(load({ file }))).toEqual([
-      'bootstrap.nodes (file /node.json): expected this node (n9) among the founders, found ["n1","n2","n3"]',
+      'bootstrap.nodes (file /node.json): expected this node (n9) among the initial members, found ["n1","n2","n3"]',
     ]);
   });
 
@@ -354,14 +358,14 @@ describe('one clear line for each mistake', () => {
     const nodes = [founders[0], founders[0], founders[2]];
     const lines = problems(load({ file: writeFile({ ...good, bootstrap: { ...good.bootstrap, nodes } }) }));
     expect(lines[0]).toBe(
-      'bootstrap.nodes (file /node.json): expected a different nodeId for each founder, found ["n1","n1","n3"]',
+      'bootstrap.nodes (file /node.json): expected a different nodeId for each initial member, found ["n1","n1","n3"]',
     );
   });
 
   it('all of them at once, each key once', () => {
     const file = writeFile({ ...good, raft: { tickMs: -1 }, storage: { sync: 1 }, rooting: 'x' });
     expect(problems(load({ file }))).toEqual([
-      'rooting (file /node.json): no such key, did you mean routing?',
+      'rooting (file /node.json): unknown setting, did you mean routing?',
       'raft.tickMs (file /node.json): expected a whole number from 1 to 1000 milliseconds, found -1',
       'storage.sync (file /node.json): expected true or false, found 1',
     ]);

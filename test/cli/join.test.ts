@@ -32,7 +32,7 @@ async function join(script: Script): Promise<string[]> {
 test('a node that the cluster did not reach asks again, and says so once', async () => {
   const notReached = refusal('change_refused', {}, { retryable: true });
   const said = await join((_request, count) => (count <= 2 ? notReached : accepted));
-  expect(said).toEqual(['waiting to be let in: The stub says change_refused.']);
+  expect(said).toEqual(['waiting to join: The stub says change_refused.']);
   expect(member?.requests).toHaveLength(3);
 });
 
@@ -45,7 +45,7 @@ test('a member takes the call that is printed', async () => {
   const labels = { rack: "the operator's" };
   let printed = '';
   await askToJoin({ config: { ...config, labels }, addresses: [], onWaiting: (reason) => (printed = reason) });
-  const command = printed.replace('waiting to be let in: ', '').replace('<any member>', 'http://member');
+  const command = printed.replace('waiting to join; add this node with: ', '').replace('<any member>', 'http://member');
   // Not every machine has curl; what it would be given is for the shell to say.
   const script = `curl() { printf '%s\\n' "$@"; }; ${command}`;
   const words = execFileSync('sh', ['-c', script], { encoding: 'utf8' }).trimEnd().split('\n');

@@ -181,21 +181,21 @@ describe('what is wrong', () => {
     expect(found).toEqual({
       type: 'violation',
       key: 'k',
-      reason: 'it read a value that was overwritten or deleted before',
+      reason: 'a get returned a value that had already been overwritten or deleted',
       unplaced: [get('one', [6, 7]), second],
       linearized: [first, second, get('two', [4, 5])],
       pending: [late],
     });
     expect(describeViolation(found)).toEqual([
-      'key "k" is not linearizable: it read a value that was overwritten or deleted before',
+      'key "k" is not linearizable: a get returned a value that had already been overwritten or deleted',
       '  [6, 7] 1 get -> "one"',
-      'against:',
+      'conflicts with:',
       '  [2, 3] 1 put "two" -> replaced, revision 4',
-      'until then all is explained by this order:',
+      'valid ordering up to this point:',
       '  [0, 1] 1 put "one" -> created, revision 1',
       '  [2, 3] 1 put "two" -> replaced, revision 4',
       '  [4, 5] 1 get -> "two"',
-      'not yet in effect, or never:',
+      'pending or never applied:',
       '  [1, unknown] 1 put "late" -> unknown',
     ]);
   });

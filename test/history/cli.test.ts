@@ -42,11 +42,11 @@ test('a violation ends with 1, the key and the operations', async () => {
     stderr: '',
     stdout: [
       'history.jsonl: not linearizable',
-      'key "k" is not linearizable: it read a value that was overwritten or deleted before',
+      'key "k" is not linearizable: a get returned a value that had already been overwritten or deleted',
       '  [6, 7] 1 get -> "one"',
-      'against:',
+      'conflicts with:',
       '  [2, 3] 1 put "two" -> done',
-      'until then all is explained by this order:',
+      'valid ordering up to this point:',
       '  [0, 1] 1 put "one" -> done',
       '  [2, 3] 1 put "two" -> done',
       '  [4, 5] 1 get -> "two"',
@@ -60,7 +60,7 @@ test('running out of time ends with 1, and is said not to be a pass', async () =
   const finished = await check('--seconds', '0', file(lines(linearizableHistory(shape, seeded(1)))));
   expect(finished).toMatchObject({ code: 1, stderr: '' });
   expect(finished.stdout).toMatch(
-    /^history\.jsonl: undecided after .*: neither shown nor refuted for the keys "k0"\n$/,
+    /^history\.jsonl: undecided after .*: the time limit \(--seconds\) or step limit was reached for keys "k0"\n$/,
   );
 });
 
@@ -76,7 +76,7 @@ test('- reads standard input', async () => {
 
 test.each([
   ['no file named', [], "flotilla: missing required argument 'history'\n"],
-  ['a file that is not there', ['absent.jsonl'], 'flotilla: absent.jsonl: there is no such file\n'],
+  ['a file that is not there', ['absent.jsonl'], 'flotilla: absent.jsonl: no such file\n'],
   ['a directory', ['.'], 'flotilla: .: EISDIR: illegal operation on a directory, read\n'],
   [
     'a time that is none',
@@ -88,8 +88,12 @@ test.each([
 });
 
 test.each([
-  ['a malformed line', `${lines(stale)}{"op":\n`, 'flotilla: history.jsonl, line 5: not JSON\n'],
-  ['an empty file', '\n', 'flotilla: history.jsonl: there is no operation in it\n'],
+  [
+    'a malformed line',
+    `${lines(stale)}{"op":\n`,
+    'flotilla: history.jsonl, line 5: invalid JSON; expected one complete object per line, without comments, trailing commas or NaN\n',
+  ],
+  ['an empty file', '\n', 'flotilla: history.jsonl: the history contains no operations\n'],
 ])('%s is no history: 2', async (_, content, stderr) => {
   expect(await check(file(content))).toEqual({ code: 2, stdout: '', stderr });
 });

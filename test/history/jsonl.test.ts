@@ -38,12 +38,12 @@ describe('a line that is no operation', () => {
     expect(await readHistory([`${line}\n\n${line}\n{"process":`])).toEqual({
       type: 'malformed',
       line: 4,
-      problem: 'not JSON',
+      problem: 'invalid JSON; expected one complete object per line, without comments, trailing commas or NaN',
     });
     expect(await readHistory([`${line}\n[]\n${line}\n`])).toEqual({
       type: 'malformed',
       line: 2,
-      problem: 'not an object',
+      problem: 'expected one JSON object per line',
     });
   });
 

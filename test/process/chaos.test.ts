@@ -38,8 +38,8 @@ test('nodes that answer before their fsync is done are found out at a power cut'
   } catch (error) {
     // They find it themselves.
     const { message } = error as Error;
-    if (/none of power cut/.test(message)) context.skip(`there is no C compiler: ${message}`);
-    expect(message).toMatch(/\.damaged-.*: set aside, and nothing had damaged it/);
+    if (/cannot inject power cut/.test(message)) context.skip(`there is no C compiler: ${message}`);
+    expect(message).toMatch(/\.damaged-.*: quarantined although no corruption was injected/);
     found.push(message);
   } finally {
     program.remove();

@@ -78,7 +78,7 @@ describe('flotilla dev', () => {
     await running.prints(/stop +Ctrl-C\n/);
     const block = running.stdout();
     expect(block).toMatch(
-      /^\nFlotilla \d+\.\d+\.\d+: 3 nodes, 12 partitions, 3 replicas each\. Every partition has answered a read, after \d+\.\d s\.\n/,
+      /^\nFlotilla \d+\.\d+\.\d+: 3 nodes, 12 partitions, 3 replicas each\. All partitions ready in \d+\.\d s\.\n/,
     );
     const rows = block.split('\n').filter((line) => /^ {2}(node|n\d) /.test(line));
     expect(rows).toHaveLength(4);
@@ -92,7 +92,7 @@ describe('flotilla dev', () => {
     const [, victim, name] = /kill -9 (\d+) +\((n\d) leads \d+ partitions?\)/.exec(block) ?? [];
     process.kill(Number(victim), 'SIGKILL');
     const [, lost, file] = await running.prints(
-      /^(n\d) lost, \d+ partitions? re-elected in \d+ ms\n +bring it back with: npx flotilla start --config (\S+)\n/m,
+      /^(n\d) lost, \d+ partitions? re-elected in \d+ ms\n +restart it with: npx flotilla start --config (\S+)\n/m,
     );
     expect(lost).toBe(name);
     const back = start(['start', '--config', file ?? '']);
@@ -116,13 +116,13 @@ describe('flotilla dev', () => {
     const listening = ['--port', String(http), '--peer-port', String(peer), '--data', join(temporary, 'n4')];
     joined = start(['start', '--node-id', 'n4', ...listening, '--join', address]);
     await joined.prints(/^ready nodeId=n4 /m);
-    await first.prints(new RegExp(`^n4 is a member and up: http://127.0.0.1:${http}$`, 'm'));
+    await first.prints(new RegExp(`^n4 is up: http://127.0.0.1:${http}$`, 'm'));
     first.child.kill('SIGINT');
     expect((await first.finished).code).toBe(0);
 
     const second = startDev(words);
     await second.prints(/stop +Ctrl-C\n/);
-    expect(second.stdout()).toMatch(/^ {2}n4 joined later and is (up|down): this command does not start it\. http:/m);
+    expect(second.stdout()).toMatch(/^ {2}n4 joined later and is (up|down); it must be started separately: http:/m);
     second.child.kill('SIGINT');
     expect((await second.finished).code).toBe(0);
   });
@@ -154,7 +154,7 @@ describe('flotilla dev', () => {
     const other = await run(['dev', '--port', String(port), '--data', join(temporary, 'data')]);
     expect(said(other.stderr)).toEqual([
       expect.stringMatching(
-        /^flotilla: .*data holds a cluster of another shape \(1 nodes? .*; asked for 3 nodes .*\): name another/,
+        /^flotilla: .*data holds a cluster with a different layout \(1 nodes? .*; requested: 3 nodes .*\): choose another/,
       ),
     ]);
     expect(other.code).toBe(1);
@@ -174,7 +174,9 @@ describe('flotilla dev', () => {
     const first = startDev(['--nodes', '1', '--ephemeral']);
     await first.prints(/stop +Ctrl-C\n/);
     const second = await run(['dev', '--ephemeral', '--port', String(port)], { environment: { TMPDIR: temporary } });
-    expect(said(second.stderr)).toEqual([expect.stringMatching(/^flotilla: .*listener.*: the port is in use$/)]);
+    expect(said(second.stderr)).toEqual([
+      expect.stringMatching(/^flotilla: .*listener.*: the port is in use; choose another with --port$/),
+    ]);
     expect(second).toMatchObject({ code: 1, stdout: '' });
     first.child.kill('SIGINT');
     expect((await first.finished).code).toBe(0);
@@ -184,7 +186,7 @@ describe('flotilla dev', () => {
   it('refuses what it chooses for each node itself', async () => {
     const { code, stderr } = await run(['dev', '--set', 'http.port=1', '--set', 'raft.tickMs=0']);
     expect(said(stderr)).toEqual([
-      'flotilla: bad configuration: http.port (--set): dev chooses it for each node',
+      'flotilla: bad configuration: http.port (--set): flotilla dev sets this for each node; use flotilla start to set it yourself',
       'flotilla: bad configuration: raft.tickMs (--set): expected a whole number from 1 to 1000 milliseconds, found 0',
     ]);
     expect(code).toBe(2);

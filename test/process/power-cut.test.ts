@@ -71,7 +71,7 @@ async function expectLoss(cluster: TestCluster): Promise<void> {
   try {
     const outcome = await writeAndCutPower(cluster).catch((error: unknown) => error);
     // Nodes that find out that something is missing, or break an invariant over it, stop, now or later; else they serve without it.
-    const stopped = /exited with code (1|70|74) before it was ready|stopped by itself|is damaged/;
+    const stopped = /exited with code (1|70|74) before it was ready|exited unexpectedly|is damaged/;
     if (outcome instanceof Error) expect(outcome.message).toMatch(stopped);
     else expect(violations((outcome as PowerCut).history).length).toBeGreaterThan(0);
   } finally {

@@ -82,8 +82,8 @@ test('a failure names the judge, the commit and the command that repeats it', ()
 
 test.each([
   [['sim', '--seed', 'x'], 'Expected a whole number'],
-  [['sim', '--bug', 'none'], 'there is no bug "none"'],
-  [['sim', '--faults', 'kill,flood'], '--faults takes kill, power cut'],
+  [['sim', '--bug', 'none'], 'unknown bug "none"'],
+  [['sim', '--faults', 'kill,flood'], 'unknown fault in --faults; choose from kill, power cut'],
 ])('wrong usage ends in exit code 2: %j', (words, message) => {
   const { status, output } = flotilla(...words);
   expect(output).toContain(message);
