@@ -7,7 +7,7 @@
  * entry in its directory is taken to survive with the file (ext4 does that when a new file is fsynced).
  */
 import { spawnSync } from 'node:child_process';
-import { readdirSync, readFileSync, rmSync, statSync, truncateSync, writeFileSync } from 'node:fs';
+import { existsSync, readdirSync, readFileSync, rmSync, statSync, truncateSync, writeFileSync } from 'node:fs';
 import { constants } from 'node:os';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
@@ -57,8 +57,10 @@ export class FaultyDisks {
     this.#directory = directory;
   }
 
-  /** What it needs is made in `directory`. A sentence when there is no C compiler. Throws when that fails. */
+  /** Compiles the library into `directory`, or returns the reason why this machine cannot. Throws if `cc` fails. */
   static prepare(directory: string): FaultyDisks | string {
+    if (process.platform !== 'linux') return 'disk faults require Linux';
+    if (!existsSync(source)) return `${source} is missing`;
     const disks = new FaultyDisks(directory);
     const words = ['-O1', '-Wall', '-Werror', '-shared', '-fPIC', '-o', disks.#library(), source, '-ldl'];
     const { error, status, stderr } = spawnSync('cc', words, { timeout: compileMsMax });

@@ -59,8 +59,8 @@ export async function run(options: RunOptions): Promise<RunResult> {
       timeoutMs: requestTimeoutMs,
       random: new Random(seed, 'load').next,
     });
-    const kinds = await Promise.race([inflictAll(rig, load, options), rig.unbelieved()]);
-    await load.stop();
+    // Also on failure: a running load would keep the process alive.
+    const kinds = await Promise.race([inflictAll(rig, load, options), rig.unbelieved()]).finally(() => load.stop());
     const history = await load.readBack();
     say(`checking ${history.writes.length} writes and ${history.reads.length} reads`);
     const differing = await differences(rig.nodes, load.keys());
@@ -102,6 +102,8 @@ async function inflictAll(rig: Rig, load: Load, options: RunOptions): Promise<To
     load.writes.length >= atLeast.writes;
   await untilWell(load, partitions);
   const possible = possibleKinds(rig).filter((kind) => options.kinds.includes(kind));
+  const skipped = options.kinds.filter((kind) => !possible.includes(kind));
+  if (typeof rig.disks === 'string' && skipped.length > 0) say(`skipping ${skipped.join(', ')}: ${rig.disks}`);
   for (let bag: FaultKind[] = []; !isEnough();) {
     if (bag.length === 0) bag = random.shuffle(possible);
     const kind = bag.pop();

@@ -1,7 +1,8 @@
 /** The totals as a person reads them. */
 import type { KindTotal, Totals } from './totals.ts';
 
-export function tableOf(totals: Totals): string[] {
+/** `failed` covers a run that was aborted before its history was checked, which the totals do not count. */
+export function tableOf(totals: Totals, { failed = false } = {}): string[] {
   const rows = Object.entries(totals.kinds).toSorted(([one], [other]) => one.localeCompare(other));
   const cells = [
     ['fault', 'count', 'gap: median', 'p90', 'longest', 'after it: median', 'p90', 'longest'],
@@ -13,7 +14,7 @@ export function tableOf(totals: Totals): string[] {
       .map((cell, column) => (column === 0 ? cell.padEnd(widths[0] ?? 0) : cell.padStart(widths[column] ?? 0)))
       .join('  '),
   );
-  return [...lines, '', ...summaryOf(totals)];
+  return [...lines, '', ...summaryOf(totals, failed)];
 }
 
 function gapCells({ gapsMs, longestGapMs, afterMs = [], longestAfterMs }: KindTotal): string[] {
@@ -31,10 +32,10 @@ function milliseconds(ms: number | undefined): string {
   return ms === undefined ? '-' : `${Math.round(ms)} ms`;
 }
 
-function summaryOf(totals: Totals): string[] {
+function summaryOf(totals: Totals, failed: boolean): string[] {
   const { runs, seconds, writes, reads, unknown, histories, illegal, undecided, comparisons, differing } = totals;
   const faults = Object.values(totals.kinds).reduce((sum, { count }) => sum + count, 0);
-  const sound = illegal === 0 && undecided === 0 && differing === 0;
+  const sound = !failed && illegal === 0 && undecided === 0 && differing === 0;
   return [
     `${runs} runs, ${(seconds / 60).toFixed(1)} min, ${faults} faults`,
     `${writes} writes, ${unknown} of them with unknown outcome, ${reads} reads`,

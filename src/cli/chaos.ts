@@ -2,7 +2,7 @@
 import { faultKinds, type FaultKind } from '../chaos/faults.ts';
 import { run } from '../chaos/run.ts';
 import { tableOf } from '../chaos/table.ts';
-import { added, noTotals, readTotals, writeTotals } from '../chaos/totals.ts';
+import { added, noTotals, readTotals, writeTotals, type Totals } from '../chaos/totals.ts';
 
 export interface ChaosWords {
   readonly minutes: number;
@@ -32,7 +32,8 @@ export function faultsNamed(
 
 /** Exit code 1 when a promise was broken, or the cluster did not recover. */
 export async function runChaos(words: ChaosWords): Promise<void> {
-  let totals = words.totals === undefined ? noTotals : readTotals(words.totals);
+  let totals = words.totals === undefined ? noTotals : earlierTotals(words.totals);
+  if (totals === undefined) return;
   const endsAt = performance.now() + words.minutes * 60_000;
   for (let seed = words.seed; performance.now() < endsAt && process.exitCode === undefined; seed += 1) {
     const seconds = Math.min(runSecondsMax, (endsAt - performance.now()) / 1000);
@@ -51,7 +52,19 @@ export async function runChaos(words: ChaosWords): Promise<void> {
     if (words.totals !== undefined) writeTotals(words.totals, totals);
   }
   say('');
-  for (const line of tableOf(totals)) say(line);
+  for (const line of tableOf(totals, { failed: process.exitCode === 1 })) say(line);
+}
+
+/** Reports the failure and returns undefined if the file is unusable. */
+function earlierTotals(file: string): Totals | undefined {
+  try {
+    return readTotals(file);
+  } catch (error) {
+    const reason = error instanceof Error ? error.message : String(error);
+    process.stderr.write(`flotilla: cannot read --totals ${file}: ${reason}\n`);
+    process.exitCode = 1;
+    return undefined;
+  }
 }
 
 function say(line: string): void {
