@@ -6,6 +6,7 @@ import type { HttpClient } from '../testing/http.ts';
 import { keyReads } from '../testing/readiness.ts';
 import type { DevNode } from './dev.ts';
 import { leadersAt, otherNodes, type Leaders } from './dev-block.ts';
+import { commandName, shellQuote } from './installation.ts';
 
 export interface WatchOptions {
   readonly nodes: readonly DevNode[];
@@ -79,7 +80,7 @@ async function tellLoss(options: Cluster, lost: DevNode, up: ReadonlySet<string>
   if (waiting > 0) say(`${nodeId} lost, ${partitions(waiting)} without a leader after ${tookMs} ms: is a majority up?`);
   else if (orphaned.length === 0) say(`${nodeId} lost, it led no partition`);
   else say(`${nodeId} lost, ${partitions(orphaned.length)} re-elected in ${tookMs} ms`);
-  say(`  restart it with: npx flotilla start --config ${shortPath(lost.configFile)}`);
+  say(`  restart it with: ${commandName()} start --config ${shellQuote(shortPath(lost.configFile))}`);
 }
 
 async function tellReturn({ client, isStopping }: WatchOptions, node: DevNode, up: Set<string>): Promise<void> {

@@ -1,10 +1,12 @@
 /** `flotilla sim` and `flotilla mutants`: the simulated world from a terminal. */
-import { spawnSync } from 'node:child_process';
+import { createHash } from 'node:crypto';
 import { pairsInAll, runCampaign, type Campaign } from '../sim/campaign.ts';
 import { minimize } from '../sim/minimize.ts';
 import { plant, seededBugs, type SeededBug } from '../sim/planting.ts';
 import { simulate, type Happened, type SimulationReport } from '../sim/simulation.ts';
 import { faultKinds, type FaultKind, type Swarm } from '../sim/swarm.ts';
+import { checkoutCommit, commandName } from './installation.ts';
+import { version } from './version.ts';
 
 export interface SimWords {
   readonly seed?: number;
@@ -75,8 +77,8 @@ export async function runSim(words: SimWords): Promise<void> {
 }
 
 async function runSeeds(words: SimWords): Promise<void> {
-  const firstSeed = words.from ?? firstSeedOfCommit();
-  say(`starting at seed ${firstSeed}, commit ${commit()}`);
+  const firstSeed = words.from ?? defaultFirstSeed();
+  say(`starting at seed ${firstSeed}, ${buildName()}`);
   let saidAt = performance.now();
   const campaign = await runCampaign({
     firstSeed,
@@ -105,9 +107,9 @@ export async function runMutants(words: {
   readonly workers?: number;
 }): Promise<void> {
   const bugs = words.only === undefined ? seededBugs : [words.only];
-  const firstSeed = words.from ?? firstSeedOfCommit();
+  const firstSeed = words.from ?? defaultFirstSeed();
   say(
-    `starting at seed ${firstSeed}, commit ${commit()}, at most ${mutantSeedsMax} seeds and ${mutantMsMax / 1000} s per bug`,
+    `starting at seed ${firstSeed}, ${buildName()}, at most ${mutantSeedsMax} seeds and ${mutantMsMax / 1000} s per bug`,
   );
   const missed: string[] = [];
   for (const bug of bugs) {
@@ -153,7 +155,7 @@ function commandFor(seed: number, words: SimWords): string {
     partitions: words.partitions,
     faults: words.faults?.map((kind) => `"${kind}"`).join(','),
   }).flatMap(([name, value]) => (value === undefined ? [] : [`--${name} ${value}`]));
-  return ['npx flotilla sim', `--seed ${seed}`, ...options].join(' ');
+  return [commandName(), 'sim', `--seed ${seed}`, ...options].join(' ');
 }
 
 function printReport(report: SimulationReport, realMs: number): void {
@@ -201,7 +203,7 @@ function printViolation(
 ): void {
   say(`\nVIOLATION (${violation.judge}): ${violation.message}`);
   if (violation.stack !== undefined && violation.judge !== 'linearizability') say(violation.stack);
-  say(`commit ${commit()}`);
+  say(buildName());
   say(`replay: ${replay}`);
 }
 
@@ -222,14 +224,16 @@ function hours(ms: number): string {
   return ms < 3_600_000 ? `${(ms / 60_000).toFixed(1)} min` : `${(ms / 3_600_000).toFixed(1)} h`;
 }
 
-/** Other seeds at each commit, and the same ones for everybody who runs it. */
-function firstSeedOfCommit(): number {
-  return (Number.parseInt(commit().slice(0, 8), 16) || 1) * seedsPerCommit;
+/** Each commit or release explores different seeds, and the same ones on every machine. */
+function defaultFirstSeed(): number {
+  const hash = checkoutCommit() ?? createHash('sha256').update(version()).digest('hex');
+  return (Number.parseInt(hash.slice(0, 8), 16) || 1) * seedsPerCommit;
 }
 
-function commit(): string {
-  const { stdout, status } = spawnSync('git', ['rev-parse', 'HEAD'], { encoding: 'utf8' });
-  return status === 0 ? stdout.trim() : 'unknown';
+/** A seed replays only on the code that ran it. */
+function buildName(): string {
+  const commit = checkoutCommit();
+  return commit === undefined ? `version ${version()}` : `commit ${commit}`;
 }
 
 function say(line: string): void {

@@ -1,0 +1,28 @@
+/** How this copy of Flotilla is installed, for commands that the user is invited to run next. */
+import { spawnSync } from 'node:child_process';
+import { existsSync } from 'node:fs';
+import { basename, delimiter, dirname, join, sep } from 'node:path';
+import { packageRoot } from './version.ts';
+
+/** What to type to run this copy again. Outside its project, `npx flotilla` could download an unrelated package. */
+export function commandName(): string {
+  const [project = ''] = packageRoot().split(`${sep}node_modules${sep}`);
+  if (join(process.cwd(), sep).startsWith(join(project, sep))) return 'npx flotilla';
+  const script = process.argv[1] ?? '';
+  const directory = dirname(script);
+  // npm puts node_modules/.bin on the path only while it runs a command.
+  const isOnPath = basename(directory) !== '.bin' && (process.env['PATH'] ?? '').split(delimiter).includes(directory);
+  return isOnPath ? basename(script) : `node ${shellQuote(script)}`;
+}
+
+/** Undefined for an installed package, where git would report the commit of the surrounding project. */
+export function checkoutCommit(): string | undefined {
+  const cwd = packageRoot();
+  if (!existsSync(join(cwd, '.git'))) return undefined;
+  const { stdout, status } = spawnSync('git', ['rev-parse', 'HEAD'], { cwd, encoding: 'utf8' });
+  return status === 0 ? stdout.trim() : undefined;
+}
+
+export function shellQuote(word: string): string {
+  return /^[\w@%+=:,./-]+$/.test(word) ? word : `'${word.replaceAll("'", "'\\''")}'`;
+}
