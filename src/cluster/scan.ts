@@ -1,9 +1,12 @@
 /**
- * Keys of all partitions in one order. Every partition holds a part of the keys, anywhere in their order: so each is read in
- * pieces, and the pieces are merged. Each piece is linearizable; the whole is not one snapshot.
+ * Merges the keys of all partitions into one order. Each partition is read in pages. A page is linearizable; the whole
+ * scan is not a snapshot.
  *
- * A partition's next key is known whenever an item is given out, so none is passed over; and a piece begins right behind the
- * last key of the one before, so that none is given twice, whoever leads by then.
+ * Every partition's next key is known whenever an item is delivered, so no key is skipped. A page starts right after
+ * the previous one, so no key is repeated, even across leader changes.
+ *
+ * Memory: a partition holds at most one page and a quarter. A value larger than a page is *oversized*. Once oversized
+ * values total `scanBytesMax`, partitions fetch only their next key, and the value when the merge reaches that key.
  */
 import type { KvOutcome } from './types.ts';
 import type { KeyRange, KeyValue } from '../kv/types.ts';
@@ -71,27 +74,26 @@ export async function* scan(
   if (query.to !== undefined && Buffer.compare(query.from, query.to) >= 0) return;
   const { partitions, limits } = ports;
   const size = pieceSize(ports, wanted);
-  const streams = partitions.map((partition) => new Stream(partition, query, { ports, ...size }));
-  const heap = new KeyHeap<Head>(query.reverse);
+  const oversized = { bytes: 0 };
+  const streams = partitions.map((partition) => new Stream(partition, query, { ports, oversized, ...size }));
+  const heap = new KeyHeap<{ readonly key: Uint8Array; readonly stream: Stream }>(query.reverse);
   const add = (stream: Stream): void => {
-    const head = stream.take();
-    if (head !== undefined) heap.push(head);
+    const key = stream.nextKey();
+    if (key !== undefined) heap.push({ key, stream });
   };
-  await refill(streams, limits.scanPiecesAtOnce);
+  await readAhead(streams, limits.scanPiecesAtOnce);
   streams.forEach(add);
   let ready: ScanItem[] = [];
   for (let head = heap.pop(); head !== undefined; head = heap.pop()) {
-    ready.push(head.item);
     const { stream } = head;
+    const item = stream.take();
+    if (item !== undefined) ready.push(item);
     if (stream.isDry()) {
-      // Whoever wants no more does not wait for what follows.
-      yield ready;
+      // Deliver first: a caller that has enough must not wait for another read.
+      if (ready.length > 0) yield ready;
       ready = [];
-      // They run dry at about the same time: whoever soon will is read along.
-      await refill(
-        streams.filter((one) => one.isLow()),
-        limits.scanPiecesAtOnce,
-      );
+      if (item === undefined) await stream.readPage();
+      else await readAhead(streams, limits.scanPiecesAtOnce);
     }
     add(stream);
   }
@@ -113,37 +115,36 @@ function pieceSize({ partitions, limits, frameBytesMax }: ScanPorts, wanted: num
   };
 }
 
-/** Each has a key again, or none left. */
-async function refill(streams: readonly Stream[], atOnce: number): Promise<void> {
-  const waiting = streams.values();
+/** Partitions run dry at about the same time, so all that are low are read together. */
+async function readAhead(streams: readonly Stream[], atOnce: number): Promise<void> {
+  const low = streams.filter((stream) => stream.isLow());
+  const waiting = low.values();
   const work = async (): Promise<void> => {
-    for (const stream of waiting) await stream.refill();
+    for (const stream of waiting) await stream.readAhead();
   };
-  const done = await Promise.allSettled(Array.from({ length: Math.min(atOnce, streams.length) }, work));
+  const done = await Promise.allSettled(Array.from({ length: Math.min(atOnce, low.length) }, work));
   const failed = done.find((one) => one.status === 'rejected');
   if (failed !== undefined) throw failed.reason;
-}
-
-/** The next of one partition. */
-interface Head {
-  readonly key: Uint8Array;
-  readonly item: ScanItem;
-  readonly stream: Stream;
 }
 
 type PieceSize = Pick<KeyRange, 'limit' | 'bytesMax'>;
 
 interface StreamOptions extends PieceSize {
   readonly ports: ScanPorts;
+  /** Shared by all streams of a scan. */
+  readonly oversized: { bytes: number };
 }
 
-/** One partition's keys, piece by piece. */
+/** One partition's keys, page by page. */
 class Stream {
   readonly #partition: PartitionId;
   readonly #options: StreamOptions;
   #range: KeyRange;
+  /** In reverse order: the next item is the last. */
   #items: ScanItem[] = [];
-  #next = 0;
+  #bytes = 0;
+  /** The next key, if only the key was fetched. `#items` is then empty. */
+  #deferredKey: Uint8Array | undefined;
   #ended = false;
 
   constructor(partition: PartitionId, { from, to, reverse, keysOnly }: ScanQuery, options: StreamOptions) {
@@ -153,42 +154,76 @@ class Stream {
     this.#range = { from, to, reverse, keysOnly, limit, bytesMax };
   }
 
-  /** The next item; undefined at the end. There is one, or it is the end, after a `refill`. */
-  take(): Head | undefined {
-    const item = this.#items[this.#next];
-    if (item === undefined) return undefined;
-    this.#next += 1;
-    return { key: item.key, item, stream: this };
+  /** After a read, undefined only at the end. */
+  nextKey(): Uint8Array | undefined {
+    return this.#deferredKey ?? this.#items.at(-1)?.key;
   }
 
-  /** Nothing is left here, and there may be more. */
+  /** Undefined if the next value was deferred. */
+  take(): ScanItem | undefined {
+    const item = this.#items.pop();
+    if (item !== undefined) this.#account(item, -1);
+    return item;
+  }
+
+  /** Nothing is buffered, and the partition may have more. */
   isDry(): boolean {
-    return !this.#ended && this.#next === this.#items.length;
+    return !this.#ended && this.#items.length === 0;
   }
 
   isLow(): boolean {
-    return !this.#ended && this.#next >= this.#items.length - this.#options.limit / 4;
+    if (this.#ended || this.#deferredKey !== undefined) return false;
+    return this.#items.length <= this.#options.limit / 4 && this.#bytes <= this.#options.bytesMax / 4;
   }
 
-  async refill(): Promise<void> {
-    const left = this.#items.slice(this.#next);
-    const more: ScanItem[] = [];
-    // A piece may be empty though there is more: of what is due, for instance.
-    while (more.length === 0 && !this.#ended) {
-      const outcome = await this.#options.ports.read(this.#partition, this.#range);
+  async readAhead(): Promise<void> {
+    const { oversized, ports } = this.#options;
+    if (oversized.bytes < ports.limits.scanBytesMax) await this.readPage();
+    else if (this.isDry()) await this.#readKey();
+  }
+
+  async readPage(): Promise<void> {
+    const items = await this.#read({});
+    for (const item of items) this.#account(item, 1);
+    this.#items = [...items.reverse(), ...this.#items];
+    this.#deferredKey = undefined;
+  }
+
+  /** The next page starts at this key, so it cannot hold an earlier one, whatever is written meanwhile. */
+  async #readKey(): Promise<void> {
+    const [item] = await this.#read({ keysOnly: true, limit: 1 });
+    if (item === undefined) return;
+    // Copied, because the key may be a view of a larger buffer.
+    this.#deferredKey = Buffer.from(item.key);
+    this.#range = startingAt(this.#range, this.#deferredKey);
+    this.#ended = false;
+  }
+
+  /** Empty only at the end. Skips pages that hold nothing but expired keys. */
+  async #read(overrides: Partial<KeyRange>): Promise<ScanItem[]> {
+    while (!this.#ended) {
+      const outcome = await this.#options.ports.read(this.#partition, { ...this.#range, ...overrides });
       if (outcome.type !== 'values') throw new ScanFailure(outcome);
       const { values, moreAfter } = outcome.page;
-      for (const { key, record } of values) more.push({ key, record, logTime: outcome.logTime });
       if (moreAfter === undefined) this.#ended = true;
-      else this.#range = behind(this.#range, moreAfter);
+      else this.#range = startingAfter(this.#range, moreAfter);
+      if (values.length > 0) return values.map(({ key, record }) => ({ key, record, logTime: outcome.logTime }));
     }
-    this.#items = [...left, ...more];
-    this.#next = 0;
+    return [];
+  }
+
+  #account({ key, record }: ScanItem, sign: 1 | -1): void {
+    const bytes = key.length + record.value.length;
+    this.#bytes += sign * bytes;
+    if (bytes > this.#options.bytesMax) this.#options.oversized.bytes += sign * bytes;
   }
 }
 
-/** What is left of a range behind a key. */
-function behind(range: KeyRange, key: Uint8Array): KeyRange {
+function startingAt(range: KeyRange, key: Uint8Array): KeyRange {
+  return range.reverse ? { ...range, to: successor(key) } : { ...range, from: key };
+}
+
+function startingAfter(range: KeyRange, key: Uint8Array): KeyRange {
   return range.reverse ? { ...range, to: Buffer.from(key) } : { ...range, from: successor(key) };
 }
 
