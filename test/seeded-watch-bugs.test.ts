@@ -65,7 +65,8 @@ test('watch-repeats-after-resume: what was told is told again', async () => {
     const nodes = await Nodes.start();
     const listener = new Listener(nodes);
     await listener.watch('n1');
-    await new Clients(nodes, new Random(1, 'clients')).write(3);
+    // One at a time: concurrent writes may share the entry that the bug repeats.
+    for (const seed of [1, 2, 3]) await new Clients(nodes, new Random(seed, 'clients')).write(1);
     await nodes.run(100);
     listener.close();
     await listener.watch('n2');

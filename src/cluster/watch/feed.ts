@@ -76,7 +76,7 @@ export class Feed {
   }
 
   async #run(): Promise<void> {
-    const { source, partition, pollMs, retryMs, clock } = this.#options;
+    const { source, partition, pollMs, retryMs, clock, isFull } = this.#options;
     this.#running = true;
     while (!this.isIdle) {
       const found = await source.poll(partition, this.#position, {
@@ -88,8 +88,8 @@ export class Feed {
         this.#position = found.through;
         for (const watcher of this.#watchers) {
           if (watcher.behind.has(partition)) continue;
-          if (watcher.at(partition).index < from.index || this.#options.isFull(watcher)) void this.#follow(watcher);
-          else watcher.tell(partition, found.entries, found.through);
+          const keepsUp = watcher.at(partition).index >= from.index && !isFull(watcher);
+          if (!keepsUp || !watcher.tell(partition, found.entries, found.through, isFull)) void this.#follow(watcher);
         }
         if (this.#goal !== undefined && this.#isAt(this.#goal)) this.#settle();
         continue;
@@ -140,7 +140,7 @@ export class Feed {
         // Those of other partitions come at the same time, and may have filled it: then this is read again later.
         if (found.type === 'changes' && !isFull(watcher)) {
           if (found.through.index > watcher.at(partition).index) {
-            watcher.tell(partition, found.entries, found.through);
+            watcher.tell(partition, found.entries, found.through, isFull);
             watcher.assuredAt = clock.monotonicMs();
             continue;
           }

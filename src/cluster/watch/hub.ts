@@ -28,6 +28,8 @@ export interface WatchHubOptions {
   readonly cluster: () => number | undefined;
   /** How far a partition is, by its leader. Answers by `deadlineAt`. */
   readonly point: (partition: PartitionId, deadlineAt: number) => Promise<KvOutcome>;
+  /** Asks the replicas to keep the log after these indexes for a while. */
+  readonly keepHistory?: (indexes: ReadonlyMap<PartitionId, number>) => void;
 }
 
 export interface WatchCall {
@@ -38,6 +40,8 @@ export interface WatchCall {
   readonly deadlineAt: number;
   /** Called once it is certain that the watch begins, before anything is told. */
   readonly begin: () => WatchSink;
+  /** Sends the first bookmark and nothing else. */
+  readonly cursorOnly?: true;
 }
 
 export type WatchOutcome =
@@ -87,7 +91,7 @@ export class WatchHub {
     let watching = false;
     try {
       const outcome = await this.#begin(call);
-      watching = outcome.type === 'watching';
+      watching = outcome.type === 'watching' && call.cursorOnly !== true;
       return outcome;
     } finally {
       if (!watching) this.#admitted -= 1;
@@ -104,7 +108,7 @@ export class WatchHub {
     }
   }
 
-  async #begin({ target, from, deadlineAt, begin }: WatchCall): Promise<WatchOutcome> {
+  async #begin({ target, from, deadlineAt, begin, cursorOnly }: WatchCall): Promise<WatchOutcome> {
     const { clock } = this.#options;
     const partitions = this.#partitionsOf(target);
     const points = await Promise.all(partitions.map((id) => this.#points.ask(id, deadlineAt)));
@@ -114,7 +118,7 @@ export class WatchHub {
     const cluster = this.#options.cluster();
     if (cluster === undefined) return { type: 'failed', outcome: notOfAClusterYet(partitions) };
     if (from !== undefined && (from.cluster !== cluster || !isOf(from.positions, partitions))) {
-      return { type: 'bad_cursor', detail: 'the cursor is of another cluster, which was here before or is elsewhere' };
+      return { type: 'bad_cursor', detail: 'it belongs to another cluster' };
     }
     const positions = new Map<PartitionId, WatchPosition>();
     for (const [at, outcome] of points.entries()) {
@@ -133,12 +137,24 @@ export class WatchHub {
     if (refusal !== undefined) return refusal;
     if (this.#stopped) return { type: 'failed', outcome: { type: 'shutting_down' } };
     const watcher = new Watcher({ target, positions, cluster, sink: begin(), nowMs: clock.monotonicMs() });
-    this.#watchers.add(watcher);
+    this.#keepHistory([watcher]);
     // Where it begins: it may go on from there even if nothing comes.
     watcher.sink.bookmark(watcher.cursor());
+    if (cursorOnly === true) return { type: 'watching', close: () => undefined };
+    this.#watchers.add(watcher);
     for (const partition of partitions) this.#feed(partition, watcher.at(partition)).add(watcher);
     this.#startRounds();
     return { type: 'watching', close: () => this.#close(watcher) };
+  }
+
+  #keepHistory(watchers: Iterable<Watcher>): void {
+    const oldest = new Map<PartitionId, number>();
+    for (const watcher of watchers) {
+      for (const partition of watcher.partitions()) {
+        oldest.set(partition, Math.min(watcher.at(partition).index, oldest.get(partition) ?? Infinity));
+      }
+    }
+    this.#options.keepHistory?.(oldest);
   }
 
   #partitionsOf({ type, bytes }: WatchTarget): readonly PartitionId[] {
@@ -230,11 +246,12 @@ export class WatchHub {
         // Nothing is kept from it: its reader is slow, and is cut off elsewhere if it takes nothing.
         watcher.assuredAt = startedAt;
       } else if (startedAt - watcher.assuredAt > limits.contactMs) {
-        const detail = `for ${limits.contactMs} ms nobody could say that nothing is missing of partition ${missing[0]}`;
+        const detail = `No leader confirmed the progress of partition ${missing[0]} for ${limits.contactMs} ms`;
         watcher.end({ type: 'no_contact', detail });
       }
       if (watcher.ended) this.#close(watcher);
     }
+    this.#keepHistory(this.#watchers);
     this.#rounds = false;
     if (this.#watchers.size > 0) this.#startRounds();
   }
@@ -247,7 +264,7 @@ function cursorAt(position: WatchPosition | undefined): WatchPosition | undefine
 }
 
 function notOfAClusterYet([partition]: readonly PartitionId[]): KvOutcome {
-  const detail = 'this node has not been let into its cluster yet';
+  const detail = 'this node has not joined its cluster yet';
   return { type: 'no_leader', partition: partition as PartitionId, detail };
 }
 
@@ -258,7 +275,7 @@ function isOf(positions: Positions, partitions: readonly PartitionId[]): boolean
 /** A cursor that says more than the partition has was never given for it. */
 function wrongPlace(partition: PartitionId, from: WatchPosition, now: ChangePoint): WatchOutcome | undefined {
   if (from.incarnation < now.incarnation) {
-    return { type: 'too_old', detail: `partition ${partition} was begun anew since` };
+    return { type: 'too_old', detail: `partition ${partition} was force-recovered` };
   }
   const within = from.done > 0 ? from.index + 1 : from.index;
   if (from.incarnation === now.incarnation && within <= now.index) return undefined;

@@ -66,14 +66,25 @@ export class Watcher {
     return formatCursor(this.#name, { cluster: this.#cluster, positions: this.#positions });
   }
 
-  /** Tells what it has not heard of these, all of one partition and in their order; then it has heard everything up to `through`. */
-  tell(partition: PartitionId, entries: readonly EntryChanges[], through: ChangePoint): void {
+  /**
+   * Delivers the changes that are new to this watcher, then advances to `through`. Returns false if it stopped early
+   * because the buffer filled: every event carries a cursor, so one page of the log can become many megabytes.
+   */
+  tell(
+    partition: PartitionId,
+    entries: readonly EntryChanges[],
+    through: ChangePoint,
+    isFull?: (watcher: Watcher) => boolean,
+  ): boolean {
+    let delivered = false;
     for (const { index, changes } of entries) {
       const { index: told, done, incarnation } = this.#position(partition);
       if (index <= told) continue;
       for (const [at, change] of changes.entries()) {
         if (index === told + 1 && at < done) continue;
         if (!this.#concerns(change.key)) continue;
+        if (delivered && isFull?.(this) === true) return false;
+        delivered = true;
         // Behind the last one there is nothing of the entry to come back for.
         const isLast = at === changes.length - 1;
         this.#positions.set(
@@ -86,6 +97,7 @@ export class Watcher {
     }
     const { index, incarnation } = this.#position(partition);
     if (through.index > index) this.#positions.set(partition, { incarnation, index: through.index, done: 0 });
+    return true;
   }
 
   end(end: WatchEnd): void {
