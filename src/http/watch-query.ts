@@ -38,7 +38,7 @@ export function parseWatch(
   if (cursor === '') return { type: 'watch', target, from: undefined, timeoutMs };
   const from = parseCursor(target, cursor);
   if (from === 'malformed') {
-    return failure('invalid_request', 'The cursor is none of ours: send one as it came, or none to begin with now.');
+    return failure('invalid_request', 'Invalid cursor. Pass a watch cursor unchanged, or omit it to start now.');
   }
   if (from === 'of_another') {
     return failure('invalid_request', 'The cursor belongs to another watch: send it with the same key or prefix.');
@@ -51,7 +51,7 @@ function parseTarget(values: ReadonlyMap<string, string>, keyBytesMax: number): 
   if (key !== undefined && !Buffer.isBuffer(key)) return key;
   if (prefix !== undefined && !Buffer.isBuffer(prefix)) return prefix;
   if (key !== undefined && prefix !== undefined) {
-    return failure('invalid_request', 'Either key or prefix may stand, not both; neither watches all keys.');
+    return failure('invalid_request', 'Either key or prefix is allowed, not both. Omit both to watch all keys.');
   }
   if (key?.length === 0) return failure('invalid_key', 'A key has at least one byte.');
   return key === undefined ? { type: 'prefix', bytes: prefix ?? Buffer.alloc(0) } : { type: 'key', bytes: key };

@@ -14,8 +14,9 @@ import { startFront, type Front } from './start-front.ts';
 let front: Front;
 beforeAll(async () => {
   front = await startFront();
-  front.node.watchOutcome = ({ begin }) => {
-    begin().end({ type: 'shutting_down' });
+  front.node.watchOutcome = ({ begin, cursorOnly }) => {
+    if (cursorOnly === true) begin().bookmark('c0');
+    else begin().end({ type: 'shutting_down' });
     return { type: 'watching', close: () => undefined };
   };
 });

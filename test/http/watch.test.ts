@@ -61,7 +61,7 @@ const putData = String.raw`{"key":"ü/1","value":"a\nü \"🚢\"","contentType":
 const binaryData = String.raw`{"keyBase64":"/w==","valueBase64":"/gA=","revision":12,"etag":"\"3-12\"","partition":2}`;
 const removedData = String.raw`{"key":"a","revision":12,"etag":"\"3-12\"","partition":3}`;
 const expiredData = String.raw`{"keyBase64":"/w==","revision":12,"etag":"\"3-12\"","partition":4}`;
-const endData = String.raw`{"type":"urn:flotilla:problem:shutting_down","title":"This node is shutting down","status":503,"detail":"This node is shutting down; go on at another one.","code":"shutting_down","outcome":"not_applied","retryable":true,"requestId":"mine"}`;
+const endData = String.raw`{"type":"urn:flotilla:problem:shutting_down","title":"This node is shutting down","status":503,"detail":"This node is shutting down. Resume on another node.","code":"shutting_down","outcome":"not_applied","retryable":true,"requestId":"mine"}`;
 
 describe('what is told', () => {
   it('is server-sent events, byte for byte', async () => {
@@ -199,9 +199,9 @@ describe('what is refused', () => {
     ['?keyBase64=', 'invalid_key', 'at least one byte'],
     [`?key=${'k'.repeat(1025)}`, 'invalid_key', 'at most 1024'],
     [`?prefix=${'k'.repeat(1025)}`, 'invalid_key', 'at most 1024'],
-    ['?from=nonsense!', 'invalid_request', 'none of ours'],
-    ['?from=AAAA', 'invalid_request', 'none of ours'],
-    [`?from=${ofAll}AA`, 'invalid_request', 'none of ours'],
+    ['?from=nonsense!', 'invalid_request', 'Invalid cursor'],
+    ['?from=AAAA', 'invalid_request', 'Invalid cursor'],
+    [`?from=${ofAll}AA`, 'invalid_request', 'Invalid cursor'],
     [`?from=${ofPrefix}`, 'invalid_request', 'belongs to another watch'],
     [`?key=a%2B&from=${ofPrefix}`, 'invalid_request', 'belongs to another watch'],
   ] as const)('%s', async (query, code, detail) => {
@@ -213,7 +213,7 @@ describe('what is refused', () => {
   it('is also what stands in headers', async () => {
     const refused = async (headers: Record<string, string>): Promise<string> =>
       expectProblem(await send(front.baseUrl, { path: '/v1/watch', headers }), 'invalid_request').detail;
-    expect(await refused({ 'Last-Event-ID': 'nonsense' })).toContain('none of ours');
+    expect(await refused({ 'Last-Event-ID': 'nonsense' })).toContain('Invalid cursor');
     expect(await refused({ 'Flotilla-Timeout-Ms': '0' })).toContain('Flotilla-Timeout-Ms');
   });
 

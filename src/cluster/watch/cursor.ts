@@ -32,6 +32,14 @@ export interface WatchCursor {
 
 const version = 1;
 const nameBytes = 8;
+/** The longest varints of a partition id (21 bits), an incarnation (32), an index (53) and a change count (21). */
+const positionBytesMax = 3 + 5 + 8 + 3;
+const clusterBytesMax = 5;
+
+/** The length of the longest cursor over so many partitions, in characters. */
+export function cursorLengthMax(partitions: number): number {
+  return Math.ceil(((1 + nameBytes + clusterBytesMax + partitions * positionBytesMax) * 4) / 3);
+}
 
 /** `name`: of what is watched. */
 export function formatCursor(name: Uint8Array, { cluster, positions }: WatchCursor): string {

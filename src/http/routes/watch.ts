@@ -1,6 +1,6 @@
 /** Changes as they happen: server-sent events (WHATWG HTML, section 9.2), or the same as lines of JSON. */
 import { formatETag } from '../../api/etag.ts';
-import { problem, type Problem } from '../../api/errors.ts';
+import { problem } from '../../api/errors.ts';
 import type { WatchEnd, WatchSink } from '../../cluster/watch/watcher.ts';
 import type { WatchOutcome } from '../../cluster/watch/hub.ts';
 import type { Change } from '../../kv/changes.ts';
@@ -12,14 +12,40 @@ import { outcomeFailure } from '../outcome-failure.ts';
 import { splitTarget } from '../target.ts';
 import { asText } from '../utf8.ts';
 import { parseWatch } from '../watch-query.ts';
+import { eventStream, ndjson, refuse } from '../watch-resume.ts';
 import type { Route } from './route.ts';
 
 export const watchRoute: Route = { path: '/v1/watch', operation: 'watch', methods: ['GET'], answer: answerWatch };
 
-const ndjson = 'application/x-ndjson';
-const eventStream = 'text/event-stream';
+export const watchCursorRoute: Route = {
+  path: '/v1/watch/cursor',
+  operation: 'watch',
+  methods: ['GET'],
+  answer: answerCursor,
+};
 
-async function answerWatch({ node, config }: FrontContext, exchange: Exchange): Promise<void> {
+/** Returns the first bookmark of a watch that would start now. */
+async function answerCursor({ node, config }: FrontContext, exchange: Exchange): Promise<void> {
+  const { headers, url = '' } = exchange.request;
+  const call = parseWatch({ headers, query: splitTarget(url).query }, config.limits);
+  if (call.type === 'failure') return exchange.problem(call);
+  const { target, from, timeoutMs } = call;
+  if (from !== undefined) {
+    return exchange.problem(failure('invalid_request', 'This route returns a new cursor. To resume, use /v1/watch.'));
+  }
+  const begin = (): WatchSink => ({
+    bookmark: (cursor) => exchange.json(200, { cursor }),
+    end: (end) => exchange.problem(failureOf(end)),
+    event: () => undefined,
+    queuedBytes: () => 0,
+    drained: () => Promise.resolve(),
+  });
+  const outcome = await node.watch({ target, from, deadlineAt: node.nowMs() + timeoutMs, begin, cursorOnly: true });
+  if (outcome.type !== 'watching') exchange.problem(refusalOf(outcome));
+}
+
+async function answerWatch(context: FrontContext, exchange: Exchange): Promise<void> {
+  const { node, config } = context;
   const { headers, url = '' } = exchange.request;
   const call = parseWatch({ headers, query: splitTarget(url).query }, config.limits);
   if (call.type === 'failure') return exchange.problem(call);
@@ -48,7 +74,7 @@ async function answerWatch({ node, config }: FrontContext, exchange: Exchange): 
     return sinkOf(stream, format, exchange.requestId());
   };
   const outcome = await node.watch({ target, from, deadlineAt: node.nowMs() + timeoutMs, begin });
-  if (outcome.type !== 'watching') return exchange.problem(refusalOf(outcome));
+  if (outcome.type !== 'watching') return refuse(context, exchange, refusalOf(outcome));
   connection.whenClosed(outcome.close);
 }
 
@@ -71,7 +97,8 @@ function refusalOf(outcome: Exclude<WatchOutcome, { type: 'watching' }>): Failur
 function expired(detail: string): Failure {
   return failure(
     'cursor_expired',
-    `What came behind the cursor is not all there any more: ${detail}. Read the keys, then watch from now.`,
+    `The changes after this cursor are no longer available: ${detail}. ` +
+      'Take a new cursor (GET /v1/watch/cursor), read the keys, then watch from that cursor.',
   );
 }
 
@@ -90,7 +117,7 @@ function sinkOf(stream: AnswerStream, format: Format, requestId: string): WatchS
   return {
     event: (change, partition, cursor) => stream.send(format(change.type, cursor, changeInJson(change, partition))),
     bookmark: (cursor) => stream.send(format('bookmark', cursor, undefined)),
-    end: (end) => stream.end(format('end', undefined, problemOf(end, requestId))),
+    end: (end) => stream.end(format('end', undefined, problem({ ...failureOf(end), requestId }))),
     queuedBytes: () => stream.queuedBytes,
     drained: () => stream.drained(),
   };
@@ -113,15 +140,13 @@ function changeInJson(change: Change, partition: number): object {
   };
 }
 
-function problemOf(end: WatchEnd, requestId: string): Problem {
+function failureOf(end: WatchEnd): Failure {
   switch (end.type) {
-    case 'too_old': {
-      const { code, detail } = expired(end.detail);
-      return problem({ code, detail, requestId });
-    }
+    case 'too_old':
+      return expired(end.detail);
     case 'no_contact':
-      return problem({ code: 'no_leader', detail: `${end.detail}; go on at another node.`, requestId });
+      return failure('no_leader', `${end.detail}. Resume on another node.`);
     case 'shutting_down':
-      return problem({ code: 'shutting_down', detail: 'This node is shutting down; go on at another one.', requestId });
+      return failure('shutting_down', 'This node is shutting down. Resume on another node.');
   }
 }
