@@ -72,6 +72,11 @@ export interface DeleteResult {
   readonly revision: number | undefined;
 }
 
+export interface DeletePrefixResult {
+  /** The number of deleted keys. A lower bound if a step timed out and was retried. */
+  readonly deleted: number;
+}
+
 export interface Entry {
   readonly value: Uint8Array;
   /** The value as UTF-8. */

@@ -4,6 +4,7 @@ import { dateHeader, jsonOf, numberHeader } from './answers.ts';
 import { runBatch } from './batch.ts';
 import { Caller, type Call, type CallerOptions } from './caller.ts';
 import { ClusterCalls } from './cluster.ts';
+import { deletePrefix } from './delete-prefix.ts';
 import { FlotillaError, invalidArgument } from './flotilla-error.ts';
 import type { HttpAnswer } from './http-exchange.ts';
 import { clientLimits } from './limits.ts';
@@ -12,6 +13,7 @@ import type {
   BatchOptions,
   BatchResult,
   CallOptions,
+  DeletePrefixResult,
   DeleteResult,
   Entry,
   GetOptions,
@@ -30,7 +32,7 @@ import type {
 import { bytesOf, keyBytes, keyPath, readQuery, ttlText } from './request-parts.ts';
 import { scanPages } from './scan.ts';
 import { Watches } from './watch.ts';
-import type { WatchBookmark, WatchChange, WatchOptions } from './watch-options.ts';
+import type { WatchBookmark, WatchChange, WatchCursorOptions, WatchOptions } from './watch-options.ts';
 
 export interface StoreOptions extends CallerOptions {
   readonly timeoutMs: number;
@@ -100,6 +102,14 @@ export class Store {
   }
 
   /**
+   * Deletes every key with a non-empty prefix. `timeoutMs` applies to each request, not to the whole call. Not atomic:
+   * a key written meanwhile may survive, and after an error with outcome `unknown` some keys may be deleted.
+   */
+  async deletePrefix(prefix: Key, options: CallOptions = {}): Promise<DeletePrefixResult> {
+    return deletePrefix(this.#caller, prefix, this.#timeoutOf(options));
+  }
+
+  /**
    * Up to 1,000 operations in one request, each with a result of its own, in order. Each is atomic, the whole is not: some
    * may fail while others succeed. Operations on one key run in order.
    *
@@ -130,6 +140,14 @@ export class Store {
   watch(options: WatchOptions): AsyncIterable<WatchChange | WatchBookmark>;
   watch(options: WatchOptions = {}): AsyncIterable<WatchChange | WatchBookmark> {
     return this.#watches.begin(options, this.#timeoutOf(options));
+  }
+
+  /**
+   * Returns a cursor for the current moment. Take a cursor, read the keys, then `watch` the same key or prefix `from`
+   * it: no change is missed. The watch may repeat changes that the read already saw.
+   */
+  async watchCursor(options: WatchCursorOptions = {}): Promise<string> {
+    return this.#watches.cursor(options, this.#timeoutOf(options));
   }
 
   /** Who is in the cluster and who leads what, as one node sees it. */

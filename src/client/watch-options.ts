@@ -8,8 +8,8 @@ export interface WatchOptions extends CallOptions {
   /** Only this key. Not together with `prefix`. */
   readonly key?: Key;
   /**
-   * The cursor of an event or bookmark of a watch of the same key or prefix: goes on right behind it. Default: begins now. Fails with
-   * `cursor_expired` where what came since is not all there any more: read the keys, then watch from now.
+   * Resumes after this cursor, taken from `watchCursor` or from an event for the same key or prefix. Default: start
+   * now. After `cursor_expired`, take a new cursor, read the keys, then watch from that cursor.
    */
   readonly from?: string;
   /** Ends the loop when it is aborted, as if there were nothing more. */
@@ -17,6 +17,8 @@ export interface WatchOptions extends CallOptions {
   /** Also tell, every few seconds, how far it is. Default false. */
   readonly bookmarks?: boolean;
 }
+
+export type WatchCursorOptions = Pick<WatchOptions, 'prefix' | 'key' | 'timeoutMs'>;
 
 interface ChangeOfKey {
   /** Text where its bytes are UTF-8, else the bytes: either way what the other calls take. */

@@ -4,7 +4,7 @@ import { valueOf } from './batch.ts';
 import { FlotillaError, invalidArgument } from './flotilla-error.ts';
 import { bytesOf, jsonBytes, keyBytes } from './request-parts.ts';
 import { WatchLines, type WatchLine, type WatchParts, type WatchRequest } from './watch-lines.ts';
-import type { WatchBookmark, WatchChange, WatchOptions } from './watch-options.ts';
+import type { WatchBookmark, WatchChange, WatchCursorOptions, WatchOptions } from './watch-options.ts';
 
 type WatchEvent = WatchChange | WatchBookmark;
 
@@ -45,6 +45,16 @@ export class Watches {
         return events.return(undefined);
       },
     };
+  }
+
+  /** The first event of a watch is a bookmark. Unlike `/v1/watch/cursor`, this also works on older nodes. */
+  async cursor(options: WatchCursorOptions, timeoutMs: number): Promise<string> {
+    const given: unknown = options;
+    if (typeof given !== 'object') throw invalidArgument('watchCursor takes an object: { prefix } or { key }.');
+    const signal = AbortSignal.timeout(Math.ceil(timeoutMs));
+    for await (const { cursor } of this.begin({ ...options, bookmarks: true, signal }, timeoutMs)) return cursor;
+    const detail = `No node returned a cursor within ${timeoutMs} ms.`;
+    throw new FlotillaError({ code: 'deadline_exceeded', detail, outcome: 'not_applied', retryable: true });
   }
 
   /** All end with an error. */
