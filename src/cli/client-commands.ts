@@ -1,8 +1,13 @@
-/** The commands that speak to a running cluster. The client behind them is loaded when one of them runs: a node needs none of it. */
+/** The commands that contact a running cluster. The client is loaded on demand, because a node does not need it. */
 import { InvalidArgumentError, Option, type Command } from 'commander';
 import type { PutWords, ScanWords } from './client-run.ts';
 import type { ClientWords } from './client-session.ts';
 import type { WatchWords } from './client-watch.ts';
+
+interface PrefixOption {
+  /** True if `--prefix` has no value, as in etcdctl's `del user/ --prefix`. */
+  readonly prefix?: string | true;
+}
 
 export function addClientCommands(program: Command): void {
   addPut(program);
@@ -10,18 +15,20 @@ export function addClientCommands(program: Command): void {
   addDel(program);
   addScan(program);
   addWatch(program);
+  addCursor(program);
   addStatus(program);
 }
 
 function addPut(program: Command): void {
   clientCommand(program, 'put')
+    .alias('set')
     .description('store a value')
     .argument('<key>')
-    .argument('<value>', '- for standard input')
-    .option('--ttl <time>', 'how long it is to live: 1500ms, 60s, 1h30m, 1d, or seconds')
-    .option('--if-match <etag>', 'replace only what has this ETag, in its quotes; * for whatever exists')
-    .option('--if-none-match <etag>', '* to create only')
-    .option('--content-type <type>', 'kept with the value (default: application/octet-stream)')
+    .argument('<value>', 'the value, or - to read it from standard input')
+    .option('--ttl <time>', 'time to live: 1500ms, 60s, 1h30m, 1d, or seconds')
+    .option('--if-match <etag>', 'write only if the key has this ETag; * if it exists', quotedETags)
+    .option('--if-none-match <etag>', '* to write only if the key does not exist', quotedETags)
+    .option('--content-type <type>', 'media type of the value (default: application/octet-stream)')
     .action(async (key: string, value: string, words: PutWords) => {
       const { runPut } = await import('./client-run.ts');
       await runPut(key, value, words);
@@ -30,9 +37,9 @@ function addPut(program: Command): void {
 
 function addGet(program: Command): void {
   clientCommand(program, 'get')
-    .description('print the value, and nothing else')
+    .description('print the value of a key')
     .argument('<key>')
-    .option('--stale', 'as any replica has it, even without a leader; stderr tells how old it may be')
+    .option('--stale', 'read from any replica, even without a leader; prints the staleness to stderr')
     .action(async (key: string, words: ClientWords & { readonly stale?: boolean }) => {
       const { runGet } = await import('./client-run.ts');
       await runGet(key, words);
@@ -41,73 +48,142 @@ function addGet(program: Command): void {
 
 function addDel(program: Command): void {
   clientCommand(program, 'del')
-    .description('delete a key')
-    .argument('<key>')
-    .option('--if-match <etag>', 'only what has this ETag, in its quotes')
-    .action(async (key: string, words: ClientWords & { readonly ifMatch?: string }) => {
-      const { runDel } = await import('./client-run.ts');
-      await runDel(key, words);
+    .aliases(['delete', 'rm'])
+    .description('delete a key, or all keys with a prefix')
+    .argument('[key]')
+    .addOption(new Option('--prefix [prefix]', 'delete all keys with this prefix').conflicts('ifMatch'))
+    .option('--if-match <etag>', 'delete only if the key has this ETag', quotedETags)
+    .action(async (key: string | undefined, words: ClientWords & PrefixOption & { readonly ifMatch?: string }) => {
+      const target = argumentOrPrefix(program, key, words);
+      if (target === undefined) program.error("flotilla: missing required argument 'key'");
+      const { runDel, runDelPrefix } = await import('./client-run.ts');
+      await (words.prefix === undefined ? runDel : runDelPrefix)(target, words);
     });
 }
 
 function addScan(program: Command): void {
-  clientCommand(program, 'scan')
-    .description('list keys in order, one a line')
-    .argument('[prefix]')
-    .option('--values', 'print a tab and the value behind each key')
-    .option('--keys-only', 'fetch no values: with --json')
-    .option('--limit <count>', 'at most so many', countNumber)
-    .option('--reverse', 'from the last to the first')
-    .action(async (prefix: string | undefined, words: ScanWords) => {
+  prefixCommand(program, 'scan')
+    .aliases(['ls', 'list'])
+    .description('list keys in order, one per line')
+    .option('--values', 'print a tab and the value after each key')
+    .option('--keys-only', 'omit the values from --json output')
+    .option('--limit <count>', 'maximum number of keys', countNumber)
+    .option('--reverse', 'list in descending order')
+    .action(async (argument: string | undefined, words: ScanWords & PrefixOption) => {
       if (words.values === true && words.keysOnly === true) {
-        program.error('flotilla: --values prints what --keys-only does not fetch: leave out one of them');
+        program.error('flotilla: use either --values or --keys-only, not both');
       }
       const { runScan } = await import('./client-run.ts');
-      await runScan(prefix, words);
+      await runScan(argumentOrPrefix(program, argument, words), words);
     });
 }
 
 function addWatch(program: Command): void {
-  clientCommand(program, 'watch')
-    .description('print changes as they happen, one a line, until Ctrl-C; then, on stderr, where to go on')
-    .argument('[prefix]', 'only keys that begin so')
+  prefixCommand(program, 'watch')
+    .description('print changes until Ctrl-C, then print the cursor to resume from to stderr')
     .option('--key <key>', 'only this key')
-    .option('--from <cursor>', 'go on where another watch of the same keys ended')
-    .action(async (prefix: string | undefined, words: WatchWords) => {
-      if (prefix !== undefined && words.key !== undefined) {
-        program.error('flotilla: either a prefix or --key is watched: leave out one of them');
-      }
+    .option('--from <cursor>', 'start at a cursor from "flotilla cursor" or an earlier watch of the same keys')
+    .action(async (argument: string | undefined, words: WatchWords & PrefixOption) => {
       const { runWatch } = await import('./client-watch.ts');
-      await runWatch(prefix, words);
+      await runWatch(watchedPrefix(program, argument, words), words);
+    });
+}
+
+function addCursor(program: Command): void {
+  prefixCommand(program, 'cursor')
+    .description('print a cursor for "watch --from"; take it before reading keys to miss no change')
+    .option('--key <key>', 'only this key')
+    .action(async (argument: string | undefined, words: WatchWords & PrefixOption) => {
+      const { runCursor } = await import('./client-watch.ts');
+      await runCursor(watchedPrefix(program, argument, words), words);
     });
 }
 
 function addStatus(program: Command): void {
   clientCommand(program, 'status')
-    .description('who is in the cluster and who leads what')
+    .description('show the nodes and how many partitions each leads')
     .action(async (words: ClientWords) => {
       const { runStatus } = await import('./client-run.ts');
       await runStatus(words);
     });
 }
 
-/** A command of `program`, or of a group of it, with what all of them take. */
+/** Adds a subcommand with the options that all client commands share. */
 export function clientCommand(program: Command, name: string): Command {
-  const server = new Option('--server <address>', 'host:port or URL of any node; several with commas between')
-    .default('127.0.0.1:7001')
+  const server = new Option('--server <address>', 'host:port or URL of any node, or a comma-separated list')
+    .default('127.0.0.1:7001', '127.0.0.1:7001, or another node of its dev cluster')
     .env('FLOTILLA_SERVER');
+  const timeout = new Option('--timeout <time>', 'request timeout, such as 500ms or 5s; a bare number is seconds')
+    .default(5000, '5s')
+    .argParser(milliseconds);
   return program
     .command(name)
     .addOption(server)
-    .option('--timeout <time>', 'give up after so long: 500ms, 5s, or seconds', milliseconds, 5000)
-    .option('--json', 'print JSON');
+    .addOption(timeout)
+    .option('--json', 'print JSON')
+    .hook('preAction', (command) => {
+      command.setOptionValue('serverIsDefault', command.getOptionValueSource('server') === 'default');
+    });
 }
 
+/** Rewrites `--server X get k` as `get --server X k`, for each option that `clientCommand` adds. */
+export function commandFirst(program: Command, words: readonly string[]): readonly string[] {
+  const rest = [...words];
+  const names: string[] = [];
+  const options: string[] = [];
+  for (let command: Command | undefined = program; command !== undefined && command.commands.length > 0;) {
+    const [word] = rest;
+    if (word === undefined) return names;
+    if (/^--(server|timeout)$/.test(word)) options.push(...rest.splice(0, 2));
+    else if (/^--(json$|server=|timeout=)/.test(word)) options.push(...rest.splice(0, 1));
+    else {
+      names.push(...rest.splice(0, 1));
+      command = command.commands.find((one) => one.name() === word || one.aliases().includes(word));
+    }
+  }
+  return [...names, ...options, ...rest];
+}
+
+function prefixCommand(program: Command, name: string): Command {
+  return clientCommand(program, name)
+    .argument('[prefix]', 'only keys with this prefix')
+    .option('--prefix [prefix]', 'the same as the argument');
+}
+
+function argumentOrPrefix(
+  program: Command,
+  argument: string | undefined,
+  { prefix }: PrefixOption,
+): string | undefined {
+  if (prefix === true && argument === undefined) program.error('flotilla: --prefix needs a value');
+  if (typeof prefix !== 'string') return argument;
+  if (argument !== undefined) program.error('flotilla: use either an argument or a --prefix value, not both');
+  return prefix;
+}
+
+function watchedPrefix(
+  program: Command,
+  argument: string | undefined,
+  words: WatchWords & PrefixOption,
+): string | undefined {
+  const prefix = argumentOrPrefix(program, argument, words);
+  if (prefix !== undefined && words.key !== undefined)
+    program.error('flotilla: use either a prefix or --key, not both');
+  return prefix;
+}
+
+/** Restores the quotes that a shell removes from `--if-match "1-2"`. */
+function quotedETags(text: string): string {
+  return /^[\d\s,-]+$/.test(text) ? text.replaceAll(/\d+-\d+/g, '"$&"') : text;
+}
+
+const unitMs: Readonly<Record<string, number>> = { ms: 1, s: 1000, sec: 1000, m: 60_000, min: 60_000 };
+
 function milliseconds(text: string): number {
-  const [, number, unit] = /^(\d{1,6}(?:\.\d{1,3})?)(ms|s|)$/.exec(text) ?? [];
-  const ms = Number(number) * (unit === 'ms' ? 1 : 1000);
+  const [, number, unit = 's'] = /^(\d{1,6}(?:\.\d{1,3})?) ?([a-z]+)?$/.exec(text.toLowerCase()) ?? [];
+  const ms = Number(number) * (unitMs[unit] ?? NaN);
   if (ms >= 1 && ms <= 60_000) return ms;
-  throw new InvalidArgumentError('Expected 1ms to 60s, such as 500ms or 5s.');
+  throw new InvalidArgumentError('Expected 1ms to 60s, such as 500ms or 5s. A bare number is seconds.');
 }
 
 function countNumber(text: string): number {

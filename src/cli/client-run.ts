@@ -1,8 +1,9 @@
-/** What the client commands do. Values and lists go to stdout, all else is one line on stderr and an exit code. */
+/** Runs the client commands. Results go to stdout; a failure is one line on stderr and an exit code. */
 import { isUtf8 } from 'node:buffer';
 import type { Entry, Key, ScanEntry, ScanKey } from '../client/connect.ts';
-import { exitCodes, line, print, withStore, type ClientWords } from './client-session.ts';
+import { exitCodes, line, print, printNotice, withStore, type ClientWords } from './client-session.ts';
 import { statusLines } from './client-status.ts';
+import { escapeField } from './terminal-text.ts';
 
 export interface PutWords extends ClientWords {
   readonly ttl?: string;
@@ -35,11 +36,11 @@ export async function runGet(key: string, words: ClientWords & { readonly stale?
     const entry = await store.get(key, words.stale === true ? { consistency: 'stale' } : {});
     if (entry === undefined) return notFound(key);
     if (entry.stalenessMs !== undefined && words.json !== true) {
-      process.stderr.write(`flotilla: as of ${entry.stalenessMs} ms ago\n`);
+      printNotice(`as of ${entry.stalenessMs} ms ago`);
     }
     if (words.json === true) return print(line({ ...keyInJson(key), ...entryInJson(entry) }));
     await print(entry.value);
-    // A prompt is to stand on a line of its own; a file or a pipe gets the value as it is.
+    // The newline keeps the prompt on its own line. A pipe or file gets only the value.
     return process.stdout.isTTY ? print('\n') : true;
   });
 }
@@ -49,6 +50,14 @@ export async function runDel(key: string, words: ClientWords & { readonly ifMatc
     const { deleted, revision } = await store.delete(key, definedOnly({ ifMatch: words.ifMatch }));
     if (!deleted) return notFound(key);
     return print(words.json === true ? line({ key, revision, deleted }) : 'deleted\n');
+  });
+}
+
+export async function runDelPrefix(prefix: string, words: ClientWords): Promise<void> {
+  await withStore(words, async (store) => {
+    const { deleted } = await store.deletePrefix(prefix);
+    if (words.json === true) return print(line({ prefix, deleted }));
+    return print(`deleted ${deleted} ${deleted === 1 ? 'key' : 'keys'}\n`);
   });
 }
 
@@ -71,7 +80,7 @@ export async function runStatus(words: ClientWords): Promise<void> {
 }
 
 function notFound(key: string): void {
-  process.stderr.write(`flotilla: nothing is stored under ${JSON.stringify(key)}\n`);
+  printNotice(`nothing is stored under ${JSON.stringify(key)}`);
   process.exitCode = exitCodes.notFound;
 }
 
@@ -81,8 +90,9 @@ function scanLine(entry: ScanKey | ScanEntry, { json, values }: ScanWords): stri
     const value = 'value' in entry ? bytesInJson('value', entry.value) : {};
     return line({ ...keyInJson(entry.key), ...value, revision, etag, expiresAt });
   }
-  const value = values === true && 'value' in entry ? [Buffer.from('\t'), entry.value] : [];
-  return Buffer.concat([Buffer.from(entry.key), ...value, Buffer.from('\n')]);
+  const field = (data: Key): Buffer => Buffer.from(process.stdout.isTTY ? escapeField(data) : data);
+  const value = values === true && 'value' in entry ? [Buffer.from('\t'), field(entry.value)] : [];
+  return Buffer.concat([field(entry.key), ...value, Buffer.from('\n')]);
 }
 
 function entryInJson({ value, revision, etag, contentType, expiresAt, stalenessMs }: Entry): object {
@@ -93,7 +103,7 @@ export function keyInJson(key: Key): object {
   return typeof key === 'string' ? { key } : bytesInJson('key', key);
 }
 
-/** As nodes write it: base64 under a name of its own where the bytes are not UTF-8. */
+/** As in the HTTP API: bytes that are not UTF-8 go into `<name>Base64`. */
 export function bytesInJson(name: string, bytes: Uint8Array): object {
   const buffer = Buffer.from(bytes.buffer, bytes.byteOffset, bytes.byteLength);
   return isUtf8(buffer) ? { [name]: buffer.toString() } : { [`${name}Base64`]: buffer.toString('base64') };
@@ -107,7 +117,7 @@ async function readAll(stream: AsyncIterable<unknown>): Promise<Buffer> {
 
 type Defined<T> = { [Name in keyof T]?: Exclude<T[Name], undefined> };
 
-/** An option that was not given is not there, rather than there and undefined. */
+/** Omits the properties whose value is undefined. */
 export function definedOnly<T extends object>(options: T): Defined<T> {
   return Object.fromEntries(Object.entries(options).filter(([, value]) => value !== undefined)) as Defined<T>;
 }

@@ -1,9 +1,13 @@
-/** What all commands that speak to a cluster share: a store for as long as they run, what they print, and how they end. */
+/** Shared by all commands that contact a cluster: the connection, output, error messages and exit codes. */
 import { connect, FlotillaError, type Store } from '../client/connect.ts';
+import { chooseServer, otherDevServers } from './default-server.ts';
 import { usageExitCode } from './report.ts';
+import { escapeField, escapeLines } from './terminal-text.ts';
 
 export interface ClientWords {
   readonly server: string;
+  /** Neither `--server` nor FLOTILLA_SERVER was given. */
+  readonly serverIsDefault?: boolean;
   /** In ms. */
   readonly timeout: number;
   readonly json?: boolean;
@@ -11,14 +15,15 @@ export interface ClientWords {
 
 export const exitCodes = { other: 1, notFound: 3, conflict: 4, unavailable: 5 } as const;
 
-/** Nobody waits for a command that can reach no one: it fails at once. */
+/** Fails at once, without waiting for the timeout, if no node is reachable. */
 export async function withStore(
-  { server, timeout }: ClientWords,
+  { server, serverIsDefault, timeout }: ClientWords,
   work: (store: Store) => Promise<unknown>,
 ): Promise<void> {
   let store: Store | undefined;
   try {
-    store = connect(server, { timeoutMs: timeout, failFast: true });
+    const address = serverIsDefault === true ? await chooseServer(server, otherDevServers(server), timeout) : server;
+    store = connect(address, { timeoutMs: timeout, failFast: true });
     await work(store);
   } catch (error) {
     if (!(error instanceof FlotillaError)) throw error;
@@ -30,13 +35,13 @@ export async function withStore(
 
 function refuse(error: FlotillaError): void {
   const { code, detail, idempotencyKey } = error;
-  const hint = code === 'unreachable' ? ' Name another with --server or FLOTILLA_SERVER.' : '';
-  // Who types a command has no error object to take it from.
+  const hint = code === 'unreachable' ? ' Set the address with --server or FLOTILLA_SERVER.' : '';
+  // Advice for programs is replaced with advice for the command line.
   const said =
     idempotencyKey === undefined
       ? detail
       : detail.replace(/: repeat it with the idempotencyKey.*$/, '; read it to find out.');
-  process.stderr.write(`flotilla: ${said.replaceAll(/\s+/g, ' ')}${hint}\n`);
+  printNotice(said.replace('GET /v1/watch/cursor', 'flotilla cursor').replaceAll(/\s+/g, ' ') + hint);
   process.exitCode = exitCodeOf(error);
 }
 
@@ -65,8 +70,16 @@ function exitCodeOf({ code, status = 0 }: FlotillaError): number {
   }
 }
 
-/** Resolves once it is taken; false when whoever reads has gone, which is their right (`| head`). */
-export function print(chunk: string | Uint8Array): Promise<boolean> {
+export function printNotice(message: string): void {
+  process.stderr.write(`flotilla: ${escapeField(message)}\n`);
+}
+
+/**
+ * Writes to stdout: escaped on a terminal, byte for byte to a pipe or file. Resolves to false if the reader has gone,
+ * as with `| head`.
+ */
+export function print(data: string | Uint8Array): Promise<boolean> {
+  const chunk = process.stdout.isTTY ? escapeLines(data) : data;
   return new Promise((resolve) => {
     process.stdout.write(chunk, (error) => resolve(error === undefined || error === null));
   });

@@ -1,10 +1,10 @@
-/** The state of a cluster as a person reads it. */
+/** Formats the output of `flotilla status`. */
 import type { StoreStatus } from '../client/connect.ts';
 import { table } from './table.ts';
 
 export function statusLines({ name, nodes, partitions }: StoreStatus): string[] {
   const up = nodes.filter(({ state }) => state === 'up').length;
-  // One that has gone is told of, and is no member.
+  // Removed nodes are listed but not counted.
   const members = nodes.filter(({ state }) => state !== 'removed').length;
   const leaderless = partitions.filter(({ leader }) => leader === null).map(({ id }) => id);
   const rows = nodes.map(({ nodeId, state, http, leads, replicas }) => [

@@ -1,15 +1,22 @@
-/** Changes as they happen, one a line, until somebody stops it. */
-import { isUtf8 } from 'node:buffer';
-import { FlotillaError, type Key, type WatchBookmark, type WatchChange } from '../client/connect.ts';
+/** `flotilla watch` and `flotilla cursor`. */
+import { FlotillaError, type WatchBookmark, type WatchChange } from '../client/connect.ts';
 import { bytesInJson, definedOnly, keyInJson } from './client-run.ts';
-import { line, print, withStore, type ClientWords } from './client-session.ts';
+import { line, print, printNotice, withStore, type ClientWords } from './client-session.ts';
+import { escapeField } from './terminal-text.ts';
 
 export interface WatchWords extends ClientWords {
   readonly key?: string;
   readonly from?: string;
 }
 
-/** Ctrl-C is how it is meant to end: exit code 0. A second one ends it at once. */
+export async function runCursor(prefix: string | undefined, words: WatchWords): Promise<void> {
+  await withStore(words, async (store) => {
+    const cursor = await store.watchCursor(definedOnly({ prefix, key: words.key }));
+    return print(words.json === true ? line({ cursor }) : `${cursor}\n`);
+  });
+}
+
+/** Ctrl-C is the normal way to stop and gives exit code 0. A second Ctrl-C exits at once. */
 export async function runWatch(prefix: string | undefined, words: WatchWords): Promise<void> {
   const stop = new AbortController();
   for (const signal of ['SIGINT', 'SIGTERM'] as const) process.once(signal, () => stop.abort());
@@ -24,16 +31,17 @@ export async function runWatch(prefix: string | undefined, words: WatchWords): P
         ({ cursor } = event);
       }
     } catch (error) {
-      // From there nothing goes on.
+      // An expired cursor cannot be resumed.
       if (error instanceof FlotillaError && error.code === 'cursor_expired') cursor = undefined;
       throw error;
     } finally {
-      if (cursor !== undefined && cursor !== '') process.stderr.write(`flotilla: go on with --from ${cursor}\n`);
+      // Scripts parse this line.
+      if (cursor !== undefined && cursor !== '') printNotice(`go on with --from ${cursor}`);
     }
   });
 }
 
-/** As nodes write it. */
+/** The same format as the HTTP API. */
 function jsonLine(event: WatchChange | WatchBookmark): string {
   if (event.type === 'bookmark') return line({ event: event.type, cursor: event.cursor });
   const { type, cursor, key, revision, etag, partition } = event;
@@ -41,15 +49,15 @@ function jsonLine(event: WatchChange | WatchBookmark): string {
   return line({ event: type, cursor, data: { ...keyInJson(key), ...stored, revision, etag, partition } });
 }
 
-/** Of a value: what tells it from others, and leaves a line a line. */
+/** Longer values are truncated. */
 const shownCharactersMax = 100;
 
 function shownLine(event: WatchChange): string {
-  const key = shownText(bytesOf(event.key));
+  const key = escapeField(event.key);
   if (event.type !== 'put') return `${event.type} ${key}\n`;
   const value = Buffer.from(event.value.buffer, event.value.byteOffset, event.value.byteLength);
   // No character has more than four bytes. One that is cut at the end is left out below.
-  const whole = shownText(value.length > shownCharactersMax * 8 ? headOf(value) : value);
+  const whole = escapeField(value.length > shownCharactersMax * 8 ? headOf(value) : value);
   const characters = Array.from(whole);
   const isCut = value.length > shownCharactersMax * 8 || characters.length > shownCharactersMax;
   const shown = isCut ? `${characters.slice(0, shownCharactersMax).join('')}… (${value.length} bytes)` : whole;
@@ -61,23 +69,4 @@ function headOf(value: Buffer): Buffer {
   let end = shownCharactersMax * 8;
   while (end > 0 && ((value[end] ?? 0) & 0xc0) === 0x80) end -= 1;
   return value.subarray(0, end);
-}
-
-/** What would move the cursor, end the line or turn the direction of writing is written out, and so are bytes that are no text. */
-function shownText(bytes: Buffer): string {
-  if (!isUtf8(bytes)) return bytes.toString('latin1').replaceAll(/[^\x20-\x7e]/g, (byte) => `\\x${hex(byte, 2)}`);
-  return bytes.toString().replaceAll(/[\p{Cc}\p{Zl}\p{Zp}\p{Bidi_Control}]/gu, escaped);
-}
-
-function escaped(character: string): string {
-  const known: Readonly<Record<string, string>> = { '\n': '\\n', '\r': '\\r', '\t': '\\t' };
-  return known[character] ?? `\\u${hex(character, 4)}`;
-}
-
-function hex(character: string, digits: number): string {
-  return (character.codePointAt(0) ?? 0).toString(16).padStart(digits, '0');
-}
-
-function bytesOf(key: Key): Buffer {
-  return typeof key === 'string' ? Buffer.from(key) : Buffer.from(key.buffer, key.byteOffset, key.byteLength);
 }

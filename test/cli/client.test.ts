@@ -150,7 +150,7 @@ describe('wrong usage', () => {
       ['get', 'k', '--server', 'https://x'],
       'flotilla: The server "https://x" is not spoken to: nodes speak plain HTTP',
     ],
-    [['scan', '--values', '--keys-only'], 'flotilla: --values prints what --keys-only does not fetch'],
+    [['scan', '--values', '--keys-only'], 'flotilla: use either --values or --keys-only, not both'],
   ])('is exit code 2 and one line: %o', async (words, message) => {
     const { code, stdout, stderr } = await flotilla(words);
     expect({ code, stdout, lines: stderr.trimEnd().split('\n').length }).toEqual({ code: 2, stdout: '', lines: 1 });
@@ -165,7 +165,7 @@ describe('a cluster that can not be reached', () => {
     expect(ran).toMatchObject({ code: 5, stdout: '' });
     expect(ran.stderr).toBe(
       `flotilla: No node can be reached (localhost:${port}: connection refused). Check the addresses and that a node ` +
-        'runs there. Name another with --server or FLOTILLA_SERVER.\n',
+        'runs there. Set the address with --server or FLOTILLA_SERVER.\n',
     );
   });
 

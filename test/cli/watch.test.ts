@@ -86,7 +86,7 @@ describe('watch', () => {
     const ran = await run(['watch', 'a', '--key', 'b']);
     expect(ran).toMatchObject({
       code: 2,
-      stderr: 'flotilla: either a prefix or --key is watched: leave out one of them\n',
+      stderr: 'flotilla: use either a prefix or --key, not both\n',
     });
   });
 
