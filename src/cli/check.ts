@@ -6,6 +6,7 @@ import { describeViolation } from '../history/describe.ts';
 import { readHistory } from '../history/jsonl.ts';
 import { shortPath, usageExitCode } from './report.ts';
 import { decodeStream } from './text-encoding.ts';
+import { escapeField } from './terminal-text.ts';
 
 export interface CheckOptions {
   /** `-` for standard input. */
@@ -28,7 +29,11 @@ export async function runCheck({ file, seconds }: CheckOptions): Promise<void> {
     stepsMax,
     time: { nowMs: () => performance.now(), msMax: seconds * 1000 },
   });
-  process.stdout.write(`${summary(name, result, performance.now() - startedAtMs).join('\n')}\n`);
+  process.stdout.write(
+    `${summary(name, result, performance.now() - startedAtMs)
+      .map(escapeField)
+      .join('\n')}\n`,
+  );
   if (result.type !== 'linearizable') process.exitCode = refusedExitCode;
 }
 
@@ -53,7 +58,7 @@ async function readOperations(file: string, name: string): Promise<Parameters<ty
 }
 
 function refuse(problem: string): undefined {
-  process.stderr.write(`flotilla: ${problem}\n`);
+  process.stderr.write(`flotilla: ${escapeField(problem)}\n`);
   process.exitCode = usageExitCode;
 }
 

@@ -1,7 +1,7 @@
 /** The commands. Wrong usage and a wrong configuration end in exit code 2, one line for each mistake, never a stack trace. */
 import { Command, CommanderError, InvalidArgumentError, Option } from 'commander';
 import type { Config } from '../config.ts';
-import { addClientCommands } from './client-commands.ts';
+import { addClientCommands, commandFirst } from './client-commands.ts';
 import { addClusterCommands } from './cluster-commands.ts';
 import { addRecover } from './recover.ts';
 import { loadConfiguration, type ConfigurationResult, type Flag } from './configuration.ts';
@@ -34,7 +34,7 @@ export async function runCommandLine(
   addChaos(program);
   addRecover(program);
   try {
-    await program.parseAsync(words, { from: 'user' });
+    await program.parseAsync(commandFirst(program, words), { from: 'user' });
   } catch (error) {
     if (!(error instanceof CommanderError)) throw error;
     process.exitCode = error.exitCode === 0 ? 0 : usageExitCode;

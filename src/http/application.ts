@@ -18,7 +18,7 @@ import { pageRoutes } from './routes/page.ts';
 import { simpleRoutes } from './routes/simple.ts';
 import { routePattern, variableOf, type Route } from './routes/route.ts';
 import { transactionRoute } from './routes/transaction.ts';
-import { watchRoute } from './routes/watch.ts';
+import { watchCursorRoute, watchRoute } from './routes/watch.ts';
 import { splitTarget } from './target.ts';
 
 /** All routes but those of single keys. */
@@ -35,6 +35,7 @@ export const routes: readonly Route[] = [
   dashboardRoute,
   ...simpleRoutes,
   watchRoute,
+  watchCursorRoute,
 ];
 
 export type Application = (exchange: Exchange) => void;

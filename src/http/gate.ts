@@ -3,6 +3,7 @@ import type { Config } from '../config.ts';
 import type { RequestHead } from './carrier.ts';
 import type { Exchange } from './exchange.ts';
 import { failure, type Failure } from './failure.ts';
+import { cursorInUrl } from './watch-resume.ts';
 
 /** Whether the caller may do this. The one hook that both ways in stand behind. */
 export type Authorize = (request: RequestHead) => Failure | undefined;
@@ -44,7 +45,7 @@ export function checkAdmission(limits: Config['limits'], exchange: Exchange, loa
 export function checkRequest(limits: Config['limits'], authorize: Authorize, exchange: Exchange): Failure | undefined {
   const { request } = exchange;
   const { headers, url = '' } = request;
-  if (url.length > limits.urlBytesMax) {
+  if (url.length > limits.urlBytesMax && url.length - cursorInUrl(url).length > limits.urlBytesMax) {
     return failure('uri_too_long', `The request target may have at most ${limits.urlBytesMax} bytes.`);
   }
   if (headers.host === undefined && request.httpVersion === '1.1') {

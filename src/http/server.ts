@@ -20,6 +20,7 @@ import { allowAll, checkAdmission, checkRequest } from './gate.ts';
 import { LoopLag } from './loop-lag.ts';
 import { RequestIds } from './request-ids.ts';
 import { RequestWatch } from './request-watch.ts';
+import { cursorAllowanceBytes, refuse } from './watch-resume.ts';
 
 export interface HttpServer {
   /** Where it listens, without a trailing slash. */
@@ -106,7 +107,7 @@ class Front implements ExchangeHost {
     this.streamStallTimeoutMs = context.config.limits.streamStallTimeoutMs;
     this.#application = createApplication(context);
     this.#watch = new RequestWatch(context.metrics.requests, context.config.limits, context.logger);
-    this.server = createServer(serverOptions(context.config.limits));
+    this.server = createServer(serverOptions(context));
     this.server.maxConnections = context.config.limits.connectionsMax;
     // The bytes of all headers are bounded; a bound on their number would drop the rest in silence.
     this.server.maxHeadersCount = 0;
@@ -303,7 +304,7 @@ class Front implements ExchangeHost {
     const load = { draining: this.#draining, requests: this.#requests, loopLagMs: this.#lag.lastingMs };
     const refusal = checkAdmission(this.#context.config.limits, exchange, load);
     if (refusal === undefined) exchange.connection.enter(exchange);
-    else exchange.problem(refusal);
+    else refuse(this.#context, exchange, refusal);
   }
 
   #serve(exchange: Exchange): void {
@@ -315,9 +316,9 @@ class Front implements ExchangeHost {
   }
 }
 
-function serverOptions(limits: Config['limits']): Parameters<typeof createServer>[0] & object {
+function serverOptions({ config: { limits }, node }: FrontContext): Parameters<typeof createServer>[0] & object {
   return {
-    maxHeaderSize: limits.headerBytesMax,
+    maxHeaderSize: limits.headerBytesMax + cursorAllowanceBytes(node.partitions().length),
     headersTimeout: limits.headersTimeoutMs,
     requestTimeout: limits.receiveTimeoutMs,
     keepAliveTimeout: limits.keepAliveTimeoutMs,

@@ -16,6 +16,7 @@ import { MetadataState } from '../cluster/metadata/state.ts';
 import { buildPartitionMap, memberNodes } from '../cluster/partition-map.ts';
 import { ChangeSource } from '../cluster/watch/change-source.ts';
 import { clusterTag } from '../cluster/watch/cursor.ts';
+import { HistoryLeases } from '../cluster/watch/history-leases.ts';
 import { WatchHub } from '../cluster/watch/hub.ts';
 import { Router } from '../cluster/router.ts';
 import { collectStatus, type StatusReports } from '../cluster/status.ts';
@@ -171,7 +172,9 @@ export async function composeNode(parts: NodeParts): Promise<ComposedNode> {
   const merges = parts.mergeCycle && new MergeSpacing({ nodeId, cycle: parts.mergeCycle, transport, members, logger });
   const hints = new LeaderHints();
   const records = new MetadataState({ storage, onMapChange: (change) => void map.take(change), onFailure });
+  const history = new HistoryLeases({ nodeId, map, clock, transport });
   host = new GroupHost({
+    history,
     config,
     map,
     nodeId,
@@ -201,6 +204,7 @@ export async function composeNode(parts: NodeParts): Promise<ComposedNode> {
   const watches = new WatchHub({
     map,
     source: changes,
+    keepHistory: (indexes) => history.request(indexes),
     clock,
     limits: config.watch,
     cluster: () => {
@@ -263,6 +267,7 @@ export async function composeNode(parts: NodeParts): Promise<ComposedNode> {
   });
   const nonceOf = (peer: NodeId): string | undefined => identity.peer(peer)?.nonce;
   const peerRequests = new PeerRequests({
+    history,
     router,
     transfers,
     host,

@@ -19,6 +19,7 @@ import { Replica } from '../replica/replica.ts';
 import type { Driven, ReplicaLimits, StateObserver, TransferStanding } from '../replica/options.ts';
 import type { LocalChanges } from '../cluster/watch/change-source.ts';
 import type { LiveMap } from '../cluster/live-map.ts';
+import type { HistoryLeases } from '../cluster/watch/history-leases.ts';
 import { metadataPartition } from '../cluster/metadata/records.ts';
 import { lackingReplicas, memberNodes } from '../cluster/partition-map.ts';
 import type {
@@ -53,6 +54,7 @@ import type { WriteAdmission } from './write-admission.ts';
 export interface GroupHostOptions {
   readonly config: Config;
   readonly map: LiveMap;
+  readonly history?: Pick<HistoryLeases, 'pinnedIndex'>;
   readonly nodeId: NodeId;
   /** Of this start: higher than all before. */
   readonly incarnation: number;
@@ -608,7 +610,10 @@ export class GroupHost implements RoutedReplicas, LocalLeaderships, LocalChanges
         else if (role === 'leader') this.#elections.won += 1;
       },
       onSnapshotDue: (due) => this.#snapshots.due(due),
-      pinnedIndex: (id) => this.#snapshots.pinnedIndex(id),
+      pinnedIndex: (id) => {
+        const snapshot = this.#snapshots.pinnedIndex(id);
+        return this.#options.history?.pinnedIndex(id, snapshot) ?? snapshot;
+      },
       onRemoved: () => this.#replicaRemoved(replica),
       // What lets a node come to help, or go, is little, and is what may be needed now.
       lowDisks: partition.id === metadataPartition ? noneLow : disks.low,

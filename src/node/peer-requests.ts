@@ -7,6 +7,7 @@ import { isFields } from '../cluster/shapes.ts';
 import { encodeStatus } from '../cluster/status.ts';
 import { changesRequest, encodeChanges } from '../cluster/watch/changes-messages.ts';
 import type { ChangeSource } from '../cluster/watch/change-source.ts';
+import { historyLeaseRequest, type HistoryLeases } from '../cluster/watch/history-leases.ts';
 import { refuseTransfer } from '../cluster/transfer-messages.ts';
 import type { Lane, NodeId } from '../replica/ports.ts';
 import { refusedDigest } from '../replica/digest-messages.ts';
@@ -25,6 +26,7 @@ export interface PeerRequestsOptions {
   readonly disks: Pick<DiskWatch, 'heard'>;
   readonly merges: Pick<MergeSpacing, 'heard'> | undefined;
   readonly changes: Pick<ChangeSource, 'handle'>;
+  readonly history: Pick<HistoryLeases, 'grant'>;
   /** Of the newest start of that node which this one has heard of. */
   readonly nonceOf: (peer: NodeId) => string | undefined;
 }
@@ -90,6 +92,9 @@ export class PeerRequests {
         return Promise.resolve(encodeStatus(host.statuses()));
       case changesRequest:
         return changes.handle(payload);
+      case historyLeaseRequest:
+        this.#options.history.grant(payload);
+        return Promise.resolve(null);
       case diskRequest:
         return disks.heard(from, payload);
       case mergeRequest:

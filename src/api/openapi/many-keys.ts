@@ -44,9 +44,18 @@ export const manyKeysRoutes: readonly RouteDescription[] = [
         tag: 'many keys',
         summary: 'Remove all keys with a prefix',
         description:
-          'Partition by partition, some hundred keys at a time. What is put meanwhile may stay. One that fails on its way is ' +
-          'sent again to remove the rest.',
-        parameters: ['removedPrefix', 'prefixBase64', 'confirm', 'confirmBase64', 'route', 'timeoutMs', 'requestId'],
+          'Not atomic: a key written meanwhile may survive. Runs until it is complete, unless `Flotilla-Timeout-Ms` ' +
+          'or `cursor` is given. After a failure, send the request again to delete the rest.',
+        parameters: [
+          'removedPrefix',
+          'prefixBase64',
+          'confirm',
+          'confirmBase64',
+          'deleteCursor',
+          'route',
+          'timeoutMs',
+          'requestId',
+        ],
         answers: [
           { status: 200, description: 'How many were removed.', content: { type: 'json', schema: 'prefixDelete' } },
         ],

@@ -110,6 +110,10 @@ export const parameters = {
     example: 'user/',
   },
   confirmBase64: inQuery('confirmBase64', 'Goes with `prefixBase64`.'),
+  deleteCursor: inQuery(
+    'cursor',
+    'Deletes in several requests: pass `0`, then each returned cursor until there is none.',
+  ),
   routeHeader: inHeader('Flotilla-Route', 'The same as the parameter `route`, which goes before it.', {
     enum: ['redirect', 'forward'],
   }),

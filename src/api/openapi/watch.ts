@@ -1,4 +1,4 @@
-/** The route that tells changes as they happen. */
+/** The routes for watching changes. */
 import { readProblems } from './keys.ts';
 import type { RouteDescription } from './types.ts';
 
@@ -12,10 +12,13 @@ export const watchRoutes: readonly RouteDescription[] = [
         tag: 'many keys',
         summary: 'Follow changes',
         description:
-          'Changes of all keys, those with a prefix, or one, as they happen: `put`, `delete` and `expire`, of each key in the order of its revisions. Without a cursor it begins ' +
-          'behind everything that was acknowledged before. Each change has a cursor, which holds at every node; a `bookmark`, at least every five seconds, has one as well, ' +
-          'and says that nothing is missing. It goes on until either side ends it; an `end` says why the node does, as a problem. As server-sent events `id` is the cursor ' +
-          'and `data` a line of JSON; with `Accept: application/x-ndjson` each is a line by itself.',
+          'Streams `put`, `delete` and `expire` events for one key, a prefix or all keys, in revision order per key. ' +
+          'Without a cursor the watch starts now. To read keys and then follow them without a gap, take a cursor ' +
+          'from `/v1/watch/cursor` before reading. Every event carries a cursor that is valid on every node. A ' +
+          '`bookmark` confirms every few seconds that no change is missing. An `end` event holds the problem that ' +
+          'ended the stream. The format is server-sent events, or JSON lines with `Accept: application/x-ndjson`. ' +
+          'A request with a cursor and `Accept: text/event-stream` gets a retryable error as status 200 with one ' +
+          '`end` event, so that an EventSource keeps reconnecting.',
         parameters: [
           'prefix',
           'prefixBase64',
@@ -30,11 +33,34 @@ export const watchRoutes: readonly RouteDescription[] = [
         answers: [
           {
             status: 200,
-            description: 'What is told, for as long as both ends like.',
+            description: 'The event stream.',
             content: { type: 'events', lines: 'watchLine' },
           },
         ],
         problems: ['invalid_key', 'cursor_expired', ...readProblems],
+      },
+    },
+  },
+  {
+    path: '/v1/watch/cursor',
+    withoutHead: true,
+    operations: {
+      get: {
+        operationId: 'watchCursor',
+        tag: 'many keys',
+        summary: 'Take a watch cursor',
+        description:
+          'Take a cursor, read the keys, then watch the same key or prefix from the cursor: no change is missed. ' +
+          'The watch may repeat changes that the read already saw.',
+        parameters: ['prefix', 'prefixBase64', 'watchedKey', 'watchedKeyBase64', 'route', 'timeoutMs', 'requestId'],
+        answers: [
+          {
+            status: 200,
+            description: 'A cursor after every write that was acknowledged before this request.',
+            content: { type: 'json', schema: 'watchCursor' },
+          },
+        ],
+        problems: ['invalid_key', ...readProblems],
       },
     },
   },
