@@ -2,8 +2,8 @@
 import type { Problem } from '../api/errors.ts';
 import { jsonOf, refusalOf } from './answers.ts';
 import type { Caller } from './caller.ts';
-import { FlotillaError } from './flotilla-error.ts';
 import type { BatchOperation, BatchResult } from './options.ts';
+import { labelledError, type RetryPolicy } from './outcome.ts';
 import { bytesOf, jsonBytes, keyBytes, ttlText } from './request-parts.ts';
 
 interface JsonResult {
@@ -18,7 +18,7 @@ interface JsonResult {
   readonly error?: Problem;
 }
 
-interface Writing {
+interface Writing extends RetryPolicy {
   readonly timeoutMs: number;
   readonly idempotencyKey: string;
 }
@@ -33,7 +33,8 @@ export async function runBatch(
   const headers = { 'Content-Type': 'application/json' };
   const answer = await caller.call({ method: 'POST', path: '/v1/batch', headers, body, ...writing });
   const { results } = jsonOf(answer, 'unknown') as { readonly results: readonly JsonResult[] };
-  return operations.map((operation, i) => resultOf(operation, results[i] as JsonResult, writing));
+  const resent = answer.resent === true;
+  return operations.map((operation, i) => resultOf(operation, results[i] as JsonResult, writing, resent));
 }
 
 function operationInJson(operation: BatchOperation): object {
@@ -47,20 +48,15 @@ function operationInJson(operation: BatchOperation): object {
   return { op: 'put', ...key, ...value, ifMatch, ifNoneMatch, ttl: lifetime, contentType };
 }
 
-function resultOf({ op }: BatchOperation, result: JsonResult, { idempotencyKey }: Writing): BatchResult {
+function resultOf({ op }: BatchOperation, result: JsonResult, policy: RetryPolicy, resent: boolean): BatchResult {
   const { error, revision = 0, etag = '' } = result;
   if (error !== undefined) {
     if (op === 'get' && error.code === 'key_not_found') return { type: 'get', entry: undefined };
     if (op === 'delete' && error.code === 'key_not_found') {
       return { type: 'delete', deleted: false, revision: undefined };
     }
-    const refusal = {
-      ...refusalOf(error),
-      etag: result.etag,
-      idempotencyKey: op === 'get' ? undefined : idempotencyKey,
-    };
-    const retryable = error.retryable && error.outcome === 'not_applied';
-    return { type: 'failed', error: new FlotillaError({ ...refusal, retryable }) };
+    const refusal = { ...refusalOf(error), etag: result.etag };
+    return { type: 'failed', error: labelledError(refusal, op === 'get' ? {} : policy, resent) };
   }
   const expiresAt = result.expiresAt === undefined ? undefined : new Date(result.expiresAt);
   switch (op) {

@@ -1,22 +1,20 @@
 /**
- * Brings one call to its end: finds the node to ask, follows redirects, and tries again until one deadline.
+ * Runs one call: chooses a node, follows redirects and retries until the deadline.
  *
- * What it promises (**safety**: users repeat what was `not_applied`)
- * - A write is sent again only under the idempotency key of its first sending, so that it is applied at most once. One that is to be
- *   sent `once` has none.
- * - `mayApply` is set by every sending of a write that could have had an effect unseen, and cleared by none but an answer
- *   that comes through the partition's log under the same key: that one tells what came of all of them.
+ * Safety: a write is resent only as its `RetryPolicy` allows, and every attempt that may have taken effect sets
+ * `mayApply`, from which `outcome.ts` labels the error.
  */
 import { performance } from 'node:perf_hooks';
 import { closedRefusal, gaveUp, judge, noFreeConnection, numberHeader, type Refusal } from './answers.ts';
-import { FlotillaError } from './flotilla-error.ts';
+import type { FlotillaError } from './flotilla-error.ts';
 import { HttpExchanger, type HttpAnswer, type HttpFailure } from './http-exchange.ts';
 import { Leaders } from './leaders.ts';
 import { clientLimits } from './limits.ts';
 import { MapLoader } from './map-loader.ts';
 import { Nodes } from './nodes.ts';
+import { changesState, labelledError, type RetryPolicy } from './outcome.ts';
 
-export interface Call {
+export interface Call extends RetryPolicy {
   readonly method: 'GET' | 'PUT' | 'DELETE' | 'POST';
   readonly path: string;
   readonly timeoutMs: number;
@@ -24,10 +22,11 @@ export interface Call {
   readonly body?: Uint8Array;
   /** Leads to its partition's leader. Without it any node will do. */
   readonly key?: Uint8Array;
-  /** Of a write, and of nothing else. */
-  readonly idempotencyKey?: string;
-  /** A change that has no idempotency key: sent again only after what certainly had no effect. */
-  readonly once?: true;
+}
+
+export interface CallResult extends HttpAnswer {
+  /** An attempt before the successful one may also have taken effect. */
+  readonly resent?: true;
 }
 
 interface Target {
@@ -53,9 +52,6 @@ interface Journey {
 
 /** What to do next: a wait of so many ms comes first, and `look` means to choose a node anew. */
 type Next = { readonly type: 'follow' } | { readonly type: 'look'; readonly waitMs: number };
-
-/** Codes that come through the partition's log, where a repeat is known by its idempotency key. */
-const decidedByLog: ReadonlySet<string> = new Set(['key_not_found', 'precondition_failed', 'idempotency_key_reused']);
 
 /** The others would only send us back to the one that has too much to do or no room, or that still works at the first sending. */
 const refusedByLeader: ReadonlySet<string> = new Set(['overloaded', 'disk_full', 'request_in_progress']);
@@ -94,7 +90,7 @@ export class Caller {
   }
 
   /** The answer with the result (2xx). Throws a FlotillaError for everything else. */
-  async call(call: Call): Promise<HttpAnswer> {
+  async call(call: Call): Promise<CallResult> {
     const journey = this.#begin(call);
     for (;;) {
       if (this.#closed) throw this.#error(journey, closedRefusal);
@@ -105,7 +101,10 @@ export class Caller {
       const { node } = journey.target;
       const answer = await this.#send(journey, leftMs);
       const next = answer.type === 'failure' ? this.#failed(journey, answer, leftMs) : this.#answered(journey, answer);
-      if (next === 'result') return answer as HttpAnswer;
+      if (next === 'result') {
+        const result = answer as HttpAnswer;
+        return journey.mayApply ? { ...result, resent: true } : result;
+      }
       if (next.type === 'follow') continue;
       journey.refusedBy.add(node);
       if (this.#failFast && this.#nodes.allFailed()) throw this.#giveUp(journey);
@@ -185,7 +184,7 @@ export class Caller {
     const { reason, neverSent, timedOut, onOldConnection, cause } = failure;
     // Who had less time than others get has not failed.
     const cutShort = timedOut && leftMs < journey.call.timeoutMs * clientLimits.attemptShare;
-    if (isWrite(journey) && !neverSent) journey.mayApply = true;
+    if (changesState(journey.call) && !neverSent) journey.mayApply = true;
     if (journey.call.once === true && journey.mayApply) {
       if (!cutShort) this.#nodes.failed(node, reason);
       const detail = `No answer came from ${node}: ${reason}.`;
@@ -221,7 +220,7 @@ export class Caller {
     const { refusal, again } = verdict;
     // What may pass after minutes, or never, is not waited for here.
     if (!again || refusal.code === 'change_refused') throw this.#error(journey, refusal);
-    if (isWrite(journey) && refusal.outcome === 'unknown') journey.mayApply = true;
+    if (changesState(journey.call) && refusal.outcome === 'unknown') journey.mayApply = true;
     if (journey.call.once === true && journey.mayApply) throw this.#error(journey, refusal);
     journey.last = refusal;
     const retryAfterMs = refusal.retryAfterMs ?? 0;
@@ -299,30 +298,12 @@ export class Caller {
   }
 
   #error(journey: Journey, refusal: Refusal): FlotillaError {
-    const decided = decidedByLog.has(refusal.code);
-    const unknown = isWrite(journey) && ((journey.mayApply && !decided) || refusal.outcome === 'unknown');
-    const { idempotencyKey } = journey.call;
-    const doubt =
-      journey.call.once === true
-        ? ' The change may have been decided: look at the cluster before you ask again.'
-        : ' The write may be applied, now or later: repeat it with the idempotencyKey of this error to be sure.';
-    const { detail, retryable } = refusal;
-    return new FlotillaError({
-      ...refusal,
-      detail: unknown ? `${detail}${doubt}` : detail,
-      outcome: unknown ? 'unknown' : 'not_applied',
-      retryable: retryable && !unknown,
-      idempotencyKey,
-    });
+    return labelledError(refusal, journey.call, journey.mayApply);
   }
 }
 
 function leftMsOf({ deadlineAtMs }: Journey): number {
   return deadlineAtMs - performance.now();
-}
-
-function isWrite({ call }: Journey): boolean {
-  return call.idempotencyKey !== undefined || call.once === true;
 }
 
 function backOffMs(attempts: number): number {

@@ -38,7 +38,7 @@ export class ClusterCalls {
   async moveLeader(partition: number, nodeId: string, options: CallOptions = {}): Promise<LeaderMoved> {
     const path = `/v1/cluster/partitions/${partition}/leader`;
     const call = { method: 'POST', path, ...jsonBody({ nodeId }), timeoutMs: this.#timeoutOf(options) } as const;
-    const { leader, term } = jsonOf(await this.#caller.call(call), 'not_applied') as LeaderMoved;
+    const { leader, term } = jsonOf(await this.#caller.call({ ...call, repeatable: true }), 'unknown') as LeaderMoved;
     return { leader, term };
   }
 

@@ -36,7 +36,10 @@ export class FlotillaError extends Error {
   readonly detail: string;
   /** `not_applied`: certainly nothing was changed. `unknown`: it may be applied, now or later, once or never. */
   readonly outcome: Outcome;
-  /** Calling again does no harm and may then succeed. Never true of a write whose outcome is unknown: see `idempotencyKey`. */
+  /**
+   * Repeating the call with the same arguments is harmless and may succeed. False for a write that this call may have
+   * applied: repeat that one with `idempotencyKey`.
+   */
   readonly retryable: boolean;
   /** HTTP status of the last answer; undefined when none came. */
   readonly status: number | undefined;
