@@ -37,6 +37,8 @@ export const errorTable = {
   uri_too_long: kind(414, 'The request target is too long', 'not_applied', false),
   unsupported_media_type: kind(415, 'This kind of body is not understood', 'not_applied', false),
   expectation_failed: kind(417, 'This expectation cannot be met', 'not_applied', false),
+  /** The request's `Flotilla-Cluster` header names another cluster. */
+  wrong_cluster: kind(421, 'This node belongs to another cluster', 'not_applied', false),
   idempotency_key_reused: kind(422, 'This idempotency key names another request', 'not_applied', false),
   overloaded: kind(429, 'Too much is under way', 'not_applied', true),
   headers_too_large: kind(431, 'The request headers are too large', 'not_applied', false),

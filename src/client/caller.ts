@@ -6,6 +6,7 @@
  */
 import { performance } from 'node:perf_hooks';
 import { closedRefusal, gaveUp, judge, noFreeConnection, numberHeader, type Refusal } from './answers.ts';
+import { ClusterPin } from './cluster-pin.ts';
 import type { FlotillaError } from './flotilla-error.ts';
 import { HttpExchanger, type HttpAnswer, type HttpFailure } from './http-exchange.ts';
 import { Leaders } from './leaders.ts';
@@ -60,9 +61,12 @@ export interface CallerOptions {
   readonly servers: readonly string[];
   readonly connectionsPerNode: number;
   readonly failFast: boolean;
+  readonly clusterId?: string | undefined;
 }
 
 export class Caller {
+  /** Shared with watches, which open their own connections. */
+  readonly pin: ClusterPin;
   readonly #exchanger: HttpExchanger;
   readonly #nodes: Nodes;
   readonly #leaders = new Leaders();
@@ -71,11 +75,18 @@ export class Caller {
   readonly #sleepers = new Set<() => void>();
   #closed = false;
 
-  constructor({ servers, connectionsPerNode, failFast }: CallerOptions) {
+  constructor({ servers, connectionsPerNode, failFast, clusterId }: CallerOptions) {
     const nowMs = (): number => performance.now();
     this.#exchanger = new HttpExchanger(connectionsPerNode);
     this.#nodes = new Nodes(servers, nowMs);
-    this.#loader = new MapLoader({ exchanger: this.#exchanger, nodes: this.#nodes, leaders: this.#leaders, nowMs });
+    this.pin = new ClusterPin(this.#exchanger, this.#nodes, clusterId);
+    this.#loader = new MapLoader({
+      pin: this.pin,
+      exchanger: this.#exchanger,
+      nodes: this.#nodes,
+      leaders: this.#leaders,
+      nowMs,
+    });
     this.#failFast = failFast;
   }
 
@@ -175,7 +186,7 @@ export class Caller {
     if (target.forward) headers['Flotilla-Route'] = 'forward';
     if (call.idempotencyKey !== undefined) headers['Idempotency-Key'] = call.idempotencyKey;
     const { method, path, body } = call;
-    return this.#exchanger.send({ method, node: target.node, path, headers, body, timeoutMs, connectTimeoutMs });
+    return this.pin.send({ method, node: target.node, path, headers, body, timeoutMs, connectTimeoutMs });
   }
 
   /** `leftMs`: of the call's time, as the attempt began. */
@@ -184,7 +195,7 @@ export class Caller {
     const { reason, neverSent, timedOut, onOldConnection, cause } = failure;
     // Who had less time than others get has not failed.
     const cutShort = timedOut && leftMs < journey.call.timeoutMs * clientLimits.attemptShare;
-    if (changesState(journey.call) && !neverSent) journey.mayApply = true;
+    if (changesState(journey.call) && !neverSent && failure.noEffect !== true) journey.mayApply = true;
     if (journey.call.once === true && journey.mayApply) {
       if (!cutShort) this.#nodes.failed(node, reason);
       const detail = `No answer came from ${node}: ${reason}.`;

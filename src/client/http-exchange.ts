@@ -3,6 +3,7 @@
  * of one core, which every command would pay.
  */
 import { Agent, request as httpRequest, type ClientRequest, type IncomingHttpHeaders } from 'node:http';
+import type { Socket } from 'node:net';
 import { FreeConnections } from './free-connections.ts';
 
 export interface HttpRequest {
@@ -31,10 +32,19 @@ export interface HttpFailure {
   readonly reason: string;
   /** Nothing of the request has left: it certainly has no effect. */
   readonly neverSent: boolean;
+  /** The cluster check stopped the request, so it had no effect even if the address was reached. */
+  readonly noEffect?: boolean;
   readonly timedOut: boolean;
   /** On a connection from an earlier request, which the node may have closed just then: it says little about the node. */
   readonly onOldConnection: boolean;
   readonly cause: Error;
+}
+
+/** Lasts while at least one connection to an address is open. */
+export interface Session {
+  sockets: number;
+  /** The address has passed the identity check of `ClusterPin`. */
+  verified: boolean;
 }
 
 /** Owns the connections: a pool for each node. */
@@ -44,6 +54,8 @@ export class HttpExchanger {
   // The last one used first: the others grow idle and are closed by the nodes.
   readonly #agent = new Agent({ keepAlive: true, scheduling: 'lifo' });
   readonly #open = new Set<ClientRequest>();
+  readonly #sessions = new Map<string, Session>();
+  #closed = false;
 
   constructor(connectionsPerNode: number) {
     this.connections = new FreeConnections(connectionsPerNode);
@@ -51,14 +63,39 @@ export class HttpExchanger {
 
   /** On a connection that was taken for it, and is given back behind it. Never rejects. */
   send(request: HttpRequest): Promise<HttpAnswer | HttpFailure> {
+    return this.#exchange(request, true);
+  }
+
+  /** Sends without taking a connection: the calls that wait for the response may hold all of them. Never rejects. */
+  probe(request: HttpRequest): Promise<HttpAnswer | HttpFailure> {
+    return this.#exchange(request, false);
+  }
+
+  sessionWith(node: string): Session | undefined {
+    return this.#sessions.get(node);
+  }
+
+  #track(node: string, socket: Socket): void {
+    const session = this.#sessions.get(node) ?? { sockets: 0, verified: false };
+    this.#sessions.set(node, session);
+    session.sockets += 1;
+    socket.once('close', () => {
+      session.sockets -= 1;
+      if (session.sockets === 0) this.#sessions.delete(node);
+    });
+  }
+
+  #exchange(request: HttpRequest, givesBack: boolean): Promise<HttpAnswer | HttpFailure> {
+    if (this.#closed) return Promise.resolve({ ...failureOf('the store was closed'), neverSent: true });
     return new Promise((resolve) => {
       const { body } = request;
       const outgoing = beginRequest(request, this.#agent);
       const attempt = new Attempt(outgoing, request);
       this.#open.add(outgoing);
+      if (!outgoing.reusedSocket) outgoing.once('socket', (socket) => this.#track(request.node, socket));
       outgoing.on('close', () => {
         this.#open.delete(outgoing);
-        this.connections.giveBack(request.node);
+        if (givesBack) this.connections.giveBack(request.node);
       });
       outgoing.on('response', (incoming) => {
         const chunks: Buffer[] = [];
@@ -77,10 +114,17 @@ export class HttpExchanger {
 
   /** Breaks what is under way, and what waits for a connection. */
   close(): void {
+    this.#closed = true;
     this.connections.close();
     for (const outgoing of this.#open) outgoing.destroy(new Error('the store was closed'));
     this.#agent.destroy();
   }
+}
+
+/** A failure that the client found by itself, without a socket error. */
+export function failureOf(reason: string): HttpFailure {
+  const cause = new Error(reason);
+  return { type: 'failure', reason, neverSent: false, timedOut: false, onOldConnection: false, cause };
 }
 
 /** Not sent before it is ended. `agent` false: on a connection of its own, which ends with it. */

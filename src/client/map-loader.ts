@@ -1,4 +1,5 @@
 /** Fetches who is in the cluster and who leads what, beside the calls: nobody waits for it, and a failure costs redirects only. */
+import type { ClusterPin } from './cluster-pin.ts';
 import type { HttpAnswer, HttpExchanger } from './http-exchange.ts';
 import type { Leaders } from './leaders.ts';
 import { clientLimits } from './limits.ts';
@@ -7,6 +8,7 @@ import type { NodeStatus, PartitionStatus } from './options.ts';
 
 interface Parts {
   readonly exchanger: HttpExchanger;
+  readonly pin: ClusterPin;
   readonly nodes: Nodes;
   readonly leaders: Leaders;
   readonly nowMs: () => number;
@@ -45,9 +47,9 @@ export class MapLoader {
   async #fetch(node: string, path: string): Promise<unknown> {
     const { mapTimeoutMs: timeoutMs, connectTimeoutMs } = clientLimits;
     const request = { method: 'GET', node, path, headers: {}, body: undefined, timeoutMs, connectTimeoutMs };
-    const { exchanger } = this.#parts;
+    const { exchanger, pin } = this.#parts;
     if (!(await exchanger.connections.take(node, timeoutMs))) return undefined;
-    const answer = await exchanger.send(request);
+    const answer = await pin.send(request);
     return answer.type === 'answer' && answer.status === 200 ? parse(answer) : undefined;
   }
 }

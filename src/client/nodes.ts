@@ -9,14 +9,15 @@ interface Health {
 }
 
 export class Nodes {
-  readonly #named: readonly string[];
+  /** The addresses given to `connect`. */
+  readonly named: readonly string[];
   readonly #nowMs: () => number;
   /** By URL, those named first. */
   readonly #health = new Map<string, Health>();
-  #turn = 0;
+  #turn = -1;
 
   constructor(named: readonly string[], nowMs: () => number) {
-    this.#named = named;
+    this.named = named;
     this.#nowMs = nowMs;
     for (const url of named) this.add(url);
   }
@@ -27,7 +28,7 @@ export class Nodes {
 
   /** The members as the cluster has them now. Those that the user named stay: they may be other names of the same. */
   replaceLearned(urls: readonly string[]): void {
-    const wanted = new Set([...this.#named, ...urls]);
+    const wanted = new Set([...this.named, ...urls]);
     for (const url of this.#health.keys()) if (!wanted.has(url)) this.#health.delete(url);
     for (const url of wanted) this.add(url);
   }

@@ -19,6 +19,8 @@ export interface LineStream {
   readonly lines: AsyncGenerator<string, void, undefined>;
   /** Why it broke off, for a person, where it was not the node that ended it. */
   readonly broken: () => string | undefined;
+  /** Closes the connection without reading `lines`. */
+  readonly close: () => void;
 }
 
 /**
@@ -44,7 +46,14 @@ export function openLines(request: HttpRequest, signal: AbortSignal): Promise<Li
       if (status === 200) {
         attempt.end();
         const reader = new LineReader(outgoing, incoming);
-        return resolve({ type: 'stream', status, headers, lines: reader.lines(), broken: () => reader.broken });
+        return resolve({
+          type: 'stream',
+          status,
+          headers,
+          lines: reader.lines(),
+          broken: () => reader.broken,
+          close: stop,
+        });
       }
       gather(incoming).then(
         (body) => resolve({ type: 'answer', status, headers, body }),

@@ -326,6 +326,8 @@ export interface Asker {
 /** All that the HTTP front knows of a node. */
 export interface NodeFacade {
   readonly nodeId: NodeId;
+  /** Undefined until the node has bootstrapped or joined a cluster; constant afterwards. */
+  clusterId(): string | undefined;
   /** Monotonic ms, the clock of `deadlineAt`. */
   nowMs(): number;
   /** Wall time, ms since 1970. */

@@ -19,6 +19,7 @@ export interface ExchangeHost {
   readonly unreadBytesMax: number;
   /** A reader of a stream who takes nothing for so long is gone. */
   readonly streamStallTimeoutMs: number;
+  clusterId(): string | undefined;
   draining(): boolean;
   newRequestId(): string;
   /** Sees each answer before it leaves, and may add to its headers. */
@@ -167,6 +168,8 @@ export class Exchange {
     this.begunAnswer = true;
     this.#host.answering(this, status, headers);
     headers.push('Flotilla-Node', this.#host.nodeId);
+    const clusterId = this.#host.clusterId();
+    if (clusterId !== undefined) headers.push('Flotilla-Cluster', clusterId);
     const { connection } = this;
     // Of pipelined answers only the last may close: Node drops those behind it.
     const last = !this.entered || connection.unanswered === 1;

@@ -41,6 +41,19 @@ export function checkAdmission(limits: Config['limits'], exchange: Exchange, loa
   return undefined;
 }
 
+/** Refuses a request that is meant for another cluster. */
+export function checkCluster({ headers }: RequestHead, clusterId: string | undefined): Failure | undefined {
+  const expected = headers['flotilla-cluster'];
+  if (expected === undefined || expected === clusterId) return undefined;
+  if (clusterId === undefined) {
+    // The request must not wait for a leader here: the node could join a different cluster in the meantime.
+    const detail = 'This node has not joined a cluster yet. Try another node.';
+    return failure('no_leader', detail, { headers: ['Retry-After', '1'] });
+  }
+  const detail = `This node belongs to cluster ${clusterId}, not to the one in Flotilla-Cluster. Check the address.`;
+  return failure('wrong_cluster', detail);
+}
+
 /** Whether it is well formed and allowed, asked when its turn comes. */
 export function checkRequest(limits: Config['limits'], authorize: Authorize, exchange: Exchange): Failure | undefined {
   const { request } = exchange;

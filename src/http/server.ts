@@ -16,7 +16,7 @@ import { Exchange, type ExchangeHost } from './exchange.ts';
 import { failure } from './failure.ts';
 import { maybeHandleFast } from './fast-path.ts';
 import type { FrontContext } from './front-context.ts';
-import { allowAll, checkAdmission, checkRequest } from './gate.ts';
+import { allowAll, checkAdmission, checkCluster, checkRequest } from './gate.ts';
 import { LoopLag } from './loop-lag.ts';
 import { RequestIds } from './request-ids.ts';
 import { RequestWatch } from './request-watch.ts';
@@ -115,6 +115,10 @@ class Front implements ExchangeHost {
     const checks = setInterval(() => this.#checkConnections(), context.config.limits.connectionCheckIntervalMs);
     checks.unref();
     this.#cancelChecks = () => clearInterval(checks);
+  }
+
+  clusterId(): string | undefined {
+    return this.#context.node.clusterId();
   }
 
   draining(): boolean {
@@ -310,7 +314,8 @@ class Front implements ExchangeHost {
   #serve(exchange: Exchange): void {
     // It waited for its turn, and the client is gone: nothing of it was begun, nobody is there to be told.
     if (exchange.connection.socket.destroyed) return exchange.abandon();
-    const refusal = checkRequest(this.#context.config.limits, allowAll, exchange);
+    const refusal =
+      checkCluster(exchange.request, this.clusterId()) ?? checkRequest(this.#context.config.limits, allowAll, exchange);
     if (refusal !== undefined) return exchange.problem(refusal);
     if (!maybeHandleFast(this.#context, exchange)) this.#application(exchange);
   }

@@ -48,12 +48,21 @@ export interface FacadeOptions {
 export class Facade implements NodeFacade {
   readonly nodeId: NodeId;
   readonly #options: FacadeOptions;
+  #clusterId: string | undefined;
   #leaving = false;
   #shuttingDown = false;
 
   constructor(options: FacadeOptions) {
     this.#options = options;
     this.nodeId = options.identity.identity().nodeId;
+  }
+
+  clusterId(): string | undefined {
+    if (this.#clusterId === undefined) {
+      const { formation } = this.#options.identity.identity();
+      if (formation.phase === 'formed') this.#clusterId = formation.clusterId;
+    }
+    return this.#clusterId;
   }
 
   nowMs(): number {
@@ -95,8 +104,8 @@ export class Facade implements NodeFacade {
 
   async clusterStatus(): Promise<ClusterStatus> {
     const { map, identity } = this.#options;
-    const { formation, clusterName } = identity.identity();
-    const clusterId = formation.phase === 'formed' ? formation.clusterId : '';
+    const { clusterName } = identity.identity();
+    const clusterId = this.clusterId() ?? '';
     return clusterStatus({ clusterId, name: clusterName }, map, await this.#options.reports());
   }
 

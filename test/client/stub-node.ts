@@ -33,6 +33,8 @@ export interface StubNode {
 export async function startStub(script: Script): Promise<StubNode> {
   const requests: StubRequest[] = [];
   const server = createServer((incoming, response) => {
+    // The client's identity check is not part of any script.
+    if (incoming.url === '/livez') return give(response, ok({}, { 'Flotilla-Cluster': 'stub' }));
     let body = '';
     incoming.setEncoding('utf8').on('data', (chunk: string) => (body += chunk));
     incoming.on('end', () => {

@@ -62,6 +62,7 @@ export class LocalFacade implements NodeFacade {
     type: 'operations',
     operations: [],
   });
+  clusterId: () => string | undefined = () => 'c'.repeat(32);
   readiness: () => Readiness = () => ({ ready: true, reasons: [] });
   readonly #partition = new Partition();
   readonly #answers: Answer[] = [];
@@ -138,7 +139,7 @@ export class LocalFacade implements NodeFacade {
       const node = { nodeId, http: 'http://127.0.0.1:1', peer: '127.0.0.1:2', labels: { zone: 'a' } };
       return { ...node, state: 'up', leads: nodeId === this.#leader ? 1 : 0, replicas: 1 } as const;
     });
-    return Promise.resolve({ clusterId: 'c'.repeat(32), name: 'test', epoch: 1, partitions: 1, nodes });
+    return Promise.resolve({ clusterId: this.clusterId() ?? '', name: 'test', epoch: 1, partitions: 1, nodes });
   }
 
   partitionStatus(): Promise<readonly PartitionStatus[]> {

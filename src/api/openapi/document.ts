@@ -40,6 +40,7 @@ const everywhere: readonly ErrorCode[] = [
   'request_timeout',
   'uri_too_long',
   'expectation_failed',
+  'wrong_cluster',
   'overloaded',
   'headers_too_large',
   'internal_error',
@@ -92,7 +93,7 @@ function operation(one: OperationDescription, { ofHead } = { ofHead: false }): J
     tags: [tag],
     summary: ofHead ? `${summary} (headers alone)` : summary,
     ...(description === undefined ? {} : { description }),
-    parameters: (one.parameters ?? []).map((name) => reference('parameters', name)),
+    parameters: [...(one.parameters ?? []), 'clusterId'].map((name) => reference('parameters', name)),
     ...(body === undefined ? {} : { requestBody: requestBody(body) }),
     responses: {
       ...problemResponses(one, ofHead),
@@ -117,7 +118,7 @@ function requestBody(body: BodyDescription): Json {
 function response({ description, headers: named = [], content }: AnswerDescription, ofHead: boolean): Json {
   return {
     description,
-    headers: headerReferences(['Flotilla-Node', 'X-Request-Id', ...named]),
+    headers: headerReferences(['Flotilla-Node', 'Flotilla-Cluster', 'X-Request-Id', ...named]),
     ...(content === undefined || ofHead ? {} : { content: contentOf(content) }),
   };
 }
@@ -160,7 +161,9 @@ function problemResponse(codes: readonly ErrorCode[], ofHead: boolean): Json {
   const content = { [problemContentType]: { schema: reference('schemas', 'problem') } };
   return {
     description: words.join(' '),
-    headers: headerReferences([...new Set(['Flotilla-Node', 'X-Request-Id', ...codes.flatMap(headersOf)] as const)]),
+    headers: headerReferences([
+      ...new Set(['Flotilla-Node', 'Flotilla-Cluster', 'X-Request-Id', ...codes.flatMap(headersOf)] as const),
+    ]),
     ...(ofHead ? {} : { content }),
   };
 }

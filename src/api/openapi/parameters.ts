@@ -50,6 +50,7 @@ export const parameters = {
     example: 1,
   },
   nodeId: { ...inPath('id', 'The id of a node.'), example: 'n3' },
+  clusterId: inHeader('Flotilla-Cluster', 'The expected cluster id. A node of another cluster responds 421.', someText),
   dryRun: inQuery('dry_run', 'Changes nothing: shows what would move, and what is less safe meanwhile.', {
     type: 'boolean',
     default: false,
@@ -152,6 +153,7 @@ export interface Header {
 
 export const headers = {
   'Flotilla-Node': { description: 'The node that answered.', schema: someText },
+  'Flotilla-Cluster': { description: 'The id of the node’s cluster, once it has joined one.', schema: someText },
   'Flotilla-Partition': { description: 'The partition of the key.', schema: count },
   'Flotilla-Term': { description: 'The term of the partition’s leader.', schema: count },
   'Flotilla-Leader': { description: 'The leader, where it is not the node that answered.', schema: someText },

@@ -1,0 +1,160 @@
+/**
+ * Keeps a store in one cluster when addresses are reused. Every request of the store passes through here, and an
+ * address outside the cluster is reported as a connection failure, so callers move on as they do from a dead node.
+ *
+ * Safety rests on three checks:
+ * 1. Each request names the pinned id in `Flotilla-Cluster`. A node of another cluster refuses it before routing.
+ * 2. Older nodes and other servers ignore that header, so an address must identify itself before its first request and
+ *    again after its connections were lost. A process cannot be replaced without losing its connections.
+ * 3. A response that names another cluster is discarded.
+ */
+import { performance } from 'node:perf_hooks';
+import { errorTable } from '../api/errors.ts';
+import { identify, mostCommonCluster } from './cluster-identity.ts';
+import { failureOf, type HttpAnswer, type HttpExchanger, type HttpFailure, type HttpRequest } from './http-exchange.ts';
+import type { Nodes } from './nodes.ts';
+import { openLines, type LineStream } from './stream-exchange.ts';
+
+/** Calls share one identity check per address, so it has a timeout of its own. */
+const identifyTimeoutMs = 5000;
+/** How long the first call waits for each response of the other configured addresses. */
+const voteTimeoutMs = 500;
+
+/** Takes the place of the response to a request that was not sent. */
+type Rejection = HttpAnswer | HttpFailure;
+
+export class ClusterPin {
+  readonly #exchanger: HttpExchanger;
+  readonly #nodes: Nodes;
+  #clusterId: string | undefined;
+  #vote: Promise<string> | undefined;
+  readonly #checks = new Map<string, Promise<Rejection | undefined>>();
+  /** Configured addresses that have never identified themselves: they may be proxies that expose only some routes. */
+  readonly #possibleProxies: Set<string>;
+
+  /** Without `clusterId`, the first call pins the cluster that most configured addresses belong to. */
+  constructor(exchanger: HttpExchanger, nodes: Nodes, clusterId: string | undefined) {
+    this.#exchanger = exchanger;
+    this.#nodes = nodes;
+    this.#clusterId = clusterId;
+    this.#possibleProxies = new Set(nodes.named);
+  }
+
+  /** Like `HttpExchanger.send`: returns the connection that the caller took, and never rejects. */
+  async send(request: HttpRequest): Promise<HttpAnswer | HttpFailure> {
+    const { node } = request;
+    const admitted = this.#exchanger.sessionWith(node)?.verified === true ? request : await this.#admit(request);
+    if ('type' in admitted) {
+      // Deferred, so that the caller records the failure before a queued call chooses its node.
+      setImmediate(() => this.#exchanger.connections.giveBack(node));
+      return admitted;
+    }
+    const response = await this.#exchanger.send(this.#pinned(admitted));
+    return this.#checkResponse(node, response) ?? response;
+  }
+
+  /** Like `openLines`. Always checks: a stream has its own connection, so it would not notice dead pooled ones. */
+  async openLines(request: HttpRequest, signal: AbortSignal): Promise<LineStream | HttpAnswer | HttpFailure> {
+    const admitted = await this.#admit(request, signal);
+    if ('type' in admitted) return admitted;
+    const response = await openLines(this.#pinned(admitted), signal);
+    const failure = this.#checkResponse(request.node, response);
+    if (failure !== undefined && response.type === 'stream') response.close();
+    return failure ?? response;
+  }
+
+  #pinned(request: HttpRequest): HttpRequest {
+    if (this.#clusterId === undefined) return request;
+    return { ...request, headers: { ...request.headers, 'Flotilla-Cluster': this.#clusterId } };
+  }
+
+  /** Waits for the identity check of the address, and returns the request with the time that it has left. */
+  async #admit(request: HttpRequest, signal?: AbortSignal): Promise<HttpRequest | Rejection> {
+    const { node, timeoutMs } = request;
+    const check = this.#checks.get(node) ?? this.#checkAddress(request).finally(() => this.#checks.delete(node));
+    this.#checks.set(node, check);
+    // Nothing is sent until the application yields; that time does not count against the node.
+    await Promise.resolve();
+    const deadlineAtMs = performance.now() + timeoutMs;
+    const rejection = await within(check, timeoutMs, signal);
+    if (rejection?.type === 'failure') return this.#failed(node, { ...rejection, noEffect: true });
+    if (rejection !== undefined) return rejection;
+    return { ...request, timeoutMs: Math.max(1, deadlineAtMs - performance.now()) };
+  }
+
+  async #checkAddress({ node, timeoutMs }: HttpRequest): Promise<Rejection | undefined> {
+    const identity = await identify(this.#exchanger, node, identifyTimeoutMs);
+    if (identity.type === 'failure' || identity.type === 'answer') return identity;
+    const session = this.#exchanger.sessionWith(node);
+    if (identity.type === 'unidentified') {
+      if (!this.#possibleProxies.has(node)) return notANode(identity.status);
+    } else if (identity.clusterId === '') {
+      return this.#clusterId === undefined ? undefined : failureOf('has not joined a cluster yet');
+    } else {
+      this.#possibleProxies.delete(node);
+      if (this.#clusterId === undefined) await this.#pinByVote({ node, clusterId: identity.clusterId, timeoutMs });
+      if (identity.clusterId !== this.#clusterId) return this.#wrongCluster(identity.clusterId);
+    }
+    if (session !== undefined) session.verified = true;
+    return undefined;
+  }
+
+  async #pinByVote(first: { node: string; clusterId: string; timeoutMs: number }): Promise<void> {
+    const timeoutMs = Math.min(voteTimeoutMs, first.timeoutMs / 2);
+    const others = this.#nodes.named.filter((node) => node !== first.node);
+    const queries = others.map((node) => () => identify(this.#exchanger, node, timeoutMs));
+    const winner = await (this.#vote ??= mostCommonCluster(first.clusterId, queries));
+    this.#clusterId ??= winner;
+  }
+
+  /** The failure to report instead of `response`, if any. */
+  #checkResponse(node: string, response: LineStream | HttpAnswer | HttpFailure): HttpFailure | undefined {
+    const failure = response.type === 'failure' ? response : this.#checkSender(node, response);
+    return failure === undefined ? undefined : this.#failed(node, failure);
+  }
+
+  /** After any failure but a slow response, the address must identify itself again. */
+  #failed(node: string, failure: HttpFailure): HttpFailure {
+    if (failure.timedOut && !failure.neverSent) return failure;
+    const session = this.#exchanger.sessionWith(node);
+    if (session !== undefined) session.verified = false;
+    return failure;
+  }
+
+  #checkSender(node: string, { status, headers }: LineStream | HttpAnswer): HttpFailure | undefined {
+    if (headers['flotilla-node'] === undefined) {
+      // With no other address left to try, the caller reports the response itself.
+      return this.#nodes.hasRested(new Set([node])) ? notANode(status) : undefined;
+    }
+    const clusterId = headers['flotilla-cluster'];
+    if (typeof clusterId !== 'string') return undefined;
+    this.#clusterId ??= clusterId;
+    if (clusterId === this.#clusterId) return undefined;
+    return { ...this.#wrongCluster(clusterId), noEffect: status === errorTable.wrong_cluster.status };
+  }
+
+  #wrongCluster(found: string): HttpFailure {
+    return failureOf(`belongs to cluster ${found}, but this client is pinned to cluster ${this.#clusterId ?? ''}`);
+  }
+}
+
+/** Stops waiting for `check` after `timeoutMs` or on abort. The check continues for other calls. */
+function within(check: Promise<Rejection | undefined>, timeoutMs: number, signal?: AbortSignal): typeof check {
+  return new Promise((resolve) => {
+    const finish = (result: Rejection | undefined): void => {
+      clearTimeout(timer);
+      signal?.removeEventListener('abort', giveUp);
+      resolve(result);
+    };
+    const giveUp = (): void => finish({ ...failureOf(`no answer within ${Math.round(timeoutMs)} ms`), timedOut: true });
+    // Pending input is read first: this process may be the one that was slow.
+    const timer = setTimeout(() => setImmediate(giveUp), timeoutMs);
+    signal?.addEventListener('abort', giveUp);
+    if (signal?.aborted === true) giveUp();
+    void check.then(finish);
+  });
+}
+
+function notANode(status: number): HttpFailure {
+  return failureOf(`responded ${status}, but not as a Flotilla node`);
+}
