@@ -75,6 +75,8 @@ const drainLookMs = 5;
 /** A turn of the loop this short leaves nobody waiting at the listener; on a busy machine it may take a few. */
 const quietLookMs = 0.5;
 const quietLooksMax = 200;
+/** Refused clients reconnect at once; the metric counts them all. */
+const refusalLogIntervalMs = 1000;
 
 /** Owns the listener, its connections and the count of requests under way. */
 class Front implements ExchangeHost {
@@ -98,6 +100,7 @@ class Front implements ExchangeHost {
   /** When connections were last checked, and for how long clients were waited for by then, in ms. */
   #checkedAt = performance.now();
   #waitedMs = 0;
+  #refusalLoggedAt = -Infinity;
 
   constructor(context: FrontContext) {
     this.#context = context;
@@ -275,13 +278,16 @@ class Front implements ExchangeHost {
       if (connection === undefined) socket.destroy();
       else answerBrokenRequest({ error, connection, host: this });
     });
-    server.on('drop', () => {
-      this.#context.metrics.requests.connectionRefused();
-      this.#context.logger.warn(
-        { connectionsMax: server.maxConnections },
-        'HTTP connection refused: too many are open',
-      );
-    });
+    server.on('drop', () => this.#connectionRefused());
+  }
+
+  #connectionRefused(): void {
+    const { metrics, logger } = this.#context;
+    metrics.requests.connectionRefused();
+    const now = performance.now();
+    if (now - this.#refusalLoggedAt < refusalLogIntervalMs) return;
+    this.#refusalLoggedAt = now;
+    logger.warn({ connectionsMax: this.server.maxConnections }, 'HTTP connection refused: too many are open');
   }
 
   #welcome(socket: Socket): Connection {

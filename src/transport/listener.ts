@@ -35,24 +35,32 @@ interface Inbound {
   readonly incarnation: number;
   readonly connection: Connection;
   readonly carriesRaft: boolean;
+  /** At the handshake, the peer named no cluster and was unknown here. */
+  readonly isStranger: boolean;
   /** Requests whose handlers still run. */
   requestsRunning: number;
   /** Made before the cluster id was known: ends once nothing runs any more. */
   draining: boolean;
 }
 
+export interface ListenerPeers {
+  /** Whether this node has the peer's address. */
+  readonly isKnown: (peer: NodeId) => boolean;
+  /** The peer has completed a handshake with this node. */
+  readonly onMet: (peer: NodeId) => void;
+}
+
 export class Listener {
   readonly #context: TransportContext;
-  /** A peer has shaken hands with this node. */
-  readonly #onPeerMet: (peer: NodeId) => void;
+  readonly #peers: ListenerPeers;
   readonly #server: Server;
   readonly #sockets = new Set<Socket>();
   readonly #pending = new Set<Connection>();
   readonly #established = new Set<Inbound>();
 
-  constructor(context: TransportContext, onPeerMet: (peer: NodeId) => void) {
+  constructor(context: TransportContext, peers: ListenerPeers) {
     this.#context = context;
-    this.#onPeerMet = onPeerMet;
+    this.#peers = peers;
     this.#server = createServer((socket) => this.#accept(socket));
   }
 
@@ -126,6 +134,12 @@ export class Listener {
 
   #finishHandshake(connection: Connection, frame: Frame, remote: string): Inbound | undefined {
     const hello = frame.type === 'hello' ? frame.hello : undefined;
+    if (hello !== undefined && this.#isStranger(hello) && !this.#acceptsStrangers()) {
+      const reason = 'too many connections from nodes that are not members';
+      this.#context.warnings.warn('connection_refused', reason, { peer: hello.nodeId, remote });
+      connection.close(reason);
+      return undefined;
+    }
     const refusal = hello === undefined ? 'a hello comes first' : refusalOf(hello, this.#context);
     if (hello === undefined || refusal !== undefined) {
       const reason = refusal ?? '';
@@ -134,6 +148,16 @@ export class Listener {
       return undefined;
     }
     return this.#welcome(connection, hello);
+  }
+
+  #isStranger({ clusterId, nodeId }: Hello): boolean {
+    return clusterId === undefined && !this.#peers.isKnown(nodeId);
+  }
+
+  /** Members hold one connection per lane, but any number of nodes without a cluster can pass the handshake. */
+  #acceptsStrangers(): boolean {
+    const strangers = [...this.#established].filter(({ isStranger }) => isStranger);
+    return strangers.length < this.#context.config.pendingConnectionsMax;
   }
 
   #welcome(connection: Connection, hello: Hello): Inbound {
@@ -155,11 +179,12 @@ export class Listener {
       incarnation,
       connection,
       carriesRaft: carriesRaft(self, hello),
+      isStranger: this.#isStranger(hello),
       requestsRunning: 0,
       draining: false,
     };
     this.#established.add(inbound);
-    this.#onPeerMet(peer);
+    this.#peers.onMet(peer);
     return inbound;
   }
 

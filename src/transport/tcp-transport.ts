@@ -85,7 +85,10 @@ class TcpNodeTransport implements TcpTransport {
     const handlers = this.#handlersUntilClosed(options.handlers);
     this.#context = { self: () => this.#self, config, handlers, verifyHello, clock, random, logger, warnings };
     // A peer that reaches us is up, and so is its listener, most likely: no need to wait out the delay.
-    this.#listener = new Listener(this.#context, (peer) => this.#peers.get(peer)?.dialNow());
+    this.#listener = new Listener(this.#context, {
+      onMet: (peer) => this.#peers.get(peer)?.dialNow(),
+      isKnown: (peer) => this.#peers.has(peer),
+    });
   }
 
   async listen(at: TransportOptions['listen']): Promise<void> {

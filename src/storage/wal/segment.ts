@@ -27,6 +27,11 @@ export function parseSegmentName(fileName: string): SegmentName | undefined {
   return { number: Number.parseInt(number, 16), salt: Number.parseInt(salt, 16) };
 }
 
+/** Read descriptors kept open per process, however long the log is. */
+const openSegmentsMax = 16;
+/** In the order they were opened. Reads are synchronous, so any of them can be closed between two reads. */
+const openSegments = new Set<Segment>();
+
 /** What is known of a segment while the log is open, and what is read of it. */
 export class Segment implements SegmentName {
   readonly number: number;
@@ -54,7 +59,7 @@ export class Segment implements SegmentName {
       this.memory.copy(bytes, 0, at, at + length);
       return bytes;
     }
-    this.#file ??= fs.openSync(this.path, 'r');
+    this.#file ??= this.#open();
     const read = fs.readSync(this.#file, bytes, 0, length, at);
     if (read < length) throw new StorageDamage(`${this.path} ends at ${at + read}, and there was more`);
     return bytes;
@@ -64,5 +69,14 @@ export class Segment implements SegmentName {
   close(): void {
     if (this.#file !== undefined) fs.closeSync(this.#file);
     this.#file = undefined;
+    openSegments.delete(this);
+  }
+
+  #open(): number {
+    const [oldest] = openSegments;
+    if (openSegments.size >= openSegmentsMax) oldest?.close();
+    const file = fs.openSync(this.path, 'r');
+    openSegments.add(this);
+    return file;
   }
 }

@@ -1,0 +1,64 @@
+/**
+ * Divides the process's file descriptors, so that connections cannot take those that storage needs: a failed `open` in
+ * a write path stops the node.
+ *
+ *   1/2 less 64   HTTP connections, of which watches may hold three quarters
+ *   1/8           peer port: half for handshakes, half for nodes that are not members
+ *   1/4           table files (`storage/live-tables.ts`)
+ *   1/8 plus 64   the runtime, log segments, files being written, and four connections per member
+ */
+import { readFileSync } from 'node:fs';
+import type { Config } from '../config.ts';
+
+const reservedDescriptors = 64;
+/** Keeps a node usable under a limit that is too small to divide. */
+const connectionsMin = 8;
+
+export interface FittedConfig {
+  readonly config: Config;
+  /** Warnings for the operator; empty when every setting fits. */
+  readonly notices: readonly string[];
+}
+
+/** Lowers the connection limits that do not fit into `descriptors`. Never raises one. */
+export function fitToDescriptors(config: Config, descriptors = descriptorLimit()): FittedConfig {
+  const lowered: string[] = [];
+  const fit = (name: string, configured: number, share: number): number => {
+    if (configured > share) lowered.push(`${name} to ${Math.floor(share)}`);
+    return Math.min(configured, Math.floor(share));
+  };
+  const { limits, watch, transport } = config;
+  const httpShare = Math.max(connectionsMin, descriptors / 2 - reservedDescriptors);
+  const connectionsMax = fit('limits.connectionsMax', limits.connectionsMax, httpShare);
+  const watchersMax = fit('watch.watchersMax', watch.watchersMax, (httpShare * 3) / 4);
+  const pendingConnectionsMax = fit(
+    'transport.pendingConnectionsMax',
+    transport.pendingConnectionsMax,
+    descriptors / 16,
+  );
+  if (lowered.length === 0) return { config, notices: [] };
+  return {
+    config: {
+      ...config,
+      limits: { ...limits, connectionsMax },
+      watch: { ...watch, watchersMax },
+      transport: { ...transport, pendingConnectionsMax },
+    },
+    notices: [
+      `the open file limit of ${descriptors} lowers ${lowered.join(', ')}; raise it with ulimit -n or LimitNOFILE`,
+    ],
+  };
+}
+
+/** The soft limit, which Node raises to the hard limit at startup. Infinity where there is none, as on Windows. */
+function descriptorLimit(): number {
+  let soft: unknown;
+  try {
+    soft = /^Max open files +(\d+)/m.exec(readFileSync('/proc/self/limits', 'latin1'))?.[1];
+  } catch {
+    // Slower, but available without procfs.
+    const report = process.report.getReport() as { userLimits?: { open_files?: { soft?: unknown } } };
+    soft = report.userLimits?.open_files?.soft;
+  }
+  return Number(soft) > 0 ? Number(soft) : Infinity;
+}
