@@ -225,7 +225,7 @@ function isWhole(carrier: NodeCarrier | DirectCarrier): carrier is DirectCarrier
   return 'body' in carrier.request;
 }
 
-/** The one route that changes something on a GET, for people who type into a browser; pages of others may not use it. */
+/** `GET /set` writes. This matches more spellings than the router does, so that none of them counts as safe. */
 function changesByGet(url: string): boolean {
-  return url.includes('/set') && splitTarget(url).path === '/set';
+  return url.includes('/set') && /^\/+set\b/.test(splitTarget(url).path);
 }

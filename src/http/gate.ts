@@ -1,6 +1,7 @@
 /** What every request passes before any route sees it, whichever way in it takes. */
 import type { Config } from '../config.ts';
 import type { RequestHead } from './carrier.ts';
+import { isCrossSite } from './cross-site.ts';
 import type { Exchange } from './exchange.ts';
 import { failure, type Failure } from './failure.ts';
 import { cursorInUrl } from './watch-resume.ts';
@@ -64,8 +65,10 @@ export function checkRequest(limits: Config['limits'], authorize: Authorize, exc
   if (headers.host === undefined && request.httpVersion === '1.1') {
     return failure('invalid_request', 'An HTTP/1.1 request carries a Host header.');
   }
-  if (!exchange.safe && headers['sec-fetch-site'] === 'cross-site') {
-    return failure('cross_site_refused', 'A browser sent this on behalf of a page of another site.');
+  if (!exchange.safe && isCrossSite(request)) {
+    const detail =
+      'A page from another origin may not change data. A proxy must preserve Host or set X-Forwarded-Host.';
+    return failure('cross_site_refused', detail);
   }
   return authorize(request);
 }
