@@ -8,6 +8,8 @@ export interface RequestHead {
   readonly url?: string | undefined;
   readonly httpVersion: string;
   readonly headers: IncomingHttpHeaders;
+  /** Name, value, name, value. Absent on the fast path, which takes no request with a repeated header. */
+  readonly rawHeaders?: readonly string[];
   /** All of it has come, its body too. */
   readonly complete: boolean;
 }

@@ -40,15 +40,15 @@ export function parseWanted(
   return tags.map(({ weak, version }) => (weak && name === 'If-Match' ? noVersion : version));
 }
 
-/** ETags may have commas within their quotes. */
+/** An ETag may contain commas. Empty list elements are ignored (RFC 9110, section 5.6.1.2). */
 function splitTags(text: string): string[] | undefined {
-  const list = /\s*((?:W\/)?"[^"]*")\s*(,|$)/y;
+  const element = /[\s,]*((?:W\/)?"[^"]*")\s*(?:,[\s,]*|$)/y;
   const tags: string[] = [];
-  for (let more = true; more;) {
-    const [, tag, separator] = list.exec(text) ?? [];
+  // One tag beyond the limit is enough to refuse the list.
+  while (element.lastIndex < text.length && tags.length <= versionsMax) {
+    const [, tag] = element.exec(text) ?? [];
     if (tag === undefined) return undefined;
     tags.push(tag);
-    more = separator === ',';
   }
   return tags;
 }

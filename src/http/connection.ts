@@ -54,6 +54,16 @@ export class Connection {
     return 0;
   }
 
+  /**
+   * Closes the connection once the client closes its side. A half-close looks like a disconnect until a write fails,
+   * so an endless response would otherwise hold its resources for a client that has left.
+   */
+  closeWithClient(): void {
+    const close = (): void => this.socket.destroySoon();
+    if (this.socket.readableEnded) close();
+    else this.socket.once('end', close);
+  }
+
   /** Requests begun and not yet answered. */
   get unanswered(): number {
     return this.#running + this.#waiting.length;

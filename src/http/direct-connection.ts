@@ -129,6 +129,7 @@ export class DirectConnection implements Responder {
   readonly #goOn = (): void => {
     this.#busy = false;
     const early = this.#early;
+    if (early === undefined && this.#halfClosed) return this.socket.destroySoon();
     if (early === undefined || this.socket.destroyed) return;
     this.#early = undefined;
     this.socket.resume();

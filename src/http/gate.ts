@@ -62,8 +62,12 @@ export function checkRequest(limits: Config['limits'], authorize: Authorize, exc
   if (url.length > limits.urlBytesMax && url.length - cursorInUrl(url).length > limits.urlBytesMax) {
     return failure('uri_too_long', `The request target may have at most ${limits.urlBytesMax} bytes.`);
   }
-  if (headers.host === undefined && request.httpVersion === '1.1') {
-    return failure('invalid_request', 'An HTTP/1.1 request carries a Host header.');
+  if (!hasValidHost(request)) {
+    return failure('invalid_request', 'Send exactly one Host header, with a host name and an optional port.');
+  }
+  // RFC 9110, section 14.5: the fragment would be stored as the whole value.
+  if (!exchange.safe && headers['content-range'] !== undefined) {
+    return failure('invalid_request', 'Partial writes are not supported. Send the whole value without Content-Range.');
   }
   if (!exchange.safe && isCrossSite(request)) {
     const detail =
@@ -71,6 +75,19 @@ export function checkRequest(limits: Config['limits'], authorize: Authorize, exc
     return failure('cross_site_refused', detail);
   }
   return authorize(request);
+}
+
+const notInHost = /[\s/?#@\\]/;
+
+/** RFC 9112, section 3.2. Node keeps the first of several Host headers, but a proxy may have used another. */
+function hasValidHost({ headers: { host }, httpVersion, rawHeaders }: RequestHead): boolean {
+  if (host === undefined) return httpVersion !== '1.1';
+  if (notInHost.test(host)) return false;
+  return rawHeaders === undefined || rawHeaders.filter(isHostHeader).length === 1;
+}
+
+function isHostHeader(text: string, index: number): boolean {
+  return index % 2 === 0 && text.length === 4 && text.toLowerCase() === 'host';
 }
 
 function overloaded(detail: string): Failure {

@@ -78,6 +78,11 @@ const quietLooksMax = 200;
 /** Refused clients reconnect at once; the metric counts them all. */
 const refusalLogIntervalMs = 1000;
 
+/** A watch stream is always the last response on its connection. */
+function isOpenWatch({ operation, answered, connection }: Exchange): boolean {
+  return operation === 'watch' && !answered && connection.closing;
+}
+
 /** Owns the listener, its connections and the count of requests under way. */
 class Front implements ExchangeHost {
   readonly server: Server;
@@ -114,6 +119,8 @@ class Front implements ExchangeHost {
     this.server.maxConnections = context.config.limits.connectionsMax;
     // The bytes of all headers are bounded; a bound on their number would drop the rest in silence.
     this.server.maxHeadersCount = 0;
+    // Without this undocumented flag, Node drops pending responses when a client half-closes after its request.
+    Object.assign(this.server, { httpAllowHalfOpen: true });
     this.#listen();
     const checks = setInterval(() => this.#checkConnections(), context.config.limits.connectionCheckIntervalMs);
     checks.unref();
@@ -324,6 +331,7 @@ class Front implements ExchangeHost {
       checkCluster(exchange.request, this.clusterId()) ?? checkRequest(this.#context.config.limits, allowAll, exchange);
     if (refusal !== undefined) return exchange.problem(refusal);
     if (!maybeHandleFast(this.#context, exchange)) this.#application(exchange);
+    if (isOpenWatch(exchange)) exchange.connection.closeWithClient();
   }
 }
 

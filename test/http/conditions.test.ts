@@ -1,3 +1,4 @@
+import fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { parseConditions } from '../../src/http/conditions.ts';
 
@@ -16,6 +17,7 @@ test.each([
   ['"1-42"', undefined, [version(42)], undefined],
   [' "1-42" , "1-43"', undefined, [version(42), version(43)], undefined],
   ['"1-42"', '*', [version(42)], 'any'],
+  ['"1-42",', ',"1-42"', [version(42)], [version(42)]],
   // Not ours, and yet ETags: they match nothing.
   ['"xyz"', undefined, [never], undefined],
   ['"a,b", "1-2"', undefined, [never, version(2)], undefined],
@@ -33,13 +35,21 @@ test.each([
   });
 });
 
-test.each(['', '1-42', '"1-42', '"1-42" "1-43"', '"1-42",', ',"1-42"', '*, "1-42"', 'w/"1-42"'])(
+test.each(['', '1-42', '"1-42', '"1-42" "1-43"', ',', ' , ,', '"1-42",x', '*, "1-42"', 'w/"1-42"'])(
   '%j is refused',
   (text) => {
     expect(parse(text)).toMatchObject({ type: 'failure', code: 'invalid_request' });
     expect(parse(undefined, text)).toMatchObject({ type: 'failure', code: 'invalid_request' });
   },
 );
+
+test('empty list elements are ignored', () => {
+  const elements = fc.array(fc.constantFrom('', ' ', '\t', '"1-2"', ' W/"1-3" ', '"a,,b"'));
+  const ignored = fc.property(elements, (list) => {
+    expect(parse(list.join())).toEqual(parse(list.filter((element) => element.trim() !== '').join()));
+  });
+  fc.assert(ignored, { seed: 1 });
+});
 
 test('more ETags than a command can carry are refused', () => {
   expect(parse(Array.from({ length: 255 }, () => '"1-1"').join())).toMatchObject({ type: 'conditions' });
