@@ -16,9 +16,11 @@ export const markup = `
       <textarea id="value" name="value" rows="3" spellcheck="false" placeholder="world"></textarea>
       <label for="ttl">Time to live <small>(for Set; empty: it stays)</small></label>
       <input id="ttl" name="ttl" spellcheck="false" autocapitalize="off" placeholder="60s, 5m, 1h30m, 1d">
+      <label for="type">Content type <small>(for Set)</small></label>
+      <input id="type" name="type" spellcheck="false" autocapitalize="off" placeholder="text/plain; charset=utf-8">
       <div class="buttons">
-        <button type="submit" value="set" class="main">Set</button>
-        <button type="submit" value="get">Get</button>
+        <button type="submit" value="get" class="main">Get</button>
+        <button type="submit" value="set">Set</button>
         <button type="submit" value="delete">Delete</button>
       </div>
     </form>

@@ -12,12 +12,11 @@ function shortened(text) {
 /* A key that is text leads to its value; one that is not cannot be typed into the form. */
 function keyCell(item) {
   if (item.key === undefined) return make('td', { className: 'text', text: 'base64 ' + item.keyBase64 });
+  /* A text input drops line breaks, and would name a different key. */
+  if (/[\r\n]/.test(item.key)) return make('td', { className: 'text', text: JSON.stringify(item.key) });
   const link = make('button', { className: 'link', text: item.key });
   link.type = 'button';
-  link.addEventListener('click', () => {
-    element('key').value = item.key;
-    element('form').requestSubmit(element('form').querySelector('button[value=get]'));
-  });
+  link.addEventListener('click', () => pickKey(item.key));
   return make('td', {}, link);
 }
 

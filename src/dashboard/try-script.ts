@@ -1,5 +1,7 @@
 /** The part of the page's script that sets, gets and deletes a key, and follows it then. Like the rest it writes what it is told only as text. */
-export const tryScript = String.raw`
+import { editorScript } from './editor-script.ts';
+
+export const tryScript = String.raw`${editorScript}
 /* ---- set, get, delete ---- */
 
 function keyPath(key) {
@@ -98,15 +100,11 @@ function showFailure(heading, detail, rows, who) {
     ...(who === undefined ? [] : [make('p', { className: 'told', text: who })]), factList(rows));
 }
 
-async function ask(action, key, value, ttl) {
+async function ask(action, key, { body: value, headers, ttl = '' } = {}) {
   const started = performance.now();
-  const options = { method: methods[action], cache: 'no-store', signal: AbortSignal.timeout(timeoutMs + 1000),
-    headers: { 'Flotilla-Route': 'forward', 'Flotilla-Timeout-Ms': String(timeoutMs) } };
-  if (action === 'set') {
-    options.body = value;
-    options.headers['Content-Type'] = 'text/plain; charset=utf-8';
-  }
-  const lifetime = action === 'set' && ttl !== '' ? '?ttl=' + encodeURIComponent(ttl) : '';
+  const options = { method: methods[action], body: value, cache: 'no-store', signal: AbortSignal.timeout(timeoutMs + 1000),
+    headers: { ...headers, 'Flotilla-Route': 'forward', 'Flotilla-Timeout-Ms': String(timeoutMs) } };
+  const lifetime = ttl !== '' ? '?ttl=' + encodeURIComponent(ttl) : '';
   const answer = await fetch(keyPath(key) + lifetime, options);
   const bytes = new Uint8Array(await answer.arrayBuffer());
   const tookMs = performance.now() - started;
@@ -121,7 +119,8 @@ function revisionOf({ answer, body }) {
 }
 
 function showProblem(action, { answer, body, tookMs }, place) {
-  const detail = body.detail + (action === 'get' ? '' : ' ' + outcomes[body.outcome]);
+  const reason = body.code === 'precondition_failed' ? 'This key has a value. To empty it, press Get, clear the value, then press Set.' : body.detail;
+  const detail = reason + (action === 'get' ? '' : ' ' + outcomes[body.outcome]);
   const retry = body.retryable ? ' Trying again may help.' : '';
   const rows = [...facts(answer, body, tookMs, place), ['Code', body.code], ['Request', body.requestId]];
   showFailure(body.title, detail + retry, rows, whoAnswered(answer, place));
@@ -136,9 +135,10 @@ function showSuccess(action, heading, { key, answer, bytes, body, tookMs }, plac
     factList(facts(answer, body, tookMs, place)));
 }
 
-async function run(action, key, value, ttl) {
+async function run(action, key) {
   keyFollower?.stop();
-  const asked = await ask(action, key, value, ttl);
+  const asked = await ask(action, key, action === 'set' ? editedEntry() : {});
+  if (action === 'get' && asked.answer.ok) loadEntry(asked);
   const place = await locate(key);
   /* What the reader did is read out; what others do, at any time, is not. */
   element('result').setAttribute('aria-live', 'polite');
@@ -179,18 +179,19 @@ function showGone(key, heading, { answer, tookMs }, place) {
 
 element('form').addEventListener('submit', async (event) => {
   event.preventDefault();
-  const action = event.submitter?.value ?? 'set';
+  const action = event.submitter?.value ?? 'get';
   const buttons = element('form').querySelectorAll('button');
+  const focused = document.activeElement;
   for (const button of buttons) button.disabled = true;
   try {
-    await run(action, element('key').value, element('value').value, element('ttl').value.trim());
+    await run(action, element('key').value);
   } catch (error) {
     const unknown = action === 'get' || error instanceof URIError ? '' : ' ' + outcomes.unknown;
     const words = error instanceof URIError ? 'The key holds half of a character pair, which no URL can carry.' : clearWords(error);
     showFailure('No answer', words + unknown, []);
   } finally {
     for (const button of buttons) button.disabled = false;
-    event.submitter?.focus();
+    if (focused !== element('key')) event.submitter?.focus();
   }
   void refresh();
 });
