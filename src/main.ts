@@ -10,6 +10,7 @@ import { AssertionError } from './assert.ts';
 import type { Logger } from './logger.ts';
 import type { Metrics } from './metrics/metrics.ts';
 import type { StorageMeter } from './metrics/ports.ts';
+import { fitToDescriptors } from './node/descriptor-budget.ts';
 import type { RunningNode } from './node/node.ts';
 
 const exitCodes = { startFailed: 1, bug: 70, diskFailed: 74 } as const;
@@ -18,7 +19,10 @@ const exitCodes = { startFailed: 1, bug: 70, diskFailed: 74 } as const;
 const closeTimeoutMs = 5000;
 
 ignoreBrokenPipes();
-await runCommandLine(process.argv.slice(2), runNode);
+await runCommandLine(process.argv.slice(2), (start) => {
+  const { config, notices } = fitToDescriptors(start.config);
+  return runNode({ config, notices: [...start.notices, ...notices] });
+});
 
 /** The process lives until it is asked to stop, or the node can't go on. */
 async function runNode({ config, notices }: NodeStart): Promise<void> {

@@ -36,6 +36,9 @@ export function connect(servers: string | readonly string[], options: ConnectOpt
   if (!Number.isInteger(connectionsPerNode) || connectionsPerNode < 1) {
     throw invalidArgument('connectionsPerNode is a whole number above 0.');
   }
-  const { timeoutMs = clientLimits.timeoutMsDefault } = options;
-  return new Store({ servers: parseServers(servers), connectionsPerNode, failFast, timeoutMs });
+  const { timeoutMs = clientLimits.timeoutMsDefault, clusterId } = options;
+  if (clusterId !== undefined && !/^[0-9a-f]{32}$/.test(clusterId)) {
+    throw invalidArgument('clusterId must be 32 hexadecimal digits, as returned by status().');
+  }
+  return new Store({ servers: parseServers(servers), connectionsPerNode, failFast, timeoutMs, clusterId });
 }

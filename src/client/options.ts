@@ -14,6 +14,8 @@ export interface ConnectOptions {
   readonly connectionsPerNode?: number;
   /** Fail as soon as every known node has refused, rather than try until the deadline. Default false. */
   readonly failFast?: boolean;
+  /** Use only nodes of this cluster; `status()` returns the id. Default: the cluster found by the first call. */
+  readonly clusterId?: string;
 }
 
 export interface CallOptions {

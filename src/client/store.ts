@@ -55,7 +55,7 @@ export class Store {
     const caller = new Caller(options);
     this.#caller = caller;
     const learnNodes = (node: string): void => caller.learnNodes(node);
-    this.#watches = new Watches({ nodes: caller.nodes, failFast: options.failFast, learnNodes });
+    this.#watches = new Watches({ nodes: caller.nodes, pin: caller.pin, failFast: options.failFast, learnNodes });
     this.cluster = new ClusterCalls(this.#caller, (own) => this.#timeoutOf(own));
   }
 
@@ -185,12 +185,16 @@ export class Store {
     return timeoutMs === undefined ? this.#timeoutMs : checkTimeout(timeoutMs);
   }
 
-  #writing(options: BatchOptions): { readonly timeoutMs: number; readonly idempotencyKey: string } {
+  #writing(options: BatchOptions): {
+    readonly timeoutMs: number;
+    readonly idempotencyKey: string;
+    readonly keySupplied: boolean;
+  } {
     const { idempotencyKey = randomUUID() } = options;
     if (!/^[\x21-\x7e]{1,128}$/.test(idempotencyKey)) {
       throw invalidArgument('An idempotencyKey has 1 to 128 visible ASCII characters, without spaces.');
     }
-    return { timeoutMs: this.#timeoutOf(options), idempotencyKey };
+    return { timeoutMs: this.#timeoutOf(options), idempotencyKey, keySupplied: options.idempotencyKey !== undefined };
   }
 }
 

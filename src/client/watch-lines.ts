@@ -7,11 +7,12 @@
 import { performance } from 'node:perf_hooks';
 import type { Problem } from '../api/errors.ts';
 import { gaveUp, judge, refusalOf, type Refusal } from './answers.ts';
+import type { ClusterPin } from './cluster-pin.ts';
 import { FlotillaError } from './flotilla-error.ts';
 import type { HttpFailure } from './http-exchange.ts';
 import { clientLimits } from './limits.ts';
 import type { Nodes } from './nodes.ts';
-import { openLines, type LineStream } from './stream-exchange.ts';
+import type { LineStream } from './stream-exchange.ts';
 
 /** As nodes write it. */
 export interface WatchLine {
@@ -23,6 +24,7 @@ export interface WatchLine {
 
 export interface WatchParts {
   readonly nodes: Nodes;
+  readonly pin: ClusterPin;
   readonly failFast: boolean;
   /** The node has just answered: it may know others by now. */
   readonly learnNodes: (node: string) => void;
@@ -90,7 +92,7 @@ export class WatchLines {
     // A header has room for the cursor of a cluster of many partitions, the address may not.
     if (this.#cursor !== undefined) headers['Last-Event-ID'] = this.#cursor;
     const request = { method: 'GET', node, path, headers, body: undefined, timeoutMs, connectTimeoutMs };
-    const answer = await openLines(request, this.#signal);
+    const answer = await this.#parts.pin.openLines(request, this.#signal);
     if (answer.type === 'failure') return answer;
     const whatCame = answer.type === 'answer' ? answer : { ...answer, type: 'answer' as const, body: Buffer.alloc(0) };
     const verdict = judge(whatCame, node);

@@ -58,6 +58,22 @@ describe.each([
     expect(withoutChecks(first.paths)).toEqual([]);
   });
 
+  it('a watch skips an address that was taken over', async () => {
+    const [first, second] = [await addressOf(relayTo(ours, version)), await addressOf(relayTo(ours, version))];
+    const store = storeOf([first.url, second.url]);
+    await store.get('k');
+    first.replace(foreign());
+    for (let count = 1; count <= 2; count += 1) {
+      const events = store.watch({ bookmarks: true })[Symbol.asyncIterator]();
+      const next = events.next();
+      await expect.poll(() => ours.node.watches.length, { timeout: 5000 }).toBe(count);
+      ours.node.watches.at(-1)!.sink.bookmark('ours');
+      expect((await next).value).toMatchObject({ cursor: 'ours' });
+      await events.return?.();
+    }
+    expect(withoutChecks(first.paths)).toEqual([]);
+  });
+
   it('the first call does not follow a redirect out of the cluster', async () => {
     const leader = await addressOf(foreign());
     const { status, headers, body } = refusal('not_leader', { Location: `${leader.url}/v1/kv/k` });
@@ -77,6 +93,13 @@ describe.each([
     await Promise.all(calls.slice(0, 5).map(([, call]) => call(store)));
     expect(served(other)).toBe(0);
   });
+});
+
+it.each(['current', 'older'])('the clusterId option protects the first call to a single %s node', async (version) => {
+  const { url } = await addressOf(relayTo(other, version));
+  await expect(storeOf(url, { clusterId: ourId, failFast: true }).set('k', 'v')).rejects.toThrow(otherId);
+  expect(served(other)).toBe(0);
+  expect(() => storeOf(url, { clusterId: 'production' })).toThrow('32 hexadecimal digits');
 });
 
 it('uses an address again once the cluster has it back', async () => {

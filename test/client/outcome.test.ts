@@ -42,6 +42,18 @@ describe.each<[string, ReturnType<Script>]>([
   });
 });
 
+it('a write with a supplied idempotency key is unknown until the log decides it', async () => {
+  const store = await storeReceiving(noLeader, noLeader, batchFailing('no_leader'), refusal('precondition_failed'));
+  const options = { idempotencyKey: 'used-before' };
+  const error = { outcome: 'unknown', retryable: true, ...options };
+  await expect(store.set('k', 'v', options)).rejects.toMatchObject(error);
+  await expect(store.delete('k', options)).rejects.toMatchObject(error);
+  expect(await store.batch([put], options)).toMatchObject([{ error }]);
+  await expect(store.set('k', 'v', options)).rejects.toMatchObject({ outcome: 'not_applied' });
+  await store.close();
+  await expect(store.set('k', 'v', options)).rejects.toMatchObject({ code: 'closed', outcome: 'unknown' });
+});
+
 it('a call whose attempts were all refused is not applied', async () => {
   const store = await storeReceiving(refusal('overloaded'), batchFailing('no_leader'), noLeader);
   const error = { outcome: 'not_applied', retryable: true };
