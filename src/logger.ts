@@ -1,16 +1,35 @@
 /** Structured logs on stderr: JSON lines, or one readable line each when a person watches. */
-import { pino, type Logger as PinoLogger } from 'pino';
+import { pino } from 'pino';
 
-export type Logger = PinoLogger;
+/** The logger writes these fields on every line. `nodeId` is the node that logs; name another node `peer`. */
+const reservedFields = ['level', 'time', 'nodeId', 'msg'] as const;
+
+type Unreserved = { readonly [Name in (typeof reservedFields)[number]]?: never };
+
+interface Log {
+  (message: string): void;
+  // eslint-disable-next-line @typescript-eslint/no-unnecessary-type-parameters -- Allows all other fields.
+  <Fields extends object>(fields: Fields & Unreserved, message: string): void;
+}
+
+export type Logger = Readonly<Record<'debug' | 'info' | 'warn' | 'error' | 'fatal', Log>>;
 
 export function createLogger(options: {
   readonly nodeId: string;
   readonly level: string;
   readonly pretty: boolean;
 }): Logger {
-  const base = { nodeId: options.nodeId };
-  if (!options.pretty) return pino({ level: options.level, base }, pino.destination({ fd: 2, sync: true }));
-  return pino({ level: options.level, base }, { write: (line) => process.stderr.write(readable(line)) });
+  const settings = { level: options.level, base: { nodeId: options.nodeId }, formatters: { log: renameReserved } };
+  if (!options.pretty) return pino(settings, pino.destination({ fd: 2, sync: true }));
+  return pino(settings, { write: (line) => process.stderr.write(readable(line)) });
+}
+
+/** Pino would write a reserved field twice. This covers the field names that the compiler cannot see. */
+function renameReserved(fields: Record<string, unknown>): Record<string, unknown> {
+  const reserved: readonly string[] = reservedFields;
+  return Object.fromEntries(
+    Object.entries(fields).map(([name, value]) => [reserved.includes(name) ? `fields.${name}` : name, value]),
+  );
 }
 
 /** Logs nothing: for tests of rooms that want a logger. */

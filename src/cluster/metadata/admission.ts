@@ -159,7 +159,7 @@ export class Admission {
     if (state.nonce !== record.nonce) return this.#renew(node, state.nonce, deadlineAt);
     const tombstones = wasHere ? await this.#tombstones(nodeId, deadlineAt) : [];
     if (tombstones === undefined || !(await this.#admit(record, tombstones, deadlineAt))) return;
-    logger.info({ nodeId, stay }, 'a node was let in');
+    logger.info({ peer: nodeId, stay }, 'node admitted');
     await this.#letIn(node, deadlineAt);
   }
 
@@ -229,7 +229,9 @@ export class Admission {
     try {
       const answer = await transport.request(nodeId, 'join.admit', encodeAdmission(admission), this.#left(deadlineAt));
       const decoded = decodeAdmissionAnswer(answer);
-      if (decoded?.type === 'refused') logger.warn({ nodeId, reason: decoded.reason }, 'a node would not be let in');
+      if (decoded?.type === 'refused') {
+        logger.warn({ peer: nodeId, reason: decoded.reason }, 'node rejected its admission');
+      }
       return decoded?.type === 'admitted';
     } catch {
       return false;

@@ -312,7 +312,7 @@ export class Controller {
       if (!isDone) continue;
       const removed: NodeRecord = { ...record, standing: 'removed' };
       await writer.write([{ type: 'put', record: { type: 'node', record: removed }, revision }], deadlineAt);
-      logger.info({ nodeId }, 'a node is drained, and no member any more');
+      logger.info({ peer: nodeId }, 'node drained and removed');
     }
   }
 
