@@ -1,15 +1,15 @@
 /**
- * Log time: the time by which a partition's keys grow old. It advances by monotonic time only, so that a wall clock set
- * forward or back expires nothing; every entry carries it and heartbeats spread it, so that a new leader goes on from
- * where the old one was. While no replica runs it stands still: a key may live longer than asked, never shorter.
+ * Log time is the clock by which a partition's keys expire. It advances by monotonic time only, so a wall clock jump
+ * expires nothing. Commands and heartbeats carry it, so a new leader continues where the old one stopped. It pauses
+ * while no replica runs: a key may outlive its TTL, but never expires early.
  *
- * A replica that was started anew has lost what passed since the last entry it applied; one that was cut off may have kept more
- * than those who went on without it. So each replica's time belongs to a term, that of the leader it last heard it from, and the time of a
- * later term goes before that of an earlier one, be it behind: keys were given their ends by it. Within a term the later time
- * counts. A candidate hears the time of those who vote for it: unless all of them were started anew, nothing is lost. What was lost may
- * be found again with one who kept it, if nothing of the later term was written yet: no key was given an end by what that one told.
+ * A restarted replica resumes from the last command in its log (`sweeper.ts` bounds that command's age), while an
+ * isolated replica may be ahead of the others. Each reading therefore carries the term of the leader it came from. A
+ * reading of a later term wins even if it is lower, because expiry times derive from it. Within a term the higher
+ * reading wins. Votes carry readings, so time is lost only if all voters of a candidate restarted. Lost time may be
+ * recovered from a replica that kept it, as long as no command of the later term was written.
  *
- * Only who leads without anybody knowing the time begins at wall time: the first leader of a new partition.
+ * Only the first leader of a new partition starts from wall time.
  */
 import { planted } from '../planted.ts';
 import { stampedTime } from '../kv/command.ts';

@@ -1,14 +1,13 @@
 /**
- * What grows old in a partition is taken out by its leader: keys that are due, and results that were kept long enough for repeats.
- * It looks for them by their times and proposes to take them out, some at a time and one proposal after the other, so that
- * other writes find their place between. Applying decides (`kv/machine.ts`): a proposal that comes late does no harm.
+ * Runs on a partition's leader and removes expired keys and old idempotency records. It finds them in time order and
+ * proposes one bounded batch at a time, so that other writes get in between. The state machine checks each item again
+ * (`kv/machine.ts`), so a late proposal is harmless.
  *
- * However much is due at once, it takes out little at a time and rests in proportion to how long that took, so that it takes a small share of the
- * group's time, less the busier the group is. Only what has been due for long it takes out as fast as it goes: else
- * more could fall due all the time than it takes out.
+ * After each batch the sweeper rests in proportion to the time the batch took, which limits its share of the group's
+ * time. It skips the rest for items that are long overdue; otherwise the backlog could grow without bound. It remembers
+ * how far it has swept and when the next item expires, so it reads nothing until then.
  *
- * Between two looks it remembers how far everything is gone, and when the next one is due, so that nothing is looked for again
- * where much was deleted, and a group without anything due costs nothing.
+ * The sweeper also checkpoints the log clock of an idle partition that holds keys with a TTL.
  */
 import { encodeCommand } from '../kv/command.ts';
 import type { DueKey, MachineState, RememberedAt, StateWrite, SweepCommand } from '../kv/types.ts';
@@ -30,6 +29,15 @@ export interface SweeperOptions {
   readonly propose: (body: Buffer, answer: (outcome: ReplicaOutcome) => void) => void;
   readonly onFailure: (error: unknown) => void;
 }
+
+/**
+ * Only commands make log time durable, so restarting all replicas loses the time since the last command. While any key
+ * has a TTL, the leader proposes an empty sweep after this long without a command, which bounds the loss. Idempotency
+ * records need no checkpoints: their retention is only a minimum.
+ *
+ * Safety: a checkpoint is stamped like any write, with time that has really elapsed, so no key expires early.
+ */
+const clockCheckpointMs = 5000;
 
 export class Sweeper {
   readonly #options: SweeperOptions;
@@ -64,6 +72,11 @@ export class Sweeper {
 
   isDue(state: MachineState, logTime: number): boolean {
     if (this.#busy) return false;
+    const needsCheckpoint = state.expiring > 0 && logTime - state.logTime >= clockCheckpointMs;
+    return needsCheckpoint || this.#hasItemsToSweep(state, logTime);
+  }
+
+  #hasItemsToSweep(state: MachineState, logTime: number): boolean {
     const lateMs = this.#lateMs(state, logTime);
     return lateMs >= 0 && (this.#hurries(lateMs) || this.#options.clock.monotonicMs() >= this.#restsUntil);
   }
@@ -81,6 +94,7 @@ export class Sweeper {
 
   /** On a leader, when something `isDue`. */
   sweep(state: MachineState, logTime: number): void {
+    if (!this.#hasItemsToSweep(state, logTime)) return this.#checkpointClock();
     const { sweepItemsMax, sweepItemsUnhurried } = this.#options.limits;
     const limit = this.#hurries(this.#lateMs(state, logTime)) ? sweepItemsMax : sweepItemsUnhurried;
     this.#busy = true;
@@ -88,6 +102,12 @@ export class Sweeper {
       this.#busy = false;
       if (!this.#stopped) this.#options.onFailure(error);
     });
+  }
+
+  /** If the proposal fails, the checkpoint is still due at the next tick. */
+  #checkpointClock(): void {
+    this.#busy = true;
+    this.#options.propose(encodeCommand(sweepOf([], [])), () => (this.#busy = false));
   }
 
   async #sweep(logTime: number, limit: number): Promise<void> {

@@ -168,14 +168,23 @@ test('an entry that took long is followed by a rest; what is due for very long d
   expect(left()).toBe(0);
 });
 
-test('a group without anything due stays silent', async () => {
+test('a group without anything due is quiesced between clock checkpoints', async () => {
   const world = await ledByN1({ quiesceTicks: 4 });
   world.propose('n1', put('a', 'one', { ttlMs: 60_000 }), { dedup: named('first') });
   await world.ticks(40);
   expect(world.node('n1').status().quiesced).toBe(true);
   let sent = 0;
   world.onSent = () => void (sent += 1);
-  await world.ticks(400);
+  const { lastIndex } = world.node('n1').status();
+  // Four periods of five seconds, each with a checkpoint after three.
+  for (let checkpoints = 1; checkpoints <= 4; checkpoints += 1) {
+    await world.ticks(59);
+    expect(sent).toBe(0);
+    await world.ticks(11);
+    expect(world.node('n1').status()).toMatchObject({ quiesced: true, lastIndex: lastIndex + checkpoints });
+    sent = 0;
+    await world.ticks(30);
+  }
   expect(sent).toBe(0);
   // And wakes by itself when the time has come.
   await world.ticks(900);
