@@ -26,6 +26,7 @@ import { allPartitions, placementOf, placementWithout } from './placements.ts';
 import { memberNodes } from '../partition-map.ts';
 import { incarnationOf, type MoveRecord, type NodeRecord, type Revised } from './records.ts';
 import type { MetadataState } from './state.ts';
+import { removeUnlistedLearner } from './unlisted-learners.ts';
 import type { MetadataWriter, RecordChange } from './writer.ts';
 
 export interface AdmissionPorts {
@@ -200,7 +201,10 @@ export class Admission {
       for (const partition of waiting) {
         const view = await members.view(partition, deadlineAt);
         if (isUnanswered(view) || !view.committed) return false;
-        if ([...view.configuration.hosts.values()].includes(nodeId)) return false;
+        if ([...view.configuration.hosts.values()].includes(nodeId)) {
+          await removeUnlistedLearner(this.#ports, { partition, nodeId }, deadlineAt);
+          return false;
+        }
         found.push({ partition, configuration: view.configuration });
       }
       return true;

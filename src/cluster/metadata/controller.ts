@@ -1,15 +1,18 @@
 /**
- * What the node that leads the metadata group does for the whole cluster: lets nodes in and out, decides who is to hold what, and sees to it.
+ * The controller runs on the metadata group's leader. It admits and removes nodes, and places replicas and leaders.
  *
- * All that it goes by is in the group's records and in the groups themselves; nothing that it keeps in memory matters to its successor.
- * In each term it first reads its own group once, so that everything an earlier controller wrote is there before it decides anything; and
- * each of its writes compares what it had read.
+ * Each pass compares the current state (the metadata records, the groups' configurations, node reachability) with the
+ * desired state and takes one step. Events only change when a pass acts, and a successor needs nothing from this
+ * controller's memory.
+ *
+ * Safety: in each term the controller first reads its own group, so it has applied every earlier controller's writes
+ * before it decides anything. Each of its writes compares the revisions that it read.
  */
 import type { Logger } from '../../logger.ts';
 import type { Config } from '../../config.ts';
 import { planted } from '../../planted.ts';
 import type { NodeId, PartitionId, Transport } from '../../replica/ports.ts';
-import { evenerLeaders } from '../planner-leaders.ts';
+import { memberNodes } from '../partition-map.ts';
 import type { StatusReports } from '../status.ts';
 import type {
   ChangeOptions,
@@ -20,20 +23,22 @@ import type {
   OperationStatus,
 } from '../types.ts';
 import { Admission, type AdmissionPorts } from './admission.ts';
+import { LeaderBalancer } from './leader-balancer.ts';
 import { leaveOut, type LeaveAnswer, type LeaveRequest } from './leaving-out.ts';
 import { Moves, type MovesPorts } from './moves.ts';
 import {
   allPartitions,
-  comesBack,
+  mayRedirect,
   planFor,
   refusalToRemove,
   summaryOf,
-  targetsOf,
-  placementOf,
   type Cluster,
   type Target,
 } from './placements.ts';
+import { Plans } from './plans.ts';
 import { metadataPartition, type MoveRecord, type NodeRecord } from './records.ts';
+import { removeUnlistedLearner } from './unlisted-learners.ts';
+import type { Written } from './writer.ts';
 
 export interface ControllerPorts
   extends Omit<AdmissionPorts, 'limits'>, Omit<MovesPorts, 'limits' | 'confirm' | 'map'> {
@@ -56,19 +61,15 @@ export class Controller {
   readonly #ports: ControllerPorts;
   readonly #moves: Moves;
   readonly #admission: Admission;
+  readonly #plans: Plans;
+  readonly #leaders: LeaderBalancer;
   /** The term in which the group was read; nothing is decided in another. */
   #readIn = 0;
-  /** Since when a node is out of reach, on the monotonic clock. */
-  readonly #downSince = new Map<NodeId, number>();
-  readonly #lost = new Set<NodeId>();
+  /** Unreachable members, and the monotonic time at which each was first seen to be so in this term. */
+  #downSince = new Map<NodeId, number>();
   #bytes: ReadonlyMap<PartitionId, number> = new Map();
-  /** The last plan, and what it was made of. */
-  #planned: { readonly inputs: string; readonly targets: readonly Target[] } = { inputs: '', targets: [] };
-  /** A leadership could not be moved to where it should be: no hurry to try again. */
+  /** The last attempt to balance leaders failed, so the next one waits for the idle interval. */
   #leadersStuck = false;
-  /** Leaderships may have become uneven, and this was the last that was heard of it, on the monotonic clock. */
-  #leadersMovedAt: number | undefined;
-  #isEvening = false;
   #removal: Promise<unknown> = Promise.resolve();
   #cancel: () => void = () => undefined;
   #running = false;
@@ -81,7 +82,8 @@ export class Controller {
     const limits = { ...config.placement, promotionLagMax: config.raft.promotionLagMax };
     this.#moves = new Moves({ ...ports, map, limits, confirm: () => this.#confirm() });
     this.#admission = new Admission({ ...ports, limits: config.placement });
-    this.#leadersMovedAt = ports.clock.monotonicMs();
+    this.#plans = new Plans(ports);
+    this.#leaders = new LeaderBalancer(ports);
   }
 
   /** This node has come to lead the metadata group, or does so no more; or something was written there. */
@@ -91,9 +93,9 @@ export class Controller {
     this.#plan(0);
   }
 
-  /** Somebody else leads a partition that this node holds. Of others it hears only that their nodes were down. */
+  /** The leader of a partition on this node has changed. */
   leaderChanged(): void {
-    if (!this.#isEvening) this.#leadersMovedAt = this.#ports.clock.monotonicMs();
+    this.#leaders.leaderChanged();
   }
 
   stop(): void {
@@ -183,12 +185,15 @@ export class Controller {
   }
 
   async #rebalance({ dryRun, deadlineAt }: ChangeOptions): Promise<ClusterChangeOutcome> {
-    const { state, writer } = this.#ports;
+    const { state } = this.#ports;
     const plan = summaryOf(this.#cluster(), planFor(this.#cluster(), { balance: true }));
     if (dryRun || state.balance !== undefined) return { type: 'accepted', plan };
+    return (await this.#startRebalance(deadlineAt)) === 'written' ? { type: 'accepted', plan } : this.#notWritten();
+  }
+
+  #startRebalance(deadlineAt: number): Promise<Written> {
     const record = { type: 'balance', record: { sinceMs: this.#now() } } as const;
-    const written = await writer.write([{ type: 'put', record, revision: 0 }], deadlineAt);
-    return written === 'written' ? { type: 'accepted', plan } : this.#notWritten();
+    return this.#ports.writer.write([{ type: 'put', record, revision: 0 }], deadlineAt);
   }
 
   #notWritten(): ClusterChangeOutcome {
@@ -231,16 +236,22 @@ export class Controller {
     return state.moves.size > 0 || (state.balance !== undefined && !this.#leadersStuck) || isOnItsWay;
   }
 
+  /** Each phase has its own deadline, so a phase that times out in every pass cannot starve the later ones. */
   async #pass(): Promise<void> {
-    const deadlineAt = this.#ports.clock.monotonicMs() + this.#ports.config.placement.stepTimeoutMs;
-    if (!(await this.#isRead(deadlineAt))) return;
-    await this.#noticeDown(deadlineAt);
+    if (!(await this.#isRead(this.#deadline()))) return;
+    this.#observeNodes();
     await this.#admission.step();
-    await this.#retire(deadlineAt);
+    await this.#retire();
     this.#leadersStuck = false;
-    const planned = await this.#decide(deadlineAt);
+    const planned = await this.#decide(this.#deadline());
     await this.#moves.step();
-    if (planned === 'settled' && this.#ports.state.moves.size === 0) await this.#evenLeaders(deadlineAt);
+    if (planned !== 'settled' || this.#ports.state.moves.size > 0) return;
+    if (this.#plans.needsRebalance(this.#cluster())) await this.#startRebalance(this.#deadline());
+    else await this.#balanceLeaders();
+  }
+
+  #deadline(): number {
+    return this.#ports.clock.monotonicMs() + this.#ports.config.placement.stepTimeoutMs;
   }
 
   /** Whether this node leads, in a term in which it has read its group. */
@@ -250,14 +261,14 @@ export class Controller {
     if (!this.leads() || term === undefined) return false;
     if (this.#readIn !== term && (await this.#confirm(deadlineAt))) {
       this.#readIn = term;
-      this.#isEvening = false;
+      // A node that was down in an earlier term may have been up since.
+      this.#downSince.clear();
+      this.#leaders.postpone();
     }
     return this.#readIn === term && this.leads() && state.loaded;
   }
 
-  async #confirm(
-    deadlineAt = this.#ports.clock.monotonicMs() + this.#ports.config.placement.stepTimeoutMs,
-  ): Promise<boolean> {
+  async #confirm(deadlineAt = this.#deadline()): Promise<boolean> {
     const read = await this.#ports.replicas.execute(
       metadataPartition,
       { type: 'read', key: confirmingKey },
@@ -266,34 +277,20 @@ export class Controller {
     return read.type === 'value';
   }
 
-  /** One that was lost, and so replaced, and is back has nothing any more: it is to be given its share again. */
-  async #noticeDown(deadlineAt: number): Promise<void> {
-    const { map, state, writer, transport, nodeId, clock } = this.#ports;
-    const now = clock.monotonicMs();
-    const { isLost } = this.#cluster();
-    let returned = false;
-    for (const node of map.nodes) {
-      const isUp = node.nodeId === nodeId || transport.connected(node.nodeId);
-      if (!isUp && !this.#downSince.has(node.nodeId)) this.#downSince.set(node.nodeId, now);
-      if (isLost(node.nodeId)) this.#lost.add(node.nodeId);
-      if (!isUp) {
-        this.#isEvening = false;
-        this.#leadersMovedAt = now;
-        continue;
-      }
-      this.#downSince.delete(node.nodeId);
-      returned = this.#lost.delete(node.nodeId) || returned;
-    }
-    if (!returned || state.balance !== undefined) return;
-    const record = { type: 'balance', record: { sinceMs: this.#now() } } as const;
-    await writer.write([{ type: 'put', record, revision: 0 }], deadlineAt);
+  #observeNodes(): void {
+    const { map, clock } = this.#ports;
+    const { isUp, isLost } = this.#cluster();
+    const down = memberNodes(map).flatMap(({ nodeId }) => (isUp(nodeId) ? [] : [nodeId]));
+    this.#downSince = new Map(down.map((nodeId) => [nodeId, this.#downSince.get(nodeId) ?? clock.monotonicMs()]));
+    // Leader balancing waits for a node that may be restarting, but not for one that is lost.
+    if (!down.every(isLost)) this.#leaders.postpone();
   }
 
   /**
-   * Drained nodes that hold nothing any more, by the directory and by their own word: as long as one does, it has to be told that it was left out, and
-   * nobody speaks to a node that is no member. One that is lost is not waited for.
+   * Removes draining nodes that hold no replica, according to the directory and their own report. Peers do not talk
+   * to a removed node, so it must learn first that its replicas were removed. A lost node's report is not awaited.
    */
-  async #retire(deadlineAt: number): Promise<void> {
+  async #retire(): Promise<void> {
     const { map, state, writer, logger } = this.#ports;
     const draining = [...state.nodes.values()].filter(({ record }) => record.standing === 'draining');
     const empty = draining.filter(({ record: { nodeId } }) =>
@@ -309,10 +306,14 @@ export class Controller {
     for (const { record, revision } of empty) {
       const { nodeId } = record;
       const isDone = reports.get(nodeId)?.length === 0 || cluster.isLost(nodeId) || planted('retired-before-empty');
-      if (!isDone) continue;
-      const removed: NodeRecord = { ...record, standing: 'removed' };
-      await writer.write([{ type: 'put', record: { type: 'node', record: removed }, revision }], deadlineAt);
-      logger.info({ peer: nodeId }, 'node drained and removed');
+      if (!isDone) {
+        const partition = reports.get(nodeId)?.[0]?.partition;
+        if (partition !== undefined) await removeUnlistedLearner(this.#ports, { partition, nodeId }, this.#deadline());
+        continue;
+      }
+      const removed = { type: 'node', record: { ...record, standing: 'removed' } } as const;
+      const written = await writer.write([{ type: 'put', record: removed, revision }], this.#deadline());
+      if (written === 'written') logger.info({ peer: nodeId }, 'node drained and removed');
     }
   }
 
@@ -320,46 +321,12 @@ export class Controller {
   async #decide(deadlineAt: number): Promise<'settled' | 'more'> {
     const { state, config } = this.#ports;
     const cluster = this.#cluster();
-    // A plan costs time in a large cluster; without a reason to move anything there is none.
-    if (!this.#needsPlan(cluster)) return 'settled';
-    const targets = this.#targets(cluster);
-    const changed = targets.filter((target) => state.moves.has(target.partition) && !comesBack(cluster, target));
+    const targets = this.#plans.targets(cluster);
+    const changed = targets.filter((target) => state.moves.has(target.partition) && mayRedirect(cluster, target));
     const fresh = targets.filter(({ partition }) => !state.moves.has(partition));
     const room = Math.max(0, config.placement.movesMax - state.moves.size);
     for (const target of [...changed, ...fresh.slice(0, room)]) await this.#beginMove(target, deadlineAt);
     return targets.length === 0 ? 'settled' : 'more';
-  }
-
-  /** As long as nothing has changed that it goes by, a plan stays the same. */
-  #targets(cluster: Cluster): readonly Target[] {
-    const { map, state } = this.#ports;
-    const moves = [...state.moves.values()].map(({ revision }) => revision);
-    const nodes = map.nodes.map(({ nodeId }) => [
-      nodeId,
-      cluster.isUp(nodeId),
-      cluster.isLost(nodeId),
-      cluster.isLow(nodeId),
-    ]);
-    const inputs = JSON.stringify([map.epoch, moves, nodes, state.balance?.revision]);
-    if (inputs !== this.#planned.inputs) {
-      const balance = state.balance !== undefined;
-      this.#planned = { inputs, targets: targetsOf(cluster, planFor(cluster, { balance })) };
-    }
-    return this.#planned.targets;
-  }
-
-  #needsPlan(cluster: Cluster): boolean {
-    const { state, replicationFactor } = this.#ports;
-    if (state.balance !== undefined) return true;
-    const isLeaving = (nodeId: NodeId): boolean => {
-      const standing = this.#ports.map.node(nodeId)?.standing;
-      // One that was emptied and removed before it was let in again is named by the directory as long as nobody replaces it.
-      return cluster.isLost(nodeId) || standing === 'draining' || standing === 'removed';
-    };
-    return allPartitions(cluster).some((id) => {
-      const placement = placementOf(cluster, id);
-      return placement.length < replicationFactor || placement.some(isLeaving);
-    });
   }
 
   async #beginMove({ partition, target, reason }: Target, deadlineAt: number): Promise<void> {
@@ -370,47 +337,16 @@ export class Controller {
     await writer.write([{ type: 'put', record: { type: 'move', record }, revision }], deadlineAt);
   }
 
-  /** Whether leaderships have stood still for long enough after one had moved. */
-  #areLeadersSettled(): boolean {
-    const { clock, config } = this.#ports;
-    const { evenLeadersAfterMs } = config.placement;
-    if (this.#leadersMovedAt === undefined || evenLeadersAfterMs === 0) return false;
-    return clock.monotonicMs() - this.#leadersMovedAt >= evenLeadersAfterMs;
-  }
-
-  /** Who leads what: the last part of evening out that was asked for, and what is done without being asked. One transfer at a time. */
-  async #evenLeaders(deadlineAt: number): Promise<void> {
-    const { state, map, transfers, writer } = this.#ports;
+  /** A rebalance ends when the leaders are balanced too. */
+  async #balanceLeaders(): Promise<void> {
+    const { state, writer } = this.#ports;
     const { balance } = state;
-    if (balance === undefined && !this.#isEvening && !this.#areLeadersSettled()) return;
-    this.#isEvening = true;
-    const reports = await this.#ports.reports();
-    const leaders = new Map<PartitionId, NodeId>();
-    for (const report of [...reports.values()].flat())
-      if (report.role === 'leader') leaders.set(report.partition, report.nodeId);
-    const mayLead = new Set(
-      map.nodes.filter(({ nodeId, standing }) => standing === 'up' && reports.has(nodeId)).map(({ nodeId }) => nodeId),
-    );
-    const partitions = map.partitions.map(({ id, replicas }) => {
-      return { id, replicas: replicas.map(({ nodeId }) => nodeId), leader: leaders.get(id) };
-    });
-    const [next] = evenerLeaders({ partitions, mayLead });
-    if (next === undefined) {
-      this.#isEvening = false;
-      this.#leadersMovedAt = undefined;
-      if (balance === undefined) return;
-      await writer.write(
-        [{ type: 'delete', record: { type: 'balance', record: balance.record }, revision: balance.revision }],
-        deadlineAt,
-      );
-      return;
-    }
-    const [partition, to] = next;
-    const moved = await transfers.transfer({ partition, to, deadlineAt });
-    this.#leadersStuck = moved.type !== 'done';
-    if (!this.#leadersStuck) return;
-    this.#isEvening = false;
-    this.#leadersMovedAt = this.#ports.clock.monotonicMs();
+    if (balance === undefined && !this.#leaders.isDue()) return;
+    const step = await this.#leaders.step(this.#cluster().isUp);
+    this.#leadersStuck = step === 'blocked';
+    if (step !== 'balanced' || balance === undefined) return;
+    const { record, revision } = balance;
+    await writer.write([{ type: 'delete', record: { type: 'balance', record }, revision }], this.#deadline());
   }
 
   #cluster(): Cluster {

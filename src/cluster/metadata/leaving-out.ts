@@ -16,6 +16,7 @@ import { isBytes, isCount, isNodeId, isPartitionId, type Fields } from '../shape
 import { placementOf, placementWithout } from './placements.ts';
 import type { MoveRecord } from './records.ts';
 import type { MetadataState } from './state.ts';
+import { removeUnlistedLearner } from './unlisted-learners.ts';
 import type { MetadataWriter } from './writer.ts';
 
 /** Who is to be left out. */
@@ -54,7 +55,10 @@ export async function leaveOut(
   }
   const move = state.moves.get(partition);
   const placement = placementOf({ map, moves: state.moves }, partition);
-  if (!placement.includes(nodeId)) return notYet('a move without it is under way');
+  if (!placement.includes(nodeId)) {
+    if (move === undefined) await removeUnlistedLearner({ members, state }, { partition, nodeId }, deadlineAt);
+    return notYet('its removal from the group is in progress');
+  }
   // Whom another move leaves out because of what it has lost must not come back for this one's sake.
   const present = move?.record.reason === 'purge' ? undefined : configuration;
   const target = placementWithout(nodeId, placement, present);

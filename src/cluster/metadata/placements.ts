@@ -7,7 +7,7 @@ import type { MoveReason, PlanSummary } from '../types.ts';
 import type { MoveRecord } from './records.ts';
 
 export interface Cluster {
-  readonly map: Pick<PartitionMap, 'nodes' | 'partitions' | 'metadata'>;
+  readonly map: Pick<PartitionMap, 'nodes' | 'partitions' | 'metadata' | 'partition'>;
   readonly moves: ReadonlyMap<PartitionId, { readonly record: MoveRecord }>;
   /** In reach of the controller. */
   readonly isUp: (nodeId: NodeId) => boolean;
@@ -68,8 +68,7 @@ export function allPartitions({ map }: Pick<Cluster, 'map'>): readonly Partition
 export function placementOf({ map, moves }: Pick<Cluster, 'map' | 'moves'>, id: PartitionId): readonly NodeId[] {
   const move = moves.get(id);
   if (move !== undefined) return move.record.target;
-  const partition = id === map.metadata.id ? map.metadata : map.partitions.find((one) => one.id === id);
-  return partition?.replicas.map(({ nodeId }) => nodeId) ?? [];
+  return map.partition(id)?.replicas.map(({ nodeId }) => nodeId) ?? [];
 }
 
 /**
@@ -102,13 +101,18 @@ export function targetsOf(cluster: Pick<Cluster, 'map' | 'moves' | 'isLost'>, { 
 }
 
 /**
- * A node would come again before the move under way has left it out. It may have to be left out for good, and only then be given another
- * replica: one that is in doubt, or forgotten, is not to be taken for one that stays.
+ * Whether the move in flight may be redirected to `target`. A move normally finishes removing a node before the node
+ * may return, because its replica may be quarantined and must then be replaced, not kept.
+ *
+ * The exception is a move that cannot finish, because the destination that `target` gives up cannot take the replica.
+ * Safety: a quarantined replica that is kept this way stays silent, and repeats its request to be removed.
  */
-export function comesBack({ map, moves }: Pick<Cluster, 'map' | 'moves'>, { partition, target }: Target): boolean {
-  const leavingTo = moves.get(partition)?.record.target ?? [];
+export function mayRedirect({ map, moves, isUp, isLow }: Cluster, { partition, target }: Target): boolean {
+  const current = placementOf({ map, moves }, partition);
   const held = placementOf({ map, moves: new Map() }, partition);
-  return target.some((nodeId) => held.includes(nodeId) && !leavingTo.includes(nodeId));
+  const returns = target.some((nodeId) => held.includes(nodeId) && !current.includes(nodeId));
+  const abandoned = current.filter((nodeId) => !held.includes(nodeId) && !target.includes(nodeId));
+  return !returns || abandoned.some((nodeId) => !isUp(nodeId) || isLow(nodeId));
 }
 
 /** For people, before anything of it is done. */
