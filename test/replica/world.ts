@@ -6,7 +6,7 @@ import { encodeCommand } from '../../src/kv/command.ts';
 import { encodeConfiguration } from '../../src/raft/configuration.ts';
 import type { Message, ReplicaId } from '../../src/raft/types.ts';
 import type { Clock, LeaderHint, NodeId, PartitionId, ReplicaDescriptor } from '../../src/replica/ports.ts';
-import type { ReplicaOutcome, SnapshotDue } from '../../src/replica/options.ts';
+import type { ReplicaOutcome, SharedConfirmations, SnapshotDue } from '../../src/replica/options.ts';
 import { foundingConfiguration } from '../../src/replica/founding.ts';
 import { Replica } from '../../src/replica/replica.ts';
 import { SnapshotReceiver } from '../../src/replica/snapshot-receiver.ts';
@@ -40,6 +40,8 @@ export class World {
   onRequest: (kind: string) => void = () => undefined;
   /** Nodes that are known to have little room left, and what is said of it. */
   readonly lowDisks = new Map<NodeId, string>();
+  /** Term stamps for the replicas that are hosted from now on. */
+  readonly stamps = new Map<NodeId, SharedConfirmations>();
   readonly members: readonly ReplicaDescriptor[];
   /** Followers that need what a leader's log no longer has. */
   readonly snapshotsDue: SnapshotDue[] = [];
@@ -125,7 +127,7 @@ export class World {
       pinnedIndex: () => snapshots.sender.pinnedIndex(partition),
       lowDisks: this.lowDisks,
       observer: undefined,
-      stamps: undefined,
+      stamps: this.stamps.get(nodeId),
       onFailure: (error) => {
         throw error;
       },
