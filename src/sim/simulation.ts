@@ -6,6 +6,7 @@ import { checkHistory } from '../history/check.ts';
 import { describeViolation } from '../history/describe.ts';
 import type { Operation } from '../history/types.ts';
 import type { NodeId, PartitionId } from '../replica/ports.ts';
+import { findImbalance } from './balance-check.ts';
 import { ClusterChanges } from './cluster-changes.ts';
 import { DigestJudge } from './digest-judge.ts';
 import { SimDisk } from './disk.ts';
@@ -342,7 +343,7 @@ export async function simulate({ seed, swarm: overrides = {}, print }: Simulatio
     );
   }
 
-  /** Nodes that were let in have their share, those that were asked to go have gone, and the directory is right. */
+  /** Joins and drains have finished, the directory matches the groups, and replicas and leaders are balanced. */
   async function settleCluster(): Promise<void> {
     if (!isElastic) return;
     // What holds it up may be one that waits for a transfer, which shares its rate with another, and may have to be sent twice.
@@ -353,7 +354,8 @@ export async function simulate({ seed, swarm: overrides = {}, print }: Simulatio
       const answers: (string | undefined)[] = [];
       const [outside] = emptied.outside();
       if (outside !== undefined) answers.push(`${outside} was emptied, and is not let in again`);
-      else clusterChanges.unsettled().then((found) => void answers.push(found), violated);
+      else
+        clusterChanges.unsettled().then((found) => void answers.push(found ?? findImbalance(world, nodes)), violated);
       // A node that stops answers nobody: it may be the one that was asked, which has just been let go.
       for (let waitedMs = 0; answers.length === 0 && waitedMs < unsettledMsMax && !stopped(); waitedMs += 50)
         await run(50);
@@ -566,8 +568,8 @@ function configOf(swarm: Swarm): World['config'] & { readonly bootstrap: NonNull
       batchBytesMax: swarm.logBytes,
       // So little that it is reached on slow disks: then writes are refused, and what others committed is applied later.
       pendingBytesMax: swarm.logBytes,
-      // So small that both are written over and over.
-      headerCacheBytes: 32 * 1024,
+      headerCacheBytes: swarm.headerCacheBytes,
+      // Small enough to be overwritten many times.
       valueCacheBytes: 8 * 1024,
     },
     raft: {
@@ -585,7 +587,12 @@ function configOf(swarm: Swarm): World['config'] & { readonly bootstrap: NonNull
       // How long a transfer may take is what the bounds of the judges are made of.
       pauseFactor: 0,
     },
-    placement: { ...defaults.placement, moveBytesPerSecondMax: swarm.snapshotBytesPerSecondMax },
+    placement: {
+      ...defaults.placement,
+      moveBytesPerSecondMax: swarm.snapshotBytesPerSecondMax,
+      // Short where the run waits for balance. Automatic transfers then also happen between faults.
+      ...(swarm.clusterChangeEveryMs > 0 && { evenLeadersAfterMs: 2000 }),
+    },
     scrub: {
       everyMs: swarm.scrubEveryMs,
       bytesPerSecondMax: swarm.scrubBytesPerSecondMax,

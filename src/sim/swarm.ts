@@ -3,6 +3,7 @@
  * out some kinds of fault and has others often (swarm testing: Groce et al., "Swarm Testing", 2012), so that faults meet in more
  * ways than with one average mix. All of it stays within what the store promises to bear: a violation is always a bug.
  */
+import { bucketBytes } from '../storage/header-cache.ts';
 import type { DiskFaults } from './disk.ts';
 import type { LinkQuality } from './network.ts';
 import type { Random } from './random.ts';
@@ -81,6 +82,8 @@ export interface Swarm {
   readonly lowDiskEveryMs: number;
   /** Whether there are clients that watch changes: they keep groups from falling silent. */
   readonly watched: boolean;
+  /** Mostly too small for the workload's keys, so that headers are evicted and read from the database again. */
+  readonly headerCacheBytes: number;
   /** Of the operations: how many of them are or have what. */
   readonly data: DataShares;
   readonly seconds: number;
@@ -161,6 +164,8 @@ export function drawSwarm(random: Random, overrides: Partial<Swarm> = {}): Swarm
     ...drawScrub(random, elastic),
     lowDiskEveryMs: random.chance(0.2) ? random.magnitude(2000, 20_000) : 0,
     watched: random.chance(0.4),
+    // A bucket holds 16 keys and has one byte of overhead.
+    headerCacheBytes: random.pick([1, 1, 2, 3, 72]) * (bucketBytes + 1),
     ...overrides,
   };
   return bearsDamage(swarm) ? swarm : { ...swarm, faults: swarm.faults.filter((kind) => kind !== 'damage') };
