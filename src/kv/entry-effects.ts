@@ -75,9 +75,9 @@ export class EntryEffects {
     return expired && original?.revision === version.revision && original.incarnation === version.incarnation;
   }
 
-  remembered(name: RequestName): RememberedResult | undefined {
+  remembered(name: RequestName, expectedAt?: number): RememberedResult | undefined {
     const text = nameOf(name);
-    return this.#names?.has(text) === true ? this.#names.get(text) : this.#reader.remembered(name);
+    return this.#names?.has(text) === true ? this.#names.get(text) : this.#reader.remembered(name, expectedAt);
   }
 
   remember(name: RequestName, remembered: RememberedResult): void {
@@ -86,7 +86,7 @@ export class EntryEffects {
   }
 
   forget(name: RequestName, at: number): boolean {
-    if (this.remembered(name)?.at !== at) return false;
+    if (this.remembered(name, at)?.at !== at) return false;
     this.#changeName(name, undefined, { type: 'forget', name, at });
     this.#remembered -= 1;
     return true;

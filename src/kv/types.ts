@@ -88,7 +88,8 @@ export interface StateReader {
   get(key: Uint8Array): ValueRecord | undefined;
   /** Far cheaper than `get` for keys used lately. */
   header(key: Uint8Array): RecordHeader | undefined;
-  remembered(name: RequestName): RememberedResult | undefined;
+  /** `expectedAt` does not change the result. Finding a record of that log time is cheaper. */
+  remembered(name: RequestName, expectedAt?: number): RememberedResult | undefined;
 }
 
 /** `expiresBefore`: when the record that gives way was due, 0 for never: the index of due times loses that entry. */

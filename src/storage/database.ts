@@ -12,16 +12,16 @@ export interface Database extends DatabaseReader {
 export interface StateDatabase extends Database {
   /** Of this moment: what is written later does not show. To be closed. */
   snapshot(): DatabaseSnapshot;
+  /** A faster `get` for a caller that knows which version it must find, and checks that. */
+  getUnverified?(key: Buffer): Buffer | undefined;
 }
 
 export interface DatabaseReader {
-  /** The newest value that a completed batch wrote. The caller owns what it gets. Believed behind `expectWhole`, or where the caller knows better. */
-  get(key: Buffer): Buffer | undefined;
   /**
-   * For after a read: throws a StorageDamage unless all files that can hold a record with from <= key <= to are as they were written. A
-   * scan that comes to its end has done so.
+   * The newest value that a completed batch wrote. The caller owns the result. Gets and scans throw a StorageDamage
+   * rather than miss a record or return an older version because a file is corrupt.
    */
-  expectWhole(from: Buffer, to: Buffer): void;
+  get(key: Buffer): Buffer | undefined;
   /** Records with from <= key <= to, in key order, or against it, as they are when it begins. */
   scan(range: ScanRange): AsyncIterable<DatabaseRecord>;
   /** The same in pieces, for whoever reads many: to wait for each record by itself costs more than to read it. */

@@ -176,20 +176,23 @@ export class GroupState implements StateReader {
     if (kept !== undefined) return kept;
     const staged = this.#overlay?.get(overlayKey(key));
     if (staged !== undefined) return staged.record;
-    const found = known === undefined ? this.#stored(key) : this.#readValue(valueKey(this.partition, this.#area, key));
+    const found = known === undefined ? this.#stored(key) : this.#storedAs(key, known);
     if (known === undefined) this.#headers.put(this.#group, key, headerOf(found));
-    else this.#expectKnown(known, found);
     if (found !== undefined) this.#values.put(this.#group, key, found);
     return found;
   }
 
   /**
-   * A table of LevelDB's that was damaged makes a key vanish, or brings back the version below it, whose checksum is good: where the newest
-   * header is known, that is seen.
+   * Reads a key whose newest header is known. Its table blocks need no verification: the record's checksum covers its
+   * content, and the header reveals a missing record or an older version.
    */
-  #expectKnown(known: Known, found: ValueRecord | undefined): void {
+  #storedAs(key: Uint8Array, known: Known): ValueRecord | undefined {
+    const database = this.#database;
+    const stored = valueKey(this.partition, this.#area, key);
+    const value = database.getUnverified === undefined ? database.get(stored) : database.getUnverified(stored);
+    const found = value === undefined ? undefined : decodeValue(stored, value);
     const newest = known === 'absent' ? undefined : known;
-    if (newest?.revision === found?.revision) return;
+    if (newest?.revision === found?.revision && newest?.expiresAt === found?.expiresAt) return found;
     const [is, was] = [found, newest].map((one) => (one === undefined ? 'absent' : `of revision ${one.revision}`));
     throw new StorageDamage(
       `partition ${this.partition}: a value read is ${is}, and the newest written is ${was}`,
@@ -216,9 +219,6 @@ export class GroupState implements StateReader {
     const range = { from: valueKey(partition, area, noBytes), to: areaEnd(partition, area) };
     for await (const piece of this.#database.scanPieces(range)) {
       if (this.#group !== group) return;
-      const [first, last] = [piece[0], piece.at(-1)];
-      // What was found is used from here on, and not only when the scan has come to its end.
-      if (first !== undefined && last !== undefined) this.#database.expectWhole(first[0], last[0]);
       for (const [key, value] of piece) {
         const known = headerOf(decodeValue(key, value));
         if (!this.#headers.learn(group, key.subarray(areaPrefixBytes), known)) return;
@@ -233,13 +233,16 @@ export class GroupState implements StateReader {
     return this.#kept?.get(index);
   }
 
-  remembered(name: RequestName): RememberedResult | undefined {
+  remembered(name: RequestName, expectedAt?: number): RememberedResult | undefined {
     const staged = this.#rememberedOverlay?.get(overlayKey(name));
     if (staged !== undefined) return staged.record;
     if (this.#remembered === 0) return undefined;
     const stored = spaceKey(this.partition, this.#area, Space.remembered, name);
+    // Every record is read when it expires. The very version that the sweep names needs no block verification.
+    const unverified = expectedAt === undefined ? undefined : this.#database.getUnverified?.(stored);
+    const found = unverified && decodeRemembered(stored, unverified);
+    if (found !== undefined && found.at === expectedAt) return found;
     const value = this.#database.get(stored);
-    this.#database.expectWhole(stored, stored);
     return value === undefined ? undefined : decodeRemembered(stored, value);
   }
 
@@ -274,7 +277,7 @@ export class GroupState implements StateReader {
       ...this.#spaceOf(Space.rememberedAt),
       decode: decodeRememberedAt,
       placeOf: (one) => one,
-      isLive: ({ name, at }) => this.remembered(name)?.at === at,
+      isLive: ({ name, at }) => this.remembered(name, at)?.at === at,
       staged: () => this.#stagedResults(),
     };
     return readTimeOrder(order, range);
@@ -298,15 +301,8 @@ export class GroupState implements StateReader {
     }
   }
 
-  /** Of a key of which nothing is known here: it is the newest only if no table that could hold it was damaged. */
   #stored(key: Uint8Array): ValueRecord | undefined {
     const stored = valueKey(this.partition, this.#area, key);
-    const found = this.#readValue(stored);
-    this.#database.expectWhole(stored, stored);
-    return found;
-  }
-
-  #readValue(stored: Buffer): ValueRecord | undefined {
     const value = this.#database.get(stored);
     return value === undefined ? undefined : decodeValue(stored, value);
   }

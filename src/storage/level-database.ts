@@ -16,9 +16,11 @@ import {
 } from './database.ts';
 import { behindAllKeys } from './keys.ts';
 import { LiveTables } from './live-tables.ts';
+import { TableLinks } from './table-links.ts';
 
 /** LevelDB, and what it can do beyond what the storage needs of every database. */
 export interface LevelDatabase extends StateDatabase {
+  getUnverified(key: Buffer): Buffer | undefined;
   /**
    * Merges all tables that hold anything between two keys, so that nothing stays of what was deleted there. Only where little is written: LevelDB begins anew for each table that
    * is written meanwhile and spans the range, and merges nothing else until there is none.
@@ -30,18 +32,39 @@ export interface LevelDatabase extends StateDatabase {
   tablesWaiting(): number;
 }
 
-/** Opens a LevelDB, or makes it when `mayCreate`. Fails with a DataDirectoryError, or a StorageDamage when LevelDB itself finds its files wanting. */
-export async function openLevelDatabase(options: {
+export interface LevelDatabaseOptions {
   readonly directory: string;
   readonly config: StorageConfig;
   readonly mayCreate: boolean;
   readonly after: Clock['after'];
-  /** Told of a StorageDamage when tables were changed while they are in use, and nobody read them. */
+  /** Called once, when a table is found corrupt or cannot be verified. */
   readonly onFailure: (error: unknown) => void;
-}): Promise<LevelDatabase> {
-  const { directory, config } = options;
-  // Opening below a path that can't be made never returns, so that is found out before.
+  /** Called once if the file system has no hard links. */
+  readonly onLinksUnsupported?: (error: unknown) => void;
+}
+
+/** Opens a LevelDB, or creates it if `mayCreate`. Rejects with a DataDirectoryError or a StorageDamage. */
+export async function openLevelDatabase(options: LevelDatabaseOptions): Promise<LevelDatabase> {
+  const { directory, config, after, onFailure } = options;
+  // Opening below a path that cannot be created never returns, so that is checked first.
   prepareDirectory(directory);
+  const links = new TableLinks(directory, options.onLinksUnsupported);
+  let level: Opened['level'] | undefined;
+  try {
+    const recovered = await links.recover();
+    level = await openLevel(options);
+    const checkMs = config.tableCheckMs;
+    const tables = new LiveTables({ databaseDirectory: directory, links, recovered, checkMs, after, onFailure });
+    return databaseOf({ level, tables, links }, config);
+  } catch (error) {
+    await level?.close();
+    await links.close();
+    throw error;
+  }
+}
+
+async function openLevel(options: LevelDatabaseOptions): Promise<Opened['level']> {
+  const { directory, config } = options;
   if (!options.mayCreate && !fs.existsSync(path.join(directory, 'CURRENT'))) {
     throw new StorageDamage(`${directory} held a database and holds none now`);
   }
@@ -61,10 +84,14 @@ export async function openLevelDatabase(options: {
     const cause = error instanceof Error && error.cause instanceof Error ? error.cause.message : String(error);
     throw new StorageDamage(`LevelDB can't open ${directory}: ${cause}`, undefined, { cause: error });
   }
-  const tables = await watchedTables(level, options);
-  const opened: Opened = { level, tables };
+  return level;
+}
+
+function databaseOf(opened: Opened, config: StorageConfig): LevelDatabase {
+  const { level, tables, links } = opened;
   return {
     ...readerOf(opened),
+    getUnverified: (key) => believable(() => level.getSync(key)),
     batch: () => new LevelBatch(level, config.sync),
     snapshot: () => openSnapshot(opened),
     approximateBytes: (from, to) => level.approximateSize(from, to),
@@ -74,6 +101,7 @@ export async function openLevelDatabase(options: {
     close: async () => {
       await level.close();
       tables.close();
+      await links.close();
     },
   };
 }
@@ -90,42 +118,51 @@ async function mergeWaiting(level: Opened['level']): Promise<void> {
 interface Opened {
   readonly level: ClassicLevel<Buffer, Buffer>;
   readonly tables: LiveTables;
-}
-
-async function watchedTables(
-  level: Opened['level'],
-  { directory, config, after, onFailure }: Parameters<typeof openLevelDatabase>[0],
-): Promise<LiveTables> {
-  try {
-    return new LiveTables({ databaseDirectory: directory, checkMs: config.tableCheckMs, after, onFailure });
-  } catch (error) {
-    await level.close();
-    throw error;
-  }
+  readonly links: TableLinks;
 }
 
 function readerOf({ level, tables }: Opened, snapshot?: Snapshot): DatabaseReader {
   const options = snapshot ? { snapshot } : {};
-  const pieces = async function* (range: ScanRange): AsyncGenerator<readonly DatabaseRecord[]> {
-    const { limit = Infinity, reverse = false } = range;
-    let { from, to } = range;
-    let count = 0;
-    let last: Buffer | undefined;
-    for await (const piece of scanPieces(level, range, snapshot)) {
-      count += piece.length;
-      last = piece.at(-1)?.[0];
-      yield piece;
-    }
-    // What lies beyond the limit was not read.
-    if (count >= limit && last !== undefined) [from, to] = reverse ? [last, to] : [from, last];
-    tables.expectWhole(from, to);
-  };
+  const pieces = (range: ScanRange) => verified(scanPieces(level, range, snapshot), range, tables);
   return {
-    get: (key) => believable(() => level.getSync(key, options)),
-    expectWhole: (from, to) => tables.expectWhole(from, to),
+    get: (key) => {
+      const value = believable(() => level.getSync(key, options));
+      tables.verifyLookup(key, snapshot ? 'any' : 'newest');
+      return value;
+    },
     scan: (range) => flatten(pieces(range)),
     scanPieces: pieces,
   };
+}
+
+/**
+ * Holds records back until their blocks are verified. A verification costs at least one block of each level, so it
+ * covers as many records as the caller is expected to take, up to the read-ahead limit.
+ */
+async function* verified(
+  pieces: AsyncIterable<readonly DatabaseRecord[]>,
+  range: ScanRange,
+  tables: LiveTables,
+): AsyncGenerator<readonly DatabaseRecord[]> {
+  const { limit = Infinity, atOnce = Infinity, reverse = false } = range;
+  let rest = { from: range.from, to: range.to, reverse };
+  let held: (readonly DatabaseRecord[])[] = [];
+  let [heldBytes, heldRecords, records] = [0, 0, 0];
+  for await (const piece of pieces) {
+    held.push(piece);
+    for (const [key, value] of piece) heldBytes += key.length + value.length;
+    heldRecords += piece.length;
+    records += piece.length;
+    if (records < limit && heldRecords < atOnce && heldBytes < highWaterMarkBytes) continue;
+    const [last] = piece.at(-1) as DatabaseRecord;
+    await tables.verifyScan(reverse ? { ...rest, from: last } : { ...rest, to: last });
+    rest = reverse ? { ...rest, to: last } : { ...rest, from: last };
+    yield* held;
+    if (records >= limit) return;
+    [held, heldBytes, heldRecords] = [[], 0, 0];
+  }
+  await tables.verifyScan(rest);
+  yield* held;
 }
 
 function believable<T>(read: () => T): T {

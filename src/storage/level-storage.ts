@@ -3,6 +3,7 @@
  *
  *   log/           Raft's records, in files of our own
  *   state/         the state machines' records, in a LevelDB
+ *   state/links/   hard links to its tables, see `table-links.ts`
  *   HIGHWATER      the last batch of the log that anybody was told of
  *   boot.json      during which run of the system the tables were last found whole
  *   *.syncpoints   only when asked for, see `sync-points.ts`
@@ -28,6 +29,10 @@ import { checkTables, type CheckedTables } from './table-check.ts';
 import { TableTrust } from './table-trust.ts';
 import { maybeUpgradeLog } from './wal/upgrade.ts';
 import { openWriteAheadLog, type WriteAheadLog } from './wal/write-ahead-log.ts';
+
+const noHardLinks =
+  'cannot create hard links in the data directory, so a compaction may hide corruption; ' +
+  'use a file system with hard links, and run the node as the owner of its files';
 
 export interface LevelStorageOptions {
   /** The node's data directory; made when missing. */
@@ -86,7 +91,15 @@ export async function openLevelStorage(options: LevelStorageOptions): Promise<Le
       // LevelDB must not run a compaction over damaged tables: it would write the damage into new ones, or abort.
       const checked = await checkTables(stateDirectory, trust.before);
       const { onFailure } = options;
-      const state = await openLevelDatabase({ directory: stateDirectory, config, mayCreate, after, onFailure });
+      const onLinksUnsupported = (err: unknown): void => options.logger?.warn({ err, directory }, noHardLinks);
+      const state = await openLevelDatabase({
+        directory: stateDirectory,
+        config,
+        mayCreate,
+        after,
+        onFailure,
+        onLinksUnsupported,
+      });
       return { state: isOpen(state, stateDirectory), checked };
     };
     const [log, { state, checked }] = await allOrNone([openLog(), openState()]);

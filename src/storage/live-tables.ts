@@ -1,238 +1,250 @@
 /**
- * Whether the tables of an open database are what they were. LevelDB maps them and verifies nothing at a read: of a table that was cut within its
- * last page the rest reads as zeros, which to LevelDB is a block without a record. So keys are absent, or the versions below them
- * are back, and neither has anything wrong about it. Tables are written once, so any later change of length or of the time
- * of the last write is no doing of LevelDB's.
+ * Verifies the tables of an open LevelDB, in place of its options `verify_checksums` and `paranoid_checks`, which
+ * classic-level does not expose. Without them a flipped bit can hide a key or bring back an older version, and the
+ * checksums in our own records reveal neither.
  *
- * Safety: what a read found, or did not find, is believed only once the tables that could have held it were looked at, behind the
- * read. A merge drops what it can't see and gives what is left good checksums, so each table that was merged away is looked at
- * as well, by the handle that was kept of it, before anything is believed that was read after. (Only so many can be held open.) Each is looked at once in a
- * turn of the event loop: what happens to a file within that turn may be missed by that turn's reads.
+ * Safety: a result is used only after the blocks it came from have been verified, and they are verified after the
+ * read. Corruption stays in a file, so blocks that are intact then were intact during the read. The same holds for a
+ * compaction, whose inputs are verified after it (`table-links.ts`). Until then reads verify the inputs as well.
  *
- * What this can't see is rot below the file system, which leaves length and time as they were: the checksums of records find
- * it, and for what is absent the comparison of replicas and the next start. Nor a table that comes and goes between two looks.
+ * Not covered: a table that LevelDB adds to the manifest and deletes again before the event loop gets to link it.
  */
 import fs from 'node:fs';
 import type { Clock } from '../replica/ports.ts';
-import { StorageDamage } from './damage.ts';
-import { Manifest, tableName, type LiveTable } from './manifest.ts';
-import { tableProblem } from './table-check.ts';
+import { CompactionInputs } from './compaction-inputs.ts';
+import { Manifest, type LiveTable } from './manifest.ts';
+import { firstReaching, overlaps, scannedTables, sortedRuns, type SortedRun } from './sorted-runs.ts';
+import { finish, TableFile } from './table-file.ts';
+import { TableIndexCache, type ScannedRange, type Verification } from './table-index.ts';
+import type { TableLinks } from './table-links.ts';
 
-/** So many tables are looked at each time, whoever reads: 4 us each. */
-const looksAtOnce = 16;
-/** Of the files that the process may open: the others are for connections, and for what is written. */
+/** Tables whose attributes each periodic check reads, at 4 us each. */
+const tablesPerCheck = 16;
+/** The share of the process's descriptors that may be held on tables. */
 const heldShare = 1 / 4;
+/** Verified in one turn of the event loop: about half a millisecond. */
+const turnBytes = 1024 * 1024;
+/** Each turn verifies at least this share of the queued inputs, so a busy node keeps up with its compactions. */
+const backlogShare = 1 / 128;
 
-/** How long it takes until each of so many tables was looked at, whether anybody reads it or not. */
+/** How long the periodic check takes to visit every table. */
 export function lookRoundMs(tables: number, checkMs: number): number {
-  return Math.ceil(tables / looksAtOnce) * checkMs;
-}
-
-interface WatchedTable {
-  table: LiveTable;
-  /** Undefined where as many are held as may be: it is looked at by its name then, and no more once it was merged away. */
-  handle: number | undefined;
-  /** Of its last write, as it was when it was known to be whole, ms. */
-  modifiedMs: number;
-  lookedAtTurn: number;
+  return Math.ceil(tables / tablesPerCheck) * checkMs;
 }
 
 export interface LiveTablesOptions {
   readonly databaseDirectory: string;
+  readonly links: Pick<TableLinks, 'add' | 'release'>;
+  /** The tables from before the database was opened, which it may already have compacted. */
+  readonly recovered: readonly LiveTable[];
   readonly checkMs: number;
   readonly after: Clock['after'];
-  /** Told once of a StorageDamage that is found while nobody reads, or of why nothing can be looked at. */
+  /** Called once, with a StorageDamage or with the error that prevents verification. */
   readonly onFailure: (error: unknown) => void;
-  /** Tables that are held open. Left out: by what the process may open. */
+  /** The most descriptors to hold. Default: a share of the process's limit. */
   readonly heldMax?: number;
 }
 
 export class LiveTables {
   readonly #options: LiveTablesOptions;
   readonly #manifest: Manifest;
-  readonly #watched = new Map<number, WatchedTable>();
-  readonly #heldMax: number;
-  #held = 0;
-  /** By level; in the order of their keys, except in level 0, where they may overlap. */
-  #levels: readonly (readonly WatchedTable[])[] = [];
-  #turn = 0;
-  #turnEnds = false;
-  #next = 0;
+  readonly #live = new Map<number, TableFile>();
+  readonly #inputs = new CompactionInputs((file) => this.#release(file));
+  readonly #indexes = new TableIndexCache();
+  #runs: readonly SortedRun[] = [];
+  #manifestChanged = false;
+  #descriptorsLeft: number;
+  #nextChecked = 0;
+  #nextTurn: NodeJS.Immediate | undefined;
+  #cancelCheck: () => void = () => undefined;
+  #failure: { readonly error: unknown } | undefined;
+  #isReported = false;
   #closed = false;
-  #damage: StorageDamage | undefined;
-  #cancel: () => void = () => undefined;
 
-  /** Of a database that was just opened, its tables checked. Throws a StorageDamage. */
+  /** Call right after the database has opened. Throws a StorageDamage. */
   constructor(options: LiveTablesOptions) {
     this.#options = options;
-    this.#heldMax = options.heldMax ?? Math.floor(openFilesMax() * heldShare);
+    this.#descriptorsLeft = options.heldMax ?? Math.floor(openFilesMax() * heldShare);
     this.#manifest = new Manifest(options.databaseDirectory);
     try {
+      this.#manifest.watch(() => this.#inBackground(() => this.#follow()));
+      for (const table of options.recovered) this.#track(table);
       this.#follow();
     } catch (error) {
-      this.close();
+      this.#closeFiles();
       throw error;
     }
-    this.#plan();
+    this.#planCheck();
   }
 
-  /**
-   * Throws a StorageDamage unless all tables that can hold a key with from <= key <= to are whole, and whatever the keys, once any was found
-   * that is not. For after the read.
-   */
-  expectWhole(from: Buffer, to: Buffer): void {
-    if (this.#closed) return;
-    this.#finding(() => {
+  /** Whether LevelDB has kept compacted tables because an iterator was using them. */
+  get hasObsolete(): boolean {
+    return this.#inputs.hasPinned;
+  }
+
+  /** Call after a get. Throws a StorageDamage if its result may be wrong, or if any table was found corrupt before. */
+  verifyLookup(key: Buffer, version: 'newest' | 'any'): void {
+    this.#guarded(() => {
       this.#follow();
-      for (const [level, tables] of this.#levels.entries()) {
-        for (let at = level === 0 ? 0 : firstReaching(tables, from); at < tables.length; at += 1) {
-          const watched = tables[at] as WatchedTable;
-          if (watched.table.smallest.compare(to) > 0) {
-            if (level > 0) break;
-          } else if (watched.table.largest.compare(from) >= 0) this.#look(watched);
+      let mayBeStored = false;
+      for (const run of this.#runs) {
+        for (let at = firstReaching(run, key); at < run.length; at += 1) {
+          const file = run[at] as TableFile;
+          if (file.table.smallest.compare(key) > 0) break;
+          if (file.verifyLookup(key, version)) mayBeStored = true;
         }
       }
+      if (this.#inputs.unverifiedBytes === 0) return;
+      // A get cannot wait for whole inputs, so it verifies the blocks that the compaction read around its key.
+      const range = { from: key, to: key, reverse: true };
+      const inputs = this.#inputs.unverified().filter((file) => overlaps(file, range));
+      if (!mayBeStored && !inputs.some((file) => file.verifyLookup(key, version))) return;
+      for (const file of inputs) finish(file.verifyScan(range));
     });
   }
 
-  /** What was found stays: by then a merge may have taken it where nobody finds it again. */
-  #finding(look: () => void): void {
-    if (this.#damage !== undefined) throw this.#damage;
+  /** The same for a scan. A long range is verified over several turns of the event loop. */
+  async verifyScan(range: ScannedRange): Promise<void> {
+    const verification = this.#verifyScan(range);
+    while (!this.#guarded(() => advance(verification, turnBytes))) await new Promise(setImmediate);
+  }
+
+  /** Call after the database has closed. Verifies the inputs of its last compactions. */
+  close(): void {
+    if (this.#closed) return;
     try {
-      look();
+      if (this.#failure !== undefined) return;
+      this.#inBackground(() => {
+        this.#follow();
+        this.#inputs.collectDeleted();
+        finish(this.#inputs.verify());
+        for (const { table } of this.#inputs.all()) this.#options.links.release(table.number);
+      });
+    } finally {
+      this.#closeFiles();
+    }
+  }
+
+  *#verifyScan(range: ScannedRange): Verification {
+    this.#follow();
+    const runs = this.#runs;
+    yield* this.#inputs.verify();
+    // The scan's iterator may be older than a compaction.
+    for (const file of this.#inputs.all()) if (overlaps(file, range)) yield* file.verifyScan(range);
+    for (const run of runs) for (const file of scannedTables(run, range)) yield* file.verifyScan(range);
+  }
+
+  /** The first failure is final: a verification that was cut short must never count as passed. */
+  #guarded<Result>(work: () => Result): Result {
+    if (this.#failure !== undefined) throw this.#failure.error;
+    if (this.#closed) throw new Error('the database is closed');
+    try {
+      return work();
     } catch (error) {
-      if (error instanceof StorageDamage) this.#damage = error;
+      this.#failure = { error };
+      // Reports it even if the reader does not.
+      this.#planTurn();
       throw error;
     }
   }
 
-  close(): void {
-    if (this.#closed) return;
-    this.#closed = true;
-    this.#cancel();
-    for (const { handle } of this.#watched.values()) if (handle !== undefined) fs.closeSync(handle);
-    this.#watched.clear();
-    this.#levels = [];
-    this.#manifest.close();
+  #inBackground(work: () => void): void {
+    if (this.#closed || this.#isReported) return;
+    try {
+      this.#guarded(work);
+    } catch (error) {
+      this.#isReported = true;
+      this.#options.onFailure(error);
+    }
   }
 
-  #plan(): void {
-    const { after, checkMs, onFailure } = this.#options;
-    this.#cancel = after(checkMs, () => {
-      try {
-        this.#finding(() => this.#lookAround());
-        this.#plan();
-      } catch (error) {
-        onFailure(error);
-      }
+  #planTurn(): void {
+    this.#nextTurn ??= setImmediate(() => {
+      this.#nextTurn = undefined;
+      this.#inBackground(() => {
+        const bytes = Math.max(turnBytes, this.#inputs.unverifiedBytes * backlogShare);
+        if (!advance(this.#inputs.verify(), bytes)) this.#planTurn();
+      });
     });
   }
 
-  #lookAround(): void {
+  #planCheck(): void {
+    this.#cancelCheck = this.#options.after(this.#options.checkMs, () => this.#inBackground(() => this.#check()));
+  }
+
+  #check(): void {
     this.#follow();
-    const tables = this.#levels.flat();
-    for (let looks = Math.min(looksAtOnce, tables.length); looks > 0; looks -= 1) {
-      this.#next = (this.#next + 1) % tables.length;
-      this.#look(tables[this.#next] as WatchedTable);
+    const files = this.#runs.flat();
+    for (let left = Math.min(tablesPerCheck, files.length); left > 0; left -= 1) {
+      this.#nextChecked = (this.#nextChecked + 1) % files.length;
+      files[this.#nextChecked]?.checkAttributes();
     }
+    this.#inputs.collectDeleted();
+    if (this.#inputs.unverifiedBytes > 0) this.#planTurn();
+    this.#planCheck();
   }
 
+  /** Catches up with the manifest: links new tables and queues compacted ones. */
   #follow(): void {
-    let missing: LiveTable | undefined;
-    // Again, where a table was gone already: the manifest said so before it was removed.
-    while (this.#manifest.read()) missing = this.#takeOver();
-    if (missing !== undefined) throw damaged(missing, 'is missing');
+    if (!this.#manifest.read() && !this.#manifestChanged) return;
+    this.#manifestChanged = false;
+    const { tables, retired } = this.#manifest;
+    for (const table of [...retired.splice(0), ...tables.values()]) this.#track(table);
+    const compacted = [...this.#live.values()].filter(({ table }) => !tables.has(table.number));
+    for (const { table } of compacted) this.#live.delete(table.number);
+    this.#inputs.add(compacted);
+    this.#planTurn();
+    for (const file of compacted) file.checkAttributes();
+    this.#runs = sortedRuns(this.#live.values());
   }
 
-  /** Returns a table that should be there and is not. */
-  #takeOver(): LiveTable | undefined {
-    const live = this.#manifest.tables;
-    for (const watched of this.#watched.values()) if (!live.has(watched.table.number)) this.#retire(watched);
-    const missing = [...live.values()].filter((table) => !this.#watch(table));
-    const levels: WatchedTable[][] = [];
-    for (const watched of this.#watched.values()) (levels[watched.table.level] ??= []).push(watched);
-    const inOrder = ({ table: one }: WatchedTable, { table: other }: WatchedTable): number =>
-      one.smallest.compare(other.smallest);
-    this.#levels = Array.from(levels, (tables: WatchedTable[] | undefined) => (tables ?? []).sort(inOrder));
-    return missing[0];
-  }
-
-  /** False when there is no such file. */
-  #watch(table: LiveTable): boolean {
-    const watched = this.#watched.get(table.number);
-    if (watched !== undefined) {
-      watched.table = table;
-      return true;
-    }
-    const handle = this.#held < this.#heldMax ? openTable(table.file) : undefined;
-    const found = handle === 'missing' ? undefined : statOf(table, handle);
-    if (handle === 'missing' || found === undefined) return false;
-    if (handle !== undefined) this.#held += 1;
-    this.#watched.set(table.number, { table, handle, modifiedMs: found.mtimeMs, lookedAtTurn: -1 });
-    return true;
-  }
-
-  #retire({ table, handle, modifiedMs }: WatchedTable): void {
-    this.#watched.delete(table.number);
-    if (handle === undefined) return;
-    this.#held -= 1;
-    try {
-      expectUnchanged({ table, handle, modifiedMs }, fs.fstatSync(handle));
-    } finally {
-      letGo(handle);
-    }
-  }
-
-  #look(watched: WatchedTable): void {
-    if (watched.lookedAtTurn === this.#turn) return;
-    const { table, handle } = watched;
-    // Merged away during this very walk: it was looked at then, and its handle may be another table's by now.
-    if (this.#watched.get(table.number) !== watched) return;
-    const found = statOf(table, handle);
-    if (found === undefined || found.nlink === 0) {
-      // Merged away a moment ago, or removed by somebody else.
-      this.#follow();
-      if (this.#watched.get(table.number) === watched) throw damaged(table, 'is missing');
+  #track(table: LiveTable): void {
+    const known = this.#live.get(table.number);
+    if (known !== undefined) {
+      known.table = table;
       return;
     }
-    watched.modifiedMs = expectUnchanged(watched, found);
-    watched.lookedAtTurn = this.#turn;
-    this.#endTurn();
-  }
-
-  #endTurn(): void {
-    if (this.#turnEnds) return;
-    this.#turnEnds = true;
-    setImmediate(() => {
-      this.#turnEnds = false;
-      this.#turn += 1;
+    const file = new TableFile(table, {
+      link: this.#options.links.add(table),
+      mayHold: this.#descriptorsLeft > 0,
+      indexes: this.#indexes,
+      isLive: this.#isLive,
     });
+    if (file.isHeld) this.#descriptorsLeft -= 1;
+    this.#live.set(table.number, file);
+  }
+
+  readonly #isLive = (number: number): boolean => {
+    if (this.#manifest.tables.has(number) && this.#manifest.read()) this.#manifestChanged = true;
+    return this.#manifest.tables.has(number);
+  };
+
+  #release(file: TableFile): void {
+    if (file.isHeld) this.#descriptorsLeft += 1;
+    file.close();
+    this.#options.links.release(file.table.number);
+  }
+
+  #closeFiles(): void {
+    this.#closed = true;
+    this.#cancelCheck();
+    clearImmediate(this.#nextTurn);
+    for (const file of [...this.#live.values(), ...this.#inputs.all()]) file.close();
+    this.#manifest.close();
   }
 }
 
-/** Returns when it was written last. Whose time changed and nothing else is whole: somebody touched it. */
-function expectUnchanged(
-  { table, handle, modifiedMs }: Pick<WatchedTable, 'table' | 'handle' | 'modifiedMs'>,
-  { size, mtimeMs }: fs.Stats,
-): number {
-  if (size !== table.bytes) throw damaged(table, `has ${size} of ${table.bytes} bytes`);
-  if (mtimeMs === modifiedMs) return mtimeMs;
-  const problem = problemOf(table, handle);
-  if (problem !== undefined) throw damaged(table, `is corrupt: ${problem}`);
-  return mtimeMs;
+/** Verifies about `bytes` more. Returns whether the verification is complete. */
+function advance(verification: Verification, bytes: number): boolean {
+  for (let left = bytes; left > 0;) {
+    const step = verification.next();
+    if (step.done === true) return true;
+    left -= step.value;
+  }
+  return false;
 }
 
-/** Of a table that LevelDB removed: with its last handle the file's blocks are freed, which was seen to take up to 17 ms, and so is not for this thread. */
-function letGo(handle: number): void {
-  // It was only read, so nothing can be lost by a close that fails.
-  fs.close(handle, () => undefined);
-}
-
-function damaged({ number }: LiveTable, problem: string): StorageDamage {
-  return new StorageDamage(`table file ${tableName(number)} ${problem}; it was changed while it was in use`);
-}
-
-/** Node raises its limit as far as it may when it starts. Infinity where the system does not say. */
+/** Node raises its soft limit at startup. Infinity on platforms that do not report it. */
 function openFilesMax(): number {
   try {
     const [, soft] = /^Max open files +(\d+)/m.exec(fs.readFileSync('/proc/self/limits', 'latin1')) ?? [];
@@ -240,41 +252,4 @@ function openFilesMax(): number {
   } catch {
     return Infinity;
   }
-}
-
-function openTable(file: string): number | undefined | 'missing' {
-  try {
-    return fs.openSync(file, 'r');
-  } catch (error) {
-    const { code } = error as NodeJS.ErrnoException;
-    if (code === 'ENOENT') return 'missing';
-    if (code === 'EMFILE' || code === 'ENFILE') return undefined;
-    throw error;
-  }
-}
-
-/** Undefined when there is no such file. */
-function statOf({ file }: LiveTable, handle: number | undefined): fs.Stats | undefined {
-  return handle === undefined ? fs.statSync(file, { throwIfNoEntry: false }) : fs.fstatSync(handle);
-}
-
-function problemOf({ file, bytes }: LiveTable, handle: number | undefined): string | undefined {
-  if (handle !== undefined) return tableProblem(handle, bytes);
-  const opened = fs.openSync(file, 'r');
-  try {
-    return tableProblem(opened, bytes);
-  } finally {
-    fs.closeSync(opened);
-  }
-}
-
-/** The first of tables in order, none overlapping another, that does not end before `key`. */
-function firstReaching(tables: readonly WatchedTable[], key: Buffer): number {
-  let [low, high] = [0, tables.length];
-  while (low < high) {
-    const middle = (low + high) >> 1;
-    if ((tables[middle] as WatchedTable).table.largest.compare(key) < 0) low = middle + 1;
-    else high = middle;
-  }
-  return low;
 }

@@ -55,6 +55,8 @@ export function liveTables(databaseDirectory: string): readonly LiveTable[] {
 export class Manifest {
   /** By number, as of what was read last. */
   readonly tables = new Map<number, LiveTable>();
+  /** Tables that left a level, until the reader takes them. One that only moved is also in `tables`. */
+  readonly retired: LiveTable[] = [];
   readonly #directory: string;
   readonly #name: string;
   readonly #file: number;
@@ -62,6 +64,7 @@ export class Manifest {
   #taken = 0;
   #sizeRead = 0;
   #fragments: Buffer[] = [];
+  #watcher: fs.FSWatcher | undefined;
 
   /** Throws a StorageDamage when there is none. */
   constructor(databaseDirectory: string) {
@@ -93,7 +96,18 @@ export class Manifest {
     return true;
   }
 
+  /** Calls `onChange` when the file grows, where the platform allows. The caller must poll as well. */
+  watch(onChange: () => void): void {
+    try {
+      this.#watcher = fs.watch(path.join(this.#directory, this.#name), { persistent: false }, onChange);
+      this.#watcher.on('error', () => undefined);
+    } catch {
+      // Unsupported here, or the inotify limit is reached.
+    }
+  }
+
   close(): void {
+    this.#watcher?.close();
     fs.closeSync(this.#file);
   }
 
@@ -143,10 +157,14 @@ export class Manifest {
           edit.varint();
           edit.prefixed();
           break;
-        case EditTag.deletedFile:
+        case EditTag.deletedFile: {
           edit.varint();
-          this.tables.delete(edit.varint());
+          const table = this.tables.get(edit.varint());
+          if (table === undefined) break;
+          this.tables.delete(table.number);
+          this.retired.push(table);
           break;
+        }
         case EditTag.newFile: {
           const [level, number, bytes] = [edit.varint(), edit.varint(), edit.varint()];
           const [smallest, largest] = [userKey(edit.prefixed()), userKey(edit.prefixed())];

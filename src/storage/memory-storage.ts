@@ -144,11 +144,6 @@ class MemoryDatabase implements StateDatabase {
     return value === undefined ? undefined : Buffer.from(value);
   }
 
-  /** There are no files. */
-  expectWhole(): void {
-    return undefined;
-  }
-
   batch(): DatabaseBatch {
     const changes: [key: string, value: Buffer | undefined][] = [];
     return {
@@ -171,7 +166,6 @@ class MemoryDatabase implements StateDatabase {
     const copy = new Map(this.#records);
     return {
       get: (key) => copy.get(key.toString('latin1')),
-      expectWhole: () => undefined,
       scan: (range) => scanRecords(copy, range),
       scanPieces: (range) => inPieces(scanRecords(copy, range)),
       close: async () => copy.clear(),

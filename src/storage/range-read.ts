@@ -22,17 +22,6 @@ export interface RangeSource {
 }
 
 export async function readRange(source: RangeSource, range: ValueRange): Promise<ValuePage> {
-  const page = await readPage(source, range);
-  if (page.moreAfter === undefined) return page;
-  // The scan was broken off: what the page says nothing of need not be whole.
-  const { database, partition, area } = source;
-  const [from, to] = scanEnds(source, range);
-  const last = valueKey(partition, area, page.moreAfter);
-  database.expectWhole(range.reverse ? last : from, range.reverse ? to : last);
-  return page;
-}
-
-async function readPage(source: RangeSource, range: ValueRange): Promise<ValuePage> {
   const staged = stagedWithin(source.staged, range);
   const page = new Page(range);
   let next = 0;

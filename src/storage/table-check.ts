@@ -12,27 +12,20 @@
 import fs from 'node:fs';
 import { allOrNone } from './all-or-none.ts';
 import { readFailure, StorageDamage } from './damage.ts';
-import { checksumOf, FieldReader, unmask } from './level-format.ts';
 import { liveTables, tableName, type LiveTable } from './manifest.ts';
-import { uncompressSnappy } from './snappy.ts';
-
-const blockTrailerBytes = 5;
-const footerBytes = 48;
-const tableMagic = Buffer.from('57fb808b247547db', 'hex');
-
-interface BlockHandle {
-  readonly offset: number;
-  readonly size: number;
-}
-
-/** Bytes of a file: from <= position < to. */
-interface Piece {
-  readonly from: number;
-  readonly to: number;
-}
+import {
+  blockTrailerBytes,
+  checkBlock,
+  extentOf,
+  footerBytes,
+  parseFooter,
+  parseIndex,
+  type BlockHandle,
+  type Extent,
+} from './table-format.ts';
 
 /** What to read next; goes on with it, and ends with what is wrong, or undefined. The bytes handed over are not looked at again later. */
-type Check = Generator<Piece, string | undefined, Buffer>;
+type Check = Generator<Extent, string | undefined, Buffer>;
 
 /**
  * So many tables are read side by side: while a piece is checked on this thread, others are on their way from the disk, and the rest of the
@@ -63,14 +56,14 @@ export async function checkTables(
   const trusted: LiveTable[] = [];
   const waiting = tables.values();
   const checkEach = async (): Promise<void> => {
-    const memory = new PieceMemory();
+    const memory = new ReadBuffer();
     for (const table of waiting) {
       if (!fs.existsSync(table.file)) throw new StorageDamage(`table file ${tableName(table.number)} is missing`);
       const handle = await fs.promises.open(table.file);
       try {
-        const { size, ctimeMs } = await handle.stat();
+        const { size, mtimeMs } = await handle.stat();
         if (size !== table.bytes) throw damaged(table, `has ${size} of ${table.bytes} bytes`);
-        if (ctimeMs < trustedBeforeMs) trusted.push(table);
+        if (mtimeMs < trustedBeforeMs) trusted.push(table);
         else await expectSound(handle, table, memory);
       } finally {
         await handle.close();
@@ -83,11 +76,11 @@ export async function checkTables(
 }
 
 /**
- * Checks tables that are in use, one after the other, and waits for `mayGoOn` between two pieces. Fails with a StorageDamage. What LevelDB has removed meanwhile
- * is passed over: its merge took it for whole, as one takes what rots while the node runs. Resolves to whether it has checked all others.
+ * Verifies tables that are in use and awaits `mayGoOn` between reads. Rejects with a StorageDamage. Skips tables that
+ * were compacted meanwhile, which `live-tables.ts` verifies. Resolves to whether it verified all others.
  */
 export async function checkLater(tables: readonly LiveTable[], mayGoOn: () => Promise<boolean>): Promise<boolean> {
-  const memory = new PieceMemory();
+  const memory = new ReadBuffer();
   let all = true;
   for (const table of tables) {
     const handle = await openInUse(table.file);
@@ -119,8 +112,8 @@ async function openInUse(file: string): Promise<fs.promises.FileHandle | 'remove
 /** False when it was to go on no more before it came to the table's end. */
 async function expectSound(
   handle: fs.promises.FileHandle,
-  table: LiveTable,
-  memory: PieceMemory,
+  table: Pick<LiveTable, 'number' | 'bytes'>,
+  memory: ReadBuffer,
   mayGoOn?: () => Promise<boolean>,
 ): Promise<boolean> {
   const check = checkTable(table.bytes);
@@ -143,32 +136,25 @@ async function expectSound(
   return true;
 }
 
-function damaged({ number }: LiveTable, problem: string): StorageDamage {
+function damaged({ number }: Pick<LiveTable, 'number'>, problem: string): StorageDamage {
   return new StorageDamage(`table file ${tableName(number)} ${problem}`);
 }
 
-/** The same for one table that is open, without waiting: what is wrong with it; undefined when each of its blocks is as it was written. */
-export function tableProblem(handle: number, bytes: number): string | undefined {
-  const memory = new PieceMemory();
-  const check = checkTable(bytes);
-  let step = check.next();
-  while (step.done !== true) {
-    const piece = memory.of(step.value);
-    for (let filled = 0; filled < piece.length;) {
-      const bytesRead = fs.readSync(handle, piece, filled, piece.length - filled, step.value.from + filled);
-      if (bytesRead === 0) return 'it was cut while it was read';
-      filled += bytesRead;
-    }
-    step = check.next(piece);
+/** Verifies a table that the manifest no longer lists. Rejects with a StorageDamage. */
+export async function checkTableFile({ number, file }: Pick<LiveTable, 'number' | 'file'>): Promise<void> {
+  const handle = await fs.promises.open(file);
+  try {
+    await expectSound(handle, { number, bytes: (await handle.stat()).size }, new ReadBuffer());
+  } finally {
+    await handle.close();
   }
-  return step.value;
 }
 
-/** One memory for all pieces. */
-class PieceMemory {
+/** A buffer that is reused for every read. */
+export class ReadBuffer {
   #bytes = Buffer.alloc(0);
 
-  of({ from, to }: Piece): Buffer {
+  of({ from, to }: Extent): Buffer {
     // A block that holds a large value is larger.
     if (this.#bytes.length < to - from)
       this.#bytes = Buffer.allocUnsafeSlow(Math.max(to - from, 2 * this.#bytes.length));
@@ -176,28 +162,24 @@ class PieceMemory {
   }
 }
 
-function* checkTable(bytes: number): Check {
+/** Verifies every block of a table of this size. The caller does the reading. */
+export function* checkTable(bytes: number): Check {
   if (bytes < footerBytes) return 'its footer is damaged';
   const footer = yield { from: bytes - footerBytes, to: bytes };
-  if (!footer.subarray(-tableMagic.length).equals(tableMagic)) return 'its footer is damaged';
   try {
-    const fields = new FieldReader(footer.subarray(0, -tableMagic.length));
-    const ends = [readHandle(fields), readHandle(fields)];
-    // Until the magic number the footer is padded with zeros; what is not zero was turned.
-    if (fields.rest().some((byte) => byte !== 0)) return 'its footer is damaged';
-    // The meta index, and the index of all blocks.
+    const ends = parseFooter(footer);
     const handles: BlockHandle[] = [];
     for (const end of ends) {
-      const block = yield within(end, bytes);
+      const block = yield extentOf(end, bytes);
       checkBlock(block, end.offset, end);
-      handles.push(...handlesIn(contentOf(block)));
+      for (const handle of parseIndex(block)) handles.push(handle);
     }
     for (let at = 0; at < handles.length;) {
       const first = at;
-      const { from, to } = within(handles[at] as BlockHandle, bytes);
+      const { from, to } = extentOf(handles[at] as BlockHandle, bytes);
       let end = to;
       for (at += 1; at < handles.length; at += 1) {
-        const next = within(handles[at] as BlockHandle, bytes);
+        const next = extentOf(handles[at] as BlockHandle, bytes);
         if (next.from !== end || next.to - from > pieceBytes) break;
         end = next.to;
       }
@@ -210,47 +192,4 @@ function* checkTable(bytes: number): Check {
     if (error instanceof RangeError) return error.message;
     throw error;
   }
-}
-
-/** A block with its trailer. Throws a RangeError where the file has no room for it. */
-function within({ offset, size }: BlockHandle, bytes: number): Piece {
-  const to = offset + size + blockTrailerBytes;
-  if (to > bytes - footerBytes) throw new RangeError(`block at ${offset} reaches beyond the end`);
-  return { from: offset, to };
-}
-
-/** `piece` begins at `from`. Throws a RangeError where the block does not match its checksum. */
-function checkBlock(piece: Buffer, from: number, { offset, size }: BlockHandle): void {
-  const end = offset - from + size + 1;
-  if (checksumOf(piece, offset - from, end) !== unmask(piece.readUInt32LE(end))) {
-    throw new RangeError(`block at ${offset} does not match its checksum`);
-  }
-}
-
-/** Of a block with its trailer. */
-function contentOf(block: Buffer): Buffer {
-  const size = block.length - blockTrailerBytes;
-  const content = block.subarray(0, size);
-  return block[size] === 1 ? uncompressSnappy(content) : content;
-}
-
-/** The values of an index block: prefix-compressed keys, each with the handle of a block. */
-function handlesIn(block: Buffer): BlockHandle[] {
-  const restarts = block.readUInt32LE(block.length - 4);
-  const entries = new FieldReader(block.subarray(0, block.length - 4 - 4 * restarts));
-  const handles: BlockHandle[] = [];
-  while (!entries.atEnd()) {
-    entries.varint();
-    const keyBytes = entries.varint();
-    const valueBytes = entries.varint();
-    entries.skip(keyBytes);
-    const end = entries.offset + valueBytes;
-    handles.push(readHandle(entries));
-    if (entries.offset !== end) throw new RangeError('an index entry is not as long as it says');
-  }
-  return handles;
-}
-
-function readHandle(reader: FieldReader): BlockHandle {
-  return { offset: reader.varint(), size: reader.varint() };
 }

@@ -8,8 +8,10 @@
  *
  * **Safety**: a table is trusted when both hold.
  * - The system has not been started anew since all tables were checked, by the last run of the node. So what was written since is what the kernel has.
- * - The kernel's change time of its file, which nobody can set, lies before the node last lived, by more than it takes `live-tables.ts` to look at all of them: what was changed
- *   earlier was noticed, and the directory is in doubt. (Where the system's clock was set back in between, a change may seem older than it is: that is left to the check behind the start.)
+ * - Its modification time precedes the node's last activity by more than one round of the periodic check in
+ *   `live-tables.ts`, which would have noticed an earlier write. (The change time is of no use: linking sets it.)
+ *
+ * Trusting a corrupt table only delays its detection. Reads and compactions are verified in any case.
  */
 import fs from 'node:fs';
 import path from 'node:path';

@@ -58,7 +58,7 @@ async function oneTable(): Promise<string> {
   await database.mergeRange(first, last);
   const tables = liveTables(directory);
   expect(tables).toHaveLength(1);
-  database.expectWhole(first, last);
+  get(first);
   await new Promise(setImmediate);
   return present(tables[0]).file;
 }
@@ -77,9 +77,7 @@ async function all<Item>(items: AsyncIterable<Item>): Promise<Item[]> {
 
 /** As storage reads what it knows nothing of. */
 function get(key: Buffer): Buffer | undefined {
-  const value = database.get(key);
-  database.expectWhole(key, key);
-  return value;
+  return database.get(key);
 }
 
 test('undisturbed, what is there is found and what is not there is absent', async () => {
@@ -93,7 +91,7 @@ describe('a table cut within its last page', () => {
     const table = await oneTable();
     expect(database.get(keyOf(keys - 1))).toBeDefined();
     cutWithinLastPage(table);
-    const absent = [...Array(keys).keys()].filter((number) => database.get(keyOf(number)) === undefined);
+    const absent = [...Array(keys).keys()].filter((number) => database.getUnverified(keyOf(number)) === undefined);
     expect(absent.length, 'what this is about').toBeGreaterThan(0);
     for (const number of absent) {
       expect(() => get(keyOf(number))).toThrow(
@@ -138,6 +136,8 @@ test('no more tables are held open than may be, and the others are looked at all
   const opened = vi.spyOn(fs, 'openSync');
   const options = {
     databaseDirectory: directory,
+    links: { add: () => undefined, release: () => undefined },
+    recovered: [],
     checkMs: 3_600_000,
     after: () => () => undefined,
     onFailure: () => undefined,
@@ -147,7 +147,7 @@ test('no more tables are held open than may be, and the others are looked at all
     expect(opened.mock.calls.filter(([file]) => file === table)).toHaveLength(1);
     cutWithinLastPage(table);
     for (const tables of [holding, holdingNone])
-      expect(() => tables?.expectWhole(first, last)).toThrow(/has \d+ of \d+ bytes/);
+      expect(() => tables?.verifyLookup(first, 'newest')).toThrow(/has \d+ of \d+ bytes/);
   } finally {
     opened.mockRestore();
     for (const tables of [holding, holdingNone]) tables?.close();
@@ -165,8 +165,6 @@ test('a table that was only touched is whole', async () => {
   expect(get(keyOf(7))).toBeDefined();
   expect(get(keyOf(7))).toBeDefined();
   cutWithinLastPage(table);
-  expect(() => get(keyOf(7))).not.toThrow();
-  await new Promise(setImmediate);
   expect(() => get(keyOf(7))).toThrow(StorageDamage);
 });
 
@@ -201,19 +199,18 @@ test('tables that are merged away while they are being looked at are not taken f
   expect(before).toHaveLength(2);
   await write([0, 5_000_000], Buffer.alloc(200, 'newer'));
   await new Promise(setImmediate);
-  const { fstatSync } = fs;
+  const { statSync } = fs;
   let merged: Promise<void> | undefined;
-  const spy = vi.spyOn(fs, 'fstatSync').mockImplementation((handle: number) => {
-    const { size } = fstatSync(handle);
-    if (merged === undefined && size === present(before[0]).bytes) {
+  const spy = vi.spyOn(fs, 'statSync').mockImplementation((name, options) => {
+    if (merged === undefined && name === present(before[0]).file) {
       merged = database.mergeRange(first, last);
       // LevelDB merges on a thread of its own.
       while (before.some(({ file }) => fs.existsSync(file)));
     }
-    return fstatSync(handle);
+    return statSync(name, options);
   });
   try {
-    expect(() => database.expectWhole(first, last)).not.toThrow();
+    expect(() => [first, keyOf(5_000_000)].map(get)).not.toThrow();
   } finally {
     spy.mockRestore();
   }

@@ -17,7 +17,7 @@ beforeEach(async () => {
   directory = fs.mkdtempSync(path.join(os.tmpdir(), 'flotilla-trust-'));
   const storage = await open(directory, { stateFlushDelayMs: 0 });
   await append(storage, logWrite(p1, { hardState: hardState(1), entries: entries(1, 1, 1) }));
-  const values = Array.from({ length: 200 }, (_, number) => put(`key ${number}`, 'x'.repeat(500)));
+  const values = Array.from({ length: 400 }, (_, number) => put(`key ${number}`, 'x'.repeat(500)));
   storage.stageState(p1, values, machineState(1));
   await settled(storage);
   await storage.close();
@@ -40,12 +40,12 @@ function bootFile(): string {
   return path.join(directory, 'boot.json');
 }
 
-/** In the middle of a value. */
+/** In the middle of a value, in a block that opening the storage does not read. */
 function damageTable(): void {
   const state = path.join(directory, 'state');
   const table = path.join(state, present(fs.readdirSync(state).find((name) => name.endsWith('.ldb'))));
   const content = fs.readFileSync(table);
-  content[20_000] = present(content[20_000]) ^ 1;
+  content[80_000] = present(content[80_000]) ^ 1;
   fs.writeFileSync(table, content);
 }
 

@@ -21,10 +21,6 @@ export class TombstoneDatabase implements Database {
     return this.#records.get(key.toString('latin1'));
   }
 
-  expectWhole(): void {
-    return undefined;
-  }
-
   batch(): DatabaseBatch {
     const changes: [string, Buffer | undefined][] = [];
     return {

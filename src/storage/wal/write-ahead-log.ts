@@ -118,11 +118,6 @@ export class WriteAheadLog implements Database {
     return place && this.#segments.get(place.segment)?.read(place.at, place.bytes);
   }
 
-  /** What is not in memory is not there, whatever the files hold; and what is read ends where it should. */
-  expectWhole(): void {
-    return undefined;
-  }
-
   async *scan(range: ScanRange): AsyncGenerator<DatabaseRecord> {
     for await (const piece of this.scanPieces(range)) yield* piece;
   }
