@@ -4,6 +4,7 @@
  */
 import { readU32, readU64 } from '../../bytes.ts';
 import type { PartitionId } from '../../replica/ports.ts';
+import { lowest } from '../binary-search.ts';
 import { indexKey, indexKeyBytes, keyPrefixBytes, writeKeyPrefix, type RecordKind } from '../keys.ts';
 import { recordHeaderBytes } from './frames.ts';
 import { IndexRun, type Place } from './index-run.ts';
@@ -20,11 +21,19 @@ export interface Records {
   readonly to: number;
 }
 
+/** A single record under its key, or a run under its key prefix. No other key sorts between two keys of a run. */
+interface KeyGroup {
+  readonly key: Buffer;
+  readonly run?: IndexRun;
+}
+
 export class RecordIndex {
   /** By partition and kind, as one number that sorts as their bytes do. */
   readonly #runs = new Map<number, IndexRun>();
   /** By keys as latin1, which sorts as their bytes do. */
   readonly #single = new Map<string, Place>();
+  /** Built on demand and dropped by any write. Ranges are read during recovery, when nothing is written. */
+  #sorted: readonly KeyGroup[] | undefined;
   readonly #onAlive: (segment: number, bytes: number) => void;
 
   /** `onAlive` hears by how many bytes what is alive of a segment grows, or shrinks: then they are negative. */
@@ -34,6 +43,7 @@ export class RecordIndex {
 
   /** These take the place of earlier records under their keys. */
   apply(bytes: Buffer, { segment, from, to }: Records): void {
+    this.#sorted = undefined;
     let written = 0;
     for (let at = from; at < to;) {
       const keyAt = at + recordHeaderBytes;
@@ -57,7 +67,7 @@ export class RecordIndex {
   /** Of all records with from <= key <= to. */
   bytes(range: KeyRange): number {
     let sum = 0;
-    for (const { key, run } of this.#groups(range)) {
+    for (const { key, run } of this.#groups(range, false)) {
       if (run === undefined) sum += this.#single.get(key.toString('latin1'))?.bytes ?? 0;
       else {
         const [begin, end] = within(key, run, range);
@@ -69,20 +79,28 @@ export class RecordIndex {
 
   /** Keys of records with from <= key <= to, in ascending order or against it. */
   *keys(range: KeyRange, backwards: boolean): Generator<Buffer> {
-    const groups = this.#groups(range);
-    if (backwards) groups.reverse();
-    for (const { key, run } of groups) {
+    for (const { key, run } of this.#groups(range, backwards)) {
       if (run === undefined) yield key;
       else yield* keysOfRun(key, run, range, backwards);
     }
   }
 
-  /** Single records by their keys, and runs by what their keys begin with: no key of another lies between two of a run. */
-  #groups({ from, to }: KeyRange): { readonly key: Buffer; readonly run?: IndexRun }[] {
-    const isWithin = ({ key }: { readonly key: Buffer }): boolean => key.compare(from) >= 0 && key.compare(to) <= 0;
+  /** The groups that may have a key in the range. */
+  *#groups({ from, to }: KeyRange, backwards: boolean): Generator<KeyGroup> {
+    const sorted = (this.#sorted ??= this.#sort());
+    const prefix = from.subarray(0, keyPrefixBytes);
+    const begin = lowest(0, sorted.length, (at) => (sorted[at] as KeyGroup).key.compare(prefix) >= 0);
+    const end = lowest(begin, sorted.length, (at) => (sorted[at] as KeyGroup).key.compare(to) > 0);
+    for (let step = 0; step < end - begin; step += 1) {
+      const group = sorted[backwards ? end - 1 - step : begin + step] as KeyGroup;
+      if (group.run !== undefined || group.key.compare(from) >= 0) yield group;
+    }
+  }
+
+  #sort(): readonly KeyGroup[] {
     const single = [...this.#single.keys()].map((key) => ({ key: Buffer.from(key, 'latin1') }));
     const runs = [...this.#runs].map(([id, run]) => ({ key: prefixOf(id), run }));
-    return [...single.filter(isWithin), ...runs].toSorted((one, other) => one.key.compare(other.key));
+    return [...single, ...runs].sort((one, other) => one.key.compare(other.key));
   }
 
   #setNumbered(bytes: Buffer, keyAt: number, place: Place | undefined): void {
@@ -144,15 +162,4 @@ function within(
 ): [begin: number, end: number] {
   const begin = lowest(first, last + 1, (index) => keyOf(prefix, index).compare(from) >= 0);
   return [begin, lowest(begin, last + 1, (index) => keyOf(prefix, index).compare(to) > 0)];
-}
-
-/** The lowest number from `low` on that `holds`, or `high`: it holds for all above one for which it does. */
-function lowest(low: number, high: number, holds: (value: number) => boolean): number {
-  let [from, to] = [low, high];
-  while (from < to) {
-    const middle = Math.floor((from + to) / 2);
-    if (holds(middle)) to = middle;
-    else from = middle + 1;
-  }
-  return from;
 }
