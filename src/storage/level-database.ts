@@ -28,6 +28,8 @@ export interface LevelDatabase extends StateDatabase {
   mergeRange(from: Buffer, to: Buffer): Promise<void>;
   /** Merges the tables that wait now, and none that come while it does. */
   mergeWaiting(): Promise<void>;
+  /** Deletes compacted tables that an iterator had kept. LevelDB itself does so only at its next compaction. */
+  deleteObsolete(): Promise<void>;
   /** Tables that were written from memtables and not merged into others yet. */
   tablesWaiting(): number;
 }
@@ -91,12 +93,15 @@ function databaseOf(opened: Opened, config: StorageConfig): LevelDatabase {
   const { level, tables, links } = opened;
   return {
     ...readerOf(opened),
-    getUnverified: (key) => believable(() => level.getSync(key)),
+    getUnverified: (key) => lookUp(opened, key, noOptions),
     batch: () => new LevelBatch(level, config.sync),
     snapshot: () => openSnapshot(opened),
     approximateBytes: (from, to) => level.approximateSize(from, to),
     mergeRange: (from, to) => level.compactRange(from, to),
     mergeWaiting: () => mergeWaiting(level),
+    deleteObsolete: async () => {
+      if (tables.hasObsolete) await level.compactRange(behindAllKeys, behindAllKeys);
+    },
     tablesWaiting: () => Number(level.getProperty('leveldb.num-files-at-level0')),
     close: async () => {
       await level.close();
@@ -121,12 +126,15 @@ interface Opened {
   readonly links: TableLinks;
 }
 
-function readerOf({ level, tables }: Opened, snapshot?: Snapshot): DatabaseReader {
-  const options = snapshot ? { snapshot } : {};
+const noOptions = {};
+
+function readerOf(opened: Opened, snapshot?: Snapshot): DatabaseReader {
+  const { level, tables } = opened;
+  const options = snapshot ? { snapshot } : noOptions;
   const pieces = (range: ScanRange) => verified(scanPieces(level, range, snapshot), range, tables);
   return {
     get: (key) => {
-      const value = believable(() => level.getSync(key, options));
+      const value = lookUp(opened, key, options);
       tables.verifyLookup(key, snapshot ? 'any' : 'newest');
       return value;
     },
@@ -148,29 +156,41 @@ async function* verified(
   let rest = { from: range.from, to: range.to, reverse };
   let held: (readonly DatabaseRecord[])[] = [];
   let [heldBytes, heldRecords, records] = [0, 0, 0];
-  for await (const piece of pieces) {
-    held.push(piece);
-    for (const [key, value] of piece) heldBytes += key.length + value.length;
-    heldRecords += piece.length;
-    records += piece.length;
-    if (records < limit && heldRecords < atOnce && heldBytes < highWaterMarkBytes) continue;
-    const [last] = piece.at(-1) as DatabaseRecord;
-    await tables.verifyScan(reverse ? { ...rest, from: last } : { ...rest, to: last });
-    rest = reverse ? { ...rest, to: last } : { ...rest, from: last };
-    yield* held;
-    if (records >= limit) return;
-    [held, heldBytes, heldRecords] = [[], 0, 0];
+  try {
+    for await (const piece of pieces) {
+      held.push(piece);
+      for (const [key, value] of piece) heldBytes += key.length + value.length;
+      heldRecords += piece.length;
+      records += piece.length;
+      if (records < limit && heldRecords < atOnce && heldBytes < highWaterMarkBytes) continue;
+      const [last] = piece.at(-1) as DatabaseRecord;
+      await tables.verifyScan(reverse ? { ...rest, from: last } : { ...rest, to: last });
+      rest = reverse ? { ...rest, to: last } : { ...rest, from: last };
+      yield* held;
+      if (records >= limit) return;
+      [held, heldBytes, heldRecords] = [[], 0, 0];
+    }
+  } catch (error) {
+    if (mayBeCorruption(error)) await tables.verifyScan(rest);
+    throw error;
   }
   await tables.verifyScan(rest);
   yield* held;
 }
 
-function believable<T>(read: () => T): T {
+function lookUp({ level, tables }: Opened, key: Buffer, options: { snapshot?: Snapshot }): Buffer | undefined {
   try {
-    return read();
+    return level.getSync(key, options);
   } catch (error) {
+    if (mayBeCorruption(error)) tables.verifyLookup(key, 'any');
     throw asDamage(error);
   }
+}
+
+/** LevelDB reports an I/O error when a corrupt index points past the end of its table. Verification tells. */
+function mayBeCorruption(error: unknown): boolean {
+  // The I/O errors of `getSync` have no code.
+  return error instanceof Error && error.message.startsWith('IO error:');
 }
 
 /** What LevelDB finds for itself: a block or a log that can't be parsed. */

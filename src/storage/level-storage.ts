@@ -150,6 +150,7 @@ export async function openLevelStorage(options: LevelStorageOptions): Promise<Le
     );
     const saveSpace = (isLow: boolean): void => {
       log.hurry(isLow);
+      if (isLow) space.requestFullPass();
       space.hurry(isLow);
     };
     return Object.assign(storage, { saveSpace, mergeCycle });

@@ -1,20 +1,19 @@
 /**
- * Gives back what deleted records of the state still take on the disk, while that has little room left. LevelDB drops them when it merges
- * the tables that hold them with the marks of their deletion, and it merges when much is written. With room for nothing but deletes that
- * would be never: whoever deletes half of all keys to make room would get none.
+ * Reclaims the space of deleted and overwritten records while the disk is low. LevelDB drops them only in compactions,
+ * which writes trigger, and a node with a low disk accepts almost no writes.
  *
- * So what lies between the lowest and the highest record that was deleted is merged, a few tables at a time: LevelDB's own merges wait
- * meanwhile, and each needs room for as much as it merges. All of it may have to be written anew for a little that was
- * deleted here and there, so it rests for several times as long as it took.
+ * The ranges deleted during this run are compacted first. Overwrites and the deletes of earlier runs are not tracked,
+ * so a pass over all keys follows. A few tables are compacted at a time, because LevelDB's own compactions wait
+ * meanwhile and each needs free space for its output. After a round it rests several times as long as the round took.
  */
 import type { StorageConfig } from '../config.ts';
 import type { Clock } from '../replica/ports.ts';
 import type { Database, DatabaseBatch } from './database.ts';
-import { nodePartition, keyPrefixBytes } from './keys.ts';
+import { behindAllKeys, nodePartition, keyPrefixBytes } from './keys.ts';
 import type { LevelDatabase } from './level-database.ts';
 
 export interface StateSpaceOptions {
-  readonly database: Pick<LevelDatabase, 'approximateBytes' | 'mergeRange'>;
+  readonly database: Pick<LevelDatabase, 'approximateBytes' | 'mergeRange' | 'deleteObsolete'>;
   readonly config: Pick<StorageConfig, 'tableBytesMax' | 'spaceCheckMs'>;
   readonly after: Clock['after'];
   readonly nowMs: () => number;
@@ -36,10 +35,17 @@ interface Piece extends Range {
 const spaceKeyBytes = keyPrefixBytes + 1;
 const tablesAtOnce = 8;
 const restFactor = 4;
+/** A disk that hovers around the threshold must not have its whole database rewritten each time. */
+const fullPassIntervalMs = 3_600_000;
+/** Keys that agree in this many bytes are compacted together in a full pass. */
+const fullPassKeyBytes = 256;
 
 export class StateSpace {
   readonly #options: StateSpaceOptions;
   readonly #deleted = new Map<string, Range>();
+  /** Where the full pass continues; undefined if none is pending. */
+  #fullPassFrom: Buffer | undefined;
+  #fullPassEndedAt = -Infinity;
   #isLow = false;
   #stopped = false;
   #cancel: () => void = () => undefined;
@@ -59,6 +65,11 @@ export class StateSpace {
     this.#isLow = isLow;
     this.#cancel();
     if (isLow) this.#plan(this.#options.config.spaceCheckMs);
+  }
+
+  /** Asks for a pass over all keys, which runs while the disk is low. */
+  requestFullPass(): void {
+    this.#fullPassFrom ??= Buffer.alloc(keyPrefixBytes);
   }
 
   /** Resolves once the database may be closed. */
@@ -112,26 +123,32 @@ export class StateSpace {
     for (const [space, range] of [...this.#deleted]) {
       this.#deleted.delete(space);
       const keyBytes = Math.max(range.from.length, range.to.length);
-      const isDone = await this.#merge({ ...range, keyBytes, isHalf: false });
-      if (!isDone) this.#include(range.from, range.to);
+      const stoppedAt = await this.#merge({ ...range, keyBytes, isHalf: false });
+      if (stoppedAt !== undefined) this.#include(range.from, range.to);
     }
+    const from = this.#fullPassFrom;
+    if (from !== undefined && nowMs() - this.#fullPassEndedAt >= fullPassIntervalMs) {
+      this.#fullPassFrom = await this.#merge({ from, to: behindAllKeys, keyBytes: fullPassKeyBytes, isHalf: false });
+      if (this.#fullPassFrom === undefined) this.#fullPassEndedAt = nowMs();
+    }
+    await this.#options.database.deleteObsolete();
     return nowMs() - startedAt;
   }
 
-  /** False when it was broken off. */
-  async #merge(piece: Piece): Promise<boolean> {
+  /** Resolves to the key at which it was interrupted, or undefined when it is done. */
+  async #merge(piece: Piece): Promise<Buffer | undefined> {
     const { from, to, isHalf } = piece;
     const { database, config } = this.#options;
-    if (this.#stopped || !this.#isLow) return false;
+    if (this.#stopped || !this.#isLow) return from;
     const bytes = await database.approximateBytes(from, to);
-    if (bytes === 0 && isHalf) return true;
+    if (bytes === 0 && isHalf) return undefined;
     const middle = middleOf(piece);
     if (bytes <= tablesAtOnce * config.tableBytesMax || middle === undefined) {
       await database.mergeRange(from, to);
-      return true;
+      return undefined;
     }
-    const lower = await this.#merge({ ...piece, to: middle, isHalf: true });
-    return lower && (await this.#merge({ ...piece, from: middle, isHalf: true }));
+    const stoppedAt = await this.#merge({ ...piece, to: middle, isHalf: true });
+    return stoppedAt ?? (await this.#merge({ ...piece, from: middle, isHalf: true }));
   }
 }
 

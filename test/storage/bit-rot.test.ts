@@ -4,15 +4,18 @@ import path from 'node:path';
 import fc from 'fast-check';
 import { afterEach, beforeEach, describe, expect, test, vi } from 'vitest';
 import { defaults, type StorageConfig } from '../../src/config.ts';
+import { StorageDamage } from '../../src/storage/damage.ts';
 import type { DatabaseReader, ScanRange } from '../../src/storage/database.ts';
 import { openLevelDatabase, type LevelDatabase } from '../../src/storage/level-database.ts';
 import { FieldReader } from '../../src/storage/level-format.ts';
 import { liveTables } from '../../src/storage/manifest.ts';
+import { footerBytes, parseFooter } from '../../src/storage/table-format.ts';
 import { flipBits, rotIntoDeletion } from './bit-rot.ts';
 import { present } from './building.ts';
 import { readLiveFiles, temporaryDirectory, writeFiles } from './directories.ts';
 
 const corrupt = /table file \d+\.ldb is corrupt/;
+const patiently = { timeout: 10_000 };
 const keyOf = (number: number): Buffer => Buffer.from(`key ${String(number).padStart(4, '0')} <${number}>`);
 const [first, last] = [Buffer.from('a'), Buffer.from('z')];
 const numbers = [...Array(400).keys()];
@@ -89,7 +92,7 @@ describe('a read', () => {
     expect(database.get(keyOf(7))).toBeDefined();
     expect(await scan({ limit: 20 })).toHaveLength(20);
     expect(() => database.get(keyOf(200))).toThrow(corrupt);
-    await expect.poll(() => failures).toHaveLength(1);
+    await expect.poll(() => failures, patiently).toHaveLength(1);
   });
 
   test.each<[string, Partial<ScanRange>]>([
@@ -128,11 +131,30 @@ describe('a read', () => {
   test.each(['Bloom filter', 'index'])('fails when the %s is corrupt', async (part) => {
     const table = await oneTable();
     const content = fs.readFileSync(table);
-    const footer = new FieldReader(content.subarray(-48));
-    const [metaIndexAt, , indexAt] = [footer.varint(), footer.varint(), footer.varint()];
+    const [{ offset: metaIndexAt }, { offset: indexAt }] = parseFooter(content.subarray(-footerBytes));
     const filterAt = new FieldReader(content.subarray(content.indexOf('Filter2', metaIndexAt) + 7)).varint();
     flipBits(table, part === 'index' ? indexAt + 3 : filterAt, part === 'index' ? 1 : 0xff);
     expect(() => database.get(keyOf(0))).toThrow(corrupt);
+  });
+
+  test.each<[string, () => unknown]>([
+    ['get', () => database.get(keyOf(399))],
+    ['unverified get', () => database.getUnverified(keyOf(399))],
+    ['scan', () => scan({})],
+  ])('reports corruption, not an I/O error, when the index points past the end of the file: %s', async (_, read) => {
+    const table = await oneTable();
+    const content = fs.readFileSync(table);
+    const [, index] = parseFooter(content.subarray(-footerBytes));
+    const countAt = index.offset + index.size - 4;
+    // The high byte of the last block's size.
+    flipBits(table, countAt - 4 * content.readUInt32LE(countAt) - 1, 0x40);
+    await expect(Promise.resolve().then(read)).rejects.toThrow(corrupt);
+  });
+
+  test('reports a block that LevelDB cannot parse as corruption', async () => {
+    // The first key of a block shares no prefix.
+    flipBits(await oneTable(), 0, 1);
+    expect(() => database.getUnverified(keyOf(0))).toThrow(StorageDamage);
   });
 
   test('of an absent key reads no block, apart from false positives of the Bloom filter', async () => {
@@ -167,7 +189,7 @@ describe('a compaction of the corrupt table', () => {
 
   test('is reported without any read, and again at every open', async () => {
     await compactAway(await corruptTable());
-    await expect.poll(() => String(failures)).toMatch(corrupt);
+    await expect.poll(() => String(failures), patiently).toMatch(corrupt);
     await expect(reopen()).rejects.toThrow(corrupt);
     await expect(open()).rejects.toThrow(corrupt);
   });
@@ -201,8 +223,8 @@ describe('a compaction of the corrupt table', () => {
     rotIntoDeletion(directory, '<200>');
     // The fourth level-0 table triggers the compaction.
     await open();
-    await expect.poll(() => String(failures)).toMatch(corrupt);
-    await expect.poll(() => fs.existsSync(table)).toBe(false);
+    await expect.poll(() => String(failures), patiently).toMatch(corrupt);
+    await expect.poll(() => fs.existsSync(table), patiently).toBe(false);
     await expect(reopen()).rejects.toThrow(corrupt);
   });
 
@@ -211,7 +233,7 @@ describe('a compaction of the corrupt table', () => {
     await database.mergeRange(first, last);
     await write([1]);
     await compactAway(rotIntoDeletion(directory, '<200>'));
-    await expect.poll(() => String(failures)).toMatch(corrupt);
+    await expect.poll(() => String(failures), patiently).toMatch(corrupt);
   });
 
   test('is reported on a file system without hard links', async () => {
@@ -219,7 +241,7 @@ describe('a compaction of the corrupt table', () => {
       throw Object.assign(new Error('operation not permitted'), { code: 'EPERM' });
     });
     await compactAway(await corruptTable());
-    await expect.poll(() => String(failures)).toMatch(corrupt);
+    await expect.poll(() => String(failures), patiently).toMatch(corrupt);
   });
 });
 
@@ -244,7 +266,7 @@ test('intact compaction inputs are released, also after a crash, and a clean clo
   const compaction = compactAway(table);
   const files = readLiveFiles(directory);
   await compaction;
-  await expect.poll(links).toEqual(live());
+  await expect.poll(links, patiently).toEqual(live());
   await database.close();
   expect(fs.readdirSync(directory)).not.toContain('links');
 

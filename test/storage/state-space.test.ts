@@ -24,6 +24,7 @@ class World {
   readonly space = new StateSpace({
     database: {
       approximateBytes: (from, to) => Promise.resolve(this.bytesOf(from, to)),
+      deleteObsolete: () => Promise.resolve(),
       mergeRange: async (from, to) => {
         this.merged.push(`${from.readUInt32BE(0)} ${shown(from)}-${shown(to)}`);
         await new Promise<void>((resolve) => this.clock.after(this.mergeMs, resolve));
@@ -130,6 +131,18 @@ describe('what was deleted', () => {
     world.space.hurry(true);
     await world.clock.advance(checkMs);
     expect(world.merged).toEqual(['1 a-a', '2 b-b']);
+  });
+
+  test('in earlier runs is covered by a full pass, at most once an hour', async () => {
+    const world = new World();
+    world.space.requestFullPass();
+    world.space.hurry(true);
+    await world.clock.advance(checkMs);
+    world.space.requestFullPass();
+    await world.clock.advance(3_500_000);
+    expect(world.merged).toHaveLength(1);
+    await world.clock.advance(200_000);
+    expect(world.merged).toHaveLength(2);
   });
 
   test('is let be once it is stopped, which waits for what is under way; a failure is told', async () => {
