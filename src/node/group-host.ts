@@ -43,6 +43,7 @@ import type { DiskWatch } from './disk-watch.ts';
 import { DriveLoop } from './drive-loop.ts';
 import { handOver } from './hand-over.ts';
 import { HostedReplicas } from './hosted-replicas.ts';
+import { LogBudget } from './log-budget.ts';
 import { LedGroups } from './local-groups.ts';
 import { RemovedReplicas } from './removed-replicas.ts';
 import { ReplicasInDoubt, type ReplicasInDoubtOptions } from './replicas-in-doubt.ts';
@@ -113,8 +114,10 @@ export class GroupHost implements RoutedReplicas, LocalLeaderships, LocalChanges
     isWaiting: false,
     drive: () => {
       for (const replica of this.#hosted.all()) this.#tick(replica);
+      this.#logBudget.tick();
     },
   };
+  readonly #logBudget: LogBudget;
   /** Nodes at whose addresses nobody listened when last tried. */
   readonly #gone = new Set<NodeId>();
   readonly #elections = { started: 0, won: 0 };
@@ -153,6 +156,11 @@ export class GroupHost implements RoutedReplicas, LocalLeaderships, LocalChanges
     });
     this.#hosted = new HostedReplicas(nodeId, options.admission, this.#stalled);
     this.groups = new LedGroups(this.#hosted);
+    this.#logBudget = new LogBudget({
+      limits: config.raft,
+      logs: () => this.#hosted.all(),
+      shouldFreeSpace: () => options.disks.low.has(nodeId) && this.#peers.every((peer) => transport.connected(peer)),
+    });
     this.#snapshots = new SnapshotHost({
       ...options,
       onFailure,

@@ -720,8 +720,18 @@ export class Replica implements Driven {
     return !this.#leaderSeen && this.#options.campaignsFirst && this.#leadership.role !== 'candidate';
   }
 
-  #maybeCompact(): void {
-    const limits = this.#limits;
+  get logBytes(): number {
+    return this.#sizes.bytes();
+  }
+
+  /** Compacts the log under tighter limits. A quiesced group stays quiesced. */
+  trimLog(limits: Pick<ReplicaLimits, 'logKeepBytes' | 'logBytesMax'>): void {
+    if (this.#stopped) return;
+    this.#maybeCompact({ ...this.#limits, ...limits });
+    if (this.#raft.hasReady()) this.#wake();
+  }
+
+  #maybeCompact(limits = this.#limits): void {
     if (!isCompactionDue(this.#sizes, limits)) return;
     const { storage, partition, pinnedIndex } = this.#options;
     const { progress: followers } = this.#raft.status();
