@@ -7,8 +7,8 @@
  *   1/4           table files (`storage/live-tables.ts`)
  *   1/8 plus 64   the runtime, log segments, files being written, and four connections per member
  */
-import { readFileSync } from 'node:fs';
 import type { Config } from '../config.ts';
+import { descriptorLimit } from '../storage/descriptor-limit.ts';
 
 const reservedDescriptors = 64;
 /** Keeps a node usable under a limit that is too small to divide. */
@@ -48,17 +48,4 @@ export function fitToDescriptors(config: Config, descriptors = descriptorLimit()
       `the open file limit of ${descriptors} lowers ${lowered.join(', ')}; raise it with ulimit -n or LimitNOFILE`,
     ],
   };
-}
-
-/** The soft limit, which Node raises to the hard limit at startup. Infinity where there is none, as on Windows. */
-function descriptorLimit(): number {
-  let soft: unknown;
-  try {
-    soft = /^Max open files +(\d+)/m.exec(readFileSync('/proc/self/limits', 'latin1'))?.[1];
-  } catch {
-    // Slower, but available without procfs.
-    const report = process.report.getReport() as { userLimits?: { open_files?: { soft?: unknown } } };
-    soft = report.userLimits?.open_files?.soft;
-  }
-  return Number(soft) > 0 ? Number(soft) : Infinity;
 }

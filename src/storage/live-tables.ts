@@ -9,9 +9,9 @@
  *
  * Not covered: a table that LevelDB adds to the manifest and deletes again before the event loop gets to link it.
  */
-import fs from 'node:fs';
 import type { Clock } from '../replica/ports.ts';
 import { CompactionInputs } from './compaction-inputs.ts';
+import { descriptorLimit } from './descriptor-limit.ts';
 import { Manifest, type LiveTable } from './manifest.ts';
 import { firstReaching, overlaps, scannedTables, sortedRuns, type SortedRun } from './sorted-runs.ts';
 import { finish, TableFile } from './table-file.ts';
@@ -64,7 +64,7 @@ export class LiveTables {
   /** Call right after the database has opened. Throws a StorageDamage. */
   constructor(options: LiveTablesOptions) {
     this.#options = options;
-    this.#descriptorsLeft = options.heldMax ?? Math.floor(openFilesMax() * heldShare);
+    this.#descriptorsLeft = options.heldMax ?? Math.floor(descriptorLimit() * heldShare);
     this.#manifest = new Manifest(options.databaseDirectory);
     try {
       this.#manifest.watch(() => this.#inBackground(() => this.#follow()));
@@ -242,14 +242,4 @@ function advance(verification: Verification, bytes: number): boolean {
     left -= step.value;
   }
   return false;
-}
-
-/** Node raises its soft limit at startup. Infinity on platforms that do not report it. */
-function openFilesMax(): number {
-  try {
-    const [, soft] = /^Max open files +(\d+)/m.exec(fs.readFileSync('/proc/self/limits', 'latin1')) ?? [];
-    return soft === undefined ? Infinity : Number(soft);
-  } catch {
-    return Infinity;
-  }
 }

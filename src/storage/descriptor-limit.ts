@@ -1,0 +1,14 @@
+import { readFileSync } from 'node:fs';
+
+/** The soft limit, which Node raises to the hard limit at startup. Infinity where there is none, as on Windows. */
+export function descriptorLimit(): number {
+  let soft: unknown;
+  try {
+    soft = /^Max open files +(\d+)/m.exec(readFileSync('/proc/self/limits', 'latin1'))?.[1];
+  } catch {
+    // Slower, but available without procfs.
+    const report = process.report.getReport() as { userLimits?: { open_files?: { soft?: unknown } } };
+    soft = report.userLimits?.open_files?.soft;
+  }
+  return Number(soft) > 0 ? Number(soft) : Infinity;
+}
