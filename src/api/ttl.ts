@@ -1,36 +1,62 @@
-/** How long a key is to live, as clients write it. */
+/** Parses durations as clients write them: TTLs and staleness bounds. */
 
-const unitMs = { ms: 1, s: 1000, m: 60_000, h: 3_600_000, d: 86_400_000 } as const;
+const unitMs = { ms: 1, s: 1000, m: 60_000, h: 3_600_000, d: 86_400_000, w: 604_800_000 } as const;
 export const ttlMsMin = 1;
 /** Ten years of 365 days. */
 export const ttlMsMax = 3650 * unitMs.d;
 
-const part = /(\d{1,12}(?:\.\d{1,9})?)(ms|s|m|h|d)/y;
+const units: readonly (readonly [RegExp, number])[] = [
+  [/^(?:ms|msecs?|millis|milliseconds?)$/i, unitMs.ms],
+  [/^(?:s|secs?|seconds?)$/i, unitMs.s],
+  [/^(?:m|mins?|minutes?)$/i, unitMs.m],
+  [/^(?:h|hrs?|hours?)$/i, unitMs.h],
+  [/^(?:d|days?)$/i, unitMs.d],
+  [/^(?:w|wks?|weeks?)$/i, unitMs.w],
+];
+const part = /(\d{1,12}(?:\.\d{1,9})?) ?([a-z]{1,12})(?: (?=\d))?/iy;
+/** ISO 8601 without years and months. */
+const iso = /^P(?:[\d.]{1,22}[WD]){0,2}(?:T(?:[\d.]{1,22}[HMS]){1,3})?$/i;
+const shownCharactersMax = 40;
 
 /**
- * Milliseconds, `ttlMsMin` to `ttlMsMax`: of parts such as `1500ms`, `1.5s`, `5m`, `1h30m` or `1d`, or of whole seconds.
- * Undefined for anything else, and for what is no whole number of milliseconds.
+ * Returns whole milliseconds from `ttlMsMin` to `ttlMsMax`, or undefined. Accepts whole seconds (`60`), numbers with
+ * units in any letter case (`1.5s`, `5 min`, `1h30m`) and ISO 8601 (`PT1H`).
  */
 export function parseTtl(text: string): number | undefined {
-  const ms = /^\d{1,12}$/.test(text) ? Number(text) * unitMs.s : sumOfParts(text);
+  const parts = iso.test(text) ? text.toLowerCase().replaceAll(/[pt]/g, '') : text;
+  const ms = /^\d{1,12}$/.test(text) ? Number(text) * unitMs.s : sumOfParts(parts);
   return ms !== undefined && Number.isInteger(ms) && ms >= ttlMsMin && ms <= ttlMsMax ? ms : undefined;
 }
 
 export const ttlHelp =
-  'A time to live is 1 ms to 10 years: 1500ms, 60s, 1.5s, 5m, 1h30m, 2h, 1d, or whole seconds such as 60.';
+  'Use 1 ms to 10 years, written like 1500ms, 60s, 1.5s, 5m, 1h30m, 1d, 1w or PT1H, or whole seconds such as 60.';
+
+/** The error message for a `text` that `parseTtl` refused. `field` is the name it was sent under. */
+export function explainDuration(field: string, text: string): string {
+  const shown = text.length > shownCharactersMax ? `${text.slice(0, shownCharactersMax)}…` : text;
+  return `Invalid ${field} ${JSON.stringify(shown)}${causeOf(shown)}. ${ttlHelp}`;
+}
+
+function causeOf(text: string): string {
+  if (/\d ?(?:mo|y)|^P[^T]*M/i.test(text)) return ': months and years vary in length, so write days (30d)';
+  if (/^[^hHtT]*\d ?M(?![a-zA-Z])/.test(text)) return ': "M" is ambiguous, it could mean minutes or months';
+  return '';
+}
 
 function sumOfParts(text: string): number | undefined {
   let ms = 0;
-  let unit = Infinity;
+  let previousUnit = Infinity;
   part.lastIndex = 0;
   while (part.lastIndex < text.length) {
-    const [whole, number = '', name = ''] = part.exec(text) ?? [];
-    const perUnit = unitMs[name as keyof typeof unitMs];
-    // From large to small, each once: anything else is more likely a slip than meant.
-    if (whole === undefined || perUnit >= unit) return undefined;
-    unit = perUnit;
-    // To a millionth, or else 1.1s were 1100.0000000000002 ms.
-    ms += Math.round(Number(number) * perUnit * 1e6) / 1e6;
+    const [, number = '', name = ''] = part.exec(text) ?? [];
+    const unit = units.find(([names]) => names.test(name))?.[1];
+    // Units must descend. Any other order is probably a typo.
+    if (unit === undefined || unit >= previousUnit) return undefined;
+    // Many tools read "M" as months. Only after hours is it clearly minutes.
+    if (name === 'M' && previousUnit !== unitMs.h) return undefined;
+    previousUnit = unit;
+    // Without rounding, 1.1s would be 1100.0000000000002 ms.
+    ms += Math.round(Number(number) * unit * 1e6) / 1e6;
   }
-  return unit === Infinity ? undefined : ms;
+  return previousUnit === Infinity ? undefined : ms;
 }

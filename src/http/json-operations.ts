@@ -2,7 +2,7 @@
 import { isUtf8 } from 'node:buffer';
 import { errorTable, problem, type Problem } from '../api/errors.ts';
 import { formatETag } from '../api/etag.ts';
-import { parseTtl, ttlHelp } from '../api/ttl.ts';
+import { explainDuration, parseTtl } from '../api/ttl.ts';
 import type { JsonOperation, KeyFields, ValueFields } from '../api/schemas.ts';
 import { asBuffer } from '../bytes.ts';
 import type { Config } from '../config.ts';
@@ -38,7 +38,7 @@ export function parseOperation(fields: JsonOperation, limits: Limits): ParsedOpe
   if (typeof contentType !== 'string') return contentType;
   const ttlMs = fields.ttl === undefined ? 0 : parseTtl(String(fields.ttl));
   if (ttlMs === undefined) {
-    return failure('invalid_ttl', `${JSON.stringify(fields.ttl)} is no time to live. ${ttlHelp}`);
+    return failure('invalid_ttl', explainDuration('ttl', String(fields.ttl)));
   }
   return { type: 'operation', operation: { type: 'put', key, value, contentType, ttlMs, conditions } };
 }

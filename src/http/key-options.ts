@@ -4,7 +4,7 @@
  */
 import { isUtf8 } from 'node:buffer';
 import type { IncomingHttpHeaders } from 'node:http';
-import { parseTtl, ttlHelp } from '../api/ttl.ts';
+import { explainDuration, parseTtl } from '../api/ttl.ts';
 import type { Config } from '../config.ts';
 import type { Conditions } from '../kv/types.ts';
 import { parseConditions } from './conditions.ts';
@@ -151,7 +151,7 @@ function parseConsistency(method: KeyMethod, values: ReadonlyMap<string, string>
   }
   const stalenessMsMax = bound === undefined ? Infinity : parseTtl(bound);
   if (stalenessMsMax === undefined) {
-    return failure('invalid_request', `max_staleness ${JSON.stringify(bound)} is no length of time. ${ttlHelp}`);
+    return failure('invalid_request', explainDuration('max_staleness', bound ?? ''));
   }
   if (stale) return { level: 'stale', stalenessMsMax };
   return fallback === undefined ? linearizable : { level: 'fallback', stalenessMsMax };
@@ -159,7 +159,7 @@ function parseConsistency(method: KeyMethod, values: ReadonlyMap<string, string>
 
 function parseLifetime(sent: string | undefined): number | Failure {
   if (sent === undefined) return 0;
-  return parseTtl(sent) ?? failure('invalid_ttl', `${JSON.stringify(sent)} is no time to live. ${ttlHelp}`);
+  return parseTtl(sent) ?? failure('invalid_ttl', explainDuration('ttl', sent));
 }
 
 /** 1 to 128 visible ASCII characters. */
@@ -183,10 +183,11 @@ function chooseRoute(
   return wanted ?? configured;
 }
 
-/** False when it is not given. */
+/** Parses a boolean query parameter. An absent one is false. */
 export function parseSwitch(values: ReadonlyMap<string, string>, name: string): boolean | Failure {
   const text = values.get(name) ?? 'false';
-  if (text === 'true' || text === 'false') return text === 'true';
+  if (/^(?:true|1|yes|on)$/i.test(text)) return true;
+  if (/^(?:false|0|no|off)$/i.test(text)) return false;
   return failure('invalid_request', `${name} must be true or false.`);
 }
 

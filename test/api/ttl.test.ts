@@ -1,3 +1,4 @@
+import fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { parseTtl, ttlMsMax } from '../../src/api/ttl.ts';
 
@@ -15,13 +16,45 @@ test.each([
   ['1ms', 1],
   ['3650d', ttlMsMax],
   ['0.001s', 1],
+  ['60S', 60_000],
+  ['5 s', 5_000],
+  ['1 h', 3_600_000],
+  ['5min', 300_000],
+  ['5MIN', 300_000],
+  ['1H30M', 5_400_000],
+  ['2 Hours 5 secs', 7_205_000],
+  ['1w', 604_800_000],
+  ['PT1H', 3_600_000],
+  ['PT5M', 300_000],
+  ['pt0.5s', 500],
+  ['P1W', 604_800_000],
+  ['P1DT1M', 86_460_000],
 ])('%s', (text, ms) => {
   expect(parseTtl(text)).toBe(ms);
 });
 
 test.each([
-  ...['', '0', '0s', '-1s', '+5s', '5 s', ' 5s', '5s ', '5x', '5S', 's', '1.s', '.5s', '1e3', '0x10'],
+  ...['', '0', '0s', '-1s', '+5s', ' 5s', '5s ', '5x', 's', '1.s', '.5s', '1e3', '0x10'],
   ...['0.0001s', '0.5ms', '30m1h', '5s5s', '1h30', '3651d', '315360001', '9'.repeat(40), 'Infinity', 'NaN', '1.5'],
+  ...['5M', '1d5M', 'P5M', 'p5m', '1mo', '1y', 'P1Y', 'P', 'PT', 'P1DT', 'P1H', 'PT1D', '1 0s', '1constructor'],
 ])('%j is none', (text) => {
   expect(parseTtl(text)).toBeUndefined();
+});
+
+test('all spellings of a duration agree', () => {
+  const parts = fc.tuple(fc.nat(3000), fc.nat(99), fc.nat(99), fc.integer({ min: 1, max: 99 }));
+  const property = fc.property(parts, ([d, h, m, s]) => {
+    const spellings = [`${d}d${h}h${m}m${s}s`, `${d} days ${h} HRS ${m} min ${s} S`, `P${d}DT${h}H${m}M${s}S`];
+    for (const text of spellings) expect(parseTtl(text)).toBe((((d * 24 + h) * 60 + m) * 60 + s) * 1000);
+  });
+  fc.assert(property, { seed: 1 });
+});
+
+test('any text is refused or gives whole milliseconds within the range', () => {
+  const text = fc.string({ unit: fc.constantFrom(...'0159. PTmMsShdw'.split('')), maxLength: 6 });
+  const property = fc.property(text, (one) => {
+    const ms = parseTtl(one) ?? 1;
+    return Number.isInteger(ms) && ms >= 1 && ms <= ttlMsMax;
+  });
+  fc.assert(property, { seed: 1, numRuns: 2000 });
 });

@@ -104,9 +104,9 @@ describe.each([
     });
 
     it.each([
-      ['?dry_run=yes', 'dry_run must be true or false'],
+      ['?dry_run=maybe', 'dry_run must be true or false'],
       ['?dry_run', 'dry_run must be true or false'],
-      ['?dry_run=1', 'dry_run must be true or false'],
+      ['?dry_run=2', 'dry_run must be true or false'],
       ['?dry_run=true&dry_run=true', 'twice'],
       ['?dryRun=true', 'dryRun'],
       ['?route=forward', 'route'],

@@ -117,7 +117,7 @@ describe.each([
       expect((await get()).headers['flotilla-expires-at']).toBeUndefined();
     });
 
-    it.each(['', '0s', '11y', '5 s', '3651d'])('refuses ?ttl=%s and shows good ones', async (ttl) => {
+    it.each(['', '0s', '11y', '5M', '3651d'])('refuses ?ttl=%s and shows good ones', async (ttl) => {
       newKey();
       const problem = expectProblem(await put('x', {}, `?ttl=${encodeURIComponent(ttl)}`), 'invalid_ttl');
       expect(problem.detail).toContain('1h30m');

@@ -55,7 +55,7 @@ describe('a stale read', () => {
   it.each([
     ['?consistency=eventual', 'linearizable or stale'],
     ['?max_staleness=1s', 'goes with consistency=stale'],
-    ['?consistency=stale&max_staleness=soon', 'no length of time'],
+    ['?consistency=stale&max_staleness=soon', 'Invalid max_staleness'],
     ['?fallback=old', 'fallback must be stale'],
     ['?consistency=stale&fallback=stale', 'nothing to fall back to'],
   ])('refuses %s', async (query, detail) => {

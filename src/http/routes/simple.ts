@@ -4,7 +4,7 @@
  */
 import { isUtf8 } from 'node:buffer';
 import { formatETag } from '../../api/etag.ts';
-import { parseTtl, ttlHelp } from '../../api/ttl.ts';
+import { explainDuration, parseTtl } from '../../api/ttl.ts';
 import { asBuffer } from '../../bytes.ts';
 import type { Config } from '../../config.ts';
 import type { ValueRecord } from '../../kv/types.ts';
@@ -120,7 +120,7 @@ async function set(context: FrontContext, exchange: Exchange, setting: Setting):
   }
   const ttlMs = ttl === undefined ? 0 : parseTtl(ttl);
   if (ttlMs === undefined) {
-    return exchange.problem(failure('invalid_ttl', `${JSON.stringify(ttl)} is no time to live. ${ttlHelp}`));
+    return exchange.problem(failure('invalid_ttl', explainDuration('ttl', ttl ?? '')));
   }
   const { conditions } = call.options;
   const outcome = await write(call, { type: 'put', key, value, contentType, ttlMs, conditions });
