@@ -73,8 +73,13 @@ const operation: JsonSchema = object(
 
 export const operations: JsonSchema = object({ operations: list(operation) });
 
-/** The share of a usual node is 1. */
-const weight: JsonSchema = { type: 'number', exclusiveMinimum: 0, maximum: 1000, default: 1 };
+/** No `default` keyword: openapi-typescript would make the property required. */
+const weight: JsonSchema = {
+  type: 'number',
+  exclusiveMinimum: 0,
+  maximum: 1000,
+  description: 'The share of replicas relative to other nodes. Defaults to 1.',
+};
 
 export const addNode: JsonSchema = object({ nodeId, http: httpAddress, peer: peerAddress }, { labels, weight });
 

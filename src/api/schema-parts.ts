@@ -6,7 +6,7 @@ export type JsonSchema = Readonly<Record<string, unknown>>;
 export const text: JsonSchema = { type: 'string' };
 export const name: JsonSchema = { type: 'string', minLength: 1 };
 export const count: JsonSchema = { type: 'integer', minimum: 0 };
-export const anyObject: JsonSchema = { type: 'object' };
+export const anyObject: JsonSchema = { type: 'object', additionalProperties: true };
 /** ISO 8601 in UTC, with milliseconds. */
 export const time: JsonSchema = { type: 'string', pattern: '^\\d{4,6}-\\d\\d-\\d\\dT\\d\\d:\\d\\d:\\d\\d\\.\\d{3}Z$' };
 export const hash: JsonSchema = { type: 'integer', minimum: 0, maximum: 0xffff_ffff };
