@@ -4,8 +4,8 @@
  * request itself is still under way; and nothing new is begun once no more results can be kept (safety: none is ever
  * forgotten early, as its repeat would be applied a second time).
  */
-import { requestNames } from '../kv/command.ts';
-import type { RequestName, StateReader } from '../kv/types.ts';
+import { decodeCommand, requestNames } from '../kv/command.ts';
+import type { CommandResult, Dedup, OperationResult, RequestName, StateReader } from '../kv/types.ts';
 import type { ReplicaOutcome } from './options.ts';
 import type { Waiting } from './pending.ts';
 
@@ -18,6 +18,8 @@ export interface NamedRequestsOptions {
     readonly tickMs: number;
   };
 }
+
+export type WriteRefusal = Extract<ReplicaOutcome, { type: 'overloaded' | 'disk_full' }>;
 
 type Answered = Waiting<ReplicaOutcome>;
 
@@ -51,6 +53,40 @@ export class NamedRequests {
         waiting.answer(outcome.type === 'unknown' ? { type: 'in_progress', detail: outcome.detail } : outcome);
       },
     };
+  }
+
+  /**
+   * The response to a write that cannot be proposed now. A refusal means "not applied", which would mislead a client
+   * whose earlier attempt was applied or is in flight here.
+   *
+   * Safety: an idempotency record comes from a committed entry and never changes, so returning it needs no quorum.
+   */
+  refuse(
+    body: Buffer,
+    refusal: WriteRefusal,
+    now: { readonly term: number; readonly logTime: number },
+  ): ReplicaOutcome {
+    const names = requestNames(body);
+    if (names.length === 0) return refusal;
+    const { dedup, command } = decodeCommand(body);
+    const result = this.#recordedResult(dedup);
+    if (result !== undefined) return { type: 'result', result, replayed: result.type !== 'key_reused', ...now };
+    const results = command.type === 'batch' ? command.items.map((item) => this.#recordedResult(item.dedup)) : [];
+    const recorded = results.filter((one) => one !== undefined) as OperationResult[];
+    if (recorded.length > 0) {
+      return recorded.length === results.length
+        ? { type: 'result', result: { type: 'batch', results: recorded }, replayed: false, ...now }
+        : { type: 'unknown', detail: `an earlier attempt applied part of this batch; retry later: ${refusal.detail}` };
+    }
+    const inFlight = names.some((name) => this.#underWay.has(text(name)));
+    return inFlight ? { type: 'in_progress', detail: refusal.detail } : refusal;
+  }
+
+  #recordedResult(dedup: Dedup | undefined): CommandResult | undefined {
+    if (dedup === undefined) return undefined;
+    const record = this.#options.state.remembered(dedup.name);
+    if (record === undefined) return undefined;
+    return Buffer.compare(record.digest, dedup.digest) === 0 ? record.result : { type: 'key_reused' };
   }
 
   /** As long as there is room for all that is under way, nothing is looked up. */

@@ -52,7 +52,7 @@ import type {
   TransferStanding,
 } from './options.ts';
 import { Sweeper } from './sweeper.ts';
-import { NamedRequests } from './named-requests.ts';
+import { NamedRequests, type WriteRefusal } from './named-requests.ts';
 import { PendingProposals, type ReadQuery } from './pending.ts';
 import { ReadAnswers } from './read-answers.ts';
 import type { LeaderHint, NodeId, PartitionId, ReplicaDescriptor, Storage, StoredConfiguration } from './ports.ts';
@@ -459,19 +459,9 @@ export class Replica implements Driven {
 
   /** Proposes an encoded command; `answer` is called exactly once, by `deadlineAt` (give or take a tick). `body` is the log's from then on. */
   propose(body: Buffer, deadlineAt: number, answer: (outcome: ReplicaOutcome) => void): void {
-    const limits = this.#limits;
     if (!this.#leads) return answer(notLeader);
-    const full = this.#fullDisk(body);
-    if (full !== undefined) return answer({ type: 'disk_full', detail: full });
-    if (this.#proposals.length + this.#pending.size >= limits.pendingRequestsMax) {
-      return answer({
-        type: 'overloaded',
-        detail: `${limits.pendingRequestsMax} writes already wait for this partition`,
-      });
-    }
-    if (this.#storage.pendingBytes() > limits.pendingBytesMax) {
-      return answer({ type: 'overloaded', detail: `more than ${limits.pendingBytesMax} bytes wait for the disk` });
-    }
+    const refusal = this.#writeRefusal(body);
+    if (refusal !== undefined) return answer(this.#refuse(body, refusal));
     if (planted('condition-before-log')) {
       const { command } = decodeCommand(body);
       const current = command.type === 'put' ? this.#state.header(command.key) : undefined;
@@ -482,10 +472,26 @@ export class Replica implements Driven {
       }
     }
     const waiting = this.#named.admit(body, { deadlineAt, answer });
-    if ('refused' in waiting) return answer({ type: 'overloaded', detail: waiting.refused });
+    if ('refused' in waiting) return answer(this.#refuse(body, { type: 'overloaded', detail: waiting.refused }));
     const proposed = { body, deadlineAt: waiting.deadlineAt, answer: waiting.answer, requests: 1 };
     this.#proposals = appended(this.#proposals, proposed);
     this.#wake();
+  }
+
+  #writeRefusal(body: Buffer): WriteRefusal | undefined {
+    const { pendingRequestsMax, pendingBytesMax } = this.#limits;
+    const full = this.#fullDisk(body);
+    if (full !== undefined) return { type: 'disk_full', detail: full };
+    if (this.#proposals.length + this.#pending.size >= pendingRequestsMax) {
+      return { type: 'overloaded', detail: `${pendingRequestsMax} writes already wait for this partition` };
+    }
+    if (this.#storage.pendingBytes() <= pendingBytesMax) return undefined;
+    return { type: 'overloaded', detail: `more than ${pendingBytesMax} bytes wait for the disk` };
+  }
+
+  /** The response to a write that is not proposed: `refusal`, unless an earlier attempt is known here. */
+  #refuse(body: Buffer, refusal: WriteRefusal): ReplicaOutcome {
+    return this.#named.refuse(body, refusal, { term: this.#leadership.term, logTime: this.#logClock.now() });
   }
 
   /**
