@@ -202,8 +202,19 @@ function remove({ effects, revision }: Context, { key, conditions }: DeleteOpera
 function transaction(context: Context, { compare, then, otherwise }: TransactionCommand): CommandResult {
   const succeeded = compare.every((comparison) => compares(context, comparison));
   const operations = succeeded ? then : otherwise;
-  const results = operations.map((operation) => operate(context, operation));
-  const read = results.reduce((bytes, result) => bytes + (result.type === 'value' ? result.record.value.length : 0), 0);
+  const results: OperationResult[] = [];
+  let read = 0;
+  for (const operation of operations) {
+    if (read > transactionReadBytesMax) {
+      // The transaction will be undone, so no more values are loaded. Safety: touching an expired key removes it even
+      // then, and replicas of every version must remove the same keys.
+      context.effects.header(operation.key);
+      continue;
+    }
+    const result = operate(context, operation);
+    results.push(result);
+    if (result.type === 'value') read += result.record.value.length;
+  }
   if (read <= transactionReadBytesMax) return { type: 'transaction', succeeded, results };
   context.effects.undo();
   return { type: 'result_too_large' };
