@@ -5,6 +5,7 @@ import type { Config } from '../config.ts';
 import { readBody, type BodyResult } from './body.ts';
 import type { Exchange } from './exchange.ts';
 import { failure, type Failure } from './failure.ts';
+import { checkJsonLimits } from './json-limits.ts';
 
 /** `aborted`: the client went away before the body was whole. */
 export type JsonResult<T> = { readonly type: 'json'; readonly value: T } | { readonly type: 'aborted' } | Failure;
@@ -45,12 +46,13 @@ export function readJsonBytes(
   return checkHeaders(exchange) ?? readBody(exchange, limits.jsonBytesMax);
 }
 
-/** The second half of `readJson`. */
+/** The second half of `readJson`. For `storedBytesMax` see `checkJsonLimits`. */
 export function parseJson<Name extends keyof RequestBodies>(
   name: Name,
   bytes: Buffer,
+  storedBytesMax?: number,
 ): { readonly type: 'json'; readonly value: RequestBodies[Name] } | Failure {
-  const parsed = parse(bytes);
+  const parsed = checkJsonLimits(bytes, storedBytesMax) ?? parse(bytes);
   if (parsed.type === 'failure') return parsed;
   const validate = validatorOf(name);
   const { value } = parsed;

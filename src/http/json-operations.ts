@@ -71,11 +71,17 @@ function bytesOf(text: string | undefined, base64: string | undefined): Buffer |
   return bytes.toString('base64') === base64 ? bytes : undefined;
 }
 
+/** As much as the headers of a request hold by default. */
+const conditionCharactersMax = 16 * 1024;
+
 function parseJsonConditions(fields: {
   readonly ifMatch?: string;
   readonly ifNoneMatch?: string;
 }): Conditions | Failure {
   if (fields.ifMatch === undefined && fields.ifNoneMatch === undefined) return unconditional;
+  if (Math.max(fields.ifMatch?.length ?? 0, fields.ifNoneMatch?.length ?? 0) > conditionCharactersMax) {
+    return failure('invalid_request', `ifMatch and ifNoneMatch may have at most ${conditionCharactersMax} characters.`);
+  }
   const match = parseWanted('If-Match', fields.ifMatch);
   if (typeof match === 'object' && 'type' in match) return match;
   const noneMatch = parseWanted('If-None-Match', fields.ifNoneMatch);

@@ -57,8 +57,8 @@ async function setByBody(context: FrontContext, exchange: Exchange): Promise<voi
   await set(context, exchange, setting);
 }
 
-function parseSetting(json: Buffer, { keyBytesMax }: Config['limits']): Setting | Failure {
-  const body = parseJson('simpleSet', json);
+function parseSetting(json: Buffer, { keyBytesMax, valueBytesMax }: Config['limits']): Setting | Failure {
+  const body = parseJson('simpleSet', json, valueBytesMax);
   if (body.type === 'failure') return body;
   const { value, valueBase64, ttl } = body.value;
   const key = parseJsonKey(body.value, keyBytesMax);
