@@ -3,9 +3,10 @@ import type { IncomingMessage } from 'node:http';
 import express, { type Request, type Response } from 'express';
 import { assert, AssertionError } from '../assert.ts';
 import type { Exchange } from './exchange.ts';
-import { failure, type Failure } from './failure.ts';
+import { failure } from './failure.ts';
 import type { FrontContext } from './front-context.ts';
 import { base64KeyPrefix, handleKey, keyPrefix, methodNotAllowed } from './handlers.ts';
+import { routeNotFound, setSlashHint } from './route-hints.ts';
 import { batchRoute } from './routes/batch.ts';
 import { clusterRoutes } from './routes/cluster.ts';
 import { dashboardRoute } from './routes/dashboard.ts';
@@ -61,6 +62,12 @@ export function createApplication(context: FrontContext): Application {
   for (const prefix of [keyPrefix, base64KeyPrefix]) {
     application.all(startsWith(prefix), (request: Request) => handleKey(context, exchangeOf(request)));
   }
+  // Registered first, because a route with a variable rest may match the same path.
+  for (const route of routes.filter(allowsTrailingSlash)) {
+    application.all(`${route.path}/`, (request: Request, _response, next): void | Promise<void> =>
+      route.methods.includes(request.method) ? serveRoute(context, exchangeOf(request), route) : next(),
+    );
+  }
   for (const route of routes) {
     application.all(routePattern(route), (request: Request): void | Promise<void> =>
       serveRoute(context, exchangeOf(request), route),
@@ -76,10 +83,22 @@ export function createApplication(context: FrontContext): Application {
   };
 }
 
+/**
+ * Safety: `/v1/kv/` is the path of an empty key and must not scan or delete a prefix. `GET /set/` must not write,
+ * because the cross-site check treats only `GET /set` as a write.
+ */
+function allowsTrailingSlash({ path }: Route): boolean {
+  return !path.endsWith('/') && !path.includes('{') && path !== '/v1/kv' && path !== '/set';
+}
+
 function serveRoute(context: FrontContext, exchange: Exchange, route: Route): void | Promise<void> {
   const { method = '', url = '' } = exchange.request;
   exchange.operation = typeof route.operation === 'string' ? route.operation : route.operation(method);
-  if (!route.methods.includes(method)) return exchange.problem(methodNotAllowed(route.methods.join(', ')));
+  if (!route.methods.includes(method)) {
+    const refusal = methodNotAllowed(route.methods.join(', '));
+    const hint = route.path === '/set/' ? ` ${setSlashHint}` : '';
+    return exchange.problem({ ...refusal, detail: refusal.detail + hint });
+  }
   return route.answer(context, exchange, variableOf(route, splitTarget(url).path));
 }
 
@@ -90,16 +109,13 @@ function conclude(context: FrontContext, exchange: Exchange, error: unknown): vo
     context.logger.error({ err: error }, 'a request failed after its answer');
     return exchange.breakOff();
   }
-  if (error === undefined || error === null) return exchange.problem(routeNotFound(exchange));
+  if (error === undefined || error === null) {
+    return exchange.problem(routeNotFound(routes, splitTarget(exchange.request.url ?? '').path));
+  }
   if (isClientError(error)) return exchange.problem(failure('invalid_request', 'The request could not be understood.'));
   context.logger.error({ err: error, url: exchange.request.url }, 'a request failed inside this node');
   const detail = 'This node met an internal error; its log says more.';
   exchange.problem(failure('internal_error', detail, { outcome: exchange.safe ? 'not_applied' : 'unknown' }));
-}
-
-function routeNotFound(exchange: Exchange): Failure {
-  const { method = '' } = exchange.request;
-  return failure('route_not_found', `${method} of this path is no route of this node. Keys are under /v1/kv/{key}.`);
 }
 
 function isClientError(error: unknown): boolean {

@@ -9,6 +9,7 @@ import { failed, type KeyCall } from './key-call.ts';
 import { parseKeyOptions } from './key-options.ts';
 import { parseBase64UrlKey, parsePathKey } from './key.ts';
 import { readKey } from './read-key.ts';
+import { emptyKey } from './route-hints.ts';
 import { splitTarget } from './target.ts';
 import { deleteKey, putKey } from './write-key.ts';
 
@@ -31,7 +32,7 @@ export function handleKey(context: FrontContext, exchange: Exchange): void {
   }
   exchange.operation = method === 'PUT' ? 'put' : method === 'DELETE' ? 'delete' : 'get';
   if (key.type === 'failure') {
-    exchange.problem(key);
+    exchange.problem(path === keyPrefix ? emptyKey : key);
     return;
   }
   const options = parseKeyOptions({ method, headers: request.headers, query }, context.config);

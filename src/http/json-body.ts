@@ -60,9 +60,15 @@ export function parseJson<Name extends keyof RequestBodies>(
   return failure('invalid_request', mistake(validate.errors?.[0]));
 }
 
+/**
+ * What clients send when the user sets no type: nothing, the default of `curl -d`, the default of `fetch`. Browsers
+ * send these across sites without a preflight; the gate refuses such requests by their origin.
+ */
+const defaultMediaTypes = ['', 'application/x-www-form-urlencoded', 'text/plain'];
+
 function checkHeaders({ request: { headers } }: Exchange): Failure | undefined {
-  const mediaType = headers['content-type']?.split(';')[0]?.trim().toLowerCase();
-  if (mediaType !== 'application/json') {
+  const mediaType = headers['content-type']?.split(';')[0]?.trim().toLowerCase() ?? '';
+  if (!/^application\/(?:.+\+)?json$/.test(mediaType) && !defaultMediaTypes.includes(mediaType)) {
     return failure('unsupported_media_type', 'Send JSON, with the header Content-Type: application/json.');
   }
   const encoding = headers['content-encoding'];
@@ -95,11 +101,30 @@ function mistake(error: ErrorObject | undefined): string {
       const unknown = `The body has a field that is not known here: ${within(error.params['additionalProperty'])}.`;
       return described === undefined ? unknown : `${unknown} ${described}`;
     }
+    case 'discriminator':
+      return `${within('op')} must be "get", "put" or "delete".${operationHint(error.params['tagValue'])}`;
+    case 'oneOf': {
+      // Reported first only when both fields of a pair such as key and keyBase64 are present.
+      const fields = (error.schema as { required: string[] }[]).flatMap(({ required }) => required);
+      return `${path === '' ? 'The body' : path} takes ${fields.join(' or ')}, not both.`;
+    }
     case 'pattern':
       return `${path === '' ? 'The body' : path} must ${described === undefined ? 'look otherwise' : `be ${described}`}.`;
     default:
       return `${path === '' ? 'The body' : path} ${error.message ?? 'is not valid'}.`;
   }
+}
+
+const operationSynonyms = {
+  get: /^(?:get|read)$/i,
+  put: /^(?:put|set|write)$/i,
+  delete: /^(?:delete|del|remove|rm)$/i,
+};
+
+function operationHint(sent: unknown): string {
+  if (typeof sent !== 'string') return '';
+  const meant = Object.entries(operationSynonyms).find(([, synonyms]) => synonyms.test(sent))?.[0];
+  return meant === undefined ? '' : ` Use "${meant}" instead of "${sent}".`;
 }
 
 /** A name that the client made up may be as long as its body. */

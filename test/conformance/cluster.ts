@@ -49,7 +49,7 @@ export function clusterCases(way: Way): void {
     expect(partitions.map((partition) => partition.id)).not.toContain(0);
   });
 
-  it.each(['00', '4294967295', 'abc', '', '01', '1.0', '-1', '%31'])('knows no partition %s', async (id) => {
+  it.each(['00', '4294967295', 'abc', '/', '01', '1.0', '-1', '%31'])('knows no partition %s', async (id) => {
     expectProblem(await ask(way, { path: `/v1/cluster/partitions/${id}` }), 'not_found');
   });
 

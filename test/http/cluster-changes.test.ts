@@ -224,7 +224,7 @@ describe.each([
     });
 
     it('is refused as another type, and at too great a length', async () => {
-      expectProblem(await add(n4, { 'Content-Type': 'text/plain' }), 'unsupported_media_type');
+      expectProblem(await add(n4, { 'Content-Type': 'text/xml' }), 'unsupported_media_type');
       expectProblem(await add({ ...n4, labels: { a: 'x'.repeat(jsonBytesMax) } }), 'value_too_large');
       expect(front.node.seenChanges).toEqual([]);
     });
@@ -291,7 +291,7 @@ describe.each([
       expectProblem(answer, 'method_not_allowed');
       expect(answer.headers.allow).toBe(allow);
     }
-    expectProblem(await send(front.baseUrl, { method: 'POST', path: `${rebalance}/` }), 'route_not_found');
+    expectProblem(await send(front.baseUrl, { method: 'POST', path: `${rebalance}/now` }), 'route_not_found');
     expect(front.node.seenChanges).toEqual([]);
   });
 });

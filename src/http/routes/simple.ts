@@ -19,6 +19,7 @@ import { execute, type KeyCall } from '../key-call.ts';
 import { linearizable, parseIdempotencyKey, parseQuery, parseTimeout } from '../key-options.ts';
 import { checkKeyBytes, keyInJson, parsePathKey } from '../key.ts';
 import { answerRead } from '../read-key.ts';
+import { setSlashHint } from '../route-hints.ts';
 import { percentDecode, splitTarget } from '../target.ts';
 import { refuseWrite, write, writtenHeaders } from '../write-key.ts';
 import type { Route } from './route.ts';
@@ -100,7 +101,7 @@ async function setByPath(context: FrontContext, exchange: Exchange, rest: string
   const value = slash === -1 ? undefined : percentDecode(rest.slice(slash + 1));
   if (value === undefined || !isUtf8(value)) {
     return exchange.problem(
-      failure('invalid_request', 'Say what to set: /set/{key}/{value}, both percent-encoded UTF-8.'),
+      failure('invalid_request', `Use /set/{key}/{value}, both percent-encoded UTF-8. ${setSlashHint}`),
     );
   }
   const key = parsePathKey(rest.slice(0, slash), context.config.limits.keyBytesMax);

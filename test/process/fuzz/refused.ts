@@ -163,9 +163,12 @@ const badBody: fc.Arbitrary<Move> = fc
 
 const sound = Buffer.from('{"ops":[]}');
 const elsewhere: readonly Move[] = [
-  refused({ method: 'POST', path: '/v1/batch', body: sound }, 'unsupported_media_type'),
   refused(
-    { method: 'POST', path: '/v1/batch', headers: { 'Content-Type': 'text/plain' }, body: sound },
+    { method: 'POST', path: '/v1/batch', headers: { 'Content-Type': 'multipart/form-data' }, body: sound },
+    'unsupported_media_type',
+  ),
+  refused(
+    { method: 'POST', path: '/v1/batch', headers: { 'Content-Type': 'text/xml' }, body: sound },
     'unsupported_media_type',
   ),
   refused(
