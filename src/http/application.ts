@@ -6,6 +6,7 @@ import type { Exchange } from './exchange.ts';
 import { failure } from './failure.ts';
 import type { FrontContext } from './front-context.ts';
 import { base64KeyPrefix, handleKey, keyPrefix, methodNotAllowed } from './handlers.ts';
+import { memoryBudgetOf, RequestMemory } from './memory-budget.ts';
 import { routeNotFound, setSlashHint } from './route-hints.ts';
 import { batchRoute } from './routes/batch.ts';
 import { clusterRoutes } from './routes/cluster.ts';
@@ -91,7 +92,10 @@ function allowsTrailingSlash({ path }: Route): boolean {
   return !path.endsWith('/') && !path.includes('{') && path !== '/v1/kv' && path !== '/set';
 }
 
-function serveRoute(context: FrontContext, exchange: Exchange, route: Route): void | Promise<void> {
+/** These responses are counted only once they are built, so they are refused while the memory budget is overdrawn. */
+const countedAfterwards: readonly Exchange['operation'][] = ['txn', 'cluster', 'page'];
+
+async function serveRoute(context: FrontContext, exchange: Exchange, route: Route): Promise<void> {
   const { method = '', url = '' } = exchange.request;
   exchange.operation = typeof route.operation === 'string' ? route.operation : route.operation(method);
   if (!route.methods.includes(method)) {
@@ -99,7 +103,16 @@ function serveRoute(context: FrontContext, exchange: Exchange, route: Route): vo
     const hint = route.path === '/set/' ? ` ${setSlashHint}` : '';
     return exchange.problem({ ...refusal, detail: refusal.detail + hint });
   }
-  return route.answer(context, exchange, variableOf(route, splitTarget(url).path));
+  const budget = memoryBudgetOf(context);
+  if (budget.availableBytes < 0 && countedAfterwards.includes(exchange.operation)) {
+    return exchange.problem(budget.refusal);
+  }
+  const memory = new RequestMemory(budget);
+  try {
+    await route.answer(context, exchange, variableOf(route, splitTarget(url).path), memory);
+  } finally {
+    memory.finish(exchange);
+  }
 }
 
 /** Where Express ends when no route answered, or one failed: its own errors (bad percent-encoding and the like) carry a status. */

@@ -1,6 +1,7 @@
 /** Reads a request body into memory, never more of it than is allowed. */
 import type { Exchange } from './exchange.ts';
 import { failure, type Failure } from './failure.ts';
+import type { RequestMemory } from './memory-budget.ts';
 
 /** `aborted`: the client went away before the body was whole. */
 export type BodyResult = { readonly type: 'body'; readonly bytes: Buffer } | { readonly type: 'aborted' } | Failure;
@@ -9,9 +10,13 @@ const empty: BodyResult = { type: 'body', bytes: Buffer.alloc(0) };
 
 /**
  * A body whose length is declared is refused before a byte is read; one that is not (chunked) is cut off at
- * `bytesMax`. No body is an empty one.
+ * `bytesMax`. No body is an empty one. With `memory`, bytes count against the node's budget as they arrive.
  */
-export function readBody(exchange: Exchange, bytesMax: number): BodyResult | Promise<BodyResult> {
+export function readBody(
+  exchange: Exchange,
+  bytesMax: number,
+  memory?: RequestMemory,
+): BodyResult | Promise<BodyResult> {
   const { body } = exchange;
   if (body !== undefined) return body.length > bytesMax ? tooLarge(bytesMax) : { type: 'body', bytes: body };
   const { headers } = exchange.request;
@@ -20,7 +25,7 @@ export function readBody(exchange: Exchange, bytesMax: number): BodyResult | Pro
   const refusal = checkDeclaredBody(exchange, bytesMax);
   if (refusal !== undefined) return refusal;
   exchange.welcomeBody();
-  return collect(exchange, bytesMax);
+  return collect(exchange, bytesMax, memory);
 }
 
 /** Why a body would not be taken, by what the headers say of it. */
@@ -34,18 +39,23 @@ export function checkDeclaredBody(exchange: Exchange, bytesMax: number): Failure
   return declared !== undefined && Number(declared) > bytesMax ? tooLarge(bytesMax) : undefined;
 }
 
-function collect(exchange: Exchange, bytesMax: number): Promise<BodyResult> {
+function collect(exchange: Exchange, bytesMax: number, memory: RequestMemory | undefined): Promise<BodyResult> {
   const { request } = exchange.node;
   return new Promise((resolve) => {
     const chunks: Buffer[] = [];
     let received = 0;
+    let refusal: Failure | undefined;
     request.on('data', (chunk: Buffer) => {
+      if (refusal !== undefined) return;
       received += chunk.length;
-      if (received > bytesMax) {
-        chunks.length = 0;
-        resolve(tooLarge(bytesMax));
-      } else {
+      if (received > bytesMax) refusal = tooLarge(bytesMax);
+      // Counted twice: as bytes and as parsed values.
+      else if (memory?.maybeReserve(2 * chunk.length) === false) refusal = memory.refusal;
+      if (refusal === undefined) {
         chunks.push(chunk);
+      } else {
+        chunks.length = 0;
+        resolve(refusal);
       }
     });
     request.once('end', () => {

@@ -10,3 +10,12 @@ export interface FrontContext {
   readonly logger: Logger;
   readonly metrics: FrontMetrics;
 }
+
+/** Returns a getter for state that all requests of one server share. The state is created on first use. */
+export function perServer<State>(create: (context: FrontContext) => State): (context: FrontContext) => State {
+  const states = new WeakMap<FrontContext, State>();
+  return (context) => {
+    if (!states.has(context)) states.set(context, create(context));
+    return states.get(context) as State;
+  };
+}

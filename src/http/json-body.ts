@@ -6,6 +6,7 @@ import { readBody, type BodyResult } from './body.ts';
 import type { Exchange } from './exchange.ts';
 import { failure, type Failure } from './failure.ts';
 import { checkJsonLimits } from './json-limits.ts';
+import type { RequestMemory } from './memory-budget.ts';
 
 /** `aborted`: the client went away before the body was whole. */
 export type JsonResult<T> = { readonly type: 'json'; readonly value: T } | { readonly type: 'aborted' } | Failure;
@@ -33,8 +34,9 @@ export async function readJson<Name extends keyof RequestBodies>(
   exchange: Exchange,
   name: Name,
   limits: Pick<Config['limits'], 'jsonBytesMax'>,
+  memory: RequestMemory,
 ): Promise<JsonResult<RequestBodies[Name]>> {
-  const body = await readJsonBytes(exchange, limits);
+  const body = await readJsonBytes(exchange, limits, memory);
   return body.type === 'body' ? parseJson(name, body.bytes) : body;
 }
 
@@ -42,8 +44,9 @@ export async function readJson<Name extends keyof RequestBodies>(
 export function readJsonBytes(
   exchange: Exchange,
   limits: Pick<Config['limits'], 'jsonBytesMax'>,
+  memory: RequestMemory,
 ): BodyResult | Promise<BodyResult> {
-  return checkHeaders(exchange) ?? readBody(exchange, limits.jsonBytesMax);
+  return checkHeaders(exchange) ?? readBody(exchange, limits.jsonBytesMax, memory);
 }
 
 /** The second half of `readJson`. For `storedBytesMax` see `checkJsonLimits`. */

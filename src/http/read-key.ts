@@ -15,6 +15,7 @@ import {
   timeOfDay,
   type KeyCall,
 } from './key-call.ts';
+import { freeBytesPerRequest, memoryBudgetOf, RequestMemory } from './memory-budget.ts';
 
 type ReadOutcome = Extract<KvOutcome, { type: 'value' | 'stale_value' }>;
 
@@ -44,10 +45,20 @@ export function answerRead(call: KeyCall, outcome: KvOutcome, answerValue = answ
   answerValue(call, record, headers);
 }
 
-function answerBytes({ exchange }: KeyCall, record: ValueRecord, headers: string[]): void {
+function answerBytes({ context, exchange }: KeyCall, record: ValueRecord, headers: string[]): void {
   const contentType = record.contentType === '' ? octetStream : record.contentType;
   headers.push('Content-Type', contentType, 'X-Content-Type-Options', 'nosniff', 'Content-Security-Policy', 'sandbox');
-  exchange.answer(200, headers, asBuffer(record.value));
+  const value = asBuffer(record.value);
+  if (value.length <= freeBytesPerRequest || exchange.request.method === 'HEAD') {
+    return exchange.answer(200, headers, value);
+  }
+  const memory = new RequestMemory(memoryBudgetOf(context));
+  if (!memory.maybeReserve(value.length)) return exchange.problem(memory.refusal);
+  try {
+    exchange.answer(200, headers, value);
+  } finally {
+    memory.finish(exchange);
+  }
 }
 
 function readStale({ context, key, options }: KeyCall, timeoutMs: number): Promise<KvOutcome> {

@@ -9,18 +9,24 @@ import type { FrontContext } from '../front-context.ts';
 import { readJson } from '../json-body.ts';
 import { failedInJson, parseOperation, resultInJson, type JsonResult } from '../json-operations.ts';
 import { parseRequestOptions } from '../key-options.ts';
+import type { RequestMemory } from '../memory-budget.ts';
 import { splitTarget } from '../target.ts';
 import { at } from './transaction.ts';
 import type { Route } from './route.ts';
 
 export const batchRoute: Route = { path: '/v1/batch', operation: 'batch', methods: ['POST'], answer: answerBatch };
 
-async function answerBatch({ node, config }: FrontContext, exchange: Exchange): Promise<void> {
+async function answerBatch(
+  { node, config }: FrontContext,
+  exchange: Exchange,
+  _: string,
+  memory: RequestMemory,
+): Promise<void> {
   const { limits } = config;
   const { headers, url = '' } = exchange.request;
   const options = parseRequestOptions({ headers, query: splitTarget(url).query }, config);
   if (options.type === 'failure') return exchange.problem(options);
-  const body = await readJson(exchange, 'batch', limits);
+  const body = await readJson(exchange, 'batch', limits, memory);
   if (body.type === 'aborted') return exchange.abandon();
   if (body.type === 'failure') return exchange.problem(body);
   const operations = parseOperations(body.value.ops, { limits, idempotencyKey: options.idempotencyKey });

@@ -8,6 +8,7 @@ import type { Exchange } from '../exchange.ts';
 import { failure, type Failure } from '../failure.ts';
 import type { FrontContext } from '../front-context.ts';
 import { parseQuery, parseSwitch, parseTimeout } from '../key-options.ts';
+import type { RequestMemory } from '../memory-budget.ts';
 import { unavailable, unknownOutcome } from '../outcome-failure.ts';
 import { splitTarget } from '../target.ts';
 
@@ -37,10 +38,11 @@ export function parseChangeCall({ request }: Exchange, limits: Config['limits'])
 export async function readBareCall(
   exchange: Exchange,
   limits: Config['limits'],
+  memory: RequestMemory,
 ): Promise<ChangeCall | Failure | { readonly type: 'aborted' }> {
   const call = parseChangeCall(exchange, limits);
   if (call.type === 'failure') return call;
-  const body = await readBody(exchange, limits.jsonBytesMax);
+  const body = await readBody(exchange, limits.jsonBytesMax, memory);
   if (body.type !== 'body') return body;
   if (body.bytes.length === 0) return call;
   return failure('invalid_request', 'This route takes no body; dry_run=true stands in the query.');

@@ -4,9 +4,11 @@ import { problem } from '../../api/errors.ts';
 import type { KvRequest, KvOutcome } from '../../cluster/types.ts';
 import type { Exchange } from '../exchange.ts';
 import type { FrontContext } from '../front-context.ts';
+import { bytesToEncode, type RequestMemory } from '../memory-budget.ts';
 import { outcomeFailure } from '../outcome-failure.ts';
 import { deletePrefix } from '../prefix-delete.ts';
 import { scan, ScanFailure, type ScanItem, type ScanPorts } from '../../cluster/scan.ts';
+import { ScanMemory } from '../scan-memory.ts';
 import { parseScan, type ScanCall } from '../scan-query.ts';
 import { splitTarget } from '../target.ts';
 import { asText } from '../utf8.ts';
@@ -16,22 +18,26 @@ export const keysRoute: Route = {
   path: '/v1/kv',
   operation: (method) => (method === 'DELETE' ? 'delete_prefix' : 'scan'),
   methods: ['GET', 'HEAD', 'DELETE'],
-  answer: (context, exchange) =>
-    exchange.request.method === 'DELETE' ? deletePrefix(context, exchange) : answerScan(context, exchange),
+  answer: (context, exchange, _, memory) =>
+    exchange.request.method === 'DELETE' ? deletePrefix(context, exchange) : answerScan(context, exchange, memory),
 };
 
 const ndjson = 'application/x-ndjson';
 const scanHeaders = ['Flotilla-Scan', 'per-partition', 'Flotilla-Consistency', 'linearizable', 'Vary', 'Accept'];
 
-async function answerScan(context: FrontContext, exchange: Exchange): Promise<void> {
+async function answerScan(context: FrontContext, exchange: Exchange, memory: RequestMemory): Promise<void> {
   const { headers, url = '' } = exchange.request;
   const streams = exchange.request.method === 'GET' && headers.accept?.includes(ndjson) === true;
   const call = parseScan({ headers, query: splitTarget(url).query, streams }, context.config.limits);
   if (call.type === 'failure') return exchange.problem(call);
-  if (streams) return streamLines(context, exchange, call);
+  const { scanBytesMax, scanPageBytesMax } = context.config.limits;
+  if (streams) return streamLines(context, exchange, call, new ScanMemory(memory, scanBytesMax));
   const deadlineAt = context.node.nowMs() + call.timeoutMs;
   try {
-    const page = await readPage(context, call, () => deadlineAt);
+    const ports = portsOf(context, () => deadlineAt, new ScanMemory(memory, scanBytesMax + scanPageBytesMax));
+    const page = await readPage(context, call, ports);
+    const bytes = page.items.reduce((sum, { key, record }) => sum + key.length + bytesToEncode(record.value), 0);
+    if (!memory.maybeReserve(bytes)) return exchange.problem(memory.refusal);
     const items = page.items.map((item) => itemInJson(context, call, item));
     exchange.json(200, { items, ...(page.cursor === undefined ? {} : { cursor: page.cursor }) }, [...scanHeaders]);
   } catch (error) {
@@ -46,12 +52,12 @@ interface Page {
 }
 
 /** Up to the limit, or to as many bytes as a page takes. */
-async function readPage(context: FrontContext, call: ScanCall, deadlineAt: () => number): Promise<Page> {
+async function readPage(context: FrontContext, call: ScanCall, ports: ScanPorts): Promise<Page> {
   const { scanPageBytesMax, scanKeysDefault } = context.config.limits;
   const limit = call.limit ?? scanKeysDefault;
   const items: ScanItem[] = [];
   let bytes = 0;
-  for await (const found of scan(call.query, portsOf(context, deadlineAt), limit + 1)) {
+  for await (const found of scan(call.query, ports, limit + 1)) {
     for (const item of found) {
       bytes += item.key.length + item.record.value.length;
       const last = items.at(-1);
@@ -68,7 +74,12 @@ async function readPage(context: FrontContext, call: ScanCall, deadlineAt: () =>
 const writeCharacters = 64 * 1024;
 
 /** One line each; the last one says how it ended. Each partition's piece has a deadline of its own, the whole has none. */
-async function streamLines(context: FrontContext, exchange: Exchange, call: ScanCall): Promise<void> {
+async function streamLines(
+  context: FrontContext,
+  exchange: Exchange,
+  call: ScanCall,
+  memory: ScanMemory,
+): Promise<void> {
   const stream = exchange.stream(['Content-Type', ndjson, 'Cache-Control', 'no-store', ...scanHeaders]);
   const deadlineAt = (): number => context.node.nowMs() + call.timeoutMs;
   let count = 0;
@@ -78,7 +89,7 @@ async function streamLines(context: FrontContext, exchange: Exchange, call: Scan
   const line = (value: object): string => `${JSON.stringify(value)}\n`;
   try {
     const wanted = call.limit === undefined ? Infinity : call.limit + 1;
-    for await (const found of scan(call.query, portsOf(context, deadlineAt), wanted)) {
+    for await (const found of scan(call.query, portsOf(context, deadlineAt, memory), wanted)) {
       for (const item of found) {
         if (stream.gone) return;
         if (count === call.limit) return stream.end(text + line({ end: true, count, ...cursor() }));
@@ -89,6 +100,7 @@ async function streamLines(context: FrontContext, exchange: Exchange, call: Scan
         await stream.write(text);
         text = '';
       }
+      memory.consumed(found);
     }
     stream.end(text + line({ end: true, count }));
   } catch (error) {
@@ -103,14 +115,14 @@ async function streamLines(context: FrontContext, exchange: Exchange, call: Scan
   }
 }
 
-function portsOf({ node, config }: FrontContext, deadlineAt: () => number): ScanPorts {
+function portsOf({ node, config }: FrontContext, deadlineAt: () => number, memory: ScanMemory): ScanPorts {
   return {
     partitions: node.partitions(),
     limits: config.limits,
     frameBytesMax: config.transport.frameBytesMax,
-    read: (partition, range): Promise<KvOutcome> => {
+    read: async (partition, range): Promise<KvOutcome> => {
       const request: KvRequest = { type: 'range', partition, range };
-      return node.execute(request, { route: 'forward', hops: 0, deadlineAt: deadlineAt() });
+      return memory.admit(await node.execute(request, { route: 'forward', hops: 0, deadlineAt: deadlineAt() }));
     },
   };
 }

@@ -7,6 +7,7 @@ import { failure, type Failure } from '../failure.ts';
 import type { FrontContext } from '../front-context.ts';
 import { readJson } from '../json-body.ts';
 import { parseTimeout } from '../key-options.ts';
+import type { RequestMemory } from '../memory-budget.ts';
 import { unavailable, unknownOutcome } from '../outcome-failure.ts';
 import { maybeRefuseQuery } from './no-query.ts';
 import type { Route } from './route.ts';
@@ -18,11 +19,16 @@ export const leaderRoute: Route = {
   answer: moveLeader,
 };
 
-async function moveLeader({ node, config }: FrontContext, exchange: Exchange, id: string): Promise<void> {
+async function moveLeader(
+  { node, config }: FrontContext,
+  exchange: Exchange,
+  id: string,
+  memory: RequestMemory,
+): Promise<void> {
   if (maybeRefuseQuery(exchange)) return;
   const timeoutMs = parseTimeout(exchange.request.headers, config.limits);
   if (typeof timeoutMs !== 'number') return exchange.problem(timeoutMs);
-  const body = await readJson(exchange, 'moveLeader', config.limits);
+  const body = await readJson(exchange, 'moveLeader', config.limits, memory);
   if (body.type === 'aborted') return exchange.abandon();
   if (body.type === 'failure') return exchange.problem(body);
   const partition = parsePartitionId(id);

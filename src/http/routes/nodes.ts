@@ -6,6 +6,7 @@ import type { Exchange } from '../exchange.ts';
 import { failure } from '../failure.ts';
 import type { FrontContext } from '../front-context.ts';
 import { readJson } from '../json-body.ts';
+import type { RequestMemory } from '../memory-budget.ts';
 import { percentDecode } from '../target.ts';
 import { changeCluster, parseChangeCall, readBareCall } from './change.ts';
 import type { Route } from './route.ts';
@@ -15,11 +16,11 @@ export const nodeRoutes: readonly Route[] = [
   { path: '/v1/cluster/nodes/', operation: 'change_cluster', methods: ['DELETE'], answer: removeNode },
 ];
 
-async function addNode(context: FrontContext, exchange: Exchange): Promise<void> {
+async function addNode(context: FrontContext, exchange: Exchange, _: string, memory: RequestMemory): Promise<void> {
   const { limits } = context.config;
   const call = parseChangeCall(exchange, limits);
   if (call.type === 'failure') return exchange.problem(call);
-  const body = await readJson(exchange, 'addNode', limits);
+  const body = await readJson(exchange, 'addNode', limits, memory);
   if (body.type === 'aborted') return exchange.abandon();
   if (body.type === 'failure') return exchange.problem(body);
   const { nodeId, http, peer, labels = {}, weight = 1 } = body.value;
@@ -27,8 +28,13 @@ async function addNode(context: FrontContext, exchange: Exchange): Promise<void>
   await changeCluster(context, exchange, { change: { type: 'add_node', node }, call });
 }
 
-async function removeNode(context: FrontContext, exchange: Exchange, variable: string): Promise<void> {
-  const call = await readBareCall(exchange, context.config.limits);
+async function removeNode(
+  context: FrontContext,
+  exchange: Exchange,
+  variable: string,
+  memory: RequestMemory,
+): Promise<void> {
+  const call = await readBareCall(exchange, context.config.limits, memory);
   if (call.type === 'aborted') return exchange.abandon();
   if (call.type === 'failure') return exchange.problem(call);
   const nodeId = parseNodeId(variable);

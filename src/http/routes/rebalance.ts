@@ -6,8 +6,8 @@ export const rebalanceRoute: Route = {
   path: '/v1/cluster/rebalance',
   operation: 'change_cluster',
   methods: ['POST'],
-  answer: async (context, exchange) => {
-    const call = await readBareCall(exchange, context.config.limits);
+  answer: async (context, exchange, _, memory) => {
+    const call = await readBareCall(exchange, context.config.limits, memory);
     if (call.type === 'aborted') return exchange.abandon();
     if (call.type === 'failure') return exchange.problem(call);
     await changeCluster(context, exchange, { change: { type: 'rebalance' }, call });

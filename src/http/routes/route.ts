@@ -2,6 +2,7 @@
 import type { Operation } from '../../metrics/ports.ts';
 import type { Exchange } from '../exchange.ts';
 import type { FrontContext } from '../front-context.ts';
+import type { RequestMemory } from '../memory-budget.ts';
 
 export interface Route {
   /** A whole path; ending in a slash, one with a variable rest; with `{id}` in it, one with a variable segment there. */
@@ -11,7 +12,12 @@ export interface Route {
   /** All others are answered 405. */
   readonly methods: readonly string[];
   /** Answers the exchange. `variable` is the raw rest or segment: empty for a whole path. */
-  readonly answer: (context: FrontContext, exchange: Exchange, variable: string) => void | Promise<void>;
+  readonly answer: (
+    context: FrontContext,
+    exchange: Exchange,
+    variable: string,
+    memory: RequestMemory,
+  ) => void | Promise<void>;
 }
 
 /** The methods of a route that changes nothing. */

@@ -18,6 +18,7 @@ import { parseJsonKey, parseJsonValue, valueInJson } from '../json-operations.ts
 import { execute, type KeyCall } from '../key-call.ts';
 import { linearizable, parseIdempotencyKey, parseQuery, parseTimeout } from '../key-options.ts';
 import { checkKeyBytes, keyInJson, parsePathKey } from '../key.ts';
+import { bytesToEncode, type RequestMemory } from '../memory-budget.ts';
 import { answerRead } from '../read-key.ts';
 import { setSlashHint } from '../route-hints.ts';
 import { percentDecode, splitTarget } from '../target.ts';
@@ -43,15 +44,20 @@ interface Setting {
   readonly ttl: string | undefined;
 }
 
-function setByBodyOrQuery(context: FrontContext, exchange: Exchange): Promise<void> {
-  return exchange.request.method === 'GET' ? setByQuery(context, exchange) : setByBody(context, exchange);
+function setByBodyOrQuery(
+  context: FrontContext,
+  exchange: Exchange,
+  rest: string,
+  memory: RequestMemory,
+): Promise<void> {
+  return exchange.request.method === 'GET' ? setByQuery(context, exchange) : setByBody(context, exchange, rest, memory);
 }
 
-async function setByBody(context: FrontContext, exchange: Exchange): Promise<void> {
+async function setByBody(context: FrontContext, exchange: Exchange, _: string, memory: RequestMemory): Promise<void> {
   const query = parametersOf(exchange, []);
   if (query.type === 'failure') return exchange.problem(query);
   const { limits } = context.config;
-  const body = await readJsonBytes(exchange, limits);
+  const body = await readJsonBytes(exchange, limits, memory);
   if (body.type === 'aborted') return exchange.abandon();
   const setting = body.type === 'body' ? parseSetting(body.bytes, limits) : body;
   if (setting.type === 'failure') return exchange.problem(setting);
@@ -131,13 +137,18 @@ async function set(context: FrontContext, exchange: Exchange, setting: Setting):
   exchange.json(200, { ...keyInJson(key), ...valueInJson(value), revision }, headers);
 }
 
-async function getByQuery(context: FrontContext, exchange: Exchange): Promise<void> {
+async function getByQuery(context: FrontContext, exchange: Exchange, _: string, memory: RequestMemory): Promise<void> {
   const key = keyOfQuery(exchange, '/get?key=name');
-  if (Buffer.isBuffer(key)) await get(context, exchange, key);
+  if (Buffer.isBuffer(key)) await get(context, exchange, key, memory);
   else exchange.problem(key);
 }
 
-async function getByPath(context: FrontContext, exchange: Exchange, rest: string): Promise<void> {
+async function getByPath(
+  context: FrontContext,
+  exchange: Exchange,
+  rest: string,
+  memory: RequestMemory,
+): Promise<void> {
   const query = parametersOf(exchange, []);
   if (query.type === 'failure') return exchange.problem(query);
   if (!rest.startsWith('key=')) {
@@ -145,13 +156,16 @@ async function getByPath(context: FrontContext, exchange: Exchange, rest: string
   }
   const key = parsePathKey(rest.slice('key='.length), context.config.limits.keyBytesMax);
   if (key.type === 'failure') return exchange.problem(key);
-  await get(context, exchange, key.bytes);
+  await get(context, exchange, key.bytes, memory);
 }
 
-async function get(context: FrontContext, exchange: Exchange, key: Buffer): Promise<void> {
+async function get(context: FrontContext, exchange: Exchange, key: Buffer, memory: RequestMemory): Promise<void> {
   const call = callFor(context, exchange, key);
   if (call.type === 'failure') return exchange.problem(call);
-  answerRead(call, await execute(call, { type: 'read', key }), answerInJson);
+  answerRead(call, await execute(call, { type: 'read', key }), (_, record, headers) => {
+    if (memory.maybeReserve(bytesToEncode(record.value))) answerInJson(call, record, headers);
+    else exchange.problem(memory.refusal);
+  });
 }
 
 function answerInJson({ exchange, key }: KeyCall, record: ValueRecord, headers: string[]): void {

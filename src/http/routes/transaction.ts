@@ -14,6 +14,7 @@ import { readJson } from '../json-body.ts';
 import { parseJsonKey, parseJsonValue, parseOperation, resultInJson } from '../json-operations.ts';
 import { execute, originHeaders, timeOfDay, type KeyCall } from '../key-call.ts';
 import { parseRequestOptions } from '../key-options.ts';
+import type { RequestMemory } from '../memory-budget.ts';
 import { splitTarget } from '../target.ts';
 import { refuseWrite, writtenHeaders } from '../write-key.ts';
 import type { Route } from './route.ts';
@@ -22,12 +23,17 @@ export const transactionRoute: Route = { path: '/v1/txn', operation: 'txn', meth
 
 type Limits = Config['limits'];
 
-async function runTransaction(context: FrontContext, exchange: Exchange): Promise<void> {
+async function runTransaction(
+  context: FrontContext,
+  exchange: Exchange,
+  _: string,
+  memory: RequestMemory,
+): Promise<void> {
   const { limits } = context.config;
   const { headers, url = '' } = exchange.request;
   const options = parseRequestOptions({ headers, query: splitTarget(url).query }, context.config);
   if (options.type === 'failure') return exchange.problem(options);
-  const body = await readJson(exchange, 'transaction', limits);
+  const body = await readJson(exchange, 'transaction', limits, memory);
   if (body.type === 'aborted') return exchange.abandon();
   if (body.type === 'failure') return exchange.problem(body);
   const transaction = parseTransaction(body.value, limits);
