@@ -23,6 +23,7 @@ export function outcomeFailure(outcome: KvOutcome, kind: 'read' | 'write', targe
       if (kind === 'read') return unavailable('no_leader', outcome.detail, outcome.partition);
       return unknownOutcome(outcome);
     case 'in_progress':
+      if (kind === 'read') return unavailable('no_leader', outcome.detail, outcome.partition);
       return failure(
         'request_in_progress',
         `The first request under this key has not come to an end: ${outcome.detail}`,

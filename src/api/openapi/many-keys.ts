@@ -71,8 +71,10 @@ export const manyKeysRoutes: readonly RouteDescription[] = [
         tag: 'many keys',
         summary: 'Run many operations',
         description:
-          'Over any keys, in any partitions. Each operation is atomic, the whole is not; those on one key run in order. ' +
-          'Each has a status of its own in the answer. A malformed one refuses them all.',
+          'The keys may be in any partitions. Each operation is atomic and has its own status; the batch is not atomic. ' +
+          'Operations on one key run in order, also across retries with the same `Idempotency-Key`, and each write has ' +
+          'its own ETag. An operation that could overtake a failed one on its key is skipped and reports the same error. ' +
+          'One malformed operation refuses the whole batch.',
         parameters: ['route', 'routeHeader', 'timeoutMs', 'idempotencyKey', 'requestId'],
         body: { type: 'json', schema: 'batch' },
         answers: [
@@ -95,7 +97,8 @@ export const manyKeysRoutes: readonly RouteDescription[] = [
         summary: 'Compare, then do one or the other',
         description:
           'Atomic and strictly serializable, over keys of one partition. Conditions stand in `compare`, for the whole. ' +
-          'Of a key with `{tag}` in it only the tag is hashed, so that related keys can be kept together.',
+          'Keys with the same `{tag}` are in the same partition. All writes share one revision. A value that the ' +
+          'transaction itself overwrites has an ETag that never matches.',
         parameters: ['route', 'routeHeader', 'timeoutMs', 'idempotencyKey', 'requestId'],
         body: { type: 'json', schema: 'transaction' },
         answers: [

@@ -16,6 +16,7 @@ import { execute, originHeaders, timeOfDay, type KeyCall } from '../key-call.ts'
 import { parseRequestOptions } from '../key-options.ts';
 import type { RequestMemory } from '../memory-budget.ts';
 import { splitTarget } from '../target.ts';
+import { retagOverwritten } from '../transaction-etags.ts';
 import { refuseWrite, writtenHeaders } from '../write-key.ts';
 import type { Route } from './route.ts';
 
@@ -67,7 +68,7 @@ async function runTransaction(
   };
   const operations = succeeded ? transaction.then : transaction.otherwise;
   const inJson = results.map((result, i) => resultInJson((operations[i] as Operation).key, result, resultContext));
-  exchange.json(200, { succeeded, results: inJson }, writtenHeaders(call, outcome));
+  exchange.json(200, { succeeded, results: retagOverwritten(operations, inJson) }, writtenHeaders(call, outcome));
 }
 
 interface Fields {
