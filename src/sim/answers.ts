@@ -72,7 +72,7 @@ function resultsOf(result: Exclude<CommandResult, { type: 'wrong_epoch' }>): rea
   }
 }
 
-function outputOf({ op }: Part, result: OperationResult): Operation['output'] {
+export function outputOf({ op }: Part, result: OperationResult): Operation['output'] {
   switch (result.type) {
     case 'put':
       return { created: result.created, revision: result.revision, expiresAt: result.expiresAt };

@@ -11,14 +11,14 @@ import type { Scheduler } from './scheduler.ts';
 import type { SimNode } from './sim-node.ts';
 
 /** A client waits this much longer than it asked the node to, then takes the answer for lost. */
-const patienceMs = 300;
-const retryPauseMs = 40;
+export const patienceMs = 300;
+export const retryPauseMs = 40;
 const redirectsMax = 3;
 /** Between a client and a node, one way. */
-const wayMsMin = 0.05;
-const wayMsMax = 0.5;
+export const wayMsMin = 0.05;
+export const wayMsMax = 0.5;
 /** After a lost answer. */
-const repeatsMax = 3;
+export const repeatsMax = 3;
 
 export type Settled =
   { readonly type: 'answered'; readonly answer: Answered } | { readonly type: 'unknown' | 'failed' };

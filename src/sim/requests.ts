@@ -1,11 +1,12 @@
 /**
- * What clients ask for: single operations, several in one command, and transactions on keys of one partition, with conditions, times to
+ * What clients ask for: single operations, batches, and transactions on keys of one partition, with conditions, times to
  * live and idempotency keys. Each request says which operations the history will have of it.
  *
  * A command on several keys is one operation on each of them in the history, all with the same interval. Each key is checked by itself;
  * whoever is linearizable as a whole is so on each key, so this never refuses too much. What it leaves out, that the keys change
  * together, `transaction-judge.ts` checks.
  */
+import type { DedupOf } from '../cluster/batch-plan.ts';
 import { keyHash } from '../cluster/hash.ts';
 import type { PartitionMap } from '../cluster/partition-map.ts';
 import type { KvRequest } from '../cluster/types.ts';
@@ -13,7 +14,6 @@ import type { Operation } from '../history/types.ts';
 import { dedupDigestBytes, encodeCommand } from '../kv/command.ts';
 import {
   unconditional,
-  type BatchItem,
   type Command,
   type Conditions,
   type Dedup,
@@ -27,7 +27,7 @@ import type { Swarm } from './swarm.ts';
 export type Part = Pick<Operation, 'op' | 'key' | 'input' | 'condition' | 'ttl'>;
 
 export interface Asked {
-  readonly what: 'single' | 'batch' | 'pair' | 'count';
+  readonly what: 'single' | 'pair' | 'count';
   /** In the order of their results. */
   readonly parts: readonly Part[];
   /** Of a transaction whose comparison fails: what it does instead. */
@@ -38,6 +38,13 @@ export interface Asked {
   readonly named: boolean;
 }
 
+export interface AskedBatch {
+  readonly what: 'batch';
+  readonly parts: readonly Part[];
+  readonly operations: readonly KvOperation[];
+  readonly dedupOf: DedupOf | undefined;
+}
+
 /** What of a key was told last. */
 export interface Seen {
   readonly version: Version;
@@ -46,7 +53,9 @@ export interface Seen {
 
 const ttlMsMin = 50;
 const ttlMsMax = 4000;
-const batchKeysMax = 4;
+const batchOperationsMax = 5;
+const repeatedKeyShare = 0.4;
+const samePartitionShare = 0.7;
 /** Keys that lie together: two that are always written together, and a counter. */
 const groups = ['{g1}', '{g2}'] as const;
 
@@ -77,7 +86,7 @@ export class Requests {
     return this.#single({ op, key, input: op === 'put' ? this.#value() : null }, undefined);
   }
 
-  draw(op: Operation['op'], key: string): Asked {
+  draw(op: Operation['op'], key: string): Asked | AskedBatch {
     const { batched, transacted, named } = this.#swarm.data;
     const drawn = this.#random.next();
     if (drawn < batched) return this.#batch(op, key);
@@ -94,19 +103,19 @@ export class Requests {
     return { what: 'single', parts: [part], otherwise: [], encode, named: dedup !== undefined };
   }
 
-  #batch(op: Operation['op'], key: string): Asked {
-    const others = this.#random.shuffle(this.#together.get(key) ?? []).filter((other) => other !== key);
-    const count = this.#random.whole(0, batchKeysMax - 1);
-    // Each key once: all that a command writes has one revision.
+  #batch(op: Operation['op'], key: string): AskedBatch {
+    const random = this.#random;
     const parts = [this.#part(op, key)];
-    for (const other of others.slice(0, count))
-      parts.push(this.#part(this.#random.pick(['put', 'get', 'delete']), other));
-    const named = this.#random.chance(this.#swarm.data.named);
-    const items = parts.map((part): BatchItem => ({
-      operation: this.#operation(part),
-      dedup: named ? this.#name() : undefined,
-    }));
-    return { what: 'batch', parts, otherwise: [], encode: writing(key, { type: 'batch', items }), named };
+    for (let left = random.whole(0, batchOperationsMax - 1); left > 0; left -= 1) {
+      const others = random.chance(samePartitionShare)
+        ? (this.#together.get(key) ?? [key])
+        : [...this.#together.keys()];
+      const next = random.chance(repeatedKeyShare) ? random.pick(parts).key : random.pick(others);
+      parts.push(this.#part(random.pick(['put', 'put', 'get', 'delete']), next));
+    }
+    const names = random.chance(this.#swarm.data.named) ? parts.map(() => this.#name()) : undefined;
+    const dedupOf: DedupOf | undefined = names && ((_, position) => names[position] as Dedup);
+    return { what: 'batch', parts, operations: parts.map((part) => this.#operation(part)), dedupOf };
   }
 
   #transaction(): Asked {

@@ -7,9 +7,10 @@ import type { PartitionMap } from '../cluster/partition-map.ts';
 import type { Operation } from '../history/types.ts';
 import { remember, toldBy, toldNothing, type Answered, type Told } from './answers.ts';
 import { Attempt, type Settled } from './attempt.ts';
+import { BatchClient } from './batch-client.ts';
 import type { LogClockJudge } from './log-clock-judge.ts';
 import type { Random } from './random.ts';
-import { Requests, type Asked } from './requests.ts';
+import { Requests, type Asked, type AskedBatch } from './requests.ts';
 import { Scans } from './scans.ts';
 import type { Scheduler } from './scheduler.ts';
 import type { SimNode } from './sim-node.ts';
@@ -145,16 +146,14 @@ export class Workload {
 
   #begin(
     process: string,
-    asked: Asked,
+    asked: Asked | AskedBatch,
     nodes: WorkloadOptions['nodes'],
     done: (operations: readonly Operation[]) => void,
   ): void {
     const { trace } = this.#options;
     const call = this.#now();
     trace.note(() => `${process} ${wordsOf(asked)}`);
-    this.#attempt(asked, nodes, (settled) => {
-      const returned = this.#now();
-      const told = this.#told(asked, settled, call, returned);
+    const record = (told: readonly Told[], returned: number): void => {
       const operations = told.map(({ part, ...rest }): Operation => ({
         process,
         ...part,
@@ -167,10 +166,25 @@ export class Workload {
         trace.note(() => `${process} ${op} ${key} ${outcome} ${JSON.stringify(output)}`);
       }
       this.operations.push(...operations);
-      if (settled.type === 'answered' && asked.named) this.#maybeRepeat(process, asked, settled.answer, told);
       for (const { key, ttl } of operations) if (ttl !== undefined) this.#maybeRenew(key, ttl);
       done(operations);
+    };
+    if (asked.what === 'batch') return this.#sendBatch(asked, nodes, (told) => record(told, this.#now()));
+    this.#attempt(asked, nodes, (settled) => {
+      const returned = this.#now();
+      const told = this.#told(asked, settled, call, returned);
+      if (settled.type === 'answered' && asked.named) this.#maybeRepeat(process, asked, settled.answer, told);
+      record(told, returned);
     });
+  }
+
+  #sendBatch(batch: AskedBatch, nodes: WorkloadOptions['nodes'], settle: (told: readonly Told[]) => void): void {
+    this.#waiting += 1;
+    const done = (told: readonly Told[]): void => {
+      this.#waiting -= 1;
+      settle(told);
+    };
+    new BatchClient({ ...this.#options, timeoutMs: this.#options.swarm.requestTimeoutMs, done }, batch).send(nodes);
   }
 
   /** What is put as the old value is being taken out must stay. */
@@ -227,8 +241,7 @@ export class Workload {
         const { answer } = settled;
         const [before, after] = [outputs(told), outputs(toldBy(asked, answer))];
         trace.text(after);
-        // In a batch each operation has a name of its own, and the command has none.
-        const isReplayed = asked.what === 'batch' || (answer.type === 'done' && answer.replayed);
+        const isReplayed = answer.type === 'done' && answer.replayed;
         if (before === after && isReplayed) return;
         const how = isReplayed ? `the answer ${after}` : `a new answer, ${after}`;
         violated(
@@ -253,7 +266,7 @@ function numbered(name: string, count: number): readonly string[] {
   return Array.from({ length: count }, (_, index) => `${name}-${index + 1}`);
 }
 
-function wordsOf({ what, parts }: Asked): string {
+function wordsOf({ what, parts }: Asked | AskedBatch): string {
   const words = parts.map(
     ({ op, key, input, condition, ttl }) =>
       `${op} ${key}${input === null ? '' : ` = ${input}`}${condition === undefined ? '' : ` if ${condition.revision}`}` +
