@@ -120,8 +120,8 @@ describe.each([
   });
 
   const wrongHeaders: readonly [string, string, ErrorCode][] = [
-    ['Content-Type', 'text/plain', 'unsupported_media_type'],
-    ['Content-Type', 'application/x-www-form-urlencoded', 'unsupported_media_type'],
+    ['Content-Type', 'text/xml', 'unsupported_media_type'],
+    ['Content-Type', 'multipart/form-data', 'unsupported_media_type'],
     ['Content-Type', 'application/jsonp', 'unsupported_media_type'],
     ['Content-Encoding', 'gzip', 'unsupported_media_type'],
     ['Flotilla-Timeout-Ms', '0', 'invalid_request'],
@@ -134,12 +134,8 @@ describe.each([
     expect(front.node.seenTransfers).toEqual([]);
   });
 
-  it('refuses a body that does not say what it is', async () => {
-    expectProblem(
-      await send(front.baseUrl, { method: 'POST', path, body: '{"nodeId":"n2"}' }),
-      'unsupported_media_type',
-    );
-    expect(front.node.seenTransfers).toEqual([]);
+  it('accepts a body without a Content-Type', async () => {
+    expect((await send(front.baseUrl, { method: 'POST', path, body: '{"nodeId":"n2"}' })).status).toBe(200);
   });
 
   it('lets a page of the same site and other tools through', async () => {

@@ -27,7 +27,7 @@ function inHeader(name: string, description: string, schema: JsonSchema = text):
 }
 
 const lifetime =
-  '1 ms to 10 years: `1500ms`, `60s`, `1.5s`, `5m`, `1h30m`, `2h`, `1d`, or whole seconds. A write without it clears an earlier one.';
+  '1 ms to 10 years: `1500ms`, `60s`, `1.5s`, `5m`, `1h30m`, `5 min`, `1d`, `1w`, `PT1H`, or whole seconds. A write without it clears an earlier one.';
 
 export const parameters = {
   key: {
