@@ -1,5 +1,5 @@
 /** How much room there is where a node's data lie. */
-import { existsSync, statfs } from 'node:fs';
+import { existsSync, statfs, type StatsFs } from 'node:fs';
 import path from 'node:path';
 import type { DiskSpace } from '../replica/ports.ts';
 
@@ -10,7 +10,7 @@ export class DiskFullError extends Error {
   constructor({ directory, freeBytes, freeBytesStop }: Shortage) {
     super(
       `the disk of data directory ${directory} has ${inMiB(freeBytes)} left, and a node needs ${inMiB(freeBytesStop)} ` +
-        'to run at all (storage.diskFreeBytesStop): make room there, then start it again',
+        'to run at all (storage.diskFreeBytesStop): free some space, then restart the node',
     );
   }
 }
@@ -26,10 +26,20 @@ export function diskSpaceOf(directory: string): DiskSpace {
   return {
     measure: (then) =>
       statfs(existing(path.resolve(directory)), (error, stats) =>
-        // What is kept back for the superuser is not counted. One that has no blocks at all does not count in them.
-        then(error === null && stats.blocks > 0 ? stats.bavail * stats.bsize : undefined),
+        then(error === null ? freeBytesOf(stats) : undefined),
       ),
   };
+}
+
+/**
+ * Excludes space reserved for root. Blocks are counted in units of `frsize`, which only recent versions of Node report.
+ * `bsize` is the same on local file systems, but 256 times larger on Docker Desktop's virtiofs.
+ */
+export function freeBytesOf(
+  stats: Pick<StatsFs, 'blocks' | 'bavail' | 'bsize'> & { readonly frsize?: number },
+): number | undefined {
+  const { blocks, bavail, bsize, frsize = 0 } = stats;
+  return blocks > 0 ? bavail * (frsize > 0 ? frsize : bsize) : undefined;
 }
 
 /** Rejects when so little is left that a node that starts would have to stop: opening its databases writes, too. */
