@@ -1,6 +1,7 @@
 /** A follower's side of replication (paper 5.3). All messages here are of the current term. */
 import { assert } from '../assert.ts';
 import { planted } from '../planted.ts';
+import { expectCommittedPrefix } from './divergence.ts';
 import { adoptConfiguration, becomeFollower, commitTo, type Follower, type Member, sendWhenDurable } from './member.ts';
 import { isConfiguration } from './membership.ts';
 import { maybeFollowIntoSilence } from './quiescence.ts';
@@ -17,15 +18,15 @@ import {
 
 export function handleAppendEntries(member: Member, request: AppendEntriesRequest): void {
   const role = follow(member, request.from);
+  expectCommittedPrefix(member, request);
   if (planted('commit-beyond-verified'))
     commitTo(member, Math.min(request.leaderCommit, member.log.lastIndex) as LogIndex);
   const { log, commitIndex } = member;
   const { prevLogIndex, entries } = request;
   const lastNewIndex = (prevLogIndex + entries.length) as LogIndex;
   assert(entries.length === 0 || entries[0]?.index === prevLogIndex + 1, 'entries follow prevLogIndex');
-  // What is committed here is in this leader's log as well (Leader Completeness, paper 5.4.3): below the commit index
-  // nothing is compared, and a prevLogIndex that was compacted away is no conflict.
-  if (prevLogIndex >= commitIndex && log.term(prevLogIndex) !== request.prevLogTerm) {
+  // The logs agree up to the commit index, so a prevLogIndex that was compacted away is no conflict.
+  if (prevLogIndex > commitIndex && log.term(prevLogIndex) !== request.prevLogTerm) {
     refuse(member, request);
     return;
   }

@@ -7,6 +7,7 @@
  * does not reach it, and the leader, whose log is longer, has all of it that was ever acknowledged.
  */
 import { assert } from '../assert.ts';
+import { expectCommittedTerm } from './divergence.ts';
 import { answerSuccess, follow } from './follower.ts';
 import { adoptConfiguration, becomeFollower, commitTo, type Member } from './member.ts';
 import { leavesOut } from './membership.ts';
@@ -19,6 +20,7 @@ export function installSnapshot(member: Member, request: InstallSnapshot): Insta
   if (term > member.hardState.currentTerm) becomeFollower(member, term, noReplica);
   const role = follow(member, from);
   if (index <= member.commitIndex) {
+    expectCommittedTerm(member, index, snapshotTerm);
     answerSuccess(member, from, member.commitIndex);
     return 'not_needed';
   }
