@@ -7,6 +7,7 @@ import { askToJoin } from './cli/join.ts';
 import { runCommandLine, type NodeStart } from './cli/program.ts';
 import { onStopRequest } from './cli/stop-signals.ts';
 import { AssertionError } from './assert.ts';
+import type { WaitingServer } from './http/waiting-server.ts';
 import type { Logger } from './logger.ts';
 import type { Metrics } from './metrics/metrics.ts';
 import type { StorageMeter } from './metrics/ports.ts';
@@ -29,8 +30,10 @@ async function runNode({ config, notices }: NodeStart): Promise<void> {
   const nodePart = import('./node/node.ts');
   const ask = (addresses: readonly string[]): Promise<void> =>
     askToJoin({ config, addresses, onWaiting: (reason) => logger.info(reason) });
-  const startNode = async (joinAt: readonly string[] | undefined): Promise<RunningNode> =>
-    (await nodePart).startNode({ config, logger, joinAt, askToJoin: ask, meter });
+  const startNode = (joinAt: readonly string[] | undefined): Promise<RunningNode> =>
+    reportingWaits({ config, logger }, async (onWaiting) =>
+      (await nodePart).startNode({ config, logger, joinAt, askToJoin: ask, onWaiting, meter }),
+    );
   const { createLogger } = await import('./logger.ts');
   const logger = createLogger({ nodeId: config.nodeId, level: config.logLevel, pretty: process.stderr.isTTY });
   stopOnBugs(logger);
@@ -92,14 +95,28 @@ async function runNode({ config, notices }: NodeStart): Promise<void> {
     }
     joinAt = node.comesBack(failure);
     if (joinAt === undefined || joinAt.length === 0) stopForGood(failure, logger);
-    logger.error(
-      { reason: failure.message },
-      'nothing is served from this data directory any more: this node asks to be let in anew',
-    );
+    logger.error({ reason: failure.message }, 'stopped serving from this data directory; rejoining the cluster');
     // What is under way is of no use: nobody is answered any more.
     ending.ended ??= http.close(0).then(() => node.close());
     await within(config.limits.drainTimeoutMs + closeTimeoutMs, ending.ended).catch(() => stopForGood(failure, logger));
   }
+}
+
+/** Runs `start`, and reports what it waits for in the log and on `/readyz`. The HTTP port is free again afterwards. */
+async function reportingWaits(
+  { config, logger }: { readonly config: NodeStart['config']; readonly logger: Logger },
+  start: (onWaiting: (reason: string) => void) => Promise<RunningNode>,
+): Promise<RunningNode> {
+  const waiting: { reason: string; server?: Promise<WaitingServer> } = { reason: '' };
+  const node = await start((reason) => {
+    logger.warn(reason);
+    waiting.reason = reason;
+    waiting.server ??= import('./http/waiting-server.ts').then(({ startWaitingServer }) =>
+      startWaitingServer({ config, logger, reason: () => waiting.reason }),
+    );
+  });
+  await (await waiting.server)?.close();
+  return node;
 }
 
 /** One line; only a bug shows its stack, because its message alone would lead nobody to it. */
@@ -116,13 +133,13 @@ function closeWithin(
   { logger, exitCode }: { readonly logger: Logger; readonly exitCode: number },
 ): void {
   const timer = setTimeout(() => {
-    logger.error({ timeoutMs }, 'closing took too long: exiting; nothing acknowledged depends on it');
+    logger.error({ timeoutMs }, 'shutdown timed out; exiting. Acknowledged writes are not affected');
     process.exit(exitCodes.startFailed);
   }, timeoutMs);
   closed.then(
     () => process.exit(exitCode),
     (error: unknown) => {
-      logger.error({ err: error }, 'closing failed');
+      logger.error({ err: error }, 'shutdown failed');
       process.exit(exitCodes.diskFailed);
     },
   );

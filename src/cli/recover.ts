@@ -1,23 +1,34 @@
-/** `flotilla recover`: what it takes on the command line. */
+/** The offline recovery commands: `flotilla recover` and `flotilla unquarantine`. */
 import { InvalidArgumentError, type Command } from 'commander';
+import type { UnquarantineOptions } from '../recovery/unquarantine.ts';
 import type { RecoverWords } from './recover-run.ts';
 
 export function addRecover(program: Command): void {
   program
     .command('recover')
-    .description(
-      'begin partitions anew that lost their majority for good; without --unsafe it only shows what would be',
-    )
-    .requiredOption('--data <directory>', 'data directory of a node that is left, and stopped')
-    .requiredOption('--lost <nodeIds>', 'the nodes that never come back, separated by commas', nodeIds)
-    .option('--plan <file>', 'write what this node holds to a file, for the other nodes that are left; do nothing')
-    .option('--plans <files...>', 'what the other nodes that are left hold, as --plan has written it')
-    .option('--unsafe', 'do it: what the lost nodes alone had acknowledged is gone')
-    .option('--begin-empty', 'let partitions of which nothing is left begin with nothing')
-    .option('--cluster-name-is <name>', "the cluster's name, instead of typing it at the terminal")
+    .description('force recovery of partitions that permanently lost their majority (a dry run without --unsafe)')
+    .requiredOption('--data <directory>', 'data directory of a surviving node, which must be stopped')
+    .requiredOption('--lost <nodeIds>', 'comma-separated ids of the permanently lost nodes', nodeIds)
+    .option('--plan <file>', 'only write a summary of the local replicas to a file, for the other survivors')
+    .option('--plans <files...>', 'the --plan files of the other survivors')
+    .option('--unsafe', 'perform the recovery; writes stored only on the lost nodes are lost')
+    .option('--begin-empty', 'recreate partitions with no surviving replica as empty')
+    .option('--cluster-name-is <name>', 'confirm the cluster name without a prompt')
     .action(async (words: RecoverWords) => {
       const { runRecover } = await import('./recover-run.ts');
       await runRecover(words);
+    });
+  program
+    .command('unquarantine')
+    .description('verify and restore a quarantined data directory, when no majority is left to rebuild the node')
+    .requiredOption('--data <directory>', 'data directory of the node, which must be stopped')
+    .option('--from <directory>', 'the quarantined directory (default: the most recent one)')
+    .option('--dry-run', 'verify without restoring')
+    .option('--replace', 'if the data directory now belongs to another cluster, move that data to a subdirectory')
+    .option('--unsafe', 'accept a directory that may be stale, or that was found corrupt while the node ran')
+    .action(async (options: UnquarantineOptions) => {
+      const { runUnquarantine } = await import('./unquarantine-run.ts');
+      await runUnquarantine(options);
     });
 }
 

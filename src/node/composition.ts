@@ -46,7 +46,7 @@ import { verifyIncarnation } from './incarnations.ts';
 import { PeerRequests } from './peer-requests.ts';
 import type { MergeCycle } from '../storage/merge-cycle.ts';
 import type { RebuildNote } from '../storage/set-aside.ts';
-import { Rebuilding } from './rebuilding.ts';
+import { isSuperseded, Rebuilding } from './rebuilding.ts';
 import type { WriteAdmission } from './write-admission.ts';
 
 /** A transport that learns whom to connect to, and as whom. */
@@ -99,6 +99,8 @@ export interface NodeParts {
   readonly rebuild?: RebuildNote | undefined;
   /** Called once all that was lost with that disk is held again. */
   readonly onWhole?: () => void;
+  /** See `isSuperseded`. May be called more than once. */
+  readonly onSuperseded?: () => void;
   readonly doubts: ReplicaDoubts;
   /** Hears of each replica of this node that is in doubt from now on. */
   readonly onReplicaInDoubt?: (partition: PartitionId, reason: string) => void;
@@ -150,7 +152,7 @@ export async function composeNode(parts: NodeParts): Promise<ComposedNode> {
         host?.peerChanged(peer);
       },
       onPeerRefused: (peer) => {
-        logger.info({ peer }, 'nobody listens at the address of the peer');
+        logger.info({ peer }, 'peer refused the connection');
         host?.peerGone(peer);
       },
     },
@@ -263,7 +265,7 @@ export async function composeNode(parts: NodeParts): Promise<ComposedNode> {
     founders: map.founding.nodes.map((node) => node.nodeId),
     drawClusterId: parts.drawClusterId,
     limits: config.limits,
-    onWaiting: (reason) => logger.info(`founding: ${reason}`),
+    onWaiting: (reason) => logger.info(`bootstrap: ${reason}`),
   });
   const nonceOf = (peer: NodeId): string | undefined => identity.peer(peer)?.nonce;
   const peerRequests = new PeerRequests({
@@ -283,6 +285,11 @@ export async function composeNode(parts: NodeParts): Promise<ComposedNode> {
   const { replicationFactor } = bootstrap;
   const { rebuild, onWhole = () => undefined } = parts;
   const rebuilding = rebuild && new Rebuilding({ map, nodeId, replicationFactor, note: rebuild, logger, onWhole });
+  const checkSuperseded = (): void => {
+    if (isSuperseded(map, { nodeId, incarnation })) parts.onSuperseded?.();
+  };
+  map.onChange(checkSuperseded);
+  checkSuperseded();
   const facade = new Facade({
     map,
     missing: () => [rebuilding?.reason(), hosted.missing()].filter((reason) => reason !== undefined),
@@ -386,7 +393,7 @@ function foundingOf({ bootstrap }: Config): string {
 
 function bootstrapOf(founding: string): BootstrapConfig {
   const parsed = parseFounding(founding);
-  if (parsed.type === 'unreadable') throw new Error(`the founders' list can't be used: ${parsed.reason}`);
+  if (parsed.type === 'unreadable') throw new Error(`invalid bootstrap member list: ${parsed.reason}`);
   return parsed.bootstrap;
 }
 

@@ -1,13 +1,12 @@
 /**
- * A node whose data directory can't be believed, because something in it is not as it was written, or because it is an old copy.
+ * Quarantine of a corrupt or stale data directory.
  *
- * Safety: it has forgotten votes and acknowledged entries, nobody knows which. So none of the replicas in it ever votes, acknowledges or
- * answers again: the directory is set aside durably, before the node speaks to anyone, and the node comes in as one that was emptied. Each group then
- * changes its members without it, by a majority of the others, and only behind that is it let in and given replicas with ids of their own,
- * as learners first (`cluster/metadata/admission.ts`). To mend the files, or to copy a leader's log and vote on, would not do: a vote that was
- * forgotten may have elected another leader.
+ * Safety: the node may have forgotten votes and acknowledged entries, so its replicas must not take part again. The
+ * directory is moved away durably, each group removes the node by a majority of the others, and only then does the
+ * node rejoin with new replica ids (`cluster/metadata/admission.ts`). Copying the leader's log and voting on would be
+ * unsafe, because a forgotten vote may have elected another leader.
  *
- * The whole directory goes, not only what is damaged: a lost run of a log, or a block of a table, held records of many groups.
+ * The whole directory is quarantined because one log batch or table block holds records of many groups.
  */
 import type { Config } from '../config.ts';
 import { parseFounding } from '../cluster/founding.ts';
@@ -32,7 +31,7 @@ export class DirectoryInDoubt extends Error {
 
 /** For whom there is nobody to ask: what is there is all that is left, and not touched. */
 export function irreplaceable(directory: string, { reason }: Doubt): string {
-  return `${reason}; data directory ${directory} was left as it is, as no other node holds what is in it: put back a copy that was made while the node was stopped`;
+  return `${reason}; data directory ${directory} was left in place because no other node can rebuild it: restore a backup, or move it elsewhere and try "flotilla unquarantine --data ${directory} --from <new path>"`;
 }
 
 export interface Known {

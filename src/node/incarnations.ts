@@ -8,6 +8,7 @@
 import { givenUpNonce } from '../cluster/metadata/records.ts';
 import { isCount, isFields } from '../cluster/shapes.ts';
 import type { Hello, IdentityStore, NodeId, PeerIncarnation } from '../replica/ports.ts';
+import type { OpenIdentity } from '../storage/identity.ts';
 
 /**
  * Why the sender of `hello` is refused; undefined when it is who it was, or newer. A newer start is durable on return,
@@ -29,9 +30,9 @@ export function verifyIncarnation(
   }
   if (seen !== undefined && hello.incarnation < seen.incarnation) {
     if (seen.nonce === givenUpNonce) {
-      return `node ${hello.nodeId} was given up for lost, and partitions were begun anew without it: its data directory is over`;
+      return `node ${hello.nodeId} was declared lost in a forced recovery: restart it so that it rejoins without its old data`;
     }
-    return `node ${hello.nodeId} comes with incarnation ${hello.incarnation}, but ${seen.incarnation} was seen: its data directory is an old copy`;
+    return `node ${hello.nodeId} has incarnation ${hello.incarnation}, but ${seen.incarnation} was seen: its data directory is an old copy`;
   }
   if (seen?.incarnation === hello.incarnation) {
     if (seen.nonce === hello.nonce) return undefined;
@@ -45,9 +46,17 @@ export function verifyIncarnation(
 /** A request between nodes: which start of me have you seen? Asked by whoever may have an old copy of its own disk (`old-copy.ts`). */
 export const seenRequest = 'member.seen';
 
-export function seenAnswer(identity: Pick<IdentityStore, 'peer'>, from: NodeId): object {
-  const seen = identity.peer(from);
-  return { seen: seen === undefined ? null : { incarnation: seen.incarnation, nonce: seen.nonce } };
+/** Only an identity on a real disk can have been copied. */
+type Witness = Pick<IdentityStore, 'peer'> & Partial<Pick<OpenIdentity, 'wasCopiedSinceMeeting'>>;
+
+export function seenAnswer(identity: Witness, from: NodeId): object {
+  const seen = identity.peer(from) ?? null;
+  return identity.wasCopiedSinceMeeting?.(from) === true ? { seen, copied: true } : { seen };
+}
+
+/** Whether the peer's own directory was copied too, after it last met this node. */
+export function wasCopiedToo(answer: unknown): boolean {
+  return isFields(answer) && answer['copied'] === true;
 }
 
 /** In words, which start of this node `peer` has seen that this start does not come after; undefined when there is none. */
@@ -56,9 +65,8 @@ export function laterStart(own: PeerIncarnation, peer: NodeId, answer: unknown):
   const { incarnation, nonce } = seen;
   if (!isCount(incarnation) || incarnation < own.incarnation) return undefined;
   if (incarnation === own.incarnation && nonce === own.nonce) return undefined;
-  if (nonce === givenUpNonce)
-    return `${peer} has given this node up for lost, and partitions were begun anew without it`;
+  if (nonce === givenUpNonce) return `${peer} declared this node lost in a forced recovery`;
   return incarnation > own.incarnation
-    ? `${peer} has seen start ${incarnation} of this node, and by this data directory it is start ${own.incarnation}`
+    ? `${peer} has seen start ${incarnation} of this node, but this data directory is from start ${own.incarnation}`
     : `${peer} has seen another start ${incarnation} of this node, from another copy of this data directory`;
 }

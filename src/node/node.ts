@@ -4,10 +4,12 @@ import type { Config } from '../config.ts';
 import type { Logger } from '../logger.ts';
 import type { NodeFacade } from '../cluster/types.ts';
 import type { NodeReadings, StorageMeter } from '../metrics/ports.ts';
+import { LogDivergence } from '../raft/divergence.ts';
 import type { NodeId, Storage } from '../replica/ports.ts';
 import { StorageDamage } from '../storage/damage.ts';
 import { diskSpaceOf, roomToStart } from '../storage/disk-space.ts';
-import { openIdentity, type OpenIdentity } from '../storage/identity.ts';
+import { isLiveCopy, openIdentity, type OpenIdentity } from '../storage/identity.ts';
+import { checkStateLogs, expectDatabases } from '../storage/layout.ts';
 import { openLevelStorage } from '../storage/level-storage.ts';
 import { openReplicaDoubts } from '../storage/replica-doubts.ts';
 import {
@@ -22,7 +24,9 @@ import {
 import { systemClock } from './clock.ts';
 import type { NodeTransport, TransportBinding } from './composition.ts';
 import { addressesOfOthers, DirectoryInDoubt, irreplaceable } from './doubt.ts';
+import { canRebuild, findOldCopy, otherMembers } from './old-copy.ts';
 import { tellOfRecoveries } from './recoveries.ts';
+import { planJoin, unquarantineCommand, warnOfOtherClusters } from './rejoin.ts';
 import { WriteAdmission } from './write-admission.ts';
 
 export interface NodeOptions {
@@ -35,6 +39,8 @@ export interface NodeOptions {
   readonly joinAt: readonly string[] | undefined;
   /** It listens, and waits to be let in by the cluster at these addresses. Rejects when they never will. */
   readonly askToJoin: (addresses: readonly string[]) => Promise<void>;
+  /** A former member cannot start until its peers or an operator act. `reason` says what to do. */
+  readonly onWaiting: (reason: string) => void;
   /** Hears of each batch that is written. */
   readonly meter?: StorageMeter;
 }
@@ -70,18 +76,20 @@ export async function startNode(options: NodeOptions): Promise<RunningNode> {
     if (!(error instanceof DirectoryInDoubt)) throw error;
     const { doubt, joinAt } = error;
     if (joinAt.length === 0) throw new Error(irreplaceable(config.dataDir, doubt), { cause: error });
+    // If the move fails, the peer that proved the directory stale may be down at the next start.
+    if (doubt.kind === 'old copy') mark(config.dataDir, doubt, logger);
     const { setAsideMax } = config.storage;
-    const { movedTo } = await setAside(config.dataDir, { doubt, wallMs: systemClock.wallMs(), setAsideMax });
+    const { movedTo } = await setAside(config.dataDir, { doubt, wallMs: systemClock.wallMs(), setAsideMax, joinAt });
     logger.error(
       { reason: doubt.reason, movedTo },
-      `the data directory is ${doubt.kind === 'damaged' ? 'damaged' : 'an old copy'} and was set aside: this node asks to be let in anew`,
+      `quarantined the ${doubt.kind === 'damaged' ? 'corrupt' : 'stale'} data directory; rejoining the cluster`,
     );
     return startNode({ ...options, joinAt });
   }
 }
 
 async function startOn(options: NodeOptions): Promise<RunningNode> {
-  const { config, logger, joinAt, askToJoin } = options;
+  const { config, logger, joinAt } = options;
   const clock = systemClock;
   const random = Math.random;
   const failure = createFailure();
@@ -99,6 +107,8 @@ async function startOn(options: NodeOptions): Promise<RunningNode> {
     tellOfRecoveries(config.dataDir, logger);
     const marked = markedDoubt(config.dataDir);
     if (marked !== undefined) throw inDoubt(marked);
+    if (identity.identity().formation.phase === 'formed') expectDatabases(config.dataDir);
+    await checkStateLogs(config.dataDir);
     const doubts = openReplicaDoubts(config.dataDir);
     const opening = openLevelStorage({
       directory: config.dataDir,
@@ -110,26 +120,20 @@ async function startOn(options: NodeOptions): Promise<RunningNode> {
     });
     // Loaded while the disk is read. A storage that does not open is heard below.
     opening.catch(() => undefined);
-    const [{ composeNode, EmptiedDirectory }, { startTransport }, { findOldCopy, otherMembers }] = await Promise.all([
+    const [{ composeNode, EmptiedDirectory }, { startTransport }] = await Promise.all([
       import('./composition.ts'),
       import('../transport/tcp-transport.ts'),
-      import('./old-copy.ts'),
     ]);
     const listen = (binding: TransportBinding): Promise<NodeTransport> =>
       startTransport({ ...binding, listen: config.peer, config: config.transport, clock, random, logger });
     // Behind the opening: a start that ends there, as a disk is damaged, is one that nobody has seen.
     const storage = await opening;
     opened.storage = storage;
-    const members = otherMembers(identity);
-    const { limits } = config;
-    const reason = await findOldCopy({ identity, members, startTransport: listen, clock, limits, logger });
-    if (reason !== undefined) throw inDoubt({ kind: 'old copy', reason });
-    if (joinAt !== undefined && identity.identity().formation.phase === 'unformed') {
-      noteEmpty(config.dataDir, clock.wallMs());
-      const { awaitAdmission } = await import('./join-phase.ts');
-      const onListening = (): Promise<void> => askToJoin(joinAt);
-      await awaitAdmission({ config, identity, storage, startTransport: listen, clock, logger, onListening });
-    }
+    const stale = await checkStale(options, { identity, listen });
+    if (stale !== undefined) throw inDoubt(stale);
+    await joinIfNeeded(options, { identity, storage, listen });
+    warnOfOtherClusters(config.dataDir, identity, logger);
+    identity.markRunning();
     const node = await composeNode({
       config,
       logger,
@@ -149,14 +153,17 @@ async function startOn(options: NodeOptions): Promise<RunningNode> {
       onFailure: failure.report,
       doubts,
       rebuild: rebuildNote(config.dataDir),
+      onSuperseded: () =>
+        failure.report(inDoubt({ kind: 'old copy', reason: 'the cluster has replaced its replicas' })),
       onWhole: () => forgetRebuild(config.dataDir),
     });
     let isMarked = false;
     failure.onReport((error) => {
       node.halt();
-      // Where nobody else holds what is in it, it must be started with again.
-      if (!(error instanceof StorageDamage) || addressesOfOthers({ config, identity, joinAt }).length === 0) return;
-      isMarked = mark(config.dataDir, error, logger);
+      const doubt = doubtOf(error);
+      // The only copy of the data is never quarantined.
+      if (doubt === undefined || addressesOfOthers({ config, identity, joinAt }).length === 0) return;
+      isMarked = mark(config.dataDir, doubt, logger);
     });
     return {
       facade: node.facade,
@@ -172,14 +179,74 @@ async function startOn(options: NodeOptions): Promise<RunningNode> {
       async close() {
         await node.close();
         await storage.close();
+        recordCleanStop(identity, logger);
         await identity.close();
       },
     };
   } catch (error) {
-    const doubt = error instanceof StorageDamage ? inDoubt({ kind: 'damaged', reason: error.message }) : error;
+    const doubt =
+      error instanceof StorageDamage ? inDoubt({ kind: 'damaged', reason: error.message, atStartup: true }) : error;
     await opened.storage?.close();
     await opened.identity?.close();
     throw doubt;
+  }
+}
+
+interface Starting {
+  readonly identity: OpenIdentity;
+  readonly storage: Storage;
+  readonly listen: (binding: TransportBinding) => Promise<NodeTransport>;
+}
+
+async function checkStale(
+  { config: { dataDir, limits }, logger, onWaiting }: NodeOptions,
+  { identity, listen }: Omit<Starting, 'storage'>,
+): Promise<Doubt | undefined> {
+  const waitsFor = (peers: readonly NodeId[]): void =>
+    onWaiting(
+      `waiting for ${peers.join(', ')}: the data directory was copied from a node that had not stopped cleanly, so it ` +
+        'may lack acknowledged writes. Start those nodes. If the original never ran after the copy was taken, you can ' +
+        `instead stop this node and run "${unquarantineCommand(dataDir)} --unsafe"`,
+    );
+  const reason = await findOldCopy({
+    identity,
+    members: otherMembers(identity),
+    lastRun: identity.lastRun(),
+    liveCopy: isLiveCopy(dataDir) ? { canRebuild: canRebuild(identity), onWaiting: waitsFor } : undefined,
+    startTransport: listen,
+    clock: systemClock,
+    limits,
+    logger,
+  });
+  return reason === undefined ? undefined : { kind: 'old copy', reason };
+}
+
+async function joinIfNeeded(options: NodeOptions, { identity, storage, listen }: Starting): Promise<void> {
+  const { config, logger, joinAt } = options;
+  const plan = planJoin({ config, identity, joinAt });
+  if (plan === undefined) return;
+  const { addresses, advice } = plan;
+  noteEmpty(config.dataDir, systemClock.wallMs(), advice === undefined ? undefined : addresses);
+  if (advice !== undefined) options.onWaiting(advice);
+  const { awaitAdmission } = await import('./join-phase.ts');
+  const onListening = (): Promise<void> => options.askToJoin(addresses);
+  await awaitAdmission({ config, identity, storage, startTransport: listen, clock: systemClock, logger, onListening });
+}
+
+/** The failures of a running node that call for quarantine. After any other, the node exits and its data stays. */
+function doubtOf(error: Error): Doubt | undefined {
+  if (error instanceof DirectoryInDoubt) return error.doubt;
+  // Rebuilding only a diverged replica would delete what may be the last copy of acknowledged writes.
+  const isCorrupt = error instanceof StorageDamage || error instanceof LogDivergence;
+  return isCorrupt ? { kind: 'damaged', reason: error.message } : undefined;
+}
+
+/** Without the record the stop counts as a crash, which is safe. */
+function recordCleanStop(identity: OpenIdentity, logger: Logger): void {
+  try {
+    identity.markStopped();
+  } catch (error) {
+    logger.warn({ err: error }, 'cannot record the clean shutdown');
   }
 }
 
@@ -198,12 +265,12 @@ function meterOf(admission: WriteAdmission, meter: StorageMeter | undefined): St
 }
 
 /** Whether the next start will know. A disk that does not take it is one to stop for. */
-function mark(directory: string, { message }: StorageDamage, logger: Logger): boolean {
+function mark(directory: string, doubt: Doubt, logger: Logger): boolean {
   try {
-    markInDoubt(directory, { kind: 'damaged', reason: message });
+    markInDoubt(directory, doubt);
     return true;
   } catch (error) {
-    logger.error({ err: error }, 'that the data directory is damaged could not be written down');
+    logger.error({ err: error }, 'cannot write the quarantine marker; check the disk before restarting this node');
     return false;
   }
 }

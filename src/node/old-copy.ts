@@ -1,27 +1,26 @@
 /**
- * Before a node that was a member takes part again: is its data directory the newest, or an old copy that was put back?
+ * Checks, before a member takes part again, whether its data directory is a stale copy that has forgotten votes and
+ * acknowledged entries. The node connects to all members without a cluster id, so no Raft traffic flows, and asks
+ * which of its starts they have seen (`incarnations.ts`). A later start than the directory knows proves it stale.
  *
- * An old copy has forgotten votes and acknowledged entries. Its own content can't tell; its peers can. Each start counts one higher and
- * draws a nonce before it speaks to anyone, and every peer that meets it keeps both durably (`incarnations.ts`). So the node first listens
- * and dials as a member of no cluster, over connections that never carry Raft, and asks all other members which start of it they have seen. One
- * that is later than its own, or as late and another, proves the directory old. This start is registered with a peer as it connects as a member,
- * before anything depends on it.
+ * Normally the node waits at most `oldCopyWaitMs` for unreachable members, because a restart must work while another
+ * node is down. A stale directory passes if every peer that saw a later start is down at that moment.
  *
- * Safety: nothing is voted, acknowledged or served before all members have answered, or `oldCopyWaitMs` has passed for those that can't be
- * asked. The wait ends because a majority has to be enough: if a start needed the word of all, or one more majority than its
- * own disk is part of, then a node that restarts while another is down would stay out, and with three replicas their partitions too.
- * So an old copy is found whenever anyone who met a later start is in reach, and passes only where all of those are down at the moment of
- * its start: then two disks of a group are gone at once, its own and theirs, of which a group of three is made to lose one. When they come back they
- * refuse its connections. Not found either is a copy that was taken of a running node and put back before the node was ever started anew: by starts alone
- * nobody can tell these two apart.
+ * Safety: start numbers say nothing about a live copy, taken from a node that had not stopped cleanly: the original may
+ * have acknowledged more during the same start. Such a node waits without a time limit, until one of these holds:
+ * - A peer's directory was copied too. The cluster was moved or restored as a whole, and the copies are all there is.
+ * - All members have responded. The directory is then quarantined, provided that they can rebuild the node.
  */
 import type { LimitsConfig } from '../config.ts';
 import type { Logger } from '../logger.ts';
 import { parseFounding } from '../cluster/founding.ts';
+import { LiveMap } from '../cluster/live-map.ts';
 import { decodeMapChange } from '../cluster/metadata/records.ts';
-import type { Clock, IdentityStore, NodeId } from '../replica/ports.ts';
+import { buildPartitionMap } from '../cluster/partition-map.ts';
+import { isFields } from '../cluster/shapes.ts';
+import type { Clock, IdentityStore, NodeId, PeerIncarnation } from '../replica/ports.ts';
 import { hostAndPort, type NodeTransport, type TransportBinding } from './composition.ts';
-import { laterStart, seenAnswer, seenRequest, verifyIncarnation } from './incarnations.ts';
+import { laterStart, seenAnswer, seenRequest, verifyIncarnation, wasCopiedToo } from './incarnations.ts';
 
 export interface Member {
   readonly nodeId: NodeId;
@@ -38,10 +37,16 @@ export interface OldCopyOptions {
   readonly clock: Clock;
   readonly limits: Pick<LimitsConfig, 'oldCopyWaitMs'>;
   readonly logger: Logger;
+  /** Compared instead of the current start, whose number a stale directory raises with every failed start. */
+  readonly lastRun?: PeerIncarnation | undefined;
+  /** Set if the directory is a live copy. */
+  readonly liveCopy?:
+    { readonly canRebuild: boolean; readonly onWaiting: (peers: readonly NodeId[]) => void } | undefined;
 }
 
 /** A peer that is there and can't answer is itself about to start. */
 const retryMs = 50;
+const liveCopyReason = 'it was copied from a node that had not stopped cleanly, so it may lack acknowledged writes';
 
 /** All other members, as far as this node's disk knows; none before it has taken part in the founding. */
 export function otherMembers(identity: Pick<IdentityStore, 'identity' | 'map'>): readonly Member[] {
@@ -59,11 +64,26 @@ export function otherMembers(identity: Pick<IdentityStore, 'identity' | 'map'>):
     .map(({ nodeId: id, http, peer }) => ({ nodeId: id, http, peer }));
 }
 
-/** Resolves with who has seen which later start, in words; undefined when nobody in reach has. Rejects when it can't listen. */
+/** Whether every group keeps a majority without this node, according to the stored map. */
+export function canRebuild(identity: Pick<IdentityStore, 'identity' | 'map'>): boolean {
+  const { nodeId, formation } = identity.identity();
+  const parsed = formation.phase === 'unformed' ? undefined : parseFounding(formation.founding);
+  if (parsed?.type !== 'founding') return false;
+  const map = new LiveMap(buildPartitionMap(parsed.bootstrap));
+  map.take(decodeMapChange(identity.map()) ?? { nodes: [], partitions: [] });
+  return [map.metadata, ...map.partitions].every(
+    ({ replicas }) => 2 * replicas.filter((replica) => replica.nodeId !== nodeId).length > replicas.length,
+  );
+}
+
+/** Resolves with the reason to quarantine the directory, if there is one. Rejects if it cannot listen. */
 export async function findOldCopy(options: OldCopyOptions): Promise<string | undefined> {
-  const { identity, members, startTransport, clock, limits, logger } = options;
+  const { identity, members, startTransport, clock, limits, logger, liveCopy } = options;
   if (members.length === 0) return undefined;
-  const { nodeId, incarnation, nonce } = identity.identity();
+  const { nodeId, incarnation, nonce, formation } = identity.identity();
+  const clusterId = formation.phase === 'unformed' ? null : formation.clusterId;
+  // A node of another cluster may have a member's name and address. The starts that it has seen are another node's.
+  const isForeign = (other: unknown): boolean => typeof other === 'string' && other !== clusterId;
   const unheard = new Set(members.map((member) => member.nodeId));
   let finish: (found: string | undefined) => void = () => undefined;
   const found = new Promise<string | undefined>((resolve) => {
@@ -71,35 +91,49 @@ export async function findOldCopy(options: OldCopyOptions): Promise<string | und
   });
   let ask: (peer: NodeId) => Promise<void> = () => Promise.resolve();
   let over = false;
+  let isUnverified = liveCopy !== undefined;
+  let hasWaited = false;
+  const maybeFinish = (): void => {
+    if (unheard.size === 0) return finish(isUnverified && liveCopy?.canRebuild === true ? liveCopyReason : undefined);
+    if (!hasWaited || over) return;
+    if (isUnverified) return liveCopy?.onWaiting([...unheard]);
+    logger.info({ unheard: [...unheard] }, 'some members did not respond to the check for a stale data directory');
+    finish(undefined);
+  };
   const transport = await startTransport({
     self: { nodeId, incarnation, nonce, clusterId: undefined },
     handlers: {
       onMessage: () => undefined,
-      onRequest: (from, kind) =>
-        kind === seenRequest
+      onRequest: (from, kind, payload) =>
+        kind === seenRequest && !(isFields(payload) && isForeign(payload['clusterId']))
           ? Promise.resolve(seenAnswer(identity, from))
           : Promise.reject(new Error('this node is about to start')),
       onPeerUp: (peer) => void ask(peer),
       onPeerDown: () => undefined,
       onPeerRefused: () => undefined,
     },
-    verifyHello: (hello) => verifyIncarnation(identity, hello, () => undefined),
+    verifyHello: (hello) =>
+      isForeign(hello.clusterId)
+        ? `node ${hello.nodeId} belongs to another cluster`
+        : verifyIncarnation(identity, hello, () => undefined),
   });
   ask = async (peer) => {
     while (!over && unheard.has(peer) && transport.connected(peer)) {
       try {
-        const answer = await transport.request(peer, seenRequest, null, limits.oldCopyWaitMs);
+        const answer = await transport.request(peer, seenRequest, { clusterId }, limits.oldCopyWaitMs);
         unheard.delete(peer);
-        const later = laterStart({ incarnation, nonce }, peer, answer);
-        if (later !== undefined || unheard.size === 0) finish(later);
+        const later = laterStart(options.lastRun ?? { incarnation, nonce }, peer, answer);
+        isUnverified &&= !wasCopiedToo(answer);
+        if (later === undefined) maybeFinish();
+        else finish(later);
       } catch {
         await new Promise<void>((resolve) => void clock.after(retryMs, resolve));
       }
     }
   };
   const cancelWait = clock.after(limits.oldCopyWaitMs, () => {
-    logger.info({ unheard: [...unheard] }, 'not all members could be asked whether this data directory is the newest');
-    finish(undefined);
+    hasWaited = true;
+    maybeFinish();
   });
   try {
     transport.setPeers(members.map(({ nodeId: peer, peer: address }) => ({ nodeId: peer, ...hostAndPort(address) })));

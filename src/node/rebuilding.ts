@@ -1,8 +1,9 @@
-/** A node that came in anew because its disk could not be believed, or was empty: until when something is missing, and what is said of it. */
+/** Tracks a node that joined with no data until all replicas are restored. */
 import type { LiveMap } from '../cluster/live-map.ts';
+import { stayOf } from '../cluster/metadata/records.ts';
 import { lackingReplicas } from '../cluster/partition-map.ts';
 import type { Logger } from '../logger.ts';
-import type { NodeId } from '../replica/ports.ts';
+import type { NodeId, NodeIdentity } from '../replica/ports.ts';
 import type { RebuildNote } from '../storage/set-aside.ts';
 
 export interface RebuildingOptions {
@@ -36,9 +37,10 @@ export class Rebuilding {
     const { map, nodeId, note } = this.#options;
     const lacking = this.#lacking();
     const what =
-      map.node(nodeId)?.standing === 'up' ? `partitions ${lacking.join(', ')} lack a replica` : 'it is being let in';
-    const why = note.kind === 'empty' ? note.reason : `its disk could not be believed (${note.reason})`;
-    return `the node is filled ${note.kind === 'empty' ? '' : 'again, '}as ${why}: ${what}`;
+      map.node(nodeId)?.standing === 'up'
+        ? `partitions ${lacking.join(', ')} lack a replica`
+        : 'waiting to be added to the cluster';
+    return `rebuilding (${note.reason}): ${what}`;
   }
 
   #look(): void {
@@ -46,12 +48,23 @@ export class Rebuilding {
     if (this.#whole || map.node(nodeId)?.standing !== 'up' || this.#lacking().length > 0) return;
     this.#whole = true;
     onWhole();
-    const rest =
-      note.movedTo === undefined ? '' : ' again: what was set aside is not needed any more, and may be deleted';
-    logger.info(note, `the node is whole${rest}`);
+    const rest = note.movedTo === undefined ? '' : ': delete the quarantined directory once you have checked the data';
+    logger.info(note, `rebuild complete${rest}`);
   }
 
   #lacking(): readonly number[] {
     return lackingReplicas(this.#options.map, this.#options.replicationFactor);
   }
+}
+
+/**
+ * Whether the cluster has removed all replicas of this node and expects it to rejoin empty. That happens when a
+ * directory is unquarantined after the node had asked to rejoin. The node would otherwise stay `joining` forever.
+ */
+export function isSuperseded(
+  map: LiveMap,
+  { nodeId, incarnation }: Pick<NodeIdentity, 'nodeId' | 'incarnation'>,
+): boolean {
+  if (map.node(nodeId)?.standing !== 'joining' || map.stayOf(nodeId) <= stayOf(incarnation)) return false;
+  return [map.metadata, ...map.partitions].every(({ replicas }) => replicas.every((one) => one.nodeId !== nodeId));
 }

@@ -61,7 +61,8 @@ export async function openSurvivor(directory: string): Promise<Opened> {
   const open: { close(): Promise<void> }[] = [identity];
   try {
     const doubt = markedDoubt(directory);
-    if (doubt !== undefined) return { type: 'refused', problem: `${directory} can't be believed: ${doubt.reason}` };
+    if (doubt !== undefined)
+      return { type: 'refused', problem: `${directory} is marked for quarantine: ${doubt.reason}` };
     const disk = await openDisk(directory, identity);
     open.unshift(disk.storage);
     const survey = await surveyOf({ identity, storage: disk.storage, doubts: openReplicaDoubts(directory) });
@@ -142,6 +143,8 @@ class StoppedNode implements Survivor {
       if (seen !== undefined && seen.incarnation > incarnation) continue;
       this.#identity.savePeer(nodeId as NodeId, { incarnation, nonce: givenUpNonce });
     }
+    // The operator chose this directory, so the node must not wait for the lost nodes to vouch for a copy.
+    this.#identity.markStopped();
     appendAudit(this.#directory, { event: 'done', at: new Date().toISOString(), decision });
     return auditFile(this.#directory);
   }
@@ -161,7 +164,7 @@ class StoppedNode implements Survivor {
       doubts: openReplicaDoubts(this.#directory),
     });
     if ('refused' in survey || !isStored(begun, survey.replicas)) {
-      throw new Error('what was written is not what is read: the disk can not be trusted');
+      throw new Error('the recovered partitions could not be read back: check the disk');
     }
   }
 

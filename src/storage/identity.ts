@@ -3,13 +3,15 @@
  * fsynced), so that after a crash at any point it is the old one or the new one.
  */
 import { randomBytes } from 'node:crypto';
-import fs from 'node:fs';
 import path from 'node:path';
 import type { FormationState, IdentityStore, NodeId, NodeIdentity, PeerIncarnation } from '../replica/ports.ts';
+import { ensureAnchor, readAnchor } from './anchor.ts';
 import { readChecked, writeChecked } from './checked-file.ts';
 import { StorageDamage } from './damage.ts';
 import { databaseNames } from './database.ts';
-import { DataDirectoryError, lockDirectory, prepareDirectory } from './data-directory.ts';
+import { DataDirectoryError, exists, prepareDirectory } from './data-directory.ts';
+import { lockDirectory } from './directory-lock.ts';
+import { checkAccess, databaseFiles, identityName, journalName, markerName } from './layout.ts';
 
 /** Of everything in the data directory: keys, records, files. */
 export const formatVersion = 4;
@@ -22,10 +24,29 @@ export const featureLevel = 1;
 interface IdentityContent extends NodeIdentity {
   readonly formatVersion: number;
   readonly featureLevel: number;
-  readonly peers: readonly (PeerIncarnation & { readonly nodeId: NodeId })[];
+  readonly peers: readonly (SeenPeer & { readonly nodeId: NodeId })[];
+  /** See `anchor.ts`. Earlier versions neither write nor keep this field and the next two. */
+  readonly anchor?: string | undefined;
+  /** `running` also after a crash. `copied`: found `running` with another anchor, and not cleared for use since. */
+  readonly run?: 'running' | 'stopped' | 'copied' | undefined;
+  readonly lastRun?: PeerIncarnation | undefined;
 }
 
+interface SeenPeer extends PeerIncarnation {
+  /** This node's directory has been copied since it first saw that start of the peer. */
+  readonly beforeCopy?: true;
+}
+
+export type Owner = Pick<NodeIdentity, 'nodeId' | 'clusterName' | 'formation'>;
+
 export interface OpenIdentity extends IdentityStore {
+  wasCopiedSinceMeeting(nodeId: NodeId): boolean;
+  /** The last start that took part in the cluster. No peer can have seen a later one from this directory. */
+  lastRun(): PeerIncarnation | undefined;
+  /** Call before connecting to any peer as a member. */
+  markRunning(): void;
+  /** Declares that the directory holds everything that the node ever acknowledged. */
+  markStopped(): void;
   /** Lets another process have the directory. */
   close(): Promise<void>;
 }
@@ -45,12 +66,19 @@ export interface IdentityOptions {
 export async function openIdentity(options: IdentityOptions): Promise<OpenIdentity> {
   const { directory, nodeId, clusterName } = options;
   prepareDirectory(directory);
+  checkAccess(directory);
   // Once before the lock too: a directory of another node or a newer program is left as it is, lock file included.
   checkUnlocked(options);
   const unlock = await lockDirectory(directory);
   try {
+    if (exists(path.join(directory, journalName))) {
+      const remedy = `run "flotilla unquarantine --data ${directory}" again`;
+      throw new DataDirectoryError('restore_interrupted', `data directory ${directory} is partly restored: ${remedy}`);
+    }
     const stored = readIdentity(directory);
     check(stored, options);
+    const peers = stored?.peers ?? [];
+    const isCopied = isCopy(directory, stored);
     return new StoredIdentity(directory, unlock, {
       formatVersion,
       featureLevel: stored?.featureLevel ?? featureLevel,
@@ -59,7 +87,10 @@ export async function openIdentity(options: IdentityOptions): Promise<OpenIdenti
       incarnation: (stored?.incarnation ?? 0) + 1,
       nonce: randomBytes(16).toString('hex'),
       formation: stored?.formation ?? { phase: 'unformed' },
-      peers: stored?.peers ?? [],
+      peers: isCopied ? peers.map((peer) => ({ ...peer, beforeCopy: true })) : peers,
+      run: isLiveCopy(directory) ? 'copied' : stored?.run,
+      lastRun: stored?.lastRun,
+      anchor: ensureAnchor(directory),
     });
   } catch (error) {
     await unlock();
@@ -68,8 +99,20 @@ export async function openIdentity(options: IdentityOptions): Promise<OpenIdenti
 }
 
 /** Whose directory it is; undefined where no node has lived. Locks nothing and changes nothing. Fails with a StorageDamage. */
-export function ownerOf(directory: string): Pick<NodeIdentity, 'nodeId' | 'clusterName' | 'formation'> | undefined {
+export function ownerOf(directory: string): Owner | undefined {
   return readIdentity(directory);
+}
+
+/** Whether the directory was copied from a node that had not stopped cleanly, and so may have run on after the copy. */
+export function isLiveCopy(directory: string): boolean {
+  const stored = readIdentity(directory);
+  if (stored?.formation.phase !== 'formed') return false;
+  return stored.run === 'copied' || (stored.run === 'running' && isCopy(directory, stored));
+}
+
+function isCopy(directory: string, stored: IdentityContent | undefined): boolean {
+  const anchor = readAnchor(directory);
+  return anchor !== undefined && stored?.anchor !== undefined && anchor !== stored.anchor;
 }
 
 class StoredIdentity implements OpenIdentity {
@@ -94,6 +137,23 @@ class StoredIdentity implements OpenIdentity {
     return seen && { incarnation: seen.incarnation, nonce: seen.nonce };
   }
 
+  wasCopiedSinceMeeting(nodeId: NodeId): boolean {
+    return this.#content.peers.some((peer) => peer.nodeId === nodeId && peer.beforeCopy === true);
+  }
+
+  lastRun(): PeerIncarnation | undefined {
+    return this.#content.lastRun;
+  }
+
+  markRunning(): void {
+    const { incarnation, nonce } = this.#content;
+    this.#save({ ...this.#content, run: 'running', lastRun: { incarnation, nonce } });
+  }
+
+  markStopped(): void {
+    this.#save({ ...this.#content, run: 'stopped' });
+  }
+
   saveFormation(formation: FormationState): void {
     this.#save({ ...this.#content, formation });
   }
@@ -105,7 +165,7 @@ class StoredIdentity implements OpenIdentity {
 
   map(): unknown {
     const file = path.join(this.#directory, mapFileName);
-    if (!fs.existsSync(file)) return undefined;
+    if (!exists(file)) return undefined;
     const map = readChecked(file);
     // It can be had again, from peers; but of whoever came later than the founders only it knows the addresses.
     if (map === undefined) throw new StorageDamage(`${file} is corrupt`);
@@ -117,7 +177,12 @@ class StoredIdentity implements OpenIdentity {
   }
 
   admit(formation: FormationState, incarnation: number): void {
-    this.#save({ ...this.#content, formation, incarnation: Math.max(incarnation, this.#content.incarnation) });
+    this.#save({
+      ...this.#content,
+      formation,
+      lastRun: undefined,
+      incarnation: Math.max(incarnation, this.#content.incarnation),
+    });
   }
 
   close(): Promise<void> {
@@ -130,14 +195,18 @@ class StoredIdentity implements OpenIdentity {
   }
 }
 
-const fileName = 'identity.json';
 const mapFileName = 'map.json';
 
 /** Undefined in a directory that no node has used. */
 function readIdentity(directory: string): IdentityContent | undefined {
-  const file = path.join(directory, fileName);
-  if (!fs.existsSync(file)) {
-    if (!databaseNames.some((name) => fs.existsSync(path.join(directory, name)))) return undefined;
+  const file = path.join(directory, identityName);
+  if (!exists(file)) {
+    // Empty databases are mount points waiting to be used, unless the anchor shows that a node has run here.
+    const wasUsed = readAnchor(directory) !== undefined;
+    const databases = databaseNames.map((name) => path.join(directory, name)).filter(exists);
+    const holdsData = databases.some((database) => wasUsed || databaseFiles(database).length > 0);
+    // A marker alone is left by an interrupted quarantine, which has to finish first.
+    if (!holdsData && !exists(path.join(directory, markerName))) return undefined;
     throw new StorageDamage(`${file} is missing, and ${directory} holds a node's data`);
   }
   const stored = readChecked(file) as IdentityContent | undefined;
@@ -174,5 +243,5 @@ function check(stored: IdentityContent | undefined, options: IdentityOptions): v
 }
 
 function writeIdentity(directory: string, content: IdentityContent): void {
-  writeChecked(path.join(directory, fileName), content);
+  writeChecked(path.join(directory, identityName), content);
 }

@@ -1,17 +1,17 @@
 /** Which replicas of a node are in doubt, beside its databases: those may be damaged, and this has to be known before they are opened. */
-import fs from 'node:fs';
 import path from 'node:path';
 import type { ReplicaId } from '../raft/types.ts';
 import type { PartitionId, ReplicaDoubt, ReplicaDoubts } from '../replica/ports.ts';
 import { readChecked, writeChecked } from './checked-file.ts';
 import { StorageDamage } from './damage.ts';
+import { exists } from './data-directory.ts';
 
 const fileName = 'replicas-in-doubt.json';
 
 /** Throws a StorageDamage when what is there can't be read: then nobody knows which of the replicas may speak. */
 export function openReplicaDoubts(directory: string): ReplicaDoubts {
   const file = path.join(directory, fileName);
-  let doubts = fs.existsSync(file) ? toDoubts(readChecked(file)) : [];
+  let doubts = exists(file) ? toDoubts(readChecked(file)) : [];
   if (doubts === undefined) throw new StorageDamage(`${file} is corrupt`);
   const save = (changed: readonly ReplicaDoubt[]): void => {
     writeChecked(file, { doubts: changed });

@@ -1,165 +1,240 @@
 /**
- * A data directory that must not be used any more is kept beside the place where a new one goes, and the new one says why it is there. One that
- * can't be renamed, as no mount point can, keeps what it held in a directory within it.
+ * Quarantines a data directory: moves its content out of use, deleting nothing and staying on the same disk.
  *
- * Safety: the rename is what makes all replicas in it dead: from then on this node has nothing to vote or answer with, and it comes back
- * as one that was emptied, under replica ids of its own. So it is durable before anything else is done. Within the directory it takes several renames: the
- * marker goes first and is the last to be moved, and the identity, without which nothing is believed, is the first.
+ * A plain directory that holds only the node's files is renamed to `<directory>.<kind>-<time>`. In every other case
+ * (a mount point, a symbolic link, foreign files, a read-only parent) the node's files move into
+ * `<directory>/set-aside.<kind>-<time>`.
+ *
+ * Safety: the move is durable before the node contacts a peer. Moving into a subdirectory takes several renames, so
+ * the marker is written first and moved last. The next start finds it and resumes the same move.
  */
 import fs from 'node:fs';
 import path from 'node:path';
 import { readChecked, writeChecked } from './checked-file.ts';
-import { lockDirectory, prepareDirectory, syncDirectory } from './data-directory.ts';
+import { exists, prepareDirectory, syncDirectory } from './data-directory.ts';
+import { lockDirectory } from './directory-lock.ts';
+import {
+  databaseFiles,
+  dataEntries,
+  identityName,
+  innerPrefix,
+  isDatabase,
+  isLink,
+  isOwn,
+  markerName,
+  noteName,
+} from './layout.ts';
 
-/** `old copy`: peers have seen a later start of it. `damaged`: something in it is not as it was written, or not there. */
-export type DoubtKind = 'old copy' | 'damaged';
+/** `old copy`: stale, or possibly so. `damaged`: corrupt. `replaced`: moved by `flotilla unquarantine --replace`. */
+export type DoubtKind = 'old copy' | 'damaged' | 'replaced';
 
+/** Why a directory is quarantined. */
 export interface Doubt {
   readonly kind: DoubtKind;
-  /** What was found, in words. */
   readonly reason: string;
+  /** Found by the start-up checks, so running them again shows whether the problem persists. */
+  readonly atStartup?: true;
 }
 
-/** Why a directory is new, in most cases where there was one before. Kept until all that the old one held is held again. */
+/** Why a directory started empty. Kept until the rebuild is complete. */
 export interface RebuildNote {
-  /** `empty`: nobody knows whether there was one. */
+  /** `empty`: nothing was quarantined. */
   readonly kind: DoubtKind | 'empty';
   readonly reason: string;
-  /** Where the old one is; undefined when nothing was found. */
+  /** The quarantined directory. */
   readonly movedTo?: string;
-  /** Wall time, ms since 1970: for people. */
+  /** HTTP addresses of the other members. Present only if the node is known to have been a member. */
+  readonly joinAt?: readonly string[] | undefined;
+  /** Wall time in ms since 1970, for information. */
   readonly sinceMs: number;
 }
 
 export interface SetAsideOptions {
   readonly doubt: Doubt;
   readonly wallMs: number;
-  /** So many stay beside each other. */
+  /** Limit on quarantined directories per data directory. */
   readonly setAsideMax: number;
+  readonly joinAt?: readonly string[];
 }
 
-const suffixes: Readonly<Record<DoubtKind, string>> = { 'old copy': 'old', damaged: 'damaged' };
-const markerName = 'in-doubt.json';
-const identityName = 'identity.json';
-const lockName = 'lock';
-/** What was set aside within the directory. */
-const withinPrefix = 'set-aside.';
-const noteName = 'rebuilding.json';
+const suffixes: Readonly<Record<DoubtKind, string>> = { 'old copy': 'old', damaged: 'damaged', replaced: 'replaced' };
 
-/**
- * While the node runs something was found that can't be right: from when this returns the directory is never used again, whatever a start would make of it.
- * The node itself has to stop.
- */
+/** Durably bars the directory from use, even if it passes the start-up checks. The first finding is kept. */
 export function markInDoubt(directory: string, doubt: Doubt): void {
-  writeChecked(path.join(directory, markerName), doubt);
+  const file = path.join(directory, markerName);
+  if (!exists(file)) writeChecked(file, doubt);
 }
 
-/** Undefined when nothing was found so far. Its being there is what counts: it may be damaged as well. */
+/** A corrupt marker still counts. */
 export function markedDoubt(directory: string): Doubt | undefined {
   const file = path.join(directory, markerName);
-  if (!fs.existsSync(file)) return undefined;
-  return (readChecked(file) as Doubt | undefined) ?? { kind: 'damaged', reason: `${file} is corrupt, and it is there` };
+  if (!exists(file)) return undefined;
+  return (readChecked(file) as Doubt | undefined) ?? { kind: 'damaged', reason: `${file} is corrupt` };
 }
 
-/**
- * Durably renames a closed data directory, and makes an empty one in its place. Fails when that can't be done, and when too many were set aside
- * before: then the disk is to be looked at, and no other start would change that.
- */
+/** Quarantines a closed data directory and leaves a rebuild note in its place. Can be repeated after any failure. */
 export async function setAside(
   directory: string,
   options: SetAsideOptions,
 ): Promise<RebuildNote & { readonly movedTo: string }> {
-  const { doubt, wallMs, setAsideMax } = options;
-  const { kind, reason } = doubt;
+  const { kind, reason } = options.doubt;
   const from = path.resolve(directory);
-  const name = `${suffixes[kind]}-${new Date(wallMs).toISOString().replaceAll(':', '-')}`;
-  const to = `${from}.${name}`;
-  let movedTo = to;
-  const says = kind === 'damaged' ? 'is damaged' : 'is an old copy';
   try {
-    const others = earlier(from);
-    if (others.length >= setAsideMax) {
-      throw new Error(
-        `${others.length} were set aside before: look after the disk, then move ${others.join(', ')} away`,
-      );
-    }
-    // A rename replaces an empty directory without a word.
-    if (fs.existsSync(to)) throw new Error(`${to} is there already; move it away and start again`);
-    // Held over the rename: whoever else starts here meanwhile finds it taken, or gone.
     const unlock = await lockDirectory(from);
     try {
-      movedTo = moveAside(from, to, () => moveWithin(from, name, doubt));
+      const movedTo = move(from, options);
+      const note = { kind, reason, movedTo, joinAt: options.joinAt, sinceMs: options.wallMs };
+      writeChecked(path.join(from, noteName), note);
+      return note;
     } finally {
       await unlock();
     }
   } catch (error) {
     const why = error instanceof Error ? error.message : String(error);
-    throw new Error(`data directory ${directory} ${says} (${reason}) and can't be set aside: ${why}`, { cause: error });
+    throw new Error(
+      `cannot quarantine data directory ${directory} (${reason}): ${why}. No data was deleted; fix the cause and restart`,
+      { cause: error },
+    );
   }
-  const note = { ...doubt, movedTo, sinceMs: wallMs };
-  prepareDirectory(from);
-  writeChecked(path.join(from, noteName), note);
-  return note;
 }
 
-/** Where it is then. `within`: what to do where the directory has to stay. */
-function moveAside(from: string, to: string, within: () => string): string {
-  try {
-    fs.renameSync(from, to);
-  } catch (error) {
-    const why = (error as Error).message;
-    try {
-      return within();
-    } catch (other) {
-      const both = `${why}, and ${(other as Error).message}`;
-      throw new Error(`${both}; move what is in it to another place, and start again`, { cause: other });
-    }
+function move(from: string, options: SetAsideOptions): string {
+  const interrupted = interruptedMove(from);
+  if (interrupted !== undefined) return moveInto(from, interrupted);
+  const others = quarantinedDirectories(from).map((other) => path.basename(other));
+  if (others.length >= options.setAsideMax) {
+    throw new Error(
+      `${others.length} quarantined directories exist (storage.setAsideMax): check the disk, then move ${others.join(', ')} away`,
+    );
   }
+  const to = `${from}.${nameOf(options)}`;
+  if (!maybeRename(from, to)) return setAsideWithin(from, options);
   syncDirectory(path.dirname(from));
+  prepareDirectory(from);
   return to;
 }
 
-function moveWithin(from: string, name: string, doubt: Doubt): string {
-  markInDoubt(from, doubt);
-  const to = path.join(from, withinPrefix + name);
+function nameOf({ doubt, wallMs }: Pick<SetAsideOptions, 'doubt' | 'wallMs'>): string {
+  return `${suffixes[doubt.kind]}-${new Date(wallMs).toISOString().replaceAll(':', '-')}`;
+}
+
+function maybeRename(from: string, to: string): boolean {
+  const isPlain =
+    !isOnOtherVolume(from) &&
+    fs.realpathSync(from) !== process.cwd() &&
+    fs.readdirSync(from).every((name) => isOwn(name) && !isDatabaseVolume(path.join(from, name)));
+  // A sibling that cannot be listed would not be found again.
+  if (!isPlain || siblings(from).length === 0) return false;
+  // A rename silently replaces an empty directory.
+  if (exists(to)) throw new Error(`${to} already exists; move it away`);
+  try {
+    fs.renameSync(from, to);
+    return true;
+  } catch {
+    return false;
+  }
+}
+
+function isOnOtherVolume(directory: string): boolean {
+  return isLink(directory) || fs.statSync(directory).dev !== fs.statSync(path.dirname(directory)).dev;
+}
+
+function isDatabaseVolume(entry: string): boolean {
+  return isDatabase(path.basename(entry)) && isOnOtherVolume(entry);
+}
+
+/** Moves the node's files into a new subdirectory and returns it. The caller holds the directory lock. */
+export function setAsideWithin(directory: string, options: Pick<SetAsideOptions, 'doubt' | 'wallMs'>): string {
+  markInDoubt(directory, options.doubt);
+  const to = path.join(directory, innerPrefix + nameOf(options));
   fs.mkdirSync(to, { mode: 0o700 });
+  return moveInto(directory, to);
+}
+
+/** The target of an unfinished move. Removes empty targets, so that failed attempts do not count against the limit. */
+function interruptedMove(directory: string): string | undefined {
+  if (markedDoubt(directory) === undefined) return undefined;
+  for (const inner of innerDirectories(directory)) if (fs.readdirSync(inner).length === 0) fs.rmdirSync(inner);
+  const remaining = [markerName, ...dataEntries(directory)];
+  const isTaken = (entry: string): boolean => exists(entry) && !isLink(entry);
+  return innerDirectories(directory).findLast((inner) => !remaining.some((name) => isTaken(path.join(inner, name))));
+}
+
+function moveInto(from: string, to: string): string {
   syncDirectory(from);
-  const stays = (one: string): boolean => one === lockName || one === markerName || one.startsWith(withinPrefix);
-  const others = fs.readdirSync(from).filter((one) => one !== identityName && !stays(one));
-  const identity = fs.existsSync(path.join(from, identityName)) ? [identityName] : [];
-  for (const names of [identity, others, [markerName]]) {
-    for (const one of names) fs.renameSync(path.join(from, one), path.join(to, one));
-    // In this order on the disk, too.
+  const entries = dataEntries(from);
+  const identity = entries.filter((name) => name === identityName);
+  for (const names of [identity, entries.filter((name) => name !== identityName), [markerName]]) {
+    for (const name of names) moveEntry(path.join(from, name), path.join(to, name));
+    // The three steps must reach the disk in order.
     syncDirectory(to);
     syncDirectory(from);
   }
   return to;
 }
 
-/** Undefined when the directory is not one that took another's place, or has been whole since. */
-export function rebuildNote(directory: string): RebuildNote | undefined {
-  const file = path.join(directory, noteName);
-  return fs.existsSync(file) ? (readChecked(file) as RebuildNote | undefined) : undefined;
+/** A database on a volume of its own is quarantined on that volume, and `to` becomes a link to it. */
+function moveEntry(from: string, to: string): void {
+  try {
+    if (!isDatabaseVolume(from) && !isLink(to)) return fs.renameSync(from, to);
+  } catch (error) {
+    // A bind mount has the device number of its parent and shows only here.
+    if ((error as NodeJS.ErrnoException).code !== 'EBUSY' || !isDatabase(path.basename(from))) throw error;
+  }
+  const inner = path.join(fs.realpathSync(from), path.basename(path.dirname(to)));
+  prepareDirectory(inner);
+  if (!isLink(to)) fs.symlinkSync(inner, to);
+  for (const name of databaseFiles(from)) fs.renameSync(path.join(from, name), path.join(inner, name));
+  syncDirectory(inner);
+  syncDirectory(from);
 }
 
-/** For a node that asks to be let in: what its directory held, if it ever held anything, is not there. Stays what is noted already. */
-export function noteEmpty(directory: string, wallMs: number): void {
+/** Absolute paths of everything that was quarantined from this data directory. */
+export function quarantinedDirectories(directory: string): readonly string[] {
+  const from = path.resolve(directory);
+  // Only a timestamp may follow, so that an operator's `data.old-backup` does not match.
+  const isQuarantined = (entry: string): boolean =>
+    entry.startsWith(from) && /^\.(old|damaged|replaced)-\d[\d.TZ-]*$/.test(entry.slice(from.length));
+  return [...siblings(from).filter(isQuarantined), ...innerDirectories(from)];
+}
+
+/** Includes the directory itself. Empty if this user may not list the parent. */
+function siblings(directory: string): readonly string[] {
+  try {
+    return entriesOf(path.dirname(directory));
+  } catch (error) {
+    const { code } = error as NodeJS.ErrnoException;
+    if (code === 'EACCES' || code === 'EPERM') return [];
+    throw error;
+  }
+}
+
+function innerDirectories(directory: string): readonly string[] {
+  return entriesOf(directory).filter((entry) => path.basename(entry).startsWith(innerPrefix));
+}
+
+function entriesOf(directory: string): readonly string[] {
+  const names = exists(directory) ? fs.readdirSync(directory) : [];
+  return names.toSorted().map((name) => path.join(directory, name));
+}
+
+/** Undefined unless a rebuild is pending. A corrupt note still counts. */
+export function rebuildNote(directory: string): RebuildNote | undefined {
+  const file = path.join(directory, noteName);
+  if (!exists(file)) return undefined;
+  return (
+    (readChecked(file) as RebuildNote | undefined) ?? { kind: 'damaged', reason: `${file} is corrupt`, sinceMs: 0 }
+  );
+}
+
+/** Records that the node joins with no data, unless there is a note already. */
+export function noteEmpty(directory: string, wallMs: number, joinAt?: readonly string[]): void {
   if (rebuildNote(directory) !== undefined) return;
-  const note: RebuildNote = { kind: 'empty', reason: 'it came with an empty data directory', sinceMs: wallMs };
+  const note: RebuildNote = { kind: 'empty', reason: 'the data directory was empty', joinAt, sinceMs: wallMs };
   writeChecked(path.join(directory, noteName), note);
 }
 
 export function forgetRebuild(directory: string): void {
   fs.rmSync(path.join(directory, noteName), { force: true });
   syncDirectory(directory);
-}
-
-/** Names of what was set aside of this directory. */
-function earlier(directory: string): readonly string[] {
-  const prefixes = Object.values(suffixes).map((suffix) => `${path.basename(directory)}.${suffix}-`);
-  const beside = fs
-    .readdirSync(path.dirname(directory))
-    .filter((name) => prefixes.some((prefix) => name.startsWith(prefix)));
-  const within = fs.readdirSync(directory).filter((name) => name.startsWith(withinPrefix));
-  return [...beside, ...within].toSorted();
 }

@@ -53,7 +53,7 @@ describe('a node in doubt asks to be let in by', () => {
   test('nobody, where each partition has a single replica: what is there is all that is left', () => {
     expect(addressesOfOthers({ config, identity: identityOf(1), joinAt: undefined })).toEqual([]);
     expect(irreplaceable('/data/n1', { kind: 'damaged', reason: 'a table is corrupt' })).toMatch(
-      /^a table is corrupt; data directory \/data\/n1 was left as it is, as no other node holds what is in it/,
+      /^a table is corrupt; data directory \/data\/n1 was left in place because no other node can rebuild it/,
     );
   });
 });
@@ -65,7 +65,7 @@ describe('a node that is filled again', () => {
     movedTo: '/data/n1.damaged',
     sinceMs: 7,
   };
-  const empty: RebuildNote = { kind: 'empty', reason: 'it came with an empty data directory', sinceMs: 7 };
+  const empty: RebuildNote = { kind: 'empty', reason: 'the data directory was empty', sinceMs: 7 };
 
   function world(note = damaged): { map: LiveMap; rebuilding: Rebuilding; told: string[] } {
     const map = new LiveMap(buildPartitionMap(founders));
@@ -81,9 +81,7 @@ describe('a node that is filled again', () => {
 
   test('is not ready, and says why: until it is let in, and until nothing lacks a replica', () => {
     const { map, rebuilding, told } = world();
-    expect(rebuilding.reason()).toBe(
-      'the node is filled again, as its disk could not be believed (a table is corrupt): it is being let in',
-    );
+    expect(rebuilding.reason()).toBe('rebuilding (a table is corrupt): waiting to be added to the cluster');
     map.take(ofNodes([nodeRecord('n1'), 4]));
     expect(rebuilding.reason()).toMatch(/: partitions 1 lack a replica$/);
     expect(told).toEqual([]);
@@ -91,19 +89,17 @@ describe('a node that is filled again', () => {
     expect(rebuilding.reason()).toBeUndefined();
     expect(told).toEqual([
       'forgotten',
-      'the node is whole again: what was set aside is not needed any more, and may be deleted',
+      'rebuild complete: delete the quarantined directory once you have checked the data',
     ]);
   });
 
   test('is no more ready when it came with an empty directory: of what it had held nobody has a copy yet', () => {
     const { map, rebuilding, told } = world(empty);
     map.take(ofNodes([nodeRecord('n1'), 4]));
-    expect(rebuilding.reason()).toBe(
-      'the node is filled as it came with an empty data directory: partitions 1 lack a replica',
-    );
+    expect(rebuilding.reason()).toBe('rebuilding (the data directory was empty): partitions 1 lack a replica');
     map.take(ofPartitions([partitionRecord(1, 3, ['n1', 'n2', 'n3']), 5]));
     expect(rebuilding.reason()).toBeUndefined();
-    expect(told).toEqual(['forgotten', 'the node is whole']);
+    expect(told).toEqual(['forgotten', 'rebuild complete']);
   });
 
   test('stays whole, whatever moves later', () => {

@@ -88,9 +88,9 @@ test('starts that were never let in are forgotten: the one that is comes with wh
 test('a node that was given up for lost is refused with all of its starts, hears why, and is let back in its next stay', () => {
   const givenUp = { incarnation: incarnationOf(1), nonce: givenUpNonce };
   const store = storeKnowing(givenUp);
-  expect(verify(store, hello(7, 'a'))).toMatch('was given up for lost');
+  expect(verify(store, hello(7, 'a'))).toMatch('was declared lost');
   expect(laterStart({ incarnation: 7, nonce: 'a' }, 'n1' as NodeId, seenAnswer(store, peer))).toBe(
-    'n1 has given this node up for lost, and partitions were begun anew without it',
+    'n1 declared this node lost in a forced recovery',
   );
   expect(verify(store, hello(1, 'b', null)), 'with nothing it may ask to be let in').toBeUndefined();
   expect(verify(store, hello(incarnationOf(1) + 1, 'b'))).toBeUndefined();

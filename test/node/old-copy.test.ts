@@ -107,7 +107,7 @@ describe('the newest', () => {
 
 describe('an old copy', () => {
   test.each([
-    ['a later start', seen(6, 'other'), 'n3 has seen start 6 of this node, and by this data directory it is start 5'],
+    ['a later start', seen(6, 'other'), 'n3 has seen start 6 of this node, but this data directory is from start 5'],
     ['another start of the same count', seen(5, 'other'), 'n3 has seen another start 5 of this node'],
   ])('is found by %s, whoever else can’t be asked', async (_, answer, reason) => {
     const world = await new World().start([[n3, answer]]);

@@ -108,7 +108,7 @@ test('a table is damaged while the node runs: it goes on as one that was emptied
       for (const [index, answer] of (await Promise.all(stale)).entries()) {
         if (answer?.status === 200) expect(answer.text()).toBe(valueOf(keys[index] ?? ''));
       }
-      return victim.stderr().slice(logged).includes('the data directory is damaged and was set aside');
+      return victim.stderr().slice(logged).includes('quarantined the corrupt data directory');
     },
     { timeout: 20_000, interval: 100 },
   );
@@ -127,7 +127,7 @@ test('a disk that damages one directory after the other is not given another', a
   restorePristine();
   rmSync(join(victim.dataDir, 'identity.json'));
   await expect(victim.restart()).rejects.toThrow(
-    /identity\.json is missing.*were set aside before: look after the disk/,
+    /identity\.json is missing.*quarantined directories exist \(storage.setAsideMax\): check the disk/,
   );
   expect(existsSync(join(victim.dataDir, 'state', 'CURRENT'))).toBe(true);
 });
@@ -136,7 +136,7 @@ async function startsWellOrIsRebuilt(reason: RegExp): Promise<'started' | 'rebui
   const logged = victim.stderr().length;
   await victim.restart();
   await servesEverything(cluster.nodes);
-  const isRebuilt = victim.stderr().slice(logged).includes('was set aside');
+  const isRebuilt = victim.stderr().slice(logged).includes('quarantined the');
   if (isRebuilt) {
     expect(victim.stderr().slice(logged)).toMatch(reason);
     await isWholeAgain(logged);
@@ -154,7 +154,7 @@ async function startsWellOrIsRebuilt(reason: RegExp): Promise<'started' | 'rebui
 /** It says so, and is ready only then; nobody needs what was set aside. */
 async function isWholeAgain(logged: number): Promise<void> {
   const says = (): string => victim.stderr().slice(logged);
-  await vi.waitUntil(() => says().includes('the node is whole again'), { timeout: 20_000, interval: 50 });
+  await vi.waitUntil(() => says().includes('rebuild complete: '), { timeout: 20_000, interval: 50 });
   await cluster.waitReady();
   const aside = setAside();
   expect(aside).toHaveLength(1);

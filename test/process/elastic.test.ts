@@ -73,7 +73,7 @@ test(
         interval: 100,
       });
       await settled(cluster, asked);
-      expect(victim.stderr()).toContain('asks to be let in anew');
+      expect(victim.stderr()).toContain('rejoining the cluster');
       const identity = JSON.parse(readFileSync(join(victim.dataDir, 'identity.json'), 'utf8')) as {
         content: { incarnation: number };
       };

@@ -32,7 +32,7 @@ test('an old copy is neither served nor lost, and every acknowledged write is th
     rmSync(victim.dataDir, { recursive: true });
     cpSync(copy, victim.dataDir, { recursive: true });
     await victim.restart();
-    expect(victim.stderr()).toContain('the data directory is an old copy and was set aside');
+    expect(victim.stderr()).toContain('quarantined the stale data directory');
     await vi.waitUntil(async () => isWhole(await membersBy(cluster, asked), victim), {
       timeout: 30_000,
       interval: 100,

@@ -90,7 +90,7 @@ test(
       for (const node of lost) cpSync(join(old, node.nodeId), node.dataDir, { recursive: true });
       await Promise.all(lost.map((node) => node.restart()));
       for (const node of lost) {
-        expect(node.stderr()).toContain('has given this node up for lost, and partitions were begun anew without it');
+        expect(node.stderr()).toContain('declared this node lost in a forced recovery');
         expect(readdirSync(cluster.dataRoot).some((name) => name.startsWith(`${node.nodeId}.old-`))).toBe(true);
       }
       await whole(cluster, ['n1', 'n2', 'n3', 'n4', 'n5']);

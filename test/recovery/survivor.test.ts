@@ -116,7 +116,7 @@ test('what is no data directory, belongs to no member yet, or is in use is refus
   expect(await refused(fresh)).toBe('n9 is no member of a cluster yet: there is nothing here');
   expect(await refused(fresh), 'nothing is held on to').toBe('n9 is no member of a cluster yet: there is nothing here');
   markInDoubt(directory, { kind: 'damaged', reason: 'a record is not as it was written' });
-  expect(await refused(directory)).toBe(`${directory} can't be believed: a record is not as it was written`);
+  expect(await refused(directory)).toBe(`${directory} is marked for quarantine: a record is not as it was written`);
   opened.push(await identityOf());
   expect(await refused(directory)).toBe(
     `data directory ${directory} is in use by another process: stop the node first`,

@@ -2,7 +2,7 @@ import fs from 'node:fs';
 import os from 'node:os';
 import path from 'node:path';
 import { afterEach, beforeEach, describe, expect, test, vi } from 'vitest';
-import { lockDirectory } from '../../src/storage/data-directory.ts';
+import { lockDirectory } from '../../src/storage/directory-lock.ts';
 import {
   forgetRebuild,
   markedDoubt,
@@ -53,7 +53,7 @@ test('a damaged one is named so', async () => {
 
 test('nothing is replaced: where that name is taken it says what to do', async () => {
   fs.mkdirSync(path.join(root, 'data.old-2026-12-01T18-00-00.000Z'));
-  await expect(setAside(data, when)).rejects.toThrow(/n2 has seen start 6.*is there already; move it away/);
+  await expect(setAside(data, when)).rejects.toThrow(/n2 has seen start 6.*already exists; move it away/);
   expect(fs.readFileSync(path.join(data, 'identity.json'), 'utf8')).toBe('old');
 });
 
@@ -69,7 +69,7 @@ test('after so many it is the disk that has to be looked after', async () => {
   await setAside(data, damaged);
   const once = { ...when, wallMs: when.wallMs + 1 };
   await expect(setAside(data, once)).rejects.toThrow(
-    /2 were set aside before: look after the disk, then move data\.damaged-.*, data\.old-.* away/,
+    /2 quarantined directories exist \(storage.setAsideMax\): check the disk, then move data\.damaged-.*, data\.old-.* away/,
   );
   expect(fs.existsSync(data)).toBe(true);
 });
@@ -132,7 +132,7 @@ describe('a directory that can not be renamed, as a mount point can not', () => 
         (error: unknown) => error as Error,
       );
       if (!(outcome instanceof Error)) break;
-      expect(outcome.message).toMatch(/EBUSY.*EIO.*move what is in it to another place, and start again/);
+      expect(outcome.message).toMatch(/EIO.*No data was deleted; fix the cause and restart/);
       expect(markedDoubt(data)).toEqual(damaged.doubt);
       renamesLeft = some + 1;
     }
@@ -144,7 +144,7 @@ describe('a directory that can not be renamed, as a mount point can not', () => 
     await setAside(data, when);
     await setAside(data, damaged);
     await expect(setAside(data, { ...when, wallMs: when.wallMs + 1 })).rejects.toThrow(
-      /2 were set aside before: look after the disk, then move set-aside\.damaged-.*, set-aside\.old-.* away/,
+      /2 quarantined directories exist \(storage.setAsideMax\): check the disk, then move set-aside\.damaged-.*, set-aside\.old-.* away/,
     );
   });
 });
@@ -154,7 +154,7 @@ test('a directory that is filled from nothing says so, unless it says more alrea
   fs.mkdirSync(data);
   expect(rebuildNote(data)).toBeUndefined();
   noteEmpty(data, 7);
-  const note = { kind: 'empty', reason: 'it came with an empty data directory', sinceMs: 7 };
+  const note = { kind: 'empty', reason: 'the data directory was empty', sinceMs: 7 };
   expect(rebuildNote(data)).toEqual(note);
   // As often as it starts while it is filled.
   noteEmpty(data, 8);

@@ -1,0 +1,56 @@
+/** An error of the environment is neither corruption nor an absent file. */
+import fs from 'node:fs';
+import path from 'node:path';
+import { afterEach, beforeEach, expect, test } from 'vitest';
+import { freeBytesOf } from '../../src/storage/disk-space.ts';
+import { ownerOf } from '../../src/storage/identity.ts';
+import { checkAccess, checkStateLogs } from '../../src/storage/layout.ts';
+import { openFailure } from '../../src/storage/level-errors.ts';
+import { openReplicaDoubts } from '../../src/storage/replica-doubts.ts';
+import { markedDoubt, rebuildNote } from '../../src/storage/set-aside.ts';
+import { temporaryDirectory } from './directories.ts';
+
+let directory: string;
+beforeEach(() => {
+  directory = temporaryDirectory();
+});
+afterEach(() => {
+  fs.rmSync(directory, { recursive: true });
+});
+
+test.each([
+  ['LEVEL_IO_ERROR', 'IO error: state/LOCK: Permission denied', 'DataDirectoryError'],
+  ['LEVEL_IO_ERROR', 'IO error: state/LOCK: Read-only file system', 'DataDirectoryError'],
+  ['LEVEL_IO_ERROR', 'IO error: state/000005.ldb: No space left on device', 'DataDirectoryError'],
+  ['LEVEL_IO_ERROR', 'IO error: state/CURRENT: Too many open files', 'DataDirectoryError'],
+  ['LEVEL_IO_ERROR', 'IO error: state/MANIFEST-000004: Input/output error', 'DataDirectoryError'],
+  ['LEVEL_LOCKED', 'IO error: lock state/LOCK: No locks available', 'DataDirectoryError'],
+  [undefined, 'anything unknown', 'DataDirectoryError'],
+  ['LEVEL_IO_ERROR', 'IO error: state/MANIFEST-000004: No such file or directory', 'StorageDamage'],
+  ['LEVEL_CORRUPTION', 'Corruption: checksum mismatch', 'StorageDamage'],
+])('%s, "%s" is a %s', (code, message, name) => {
+  const failure = openFailure('state', new Error('not open', { cause: Object.assign(new Error(message), { code }) }));
+  expect(failure.name).toBe(name);
+  expect(failure.message).toContain(message);
+});
+
+test('a file that cannot be looked up is not taken for absent', () => {
+  const loop = path.join(directory, 'loop');
+  fs.symlinkSync(loop, loop);
+  for (const read of [ownerOf, markedDoubt, rebuildNote, openReplicaDoubts]) expect(() => read(loop)).toThrow('ELOOP');
+});
+
+test('a link to a disk that is not mounted stops the start', () => {
+  fs.symlinkSync(path.join(directory, 'unmounted'), path.join(directory, 'state'));
+  expect(() => checkAccess(directory)).toThrow(/can't be used: ENOENT/);
+});
+
+test('a read error in a LevelDB log is found before LevelDB can drop the file', async () => {
+  fs.mkdirSync(path.join(directory, 'state', '000003.log'), { recursive: true });
+  await expect(checkStateLogs(directory)).rejects.toThrow('EISDIR');
+});
+
+test('free space is counted in fragments where Node reports their size', () => {
+  expect(freeBytesOf({ blocks: 100, bavail: 10, bsize: 2 ** 20, frsize: 4096 })).toBe(40_960);
+  expect(freeBytesOf({ blocks: 100, bavail: 10, bsize: 4096 })).toBe(40_960);
+});
