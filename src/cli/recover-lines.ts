@@ -26,7 +26,7 @@ export function decisionLines({ verdicts, lost }: Decision): string[] {
     return [String(verdict.partition), ...cells, ...more, outcome(verdict)];
   });
   return [
-    ...table([[...headings, 'what becomes of it'], ...rows]),
+    ...table([[...headings, 'action'], ...rows]),
     '',
     ...summaryLines(
       verdicts,
@@ -46,13 +46,13 @@ function replicaCells({ lastIndex, lastTerm, appliedIndex, keys, bytes }: Survey
 function outcome(verdict: Verdict): string {
   switch (verdict.type) {
     case 'alive':
-      return 'nothing: those that are left have a majority';
+      return 'none: the survivors have a majority';
     case 'stuck':
-      return 'nothing: it has no majority, and none of its voters is named as lost';
+      return 'none: it has no majority, but none of its voters is named as lost';
     case 'anew':
-      return `begins anew on ${verdict.beginning.nodeId}, as incarnation ${verdict.beginning.incarnation}`;
+      return `recover on ${verdict.beginning.nodeId}, as incarnation ${verdict.beginning.incarnation}`;
     case 'empty':
-      return `NOTHING IS LEFT: begins empty on ${verdict.beginning.nodeId}, as incarnation ${verdict.beginning.incarnation}`;
+      return `NO REPLICA LEFT: recreate empty on ${verdict.beginning.nodeId}, as incarnation ${verdict.beginning.incarnation}`;
   }
 }
 
@@ -64,15 +64,15 @@ function summaryLines(verdicts: readonly Verdict[], lost: readonly string[]): st
     verdict.type === 'anew' ? verdict.from.replica.lastIndex - verdict.from.replica.appliedIndex : [],
   );
   const entries = uncertain.reduce((sum, count) => sum + count, 0);
-  const doubtful = 'They may be of writes whose clients were told of an error.';
+  const doubtful = 'They may include writes that returned an error.';
   return [
     `${anew + empty} of ${verdicts.length} partitions have lost their majority.`,
-    ...(empty === 0 ? [] : [`Of ${empty} of them nothing is left: all that they held is gone.`]),
-    'Lost: what was acknowledged behind the end of these logs. Nobody can tell how much that is, or whether there is any.',
+    ...(empty === 0 ? [] : [`${empty} of them have no surviving replica: their data is lost.`]),
+    'Lost: any writes acknowledged after the end of these logs. Their number cannot be determined.',
     entries === 0
-      ? 'Kept: all that is in these logs, and all of it is known to be committed.'
-      : `Kept: all that is in these logs; ${entries} entries at their ends are not known to be committed. ${doubtful}`,
-    `No members any more: ${lost.join(', ')}. Their old directories must never be started out of reach of the nodes that are left.`,
+      ? 'Kept: everything in these logs, and all of it is known to be committed.'
+      : `Kept: everything in these logs; ${entries} entries at their ends are not known to be committed. ${doubtful}`,
+    `Removed from the cluster: ${lost.join(', ')}. Never start them from their old directories where they cannot reach a survivor.`,
   ];
 }
 
@@ -81,9 +81,9 @@ export function doneLines(decision: Decision, self: string, audit: string): stri
   const others = [...new Set(decision.beginnings.map(({ nodeId }) => nodeId))].filter((nodeId) => nodeId !== self);
   const partitions = own.length === 1 ? '1 partition has' : `${own.length} partitions have`;
   return [
-    `${partitions} begun anew on ${self}. Decision ${decision.name}, recorded in ${audit}.`,
+    `${partitions} been recovered on ${self}. Decision ${decision.name}, recorded in ${audit}.`,
     others.length === 0
-      ? 'Start the nodes that are left; then add new ones.'
+      ? 'Start the surviving nodes, then add new ones.'
       : `Do the same on ${others.join(', ')}, with the same plans: it must be decision ${decision.name} there too. Then start all of them, and add new ones.`,
   ];
 }

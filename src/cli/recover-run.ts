@@ -29,7 +29,7 @@ export async function runRecover(words: RecoverWords): Promise<void> {
   const opened = await openSurvivor(words.data).catch((error: unknown) => {
     // A disk that can't be believed is no base for anything: its message says which record.
     if (!(error instanceof Error) || error.name !== 'StorageDamage') throw error;
-    return { type: 'refused', problem: `${shortPath(words.data)} is damaged: ${error.message}` } as const;
+    return { type: 'refused', problem: `${shortPath(words.data)} is corrupt: ${error.message}` } as const;
   });
   if (opened.type === 'refused') return refuse([opened.problem]);
   const { survivor } = opened;
@@ -44,21 +44,21 @@ async function recover(survivor: Survivor, words: RecoverWords, plans: readonly 
   const { survey, unfinished } = survivor;
   const { nodeId, clusterName } = survey;
   say([
-    `${nodeId} of the cluster ${clusterName}, in ${shortPath(words.data)}. Lost for good: ${words.lost.join(', ')}.`,
+    `${nodeId} of the cluster ${clusterName}, in ${shortPath(words.data)}. Permanently lost: ${words.lost.join(', ')}.`,
   ]);
   if (unfinished !== undefined) {
-    const what = `The recovery that was begun at ${unfinished.at} (decision ${unfinished.decision})`;
-    if (words.unsafe !== true) return say([`${what} is not at its end: once more with --unsafe.`]);
-    return say([`${what} is at its end now, as ${shortPath(survivor.finish(unfinished))} says.`]);
+    const what = `The recovery started at ${unfinished.at} (decision ${unfinished.decision})`;
+    if (words.unsafe !== true) return say([`${what} is incomplete. Run the command again with --unsafe.`]);
+    return say([`${what} is now complete; see ${shortPath(survivor.finish(unfinished))}.`]);
   }
   if (words.plan !== undefined) {
     writeFileSync(words.plan, encodeSurvey(survey), { mode: 0o600 });
-    const then = `Written to ${words.plan}. Give it to --plans on the other nodes that are left; don't start ${nodeId} meanwhile.`;
+    const then = `Written to ${words.plan}. Pass it to --plans on the other survivors. Do not start ${nodeId} meanwhile.`;
     return say(['', ...surveyLines(survey), '', then]);
   }
   const own = plans.find((plan) => plan.nodeId === nodeId);
   if (own !== undefined && encodeSurvey(own) !== encodeSurvey(survey)) {
-    return refuse([`${nodeId} has changed since its plan was made: make all plans anew, and start no node in between`]);
+    return refuse([`${nodeId} has changed since its plan was made: create all plans again, without starting any node`]);
   }
   const surveys = [survey, ...plans.filter((plan) => plan !== own)];
   const decided = decide(surveys, words.lost as NodeIds);
@@ -70,9 +70,9 @@ async function recover(survivor: Survivor, words: RecoverWords, plans: readonly 
 async function maybeDo(survivor: Survivor, words: RecoverWords, decision: Decision): Promise<void> {
   const { nodeId, clusterName } = survivor.survey;
   const isEmptyAmong = decision.verdicts.some(({ type }) => type === 'empty');
-  if (words.unsafe !== true) return say(['', 'Nothing was done. To do it: once more with --unsafe.']);
+  if (words.unsafe !== true) return say(['', 'Nothing was done. To recover, run the command again with --unsafe.']);
   if (isEmptyAmong && words.beginEmpty !== true) {
-    return refuse(['of some partitions nothing is left: add --begin-empty to let them begin with nothing']);
+    return refuse(['some partitions have no surviving replica: add --begin-empty to recreate them empty']);
   }
   const confirmed = await confirm(clusterName, words.clusterNameIs);
   if ('refused' in confirmed) return refuse([`${confirmed.refused}. Nothing was done.`]);
@@ -92,7 +92,7 @@ export async function confirm(
   { input, output }: Terminal = { input: process.stdin, output: process.stdout },
 ): Promise<{ readonly how: 'typed' | 'option' } | { readonly refused: string }> {
   if (given === undefined && input.isTTY !== true) {
-    return { refused: "this wants the cluster's name typed at a terminal, or --cluster-name-is <name>" };
+    return { refused: "confirmation needs the cluster's name typed at a terminal, or --cluster-name-is <name>" };
   }
   const name = given ?? (await ask({ input, output }));
   if (name !== clusterName) return { refused: `${JSON.stringify(name)} is not the name of this cluster` };
@@ -105,7 +105,7 @@ async function ask({ input, output }: Terminal): Promise<string> {
   // Ended without a line, as by Ctrl-D: no name.
   const ended = new Promise<string>((resolve) => lines.once('close', () => resolve('')));
   try {
-    return (await Promise.race([lines.question("Type the cluster's name to go on: "), ended])).trim();
+    return (await Promise.race([lines.question("Type the cluster's name to continue: "), ended])).trim();
   } finally {
     lines.close();
   }
@@ -114,7 +114,9 @@ async function ask({ input, output }: Terminal): Promise<string> {
 /** The survey, or what is wrong with the file. */
 function readPlan(file: string): Survey | string {
   try {
-    return decodeSurvey(readFileSync(file, 'utf8')) ?? `${file} is no plan that flotilla recover --plan has written`;
+    return (
+      decodeSurvey(readFileSync(file, 'utf8')) ?? `${file} is not a plan file; create one with flotilla recover --plan`
+    );
   } catch (error) {
     return `${file} can't be read: ${error instanceof Error ? error.message : String(error)}`;
   }

@@ -15,11 +15,11 @@ export function tellOfRecoveries(directory: string, logger: Pick<Logger, 'warn'>
       partitions: partitions.map(({ partition }) => partition),
       audit: auditFile(directory),
     };
-    logger.warn(told, 'partitions were begun anew here by hand, as their majority was lost for good');
+    logger.warn(told, 'partitions on this node went through a forced recovery after losing their majority');
     if (record.at !== unfinished?.at) continue;
     logger.warn(
       { at, decision },
-      'that recovery was not seen to its end: stop this node and run flotilla recover --unsafe once more',
+      'that recovery is incomplete: stop this node and run flotilla recover --unsafe again',
     );
   }
 }

@@ -80,12 +80,11 @@ function nodeProblems(map: LiveMap, surveys: readonly Survey[], names: readonly 
   if (names.length === 0) problems.push('no node is named as lost');
   for (const nodeId of new Set(surveyed)) {
     if (surveyed.filter((other) => other === nodeId).length > 1) problems.push(`there are two surveys of ${nodeId}`);
-    if (!isMember(nodeId)) problems.push(`${nodeId} is no member of the cluster any more: what it holds is of no use`);
-    if (names.includes(nodeId)) problems.push(`${nodeId} is named as lost, and its data are there`);
+    if (!isMember(nodeId)) problems.push(`${nodeId} is no longer a member of the cluster, so its data cannot be used`);
+    if (names.includes(nodeId)) problems.push(`${nodeId} is named as lost, but its data was supplied`);
   }
   for (const nodeId of new Set(names)) {
-    if (!isMember(nodeId))
-      problems.push(`${nodeId} is named as lost, and is no member of the cluster, or not any more`);
+    if (!isMember(nodeId)) problems.push(`${nodeId} is named as lost, but is not a member of the cluster`);
   }
   for (const { nodeId, standing } of members) {
     if (standing === 'joining' || surveyed.includes(nodeId) || names.includes(nodeId)) continue;

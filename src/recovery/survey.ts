@@ -80,7 +80,9 @@ export async function surveyOf(parts: SurveyParts): Promise<Survey | { readonly 
   const { identity, storage, doubts } = parts;
   const { nodeId, clusterName, formation } = identity.identity();
   if (formation.phase !== 'formed')
-    return { refused: `${nodeId} is no member of a cluster yet: there is nothing here` };
+    return {
+      refused: `${nodeId} is not a cluster member yet; if its data was quarantined, run flotilla unquarantine first`,
+    };
   const { clusterId, founding } = formation;
   const founded = mapOfFounding(founding);
   const map = new LiveMap(founded);

@@ -27,7 +27,7 @@ describe('the name of the cluster', () => {
   it('is asked for, and typed', async () => {
     const terminal = person('prod\n');
     expect(await confirm('prod', undefined, terminal)).toEqual({ how: 'typed' });
-    expect(terminal.heard()).toContain("Type the cluster's name to go on: ");
+    expect(terminal.heard()).toContain("Type the cluster's name to continue: ");
   });
 
   it.each(['dev\n', 'yes\n', '\n', 'PROD\n', ''])('is no other than this cluster has: %j is refused', async (typed) => {
@@ -37,7 +37,9 @@ describe('the name of the cluster', () => {
   });
 
   it('is not read from what is no terminal: a script says it on the command line', async () => {
-    const refused = { refused: "this wants the cluster's name typed at a terminal, or --cluster-name-is <name>" };
+    const refused = {
+      refused: "confirmation needs the cluster's name typed at a terminal, or --cluster-name-is <name>",
+    };
     expect(await confirm('prod', undefined, person('prod\n', false))).toEqual(refused);
     expect(await confirm('prod', 'prod', person('', false))).toEqual({ how: 'option' });
     expect(await confirm('prod', 'dev', person('prod\n'))).toEqual({
@@ -63,7 +65,7 @@ describe('on the command line', () => {
     const ran = await run(['recover', '--data', directory, '--lost', 'n2', '--plans', file, missing]);
     expect(ran).toMatchObject({ code: 2, stdout: '' });
     expect(ran.stderr.trim().split('\n')).toEqual([
-      `flotilla: ${file} is no plan that flotilla recover --plan has written`,
+      `flotilla: ${file} is not a plan file; create one with flotilla recover --plan`,
       expect.stringContaining(`flotilla: ${missing} can't be read: ENOENT`),
     ]);
   });

@@ -64,12 +64,12 @@ test(
 
       const done = await recover(left, ['--lost', 'n2,n3', '--unsafe', '--cluster-name-is', 'dev']);
       expect(done).toMatchObject({ code: 0, stderr: '' });
-      expect(done.stdout).toContain('5 partitions have begun anew on n1');
+      expect(done.stdout).toContain('5 partitions have been recovered on n1');
       const audit = readFileSync(join(left.dataDir, 'recovery-audit.jsonl'), 'utf8').trim().split('\n');
       expect(audit.map((line) => (JSON.parse(line) as { event: string }).event)).toEqual(['begun', 'done']);
 
       await left.restart();
-      expect(left.stderr()).toContain('partitions were begun anew here by hand');
+      expect(left.stderr()).toContain('partitions on this node went through a forced recovery');
       await readAll(cluster, held);
       expect(await statusOf(cluster, left, 'late')).toBe(404);
       // A version that was lost is none of any value, of a key that is there and of one that is made anew in its place.

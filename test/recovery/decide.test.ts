@@ -64,14 +64,19 @@ describe('who has to be heard', () => {
     expect(problems([first, { ...second, map }], ['n3', 'n4'])).toEqual([expect.stringContaining('n6 is a member')]);
     expect(problems([first, { ...second, map }], ['n3', 'n4', 'n6'])).toEqual([]);
     expect(problems([first, { ...second, map }, survey('n5')], ['n3', 'n4', 'n6'])).toEqual([
-      'n5 is no member of the cluster any more: what it holds is of no use',
+      'n5 is no longer a member of the cluster, so its data cannot be used',
     ]);
   });
 
   test.each([
     ['nobody is lost', left('n1', 'n2', 'n3', 'n4', 'n5'), [], 'no node is named as lost'],
-    ['a lost one is there', left('n1', 'n2'), ['n2', 'n3', 'n4', 'n5'], 'n2 is named as lost, and its data are there'],
-    ['nobody knows it', left('n1'), ['n2', 'n3', 'n4', 'n5', 'n9'], 'n9 is named as lost, and is no member'],
+    [
+      'a lost one is there',
+      left('n1', 'n2'),
+      ['n2', 'n3', 'n4', 'n5'],
+      'n2 is named as lost, but its data was supplied',
+    ],
+    ['nobody knows it', left('n1'), ['n2', 'n3', 'n4', 'n5', 'n9'], 'n9 is named as lost, but is not a member'],
     ['one comes twice', left('n1', 'n1'), ['n2', 'n3', 'n4', 'n5'], 'there are two surveys of n1'],
     [
       'another cluster',

@@ -113,8 +113,12 @@ test('what is no data directory, belongs to no member yet, or is in use is refus
   expect(await refused(path.join(directory, 'none'))).toBe(`${directory}/none holds no node's data`);
   const fresh = path.join(path.dirname(directory), 'n9');
   await (await openIdentity({ directory: fresh, nodeId: 'n9' as NodeId, clusterName: 'dev' })).close();
-  expect(await refused(fresh)).toBe('n9 is no member of a cluster yet: there is nothing here');
-  expect(await refused(fresh), 'nothing is held on to').toBe('n9 is no member of a cluster yet: there is nothing here');
+  expect(await refused(fresh)).toBe(
+    'n9 is not a cluster member yet; if its data was quarantined, run flotilla unquarantine first',
+  );
+  expect(await refused(fresh), 'nothing is held on to').toBe(
+    'n9 is not a cluster member yet; if its data was quarantined, run flotilla unquarantine first',
+  );
   markInDoubt(directory, { kind: 'damaged', reason: 'a record is not as it was written' });
   expect(await refused(directory)).toBe(`${directory} is marked for quarantine: a record is not as it was written`);
   opened.push(await identityOf());
