@@ -57,17 +57,3 @@ export function syncDirectory(directory: string): void {
     fs.closeSync(handle);
   }
 }
-
-export function lockedError(directory: string, cause: unknown): DataDirectoryError {
-  return new DataDirectoryError('locked', `data directory ${directory} is in use by another process`, { cause });
-}
-
-/** classic-level says LEVEL_DATABASE_NOT_OPEN and keeps the reason in `cause`. */
-export function isLocked(error: unknown): boolean {
-  return (
-    error instanceof Error &&
-    error.cause instanceof Error &&
-    'code' in error.cause &&
-    error.cause.code === 'LEVEL_LOCKED'
-  );
-}

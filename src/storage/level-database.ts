@@ -4,7 +4,7 @@ import { ClassicLevel } from 'classic-level';
 import type { StorageConfig } from '../config.ts';
 import type { Clock } from '../replica/ports.ts';
 import { StorageDamage } from './damage.ts';
-import { isLocked, lockedError, prepareDirectory } from './data-directory.ts';
+import { prepareDirectory } from './data-directory.ts';
 import {
   flatten,
   type StateDatabase,
@@ -15,6 +15,7 @@ import {
   type ScanRange,
 } from './database.ts';
 import { behindAllKeys } from './keys.ts';
+import { openFailure } from './level-errors.ts';
 import { LiveTables } from './live-tables.ts';
 import { TableLinks } from './table-links.ts';
 
@@ -82,9 +83,7 @@ async function openLevel(options: LevelDatabaseOptions): Promise<Opened['level']
   try {
     await level.open();
   } catch (error) {
-    if (isLocked(error)) throw lockedError(directory, error);
-    const cause = error instanceof Error && error.cause instanceof Error ? error.cause.message : String(error);
-    throw new StorageDamage(`LevelDB can't open ${directory}: ${cause}`, undefined, { cause: error });
+    throw openFailure(directory, error);
   }
   return level;
 }

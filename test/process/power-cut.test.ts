@@ -84,7 +84,7 @@ async function damageFound(cluster: TestCluster, ended: Promise<unknown>): Promi
   const state = { ended: false };
   void ended.catch(() => undefined).then(() => (state.ended = true));
   while (!state.ended) {
-    const found = cluster.nodes.find((node) => node.stderr().includes('the data directory is damaged'));
+    const found = cluster.nodes.find((node) => node.stderr().includes('quarantined the corrupt data directory'));
     if (found !== undefined) throw new Error(`the directory of ${found.nodeId} is damaged`);
     await delay(50);
   }

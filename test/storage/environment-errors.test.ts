@@ -8,7 +8,7 @@ import { checkAccess, checkStateLogs } from '../../src/storage/layout.ts';
 import { openFailure } from '../../src/storage/level-errors.ts';
 import { openReplicaDoubts } from '../../src/storage/replica-doubts.ts';
 import { markedDoubt, rebuildNote } from '../../src/storage/set-aside.ts';
-import { temporaryDirectory } from './directories.ts';
+import { open, temporaryDirectory } from './directories.ts';
 
 let directory: string;
 beforeEach(() => {
@@ -53,4 +53,9 @@ test('a read error in a LevelDB log is found before LevelDB can drop the file', 
 test('free space is counted in fragments where Node reports their size', () => {
   expect(freeBytesOf({ blocks: 100, bavail: 10, bsize: 2 ** 20, frsize: 4096 })).toBe(40_960);
   expect(freeBytesOf({ blocks: 100, bavail: 10, bsize: 4096 })).toBe(40_960);
+});
+
+test('a LOCK file that LevelDB cannot open is not corruption', async () => {
+  fs.mkdirSync(path.join(directory, 'state', 'LOCK'), { recursive: true });
+  await expect(open(directory)).rejects.toMatchObject({ name: 'DataDirectoryError' });
 });
