@@ -1,5 +1,5 @@
 /**
- * The rooms: who may import whom. One table, and the lint rule that enforces it. `src/README.md` says why.
+ * The rooms: who may import whom. One table, and the lint rule that enforces it. `docs/contributing.md` says why.
  *
  * @typedef {object} Room
  * @property {string[]} values   rooms, or single files of one, that it may use; it may always use itself

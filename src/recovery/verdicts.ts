@@ -1,5 +1,6 @@
 /**
- * What becomes of one partition, from what the survivors hold of it and nothing else. Pure; the argument is in the README beside this file.
+ * What becomes of one partition, from what the survivors hold of it and nothing else.
+ * Pure; docs/forced-recovery.md gives the safety argument.
  */
 import { compareText } from '../cluster/ring.ts';
 import type { PartitionDescriptor } from '../cluster/types.ts';

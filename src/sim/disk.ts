@@ -1,5 +1,5 @@
 /**
- * One node's disk in the simulator: it does what LevelDB was measured to do (`src/storage/README.md`), at the worst moments
+ * One node's disk in the simulator: it does what LevelDB was measured to do (`docs/data-integrity.md`), at the worst moments
  * that its seed draws, and stays while the starts of its node come and go.
  *
  * What the promises cover, and so all that it ever does:

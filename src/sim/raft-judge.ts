@@ -15,7 +15,7 @@
  * - `applied in order`: each index once per start, without a gap, but for a snapshot.
  * - `applied uncommitted`, `commit quorum` (5.3, 5.4.2, 6): committed is what a quorum of the leader's configuration
  *   holds durably, up to an entry of the leader's own term.
- * - `commit index`: a leader's commit index never goes back; a heartbeat's is durable at its receiver (raft/README.md).
+ * - `commit index`: a leader's commit index never goes back; a heartbeat's is durable at its receiver (docs/raft.md).
  * - `freshness`: a heartbeat's word on what was committed by which time holds, and so does what a command's time says of that (replica/freshness.ts).
  * - `durable term and vote`, `durable log` (figure 2): what was announced as durable survives every crash.
  * - `recovered state`: a disk holds all that was announced and the first few of the writes that were not, and no machine

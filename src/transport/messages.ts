@@ -1,6 +1,6 @@
 /**
  * Raft messages on the wire, written by hand because nearly all traffic is these. A Raft frame's payload is one message
- * after the other; README.md has the layouts. Entry bodies travel as the bytes they are.
+ * after the other; docs/peer-protocol.md has the layouts. Entry bodies travel as the bytes they are.
  */
 import { assert, unreachable } from '../assert.ts';
 import { writeBytes, writeU32, writeU64 } from '../bytes.ts';

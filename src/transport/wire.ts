@@ -1,5 +1,5 @@
 /**
- * The frame: what every connection between nodes is made of. README.md has all layouts byte by byte.
+ * The frame: what every connection between nodes is made of. docs/peer-protocol.md has all layouts byte by byte.
  *
  *     u32 length | u32 crc32 of the next `length` bytes | u8 type | payload (length - 1 bytes)
  */

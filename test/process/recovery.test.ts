@@ -1,5 +1,5 @@
 /**
- * A majority is lost for good: the drill of the README, on real nodes. What a survivor holds is served again as a new incarnation, what the lost
+ * A majority is lost for good: the drill of docs/operations.md, on real nodes. What a survivor holds is served again as a new incarnation, what the lost
  * ones alone had acknowledged is gone and can't be mistaken for anything that comes after, and who comes back after all does no harm.
  */
 import { cpSync, existsSync, readdirSync, readFileSync, rmSync } from 'node:fs';
