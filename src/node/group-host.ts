@@ -429,13 +429,19 @@ export class GroupHost implements RoutedReplicas, LocalLeaderships, LocalChanges
   readiness(): Readiness {
     if (!this.#started)
       return { ready: false, reasons: ['the cluster is not formed: other founding nodes are awaited'] };
-    const leaderless = [...this.#hosted.all()].filter(
-      ({ partition, removed }) =>
-        partition !== metadataPartition && !removed && this.#hosted.leader(partition) === undefined,
-    );
-    if (leaderless.length === 0) return { ready: true, reasons: [] };
-    const ids = leaderless.map(({ partition }) => partition).join(', ');
-    return { ready: false, reasons: [`no leader is known for partitions ${ids}`] };
+    const leaderless: PartitionId[] = [];
+    const unverified: PartitionId[] = [];
+    for (const { partition, removed, isUnverified } of this.#hosted.all()) {
+      if (partition === metadataPartition || removed) continue;
+      if (this.#hosted.leader(partition) === undefined) leaderless.push(partition);
+      else if (isUnverified) unverified.push(partition);
+    }
+    const reasons: string[] = [];
+    if (leaderless.length > 0) reasons.push(`no leader is known for partitions ${leaderless.join(', ')}`);
+    if (unverified.length > 0) {
+      reasons.push(`the log is not yet verified against the leader for partitions ${unverified.join(', ')}`);
+    }
+    return { ready: reasons.length === 0, reasons };
   }
 
   /**

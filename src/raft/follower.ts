@@ -48,7 +48,8 @@ export function answerSuccess(member: Member, leader: ReplicaId, index: LogIndex
 /** The leader names no more than it knows to be durable here, so there is nothing left to verify. */
 export function handleHeartbeat(member: Member, heartbeat: Heartbeat): void {
   const wasGone = member.role.name === 'follower' && member.role.leaderGone;
-  follow(member, heartbeat.from);
+  const role = follow(member, heartbeat.from);
+  role.verifiedIndex = Math.max(role.verifiedIndex, heartbeat.leaderCommit) as LogIndex;
   commitTo(member, heartbeat.leaderCommit);
   // The last word of a leader that is gone may come after the news: nobody would wake its followers again.
   if (wasGone || !maybeFollowIntoSilence(member, heartbeat)) answerHeartbeat(member, heartbeat);

@@ -269,6 +269,12 @@ export class Raft implements RaftCore {
     return this.#member.removed;
   }
 
+  /** A follower whose committed entries this term's leader has not matched yet, so it may have diverged. */
+  get isUnverified(): boolean {
+    const { role, commitIndex } = this.#member;
+    return role.name === 'follower' && role.verifiedIndex === 0 && commitIndex > 0;
+  }
+
   status(): RaftStatus {
     const { replicaId, hardState, commitIndex, appliedIndex, log, membership, role, quiesced, removed } = this.#member;
     return {

@@ -574,6 +574,10 @@ export class Replica implements Driven {
     return leader === noReplica || nodeId === undefined ? undefined : { nodeId, term };
   }
 
+  get isUnverified(): boolean {
+    return this.#raft.isUnverified;
+  }
+
   status(): RaftStatus {
     return this.#raft.status();
   }

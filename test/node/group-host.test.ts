@@ -14,6 +14,7 @@ import { openMemoryStorage, type MemoryStorage } from '../../src/storage/memory-
 import { SimDoubts } from '../../src/sim/disk-doubts.ts';
 import { partitionRecord } from '../cluster/metadata/samples.ts';
 import { VirtualClock } from '../cluster/virtual-clock.ts';
+import { appendEntries, heartbeat, noop } from '../raft/member.ts';
 import { append, entries, hardState, logWrite } from '../storage/building.ts';
 
 const names = ['n1', 'n2', 'n3'];
@@ -370,4 +371,26 @@ test('once it is halted it acknowledges nothing more, not even what its disk was
   world.host.halt();
   await write();
   expect(acknowledged()).toEqual([1, 2]);
+});
+
+test('a follower is not ready until its committed log has been matched with that of a new leader', async () => {
+  const world = await World.start();
+  const envelope = { from: leader, to: founder };
+  const readinessAfter = async (message: Message) => {
+    world.host.receive(n2, p, message);
+    await rest();
+    return world.host.readiness();
+  };
+  const [first, second] = [noop({ index: 1, term: 1 }), noop({ index: 2, term: 2 })];
+  const committed = appendEntries({ ...envelope, term: 1, prev: [0, 0], entries: [first], leaderCommit: 1 });
+  expect((await readinessAfter(committed)).ready).toBe(true);
+
+  const unverified = { ready: false, reasons: [`the log is not yet verified against the leader for partitions ${p}`] };
+  expect(await readinessAfter(heartbeat({ ...envelope, term: 2 }))).toEqual(unverified);
+  expect(await readinessAfter(appendEntries({ ...envelope, term: 2, prev: [9, 2] }))).toEqual(unverified);
+  expect((await readinessAfter(appendEntries({ ...envelope, term: 2, prev: [1, 1], entries: [second] }))).ready).toBe(
+    true,
+  );
+  // A leader sends a commit index in a heartbeat only after it has matched the follower's log.
+  expect((await readinessAfter(heartbeat({ ...envelope, term: 3, leaderCommit: 1 }))).ready).toBe(true);
 });
