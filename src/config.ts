@@ -173,19 +173,27 @@ export interface RaftConfig {
    */
   readonly diskBehindTicksMax: number;
   /**
-   * Idle time after which a partition stops sending heartbeats, so that idle partitions cost nothing. 0 disables it.
+   * Idle time after which a partition stops sending heartbeats. One that holds keys with a TTL wakes every 5 seconds. 0
+   * disables it.
    */
   readonly quiesceTicks: number;
   /**
    * When the leader's process is known to be dead, voters campaign in turn at this interval, so the first usually wins.
    */
   readonly earlyCampaignDelayMs: number;
-  /** Applied entries retained in the log, so that a follower needs no snapshot after a short absence. */
+  /**
+   * Applied entries retained in the log, so that watches can resume and a follower needs no snapshot after a short
+   * absence.
+   */
   readonly logKeepEntries: number;
-  /** Size limit on the entries that `raft.logKeepEntries` retains. */
+  /**
+   * Size limit on the entries that `raft.logKeepEntries` retains. All partitions of a node together retain at most 64
+   * times this size, or just this size while its disk is low and all peers are connected.
+   */
   readonly logKeepBytes: number;
   /**
-   * Size to which the log may grow for a lagging follower before it is sent a snapshot. At least `raft.logKeepBytes`.
+   * Size to which the log may grow for a lagging follower, a snapshot transfer or a watch. All partitions of a node
+   * together retain at most 64 times this size. At least `raft.logKeepBytes`.
    */
   readonly logBytesMax: number;
   /** Old entries are removed in steps of at least this many, because each step costs a write. */
@@ -259,8 +267,9 @@ export interface PlacementConfig {
    */
   readonly replaceDownAfterMs: number;
   /**
-   * Leaders are rebalanced after a failover once all nodes have been up, with no leader change, for this long. Keep it
-   * above the gap between two nodes in a rolling restart. 0 rebalances only on request.
+   * Leaders are balanced after this long with no election and no member down, and checked again every five such
+   * periods. Keep it above the gap between two nodes in a rolling restart. With 0, leaders are balanced only at the end
+   * of a rebalance.
    */
   readonly evenLeadersAfterMs: number;
   /** Concurrent replica moves in the cluster. */
@@ -357,20 +366,20 @@ export interface StorageConfig {
    * falls behind under full load.
    */
   readonly mergeNiceness: number;
-  /** Interval between checks for reclaimable space, after the disk ran low or large values were deleted. */
+  /** Shortest interval between rounds of compaction that reclaim space while the disk is low. */
   readonly spaceCheckMs: number;
   /** Size of LevelDB's block cache. */
   readonly blockCacheBytes: number;
   /**
-   * Interval between checks for tables modified by another process, 16 tables at a time. The tables that a read uses
-   * are also checked after that read.
+   * Interval between checks for tables modified by another process, 16 tables at a time. Where file watching is
+   * unavailable, it also bounds the delay before a new table is linked for verification.
    */
   readonly tableCheckMs: number;
   /** Compresses tables with Snappy, trading CPU time for disk space. */
   readonly compression: boolean;
   /**
-   * Cache of record headers, which saves a database read on each write. At 28 bytes per key, the default covers about
-   * 5 million keys per node. Memory is allocated as needed. 0 disables it.
+   * Cache of record headers, which saves a database read on each write and block verification on each get. At 28 bytes
+   * per key, the default covers about 5 million keys per node. Memory is allocated as needed. 0 disables it.
    */
   readonly headerCacheBytes: number;
   /**
@@ -381,8 +390,8 @@ export interface StorageConfig {
   /** Cache of recently read values up to 4 KiB, shared by the partitions that this node leads. 0 disables it. */
   readonly valueCacheBytes: number;
   /**
-   * Quarantined (corrupt or stale) data directories to keep. Needing more suggests a persistent fault, so the node then
-   * refuses to start.
+   * Limit on quarantined (corrupt or stale) data directories, which are never deleted automatically. A node that needs
+   * another exits and leaves its data in place.
    */
   readonly setAsideMax: number;
   /**
@@ -442,7 +451,10 @@ export interface TransportConfig {
   readonly reconnectDelayMsMin: number;
   /** Longest delay between reconnection attempts. At least `transport.reconnectDelayMsMin`. */
   readonly reconnectDelayMsMax: number;
-  /** Inbound connections that have not completed the handshake. */
+  /**
+   * Inbound connections that have not completed the handshake and, separately, connections from unknown nodes without a
+   * cluster. Capped at 1/16 of the open file limit.
+   */
   readonly pendingConnectionsMax: number;
   /** Requests in flight per peer, lane and direction. */
   readonly requestsMax: number;
@@ -476,13 +488,16 @@ export interface LimitsConfig {
   readonly valueBytesMax: number;
   /** Size of one log entry: a transaction or part of a batch. At least the largest key and value plus 64 KiB. */
   readonly commandBytesMax: number;
-  /** Size of a JSON request body. */
+  /**
+   * Size of a JSON request body. The node's memory budget for large requests is 16 times the largest of this,
+   * `limits.valueBytesMax`, `limits.batchReadBytesMax`, `limits.scanPageBytesMax` and `limits.scanBytesMax`.
+   */
   readonly jsonBytesMax: number;
   /** Total size of the values that one batch may read, because its response is built in memory. */
   readonly batchReadBytesMax: number;
   /**
-   * Concurrent reads per batch. Reads in one partition share a leadership check. Sizes are unknown in advance, so a
-   * batch can briefly hold up to this many times `limits.valueBytesMax`.
+   * Concurrent reads shared by all batches on a node, in addition to one per batch. Further reads wait. Each can
+   * briefly hold `limits.valueBytesMax`.
    */
   readonly batchReadsAtOnce: number;
   /** Keys per scan page when the request gives no limit. */
@@ -492,8 +507,9 @@ export interface LimitsConfig {
   /** Total size of the values in one scan page. A single larger value is still returned. */
   readonly scanPageBytesMax: number;
   /**
-   * Read-ahead buffer of one scan, divided among the partitions. Each gets at least 16 KiB and at most half of
-   * `transport.frameBytesMax`.
+   * Read-ahead of one scan, divided among the partitions. A share is at least 16 KiB and at most half of
+   * `transport.frameBytesMax`, and a partition buffers up to 1.25 shares. Values larger than a share can add this size
+   * again, plus `limits.scanPiecesAtOnce` + 1 values.
    */
   readonly scanBytesMax: number;
   /** Keys that a scan reads from one partition at a time. */
@@ -502,13 +518,19 @@ export interface LimitsConfig {
   readonly scanPiecesAtOnce: number;
   /** A client that reads nothing of a stream or other response for this long is disconnected. */
   readonly streamStallTimeoutMs: number;
-  /** Total size of the request headers. */
+  /** Total size of the request headers. The node adds about 51 bytes per partition to fit watch cursors. */
   readonly headerBytesMax: number;
-  /** Size of the path and query. It must exceed 3 times `limits.keyBytesMax` to fit a fully percent-encoded key. */
+  /**
+   * Size of the path and query, not counting a watch cursor. It must exceed 3 times `limits.keyBytesMax` to fit a fully
+   * percent-encoded key.
+   */
   readonly urlBytesMax: number;
   /** Size of the Content-Type stored with a value. */
   readonly contentTypeBytesMax: number;
-  /** Timeout of a request that does not specify one. */
+  /**
+   * Timeout of a request that does not specify one. It restarts with each step of a prefix delete without a cursor, and
+   * with each commit of a batch up to `limits.requestTimeoutMsMax`.
+   */
   readonly requestTimeoutMsDefault: number;
   /** Longest timeout that a request can have. At least `limits.requestTimeoutMsDefault`. */
   readonly requestTimeoutMsMax: number;
@@ -532,7 +554,10 @@ export interface LimitsConfig {
    * An unwanted body (of a GET or a rejected request) is discarded up to this size. A larger one closes the connection.
    */
   readonly unreadBytesMax: number;
-  /** Maximum number of open HTTP connections per node. */
+  /**
+   * Open HTTP connections per node. Further connections are closed without a response. Capped at half the open file
+   * limit minus 64.
+   */
   readonly connectionsMax: number;
   /** Requests in flight on one connection. Further requests get 429. */
   readonly pipelinedRequestsMax: number;
@@ -580,8 +605,8 @@ export interface LimitsConfig {
   /** Timeout of a request to another initial member during bootstrap. */
   readonly formationRequestTimeoutMs: number;
   /**
-   * Time that a restarting node waits for unreachable members when it checks whether its data directory is stale.
-   * Reachable members respond immediately.
+   * Time that a restarting node waits for unreachable members when it checks whether its data directory is stale. A
+   * copy of a running or crashed node waits without a limit.
    */
   readonly oldCopyWaitMs: number;
   /** Lets single-key requests bypass Express, and simple ones also Node's HTTP server. */
@@ -607,7 +632,7 @@ export interface MetricsConfig {
 
 /** Watch streams served by this node. */
 export interface WatchConfig {
-  /** Open watches per node. Further watches get 429. */
+  /** Open watches per node. Further watches get 429. Capped at 3/8 of the open file limit minus 48. */
   readonly watchersMax: number;
   /**
    * Watches that start while the node is asking a leader for its position share the next such request. This is the
