@@ -51,7 +51,8 @@ export async function deletePrefix(context: FrontContext, exchange: Exchange): P
     shouldStop: () => {
       const elapsedMs = node.nowMs() - startedAt;
       if (cursor !== undefined) return elapsedMs >= timeoutMs * pauseAfterShare;
-      return elapsedMs >= timeoutMs && (removal.failures.length > 0 || exchange.connection.socket.destroyed);
+      // A client that has left cannot be told from one that has only half-closed.
+      return elapsedMs >= timeoutMs && (removal.failures.length > 0 || !exchange.connection.socket.readable);
     },
   };
   const unfinished = await removeAll(partitions.slice(cursor), range, removal);
@@ -62,8 +63,7 @@ export async function deletePrefix(context: FrontContext, exchange: Exchange): P
   if (cursor !== undefined && (worst === undefined || deleted > 0)) {
     return exchange.json(200, { deleted, cursor: String(cursor + unfinished) });
   }
-  if (worst === undefined) exchange.abandon();
-  else exchange.problem(partly(worst, deleted));
+  exchange.problem(partly(worst ?? failure('outcome_unknown', 'The request timed out.'), deleted));
 }
 
 interface Removal {

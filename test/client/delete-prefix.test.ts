@@ -1,4 +1,7 @@
 /** A prefix delete that takes longer than one request timeout completes in one call. */
+import { createConnection } from 'node:net';
+import { text } from 'node:stream/consumers';
+import { setImmediate as nextTurn } from 'node:timers/promises';
 import { afterEach, describe, expect, it } from 'vitest';
 import { problem } from '../../src/api/errors.ts';
 import { connect, type Store } from '../../src/client/connect.ts';
@@ -32,7 +35,7 @@ async function slowNode(keysPerPartition: readonly number[]) {
   front.node.partitions = () => left.map((_, at) => (at + 1) as PartitionId);
   front.node.execute = async (request, { deadlineAt }) => {
     state.inFlightMax = Math.max(state.inFlightMax, ++state.inFlight);
-    await Promise.resolve();
+    await nextTurn();
     state.inFlight -= 1;
     state.nowMs += 20;
     if (state.nowMs > deadlineAt || state.nowMs === state.failAt) {
@@ -58,6 +61,14 @@ describe('DELETE /v1/kv', () => {
   it('outlasts the default timeout while it makes progress', async () => {
     const { url } = await slowNode([300, 300]);
     expect(expectJson(await send(url, request), 'prefixDelete')).toEqual({ deleted: 600 });
+  });
+
+  it('stops at the default timeout once the client has closed its side', async () => {
+    const { url, left } = await slowNode([3000]);
+    const socket = createConnection(Number(new URL(url).port), '127.0.0.1');
+    socket.end(`DELETE ${request.path} HTTP/1.1\r\nHost: localhost\r\n\r\n`);
+    expect(await text(socket)).toMatch(/^HTTP\/1.1 504 /);
+    expect(left[0]).toBeGreaterThan(0);
   });
 
   it('honours an explicit timeout', async () => {
