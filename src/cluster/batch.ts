@@ -19,7 +19,8 @@ export type ReadRefusal = { readonly type: 'reads_too_large' } | { readonly type
 export interface BatchFailure {
   readonly type: 'failure';
   readonly partition: PartitionId;
-  readonly cause: KvOutcome | ReadRefusal;
+  /** `not_retained`: an earlier attempt recorded this get without its value. */
+  readonly cause: KvOutcome | ReadRefusal | { readonly type: 'not_retained' };
   /** Set if the operation was not sent: the position of the operation on the same key that failed with `cause`. */
   readonly blockedBy?: number;
 }
@@ -125,18 +126,45 @@ class Batch {
 
   async #read(partition: PartitionId, get: PlannedOperation): Promise<void> {
     const obstacle = this.#readRefusal ?? this.#leaderless.get(partition);
+    if (obstacle?.type === 'reads_too_large' && get.dedup !== undefined) return this.#omit(partition, get);
     if (obstacle !== undefined) return this.#fail(partition, get, obstacle);
     const { key } = get.operation;
-    // A recorded get has an entry to itself, because the result of an entry must fit into one peer message.
-    const outcome = await (get.dedup === undefined ? this.#ports.execute({ type: 'read', key }) : this.#propose([get]));
+    const outcome = await (get.dedup === undefined ? this.#ports.execute({ type: 'read', key }) : this.#record(get));
     if (outcome.type !== 'value' && outcome.type !== 'done') {
       if (outcome.type === 'no_leader') this.#leaderless.set(partition, outcome);
       return this.#fail(partition, get, outcome);
     }
     const result = readResult(outcome);
+    if (result.type === 'condition_failed') return this.#fail(partition, get, { type: 'not_retained' });
     const refusal = result.type === 'value' ? this.#admit(result.record.value) : undefined;
     if (refusal !== undefined) return this.#fail(partition, get, refusal);
     this.results[get.position] = { type: 'result', partition, result, logTime: outcome.logTime };
+  }
+
+  /** A recorded get has an entry to itself, because the result of an entry must fit into one peer message. */
+  async #record(get: PlannedOperation): Promise<KvOutcome> {
+    const recorded = await this.#propose([get]);
+    if (recorded.type !== 'disk_full') return recorded;
+    const read = await this.#ports.execute({ type: 'read', key: get.operation.key });
+    if (read.type !== 'value') return read;
+    // Safety: if the placeholder is the first record of this get, no attempt had sent its successors before the read.
+    const placed = await this.#recordPlaceholder(get);
+    return placed.type === 'done' && !placed.replayed && placed.result.type === 'condition_failed' ? read : placed;
+  }
+
+  /** Fails a get beyond the read limit without holding up the writes after it. */
+  async #omit(partition: PartitionId, get: PlannedOperation): Promise<void> {
+    const placed = await this.#recordPlaceholder(get);
+    this.#fail(partition, get, placed.type === 'done' ? { type: 'reads_too_large' } : placed);
+  }
+
+  /**
+   * Records a get without its value, as a delete whose condition cannot hold. A retry finds that result and fails the
+   * get, instead of reading what the batch wrote afterwards.
+   */
+  #recordPlaceholder({ operation: { key }, dedup }: PlannedOperation): Promise<KvOutcome> {
+    const body = encodeCommand({ type: 'delete', key, conditions: { match: 'any', noneMatch: 'any' } }, dedup);
+    return this.#ports.execute({ type: 'write', key, body });
   }
 
   #admit(value: Uint8Array): ReadRefusal | undefined {
@@ -156,6 +184,8 @@ class Batch {
     const { operation, dedup, keyId, position } = planned;
     const failure: BatchFailure = { type: 'failure', partition, cause };
     this.results[position] = failure;
+    // These gets are recorded, so their place in the order is settled.
+    if (cause.type === 'reads_too_large' || cause.type === 'not_retained') return;
     // The operation can still take effect after its successors: through a retry, or because it is in flight.
     if (dedup !== undefined || (operation.type !== 'get' && mayApply(cause))) {
       this.#blocked.set(keyId, { ...failure, blockedBy: position });
@@ -171,7 +201,13 @@ function readResult(outcome: Extract<KvOutcome, { type: 'value' | 'done' }>): Op
   if (outcome.type === 'value') {
     return outcome.record === undefined ? { type: 'not_found' } : { type: 'value', record: outcome.record };
   }
-  const result = outcome.result.type === 'batch' ? outcome.result.results[0] : undefined;
-  assert(result !== undefined, 'a batch command has one result per operation');
+  const result = outcome.result.type === 'batch' ? outcome.result.results[0] : outcome.result;
+  assert(
+    result?.type === 'value' ||
+      result?.type === 'not_found' ||
+      result?.type === 'condition_failed' ||
+      result?.type === 'key_reused',
+    'a recorded get has the result of a get or of its placeholder',
+  );
   return result;
 }

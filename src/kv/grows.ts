@@ -10,7 +10,10 @@ export function grows(command: Command): boolean {
     case 'sweep':
       return false;
     case 'batch':
-      return command.items.some(({ operation }) => puts(operation));
+      // The idempotency record of a get holds the whole value.
+      return command.items.some(
+        ({ operation, dedup }) => puts(operation) || (operation.type === 'get' && dedup !== undefined),
+      );
     case 'transaction':
       return command.then.some(puts) || command.otherwise.some(puts);
   }

@@ -1,6 +1,8 @@
 /** Batches and transactions that name a key more than once. */
 import { describe, expect, it } from 'vitest';
 import type { KvOutcome } from '../../src/cluster/types.ts';
+import { decodeCommand } from '../../src/kv/command.ts';
+import { grows } from '../../src/kv/grows.ts';
 import { del, get, put, resultsOf, startServer } from './json-requests.ts';
 import { onePartition as partition } from './local-facade.ts';
 
@@ -59,12 +61,28 @@ describe('a batch', () => {
     expect(results[2]?.error?.detail).toContain('ops[0]');
   });
 
-  it('records few values beyond its read limit, and does not delete what it could not return', async () => {
+  it('records few values beyond its read limit, and still applies its writes', async () => {
     const { batch, node } = await startServer({ batchReadBytesMax: 1 });
     await batch([put('k', 'too large')]);
-    const results = await batch([...Array.from({ length: 100 }, () => get('k')), del('k')], named);
-    expect(results.at(-1)?.status).toBe(413);
-    expect(node.seen).toHaveLength(1 + 8);
+    const ops = [...Array.from({ length: 100 }, () => get('k')), del('k')];
+    const statuses = [...Array<number>(100).fill(413), 200];
+    expect((await batch(ops, named)).map(({ status }) => status)).toEqual(statuses);
+    const growing = node.seen.filter(
+      ({ request }) => request.type === 'write' && grows(decodeCommand(request.body).command),
+    );
+    expect(growing).toHaveLength(1 + 8);
+    expect((await batch(ops, named)).map(({ status }) => status)).toEqual(statuses);
+  });
+
+  it('reads and deletes on a full disk, and a retry never reads past its own delete', async () => {
+    const { batch, node } = await startServer();
+    await batch([put('job', 'payload')]);
+    const ops = [get('job'), del('job')];
+    node.answerNext(() => failing('disk_full'));
+    expect(await batch(ops, named)).toMatchObject([{ value: 'payload' }, { status: 200 }]);
+    node.answerNext(() => failing('disk_full'));
+    expect(await batch(ops, named)).toMatchObject([{ status: 413 }, { status: 200 }]);
+    expect(await batch(ops, named)).toMatchObject([{ status: 413 }, { status: 200 }]);
   });
 
   it.each([

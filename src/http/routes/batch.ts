@@ -86,6 +86,13 @@ function failureOf(
   memory: RequestMemory,
 ): Failure {
   if (cause.type === 'out_of_memory') return memory.refusal;
+  if (cause.type === 'not_retained') {
+    const reason = 'it exceeded the read limit or a disk was nearly full';
+    return failure(
+      'value_too_large',
+      `An earlier attempt of this batch did not keep this value for retries: ${reason}.`,
+    );
+  }
   if (cause.type !== 'reads_too_large') return outcomeFailure(cause, type === 'get' ? 'read' : 'write', '');
   const detail = `A batch may return at most ${limits.batchReadBytesMax} bytes of values. Read fewer keys at once.`;
   return failure('value_too_large', detail);
