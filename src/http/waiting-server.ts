@@ -4,6 +4,7 @@ import { problem, problemContentType } from '../api/errors.ts';
 import type { Config } from '../config.ts';
 import type { Logger } from '../logger.ts';
 import { RequestIds } from './request-ids.ts';
+import { eventSourceCursor, eventStream, retryEvent } from './watch-resume.ts';
 
 const connectionsMax = 128;
 const idleTimeoutMs = 5000;
@@ -23,12 +24,12 @@ export async function startWaitingServer(options: {
   const { nodeId } = config;
   const requestIds = new RequestIds();
   const server = createServer((request, response) => {
-    const send = (status: number, body: object, contentType = 'application/json'): void => {
+    const send = (status: number, body: object | string, contentType = 'application/json'): void => {
       response.statusCode = status;
       response.setHeader('Content-Type', contentType).setHeader('Connection', 'close');
       response.setHeader('Flotilla-Node', nodeId).setHeader('Cache-Control', 'no-store');
       if (status === 503) response.setHeader('Retry-After', '1');
-      response.end(`${JSON.stringify(body)}\n`);
+      response.end(typeof body === 'string' ? body : `${JSON.stringify(body)}\n`);
     };
     const path = request.url?.replace(/\/?(\?.*)?$/, '');
     // Closing with an unread body would reset the connection, and the client would not learn that nothing was applied.
@@ -36,7 +37,10 @@ export async function startWaitingServer(options: {
       if (path === '/livez') return send(200, { status: 'ok', nodeId });
       if (path === '/readyz') return send(503, { status: 'not_ready', nodeId, reasons: [reason()] });
       const detail = `Node ${nodeId} is waiting to rejoin its cluster. Use another node, or see GET /readyz for the cause.`;
-      send(503, problem({ code: 'no_leader', detail, requestId: requestIds.next() }), problemContentType);
+      const refusal = problem({ code: 'no_leader', detail, requestId: requestIds.next() });
+      const cursor = eventSourceCursor(request);
+      if (cursor === undefined) send(503, refusal, problemContentType);
+      else send(200, retryEvent(cursor, refusal), eventStream);
     });
   });
   server.maxConnections = connectionsMax;

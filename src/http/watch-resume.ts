@@ -1,5 +1,5 @@
 /** The exceptions to general HTTP handling that let a watch resume. */
-import { problem } from '../api/errors.ts';
+import { problem, type Problem } from '../api/errors.ts';
 import { cursorLengthMax } from '../cluster/watch/cursor.ts';
 import type { RequestHead } from './carrier.ts';
 import type { Exchange } from './exchange.ts';
@@ -37,12 +37,17 @@ export function refuse({ metrics }: FrontContext, exchange: Exchange, refusal: F
   const reason = problem({ ...refusal, requestId: exchange.requestId() });
   if (!reason.retryable) return exchange.problem(refusal);
   metrics.requests.refused(refusal.code);
-  // The id is repeated because a parser may start each connection with an empty one.
-  const body = `retry: ${refusalRetryMs}\nid: ${cursor}\nevent: end\ndata: ${JSON.stringify(reason)}\n\n`;
+  const body = retryEvent(cursor, reason);
   exchange.answer(200, ['Content-Type', eventStream, 'Cache-Control', 'no-store', 'Vary', 'Accept'], body);
 }
 
-function eventSourceCursor({ method, url = '', headers }: RequestHead): string | undefined {
+/** The id is repeated because a parser may start each connection with an empty one. */
+export function retryEvent(cursor: string, reason: Problem): string {
+  return `retry: ${refusalRetryMs}\nid: ${cursor}\nevent: end\ndata: ${JSON.stringify(reason)}\n\n`;
+}
+
+/** Undefined unless the request is an EventSource that resumes a watch. */
+export function eventSourceCursor({ method, url = '', headers }: RequestHead): string | undefined {
   const { accept = '', 'last-event-id': lastEventId = '' } = headers;
   if (method !== 'GET' || !accept.includes(eventStream) || accept.includes(ndjson) || !watchUrl.test(url)) {
     return undefined;

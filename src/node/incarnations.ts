@@ -15,7 +15,7 @@ import type { OpenIdentity } from '../storage/identity.ts';
  * and `onRestart` was told.
  */
 export function verifyIncarnation(
-  identity: Pick<IdentityStore, 'peer' | 'savePeer'>,
+  identity: Witness & Pick<IdentityStore, 'savePeer'>,
   hello: Hello,
   onRestart: (nodeId: NodeId) => void,
 ): string | undefined {
@@ -35,7 +35,11 @@ export function verifyIncarnation(
     return `node ${hello.nodeId} has incarnation ${hello.incarnation}, but ${seen.incarnation} was seen: its data directory is an old copy`;
   }
   if (seen?.incarnation === hello.incarnation) {
-    if (seen.nonce === hello.nonce) return undefined;
+    if (seen.nonce === hello.nonce) {
+      // The peer kept running while this directory was moved, so the move says nothing about a later copy of the peer.
+      if (identity.wasCopiedSinceMeeting?.(hello.nodeId) === true) identity.savePeer(hello.nodeId, seen);
+      return undefined;
+    }
     return `two nodes named ${hello.nodeId} run from copies of one data directory (incarnation ${hello.incarnation})`;
   }
   identity.savePeer(hello.nodeId, { incarnation: hello.incarnation, nonce: hello.nonce });

@@ -26,7 +26,7 @@ import type { NodeTransport, TransportBinding } from './composition.ts';
 import { addressesOfOthers, DirectoryInDoubt, irreplaceable } from './doubt.ts';
 import { canRebuild, findOldCopy, otherMembers } from './old-copy.ts';
 import { tellOfRecoveries } from './recoveries.ts';
-import { planJoin, unquarantineCommand, warnOfOtherClusters } from './rejoin.ts';
+import { planJoin, reviewQuarantined, unquarantineCommand } from './rejoin.ts';
 import { WriteAdmission } from './write-admission.ts';
 
 export interface NodeOptions {
@@ -132,7 +132,7 @@ async function startOn(options: NodeOptions): Promise<RunningNode> {
     const stale = await checkStale(options, { identity, listen });
     if (stale !== undefined) throw inDoubt(stale);
     await joinIfNeeded(options, { identity, storage, listen });
-    warnOfOtherClusters(config.dataDir, identity, logger);
+    reviewQuarantined(config.dataDir, identity, logger);
     identity.markRunning();
     const node = await composeNode({
       config,

@@ -8,7 +8,9 @@ import path from 'node:path';
 import type { Config } from '../config.ts';
 import type { Logger } from '../logger.ts';
 import type { IdentityStore } from '../replica/ports.ts';
+import { writeChecked } from '../storage/checked-file.ts';
 import { ownerOf } from '../storage/identity.ts';
+import { supersededName } from '../storage/layout.ts';
 import { quarantinedDirectories, rebuildNote } from '../storage/set-aside.ts';
 import { addressesOfOthers } from './doubt.ts';
 
@@ -51,18 +53,31 @@ export function unquarantineCommand(dataDir: string): string {
   return `flotilla unquarantine --data ${path.resolve(dataDir)}`;
 }
 
-/** Earlier versions could bootstrap an empty cluster after all nodes had quarantined the real one. */
-export function warnOfOtherClusters(dataDir: string, identity: IdentityStore, logger: Logger): void {
+/**
+ * Runs at each start of a member. Quarantined data of its own cluster is stale from now on, and is marked so that it is
+ * not restored by mistake. Data of another cluster gets a warning: earlier versions could bootstrap an empty cluster
+ * after all nodes had quarantined the real one.
+ */
+export function reviewQuarantined(dataDir: string, identity: IdentityStore, logger: Logger): void {
   const { formation } = identity.identity();
   if (formation.phase !== 'formed') return;
   for (const directory of quarantinedDirectories(dataDir)) {
     const clusterId = clusterIdIn(directory);
+    if (clusterId === formation.clusterId) markSuperseded(directory, logger);
     if (clusterId === undefined || clusterId === formation.clusterId || /\.replaced-[^/]*$/.test(directory)) continue;
     logger.warn(
       { directory, clusterId },
       'a quarantined directory holds the data of an earlier cluster. To return to that cluster, stop all nodes and ' +
         `run "${unquarantineCommand(dataDir)} --replace" on each`,
     );
+  }
+}
+
+function markSuperseded(directory: string, logger: Logger): void {
+  try {
+    writeChecked(path.join(directory, supersededName), {});
+  } catch (error) {
+    logger.warn({ err: error, directory }, 'cannot mark a quarantined directory as stale; do not restore it');
   }
 }
 

@@ -15,7 +15,7 @@ import { StorageDamage } from '../storage/damage.ts';
 import { exists, prepareDirectory, syncDirectory } from '../storage/data-directory.ts';
 import { lockDirectory } from '../storage/directory-lock.ts';
 import { isLiveCopy, openIdentity, ownerOf, type Owner } from '../storage/identity.ts';
-import { databaseFiles, dataEntries, isDatabase, journalName } from '../storage/layout.ts';
+import { databaseFiles, dataEntries, isDatabase, journalName, supersededName } from '../storage/layout.ts';
 import { markedDoubt, quarantinedDirectories, setAsideWithin } from '../storage/set-aside.ts';
 import { copyDurably, makeVerifiedCopy, type Repair } from './verified-copy.ts';
 
@@ -124,9 +124,15 @@ const startupReasons = /^LevelDB can't open |held a database and holds none now$
 
 function sourceProblem({ unsafe }: UnquarantineOptions, source: string): string | undefined {
   if (exists(path.join(source, restoredName))) return `${source} was restored before, so it is out of date`;
+  try {
+    fs.accessSync(source, fs.constants.W_OK);
+  } catch {
+    return `${source} is not writable, so it cannot be marked as restored. Fix its permissions or mount it read-write`;
+  }
   if (unsafe === true) return undefined;
   const marker = markedDoubt(source);
-  if (marker?.kind === 'old copy' || /\.old-\d/.test(path.basename(source)) || isLiveCopy(source)) {
+  const isSuperseded = exists(path.join(source, supersededName));
+  if (isSuperseded || marker?.kind === 'old copy' || /\.old-\d/.test(path.basename(source)) || isLiveCopy(source)) {
     return `${source} may be a stale copy that lacks acknowledged writes. If no newer data is left, add --unsafe`;
   }
   if (marker === undefined || marker.atStartup === true || startupReasons.test(marker.reason)) return undefined;

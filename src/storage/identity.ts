@@ -33,7 +33,7 @@ interface IdentityContent extends NodeIdentity {
 }
 
 interface SeenPeer extends PeerIncarnation {
-  /** This node's directory has been copied since it first saw that start of the peer. */
+  /** This node's directory has been copied since it last connected to the peer. */
   readonly beforeCopy?: true;
 }
 

@@ -12,6 +12,8 @@ export const noteName = 'rebuilding.json';
 export const lockName = 'lock';
 /** Exists while `flotilla unquarantine` installs files. */
 export const journalName = 'unquarantine.json';
+/** In a quarantined directory: the node has rejoined its cluster without it. */
+export const supersededName = 'superseded.json';
 /** Prefix of a quarantined directory inside the data directory. */
 export const innerPrefix = 'set-aside.';
 

@@ -192,9 +192,10 @@ function moveEntry(from: string, to: string): void {
 /** Absolute paths of everything that was quarantined from this data directory. */
 export function quarantinedDirectories(directory: string): readonly string[] {
   const from = path.resolve(directory);
-  // Only a timestamp may follow, so that an operator's `data.old-backup` does not match.
+  // Only the timestamp of `nameOf` may follow, so that an operator's `data.old-20260101` does not match.
   const isQuarantined = (entry: string): boolean =>
-    entry.startsWith(from) && /^\.(old|damaged|replaced)-\d[\d.TZ-]*$/.test(entry.slice(from.length));
+    entry.startsWith(from) &&
+    /^\.(old|damaged|replaced)-\d{4}-\d\d-\d\dT[\d-]{8}\.\d{3}Z$/.test(entry.slice(from.length));
   return [...siblings(from).filter(isQuarantined), ...innerDirectories(from)];
 }
 

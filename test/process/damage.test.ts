@@ -123,7 +123,7 @@ test('undamaged, it starts and serves what was written', async () => {
 });
 
 test('a disk that damages one directory after the other is not given another', async () => {
-  for (let at = 1; at <= setAsideMax; at += 1) mkdirSync(`${victim.dataDir}.damaged-${at}`);
+  for (let at = 1; at <= setAsideMax; at += 1) mkdirSync(`${victim.dataDir}.damaged-2026-12-0${at}T18-00-00.000Z`);
   restorePristine();
   rmSync(join(victim.dataDir, 'identity.json'));
   await expect(victim.restart()).rejects.toThrow(

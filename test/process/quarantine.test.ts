@@ -32,6 +32,9 @@ test('nodes that all lost state/CURRENT wait across restarts until they are unqu
   expect((await cluster.request('GET', '/livez')).status).toBe(200);
   const refusal = await cluster.request('PUT', '/v1/kv/key', { body: 'other' });
   expect(refusal.json()).toMatchObject({ status: 503, outcome: 'not_applied', retryable: true });
+  const headers = { Accept: 'text/event-stream', 'Last-Event-ID': 'cursor' };
+  const reconnect = await cluster.request('GET', '/v1/watch', { headers });
+  expect.soft(`${reconnect.status} ${reconnect.text()}`).toMatch(/^200 retry: \d+\nid: cursor\nevent: end\n/);
   const store = connect(nodes[0].url);
   await expect(store.set('key', 'other').finally(() => store.close())).rejects.toMatchObject({
     outcome: 'not_applied',
@@ -45,6 +48,11 @@ test('nodes that all lost state/CURRENT wait across restarts until they are unqu
   for (const node of majority) await unquarantine(node);
   await start(majority);
   await allHold('first');
+
+  // The third node has rejoined, so its quarantined directory is stale, even if its new one is lost.
+  await nodes[2].kill();
+  fs.rmSync(nodes[2].dataDir, { recursive: true });
+  expect((await run(['unquarantine', '--data', nodes[2].dataDir])).stderr).toContain('may be a stale copy');
 });
 
 test('members that all lost everything but their identity do not start empty', async () => {
@@ -91,6 +99,17 @@ test('a copy of a running node forms no majority with a lagging node', async () 
   await start([n1]);
   await allHold('second');
   expect(quarantinedDirectories(n2.dataDir)).toHaveLength(1);
+});
+
+test('a peer that once moved to another disk does not vouch for a later copy', async () => {
+  const [, n2, n3] = await startWithKey();
+  await n3.kill('SIGTERM');
+  backUp(n3)();
+  await start([n3]);
+  await expect.poll(() => get(n3, '/metrics')).toContain('flotilla_peer_connected{peer="n2"} 1');
+  await loseWriteOnN2();
+  launch([n2, n3]);
+  await waitsWith(n2, 'waiting for n1:');
 });
 
 test('a node whose committed log contradicts the leader is quarantined with its data and rebuilt', async () => {

@@ -1,7 +1,7 @@
 /** Quarantine and its reversal, on every layout of a data directory and with a crash at every step. */
 import fs from 'node:fs';
 import path from 'node:path';
-import { afterEach, beforeAll, beforeEach, describe, expect, test } from 'vitest';
+import { afterEach, beforeAll, beforeEach, describe, expect, onTestFinished, test, vi } from 'vitest';
 import { unquarantine, type UnquarantineOptions } from '../../src/recovery/unquarantine.ts';
 import type { NodeId } from '../../src/replica/ports.ts';
 import { isLiveCopy, openIdentity, ownerOf } from '../../src/storage/identity.ts';
@@ -58,6 +58,21 @@ test.each(Object.entries(layouts))(
     }
   },
 );
+
+test("an operator's own backup is not taken for a quarantined directory", () => {
+  for (const suffix of ['old-1', 'old-20261225', 'damaged-2026-12-25']) fs.mkdirSync(`${data}.${suffix}`);
+  expect(quarantinedDirectories(data)).toEqual([]);
+});
+
+test('a read-only source is refused before anything is installed', async () => {
+  const source = await quarantine();
+  const access = vi.spyOn(fs, 'accessSync').mockImplementation((file) => {
+    if (file === source) throw Object.assign(new Error('read-only file system'), { code: 'EROFS' });
+  });
+  onTestFinished(() => access.mockRestore());
+  expect(await restore()).toContain('is not writable');
+  expect(ownerOf(data)).toBeUndefined();
+});
 
 test('foreign files stay where they are', async () => {
   fs.writeFileSync(path.join(data, 'node.json'), '{}');
