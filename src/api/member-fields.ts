@@ -36,13 +36,14 @@ export const labels: JsonSchema = {
   // Not `__proto__`, for one, which the wire format refuses.
   propertyNames: {
     pattern: '^[A-Za-z0-9][A-Za-z0-9._/-]{0,63}$',
-    description: 'an object with names of 1 to 64 of the characters A-Z a-z 0-9 . _ / -, the first a letter or digit',
+    description:
+      'an object whose names use 1 to 64 of the characters A-Z a-z 0-9 . _ / - and start with a letter or digit',
   },
   // No bytes are what half of a character pair stands for.
   additionalProperties: {
     type: 'string',
     maxLength: 256,
     pattern: '^[^\\ud800-\\udfff]*$',
-    description: 'a well-formed text',
+    description: 'a well-formed Unicode string',
   },
 };

@@ -201,7 +201,7 @@ const batchOperations = operationList({ ifMatch: text, ifNoneMatch: text });
 /** One that failed by itself would leave the others done. */
 const transactionOperations = operationList(
   {},
-  'Operations of a transaction have no conditions of their own: they stand in compare, which has etag and exists.',
+  'Operations in a transaction cannot have their own conditions. Use compare with etag or exists.',
 );
 /** A command carries no larger number. */
 const revision: JsonSchema = { ...count, maximum: Number.MAX_SAFE_INTEGER };

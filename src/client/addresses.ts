@@ -7,17 +7,19 @@ const portDefault = 7001;
 export function parseServers(servers: string | readonly string[]): string[] {
   const named = (typeof servers === 'string' ? [servers] : servers).flatMap((text) => text.split(','));
   const words = named.map((word) => word.trim()).filter((word) => word !== '');
-  if (words.length === 0) throw invalidArgument('No server is named: give one, such as localhost:7001.');
+  if (words.length === 0)
+    throw invalidArgument('No server address was given. Pass at least one, such as localhost:7001.');
   return [...new Set(words.map(parseServer))];
 }
 
 function parseServer(word: string): string {
   const hasScheme = /^[a-z][a-z0-9+.-]*:\/\//i.test(word);
   const url = parseUrl(hasScheme ? word : `http://${word}`);
-  if (url === undefined || url.hostname === '') throw bad(word, 'is no address');
-  if (url.protocol !== 'http:') throw bad(word, 'is not spoken to: nodes speak plain HTTP');
-  if (url.username !== '' || url.password !== '') throw bad(word, 'has credentials in it, which nodes do not take');
-  if (url.pathname !== '/' || url.search !== '' || url.hash !== '') throw bad(word, 'has more than a host and a port');
+  if (url === undefined || url.hostname === '') throw bad(word, 'is not a valid address');
+  if (url.protocol !== 'http:') throw bad(word, 'must use plain HTTP');
+  if (url.username !== '' || url.password !== '') throw bad(word, 'must not contain credentials');
+  if (url.pathname !== '/' || url.search !== '' || url.hash !== '')
+    throw bad(word, 'must not have a path, query or fragment');
   // A URL means its scheme's port, a bare host a node's.
   if (!hasScheme && !/:\d+$/.test(word)) url.port = String(portDefault);
   return url.origin;
@@ -29,6 +31,6 @@ function parseUrl(text: string): URL | undefined {
 
 function bad(word: string, problem: string): Error {
   return invalidArgument(
-    `The server ${JSON.stringify(word)} ${problem}: write localhost:7001 or http://localhost:7001.`,
+    `The server ${JSON.stringify(word)} ${problem}. Use the form localhost:7001 or http://localhost:7001.`,
   );
 }

@@ -30,7 +30,7 @@ export function judge(answer: HttpAnswer, node: string): Verdict {
 
 export const closedRefusal: Refusal = {
   code: 'closed',
-  detail: 'The store is closed. Connect again to go on.',
+  detail: 'The store is closed. Call connect() to open a new one.',
   outcome: 'not_applied',
   retryable: false,
 };
@@ -42,8 +42,8 @@ export function noFreeConnection(
 ): Refusal {
   const { perNode, timeoutMs } = limits;
   const detail =
-    `The ${timeoutMs} ms of this call ended while it waited for a free connection to ${node}: other calls use all of them ` +
-    `(${perNode}). Make fewer calls at a time, or raise connectionsPerNode.`;
+    `Timed out after ${timeoutMs} ms waiting for a free connection to ${node} (${perNode} in use). Make fewer ` +
+    'concurrent calls, or raise connectionsPerNode.';
   return { code: 'deadline_exceeded', detail, outcome: 'not_applied', retryable: true };
 }
 
@@ -55,8 +55,8 @@ export function gaveUp(
   if (last !== undefined && last.detail !== '') return last;
   const detail =
     last?.code === 'unreachable'
-      ? `No node can be reached (${tried}). Check the addresses and that a node runs there.`
-      : `No answer came within ${timeoutMs} ms${tried === '' ? '' : ` (${tried})`}.`;
+      ? `No node can be reached (${tried}). Check the addresses and that the nodes are running.`
+      : `No response within ${timeoutMs} ms${tried === '' ? '' : ` (${tried})`}.`;
   const outcome = 'not_applied';
   return { retryable: true, ...last, outcome, detail, code: last?.code ?? 'deadline_exceeded' };
 }
@@ -76,7 +76,7 @@ export function dateHeader(headers: IncomingHttpHeaders, name: string): Date | u
 export function jsonOf(answer: HttpAnswer, outcome: Outcome): unknown {
   const value = parse(answer.body);
   if (value !== undefined) return value;
-  const detail = 'The node answered with something that is no JSON. Is there a proxy between that changes answers?';
+  const detail = 'The response is not valid JSON. Check whether a proxy is modifying responses.';
   throw new FlotillaError({
     ...{ code: 'unexpected_answer', detail, outcome, retryable: false, status: answer.status },
   });
@@ -99,13 +99,13 @@ function problemOf({ headers, body }: HttpAnswer): Problem | undefined {
 
 /** A proxy that found no node behind it will perhaps find one later; what it passed on nobody knows. */
 function foreign({ status }: HttpAnswer, node: string): Verdict {
-  const detail = `${node} answered ${status}, and not as a Flotilla node does. Check the address.`;
+  const detail = `${node} responded ${status}, but not as a Flotilla node. Check the address.`;
   const refusal: Refusal = { code: 'unexpected_answer', detail, outcome: 'unknown', retryable: false, status };
   return { type: 'refused', again: status === 502 || status === 503 || status === 504, refusal };
 }
 
 function unreadable(node: string, status: number): Verdict {
-  const detail = `${node} answered ${status} without a problem that this client understands. Is it of another version?`;
+  const detail = `${node} responded ${status} with an unrecognized error. Check the client and server versions.`;
   const refusal: Refusal = { code: 'unexpected_answer', detail, outcome: 'unknown', retryable: false, status };
   return { type: 'refused', again: false, refusal };
 }

@@ -198,7 +198,7 @@ export class Caller {
     if (changesState(journey.call) && !neverSent && failure.noEffect !== true) journey.mayApply = true;
     if (journey.call.once === true && journey.mayApply) {
       if (!cutShort) this.#nodes.failed(node, reason);
-      const detail = `No answer came from ${node}: ${reason}.`;
+      const detail = `No response from ${node}: ${reason}.`;
       const code = timedOut ? 'deadline_exceeded' : 'unreachable';
       throw this.#error(journey, { code, detail, outcome: 'unknown', retryable: false, cause });
     }
@@ -252,7 +252,10 @@ export class Caller {
     journey.redirects += 1;
     if (journey.redirects > clientLimits.redirectsMax) {
       journey.redirects = 0;
-      journey.last = { ...refusal, detail: 'The nodes do not agree on who leads this key. Try again in a moment.' };
+      journey.last = {
+        ...refusal,
+        detail: "Too many redirects: the nodes disagree about this key's leader. Retry shortly.",
+      };
       return { type: 'look', waitMs: refusal.retryAfterMs ?? 0 };
     }
     const partition = numberHeader(headers, 'flotilla-partition');

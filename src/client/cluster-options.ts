@@ -1,57 +1,57 @@
-/** What users give to `store.cluster` and get from it. */
+/** Option and result types of `store.cluster`. */
 import type { CallOptions } from './options.ts';
 
 export interface ChangeOptions extends CallOptions {
-  /** Changes nothing: gives the plan that would be followed. Default false. */
+  /** Returns the plan without changing anything. Default false. */
   readonly dryRun?: boolean;
 }
 
 export interface NewNode {
   readonly nodeId: string;
-  /** Where it serves clients: `http://host:port`. */
+  /** The client URL: `http://host:port`. */
   readonly http: string;
-  /** Where it listens for the other nodes: `host:port`. */
+  /** The peer address: `host:port`. */
   readonly peer: string;
   readonly labels?: Readonly<Record<string, string>>;
-  /** Its share relative to others: above 0, at most 1,000. Default 1. */
+  /** The share of replicas relative to other nodes: above 0, at most 1,000. Default 1. */
   readonly weight?: number;
 }
 
 export interface PlannedMove {
   readonly partition: number;
-  /** Null: one replica more. */
+  /** Null if the move only adds a replica. */
   readonly from: string | null;
-  /** Null: one replica fewer. */
+  /** Null if the move only removes a replica. */
   readonly to: string | null;
-  /** Keys and values of the partition, as far as they are known. */
+  /** The last known size of the partition's keys and values. */
   readonly bytes: number;
 }
 
 export interface Plan {
   readonly moves: readonly PlannedMove[];
-  /** Replicas that move. */
+  /** The number of replicas to move. */
   readonly replicas: number;
   readonly bytes: number;
-  /** Of all replicas, 0 to 1: those that move, and those that any plan has to move. */
+  /** The fraction of all replicas that this plan moves, 0 to 1. `ideal` is the minimum for any plan. */
   readonly fraction: number;
   readonly ideal: number;
-  /** For people: what is less safe meanwhile, or afterwards. */
+  /** Human-readable warnings about reduced fault tolerance during or after the change. */
   readonly risks: readonly string[];
 }
 
-/** A move that is under way or waits. */
+/** A running or queued replica move. */
 export interface Operation {
   readonly partition: number;
   readonly reason: 'join' | 'drain' | 'replace' | 'repair' | 'balance' | 'purge';
   readonly from: readonly string[];
   readonly to: readonly string[];
   readonly step: 'waiting' | 'learner' | 'catch_up' | 'voters' | 'leave' | 'record';
-  /** 0 to 1: how much of what the newcomers need they have. */
+  /** The catch-up progress of the new replicas, 0 to 1. */
   readonly progress: number;
-  /** Entries that they lack. */
+  /** The number of log entries by which the new replicas lag. */
   readonly lag: number;
   readonly since: Date;
-  /** For people: why it does not go on. */
+  /** A human-readable reason, if the move is blocked. */
   readonly blockedBy: string | undefined;
 }
 

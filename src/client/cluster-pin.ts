@@ -146,7 +146,8 @@ function within(check: Promise<Rejection | undefined>, timeoutMs: number, signal
       signal?.removeEventListener('abort', giveUp);
       resolve(result);
     };
-    const giveUp = (): void => finish({ ...failureOf(`no answer within ${Math.round(timeoutMs)} ms`), timedOut: true });
+    const giveUp = (): void =>
+      finish({ ...failureOf(`no response within ${Math.round(timeoutMs)} ms`), timedOut: true });
     // Pending input is read first: this process may be the one that was slow.
     const timer = setTimeout(() => setImmediate(giveUp), timeoutMs);
     signal?.addEventListener('abort', giveUp);

@@ -1,13 +1,13 @@
-/** What is asked of the cluster itself rather than of its keys. */
+/** Cluster administration calls. */
 import { jsonOf } from './answers.ts';
 import type { Call, Caller } from './caller.ts';
 import type { ChangeOptions, LeaderMoved, NewNode, Operation, Plan } from './cluster-options.ts';
 import type { CallOptions } from './options.ts';
 
 /**
- * Changes of the cluster, as `store.cluster`. A change is decided when its call returns, and made in the background:
- * `operations` tells how far it has come. One that can't be made fails with `change_refused`, and the reason. A change whose
- * answer is lost is not asked for again: the error's outcome is `unknown`.
+ * Cluster administration, available as `store.cluster`. A call returns once the change is committed. Replicas then move
+ * in the background, and `operations` reports the progress. A rejected change fails with `change_refused` and the
+ * reason. If the response is lost, the change is not retried and the error's outcome is `unknown`.
  */
 export class ClusterCalls {
   readonly #caller: Caller;
@@ -19,22 +19,22 @@ export class ClusterCalls {
     this.#timeoutOf = timeoutOf;
   }
 
-  /** The node joins and is given its share. */
+  /** Adds a node and moves its share of replicas to it. */
   addNode(node: NewNode, options: ChangeOptions = {}): Promise<Plan> {
     return this.#change({ method: 'POST', path: '/v1/cluster/nodes', ...jsonBody(node) }, options);
   }
 
-  /** What it holds is moved elsewhere; then it is no member any more. */
+  /** Moves a node's replicas to other nodes, then removes it from the cluster. */
   removeNode(nodeId: string, options: ChangeOptions = {}): Promise<Plan> {
     return this.#change({ method: 'DELETE', path: `/v1/cluster/nodes/${encodeURIComponent(nodeId)}` }, options);
   }
 
-  /** Evens out what the nodes hold. */
+  /** Balances replicas across the nodes. */
   rebalance(options: ChangeOptions = {}): Promise<Plan> {
     return this.#change({ method: 'POST', path: '/v1/cluster/rebalance' }, options);
   }
 
-  /** Fails with `leader_not_moved` where the node could not take over now. To move it twice does no harm. */
+  /** Transfers a partition's leadership. Fails with `leader_not_moved` if the node cannot take over. Safe to retry. */
   async moveLeader(partition: number, nodeId: string, options: CallOptions = {}): Promise<LeaderMoved> {
     const path = `/v1/cluster/partitions/${partition}/leader`;
     const call = { method: 'POST', path, ...jsonBody({ nodeId }), timeoutMs: this.#timeoutOf(options) } as const;
@@ -42,7 +42,7 @@ export class ClusterCalls {
     return { leader, term };
   }
 
-  /** What moves now, or waits to. */
+  /** Lists running and queued replica moves. */
   async operations(options: CallOptions = {}): Promise<Operation[]> {
     const timeoutMs = this.#timeoutOf(options);
     const answer = await this.#caller.call({ method: 'GET', path: '/v1/cluster/operations', timeoutMs });

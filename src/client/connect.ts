@@ -11,7 +11,7 @@
  *     for await (const { type, key } of store.watch({ prefix: 'user/' })) if (type === 'delete') console.log(key);
  *     await store.close();
  *
- * One address is enough: the others are learned. Nothing is shared between two stores.
+ * One address is enough: the client discovers the other nodes. Stores share no state.
  */
 import { parseServers } from './addresses.ts';
 import { invalidArgument } from './flotilla-error.ts';
@@ -27,14 +27,14 @@ export type * from './watch-options.ts';
 export type { Store } from './store.ts';
 
 /**
- * A store over the nodes at `servers`: `localhost:7001`, `http://10.0.0.1:7001`, several with commas between, or a list.
- * Connections are opened when they are needed: a wrong address shows at the first call. Throws a FlotillaError
- * (`invalid_argument`) for what is no address.
+ * Creates a client. `servers` is an address (`localhost:7001`, `http://10.0.0.1:7001`), a comma-separated list or an
+ * array. Connections open on demand, so an unreachable address is reported by the first call. Throws a FlotillaError
+ * (`invalid_argument`) for a malformed address.
  */
 export function connect(servers: string | readonly string[], options: ConnectOptions = {}): Store {
   const { connectionsPerNode = clientLimits.connectionsPerNodeDefault, failFast = false } = options;
   if (!Number.isInteger(connectionsPerNode) || connectionsPerNode < 1) {
-    throw invalidArgument('connectionsPerNode is a whole number above 0.');
+    throw invalidArgument('connectionsPerNode must be a positive integer.');
   }
   const { timeoutMs = clientLimits.timeoutMsDefault, clusterId } = options;
   if (clusterId !== undefined && !/^[0-9a-f]{32}$/.test(clusterId)) {

@@ -1,15 +1,15 @@
-/** The one error that the client throws. Programs decide by `code`, `outcome` and `retryable`; texts may change. */
+/** The client's only error type. Match on `code`, `outcome` and `retryable`; messages may change. */
 import type { ErrorCode, Outcome } from '../api/errors.ts';
 
-/** What the client itself finds, beside the codes that nodes answer with. */
+/** Codes of errors raised by the client rather than returned by a node. */
 export type ClientErrorCode =
   /** No node could be reached, or all connections broke. */
   | 'unreachable'
-  /** No answer came in time, or no connection was free. */
+  /** The call timed out waiting for a response or a free connection. */
   | 'deadline_exceeded'
-  /** Something answered that does not speak as a node does: most likely a wrong address. */
+  /** The response is not a valid Flotilla response. The address is probably wrong. */
   | 'unexpected_answer'
-  /** The call was not valid and nothing was sent. */
+  /** An argument was invalid. No request was sent. */
   | 'invalid_argument'
   /** The store was closed before the call or during it. */
   | 'closed';
@@ -30,27 +30,27 @@ export interface FlotillaErrorDetails {
 
 export class FlotillaError extends Error {
   override readonly name = 'FlotillaError';
-  /** Stable. Those of nodes are listed with the API; those of the client are `ClientErrorCode`. */
+  /** A stable code: either an HTTP API error code or a `ClientErrorCode`. */
   readonly code: ErrorCode | ClientErrorCode;
-  /** A sentence for a person: what happened and what to do. The same as `message`. */
+  /** A human-readable description. Same as `message`. */
   readonly detail: string;
-  /** `not_applied`: certainly nothing was changed. `unknown`: it may be applied, now or later, once or never. */
+  /** `not_applied`: nothing was changed. `unknown`: the write may have been applied, or may still be, at most once. */
   readonly outcome: Outcome;
   /**
    * Repeating the call with the same arguments is harmless and may succeed. False for a write that this call may have
    * applied: repeat that one with `idempotencyKey`.
    */
   readonly retryable: boolean;
-  /** HTTP status of the last answer; undefined when none came. */
+  /** The HTTP status of the last response, if any. */
   readonly status: number | undefined;
-  /** Names the request in the logs of the node that answered. */
+  /** Identifies the request in the responding node's logs. */
   readonly requestId: string | undefined;
-  /** Of the key as it is, when a condition did not hold; undefined when the key is absent. */
+  /** The key's current ETag after a failed precondition. Undefined if the key does not exist. */
   readonly etag: string | undefined;
   readonly revision: number | undefined;
-  /** How long the node asked to be left alone. */
+  /** How long the node asked the client to wait before retrying. */
   readonly retryAfterMs: number | undefined;
-  /** Of a write: the same call with this key again is safe whatever came of the first, for ten minutes by default. */
+  /** Set for writes. Retrying with this key is safe for ten minutes by default, whatever the outcome. */
   readonly idempotencyKey: string | undefined;
 
   constructor(details: FlotillaErrorDetails) {
@@ -68,7 +68,7 @@ export class FlotillaError extends Error {
   }
 }
 
-/** The call itself is wrong: nothing was sent. */
+/** Creates the error for a call that was rejected before any request was sent. */
 export function invalidArgument(detail: string): FlotillaError {
   return new FlotillaError({ code: 'invalid_argument', detail, outcome: 'not_applied', retryable: false });
 }

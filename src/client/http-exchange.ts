@@ -162,7 +162,7 @@ export class Attempt {
     };
     outgoing.on('socket', (socket) => {
       // Not before: a process that begins thousands of calls in one go sends none of them until it has begun the last.
-      limit(timeoutMs, `no answer within ${Math.round(timeoutMs)} ms`, () => this.#ended);
+      limit(timeoutMs, `no response within ${Math.round(timeoutMs)} ms`, () => this.#ended);
       if (!socket.connecting) {
         this.#sent = true;
         return;
@@ -200,13 +200,13 @@ export class Attempt {
 
 const words: Readonly<Record<string, string>> = {
   ECONNREFUSED: 'connection refused',
-  ECONNRESET: 'the connection broke',
-  EPIPE: 'the connection broke',
+  ECONNRESET: 'connection lost',
+  EPIPE: 'connection lost',
   ENOTFOUND: 'no such host',
-  EAI_AGAIN: 'the name could not be looked up',
-  EHOSTUNREACH: 'no route to the host',
-  ENETUNREACH: 'no route to the network',
-  ETIMEDOUT: 'no connection in time',
+  EAI_AGAIN: 'DNS lookup failed',
+  EHOSTUNREACH: 'no route to host',
+  ENETUNREACH: 'network unreachable',
+  ETIMEDOUT: 'connection timed out',
 };
 
 /** For a person. */
@@ -214,6 +214,6 @@ export function reasonOf(error: Error): string {
   // A name with several addresses fails with one error for each.
   const errors: readonly unknown[] = error instanceof AggregateError ? error.errors : [error];
   const { code, message } = (errors[0] ?? error) as NodeJS.ErrnoException;
-  if (code?.startsWith('HPE_') === true) return 'what answers there is no HTTP';
+  if (code?.startsWith('HPE_') === true) return 'invalid HTTP response';
   return words[code ?? ''] ?? (message === '' ? (code ?? 'the connection failed') : message);
 }

@@ -98,7 +98,7 @@ export class Nodes {
 
   #soonest(): string {
     const [first, ...others] = [...this.#health];
-    if (first === undefined) throw new Error('a store knows at least the nodes that were named');
+    if (first === undefined) throw new Error('the client has no known nodes');
     return others.reduce((best, one) => (one[1].coolUntilMs < best[1].coolUntilMs ? one : best), first)[0];
   }
 }

@@ -1,76 +1,76 @@
-/** What users give to the client and get from it. */
+/** Option and result types of the client. */
 import type { FlotillaError } from './flotilla-error.ts';
 
-/** 1 to 1,024 bytes. A string stands for its UTF-8. */
+/** 1 to 1,024 bytes. Strings are encoded as UTF-8. */
 export type Key = string | Uint8Array;
 
-/** Up to 1 MiB. A string stands for its UTF-8. */
+/** Up to 1 MiB. Strings are encoded as UTF-8. */
 export type Value = string | Uint8Array;
 
 export interface ConnectOptions {
-  /** For a whole call, redirects and retries included: 1 to 60,000 ms. Default 5,000. */
+  /** The timeout of each call, including redirects and retries: 1 to 60,000 ms. Default 5,000. */
   readonly timeoutMs?: number;
-  /** Connections open to one node at a time. Default 64. */
+  /** The maximum number of connections to each node. Default 64. */
   readonly connectionsPerNode?: number;
-  /** Fail as soon as every known node has refused, rather than try until the deadline. Default false. */
+  /** Fail as soon as every known node is unreachable, instead of retrying until the deadline. Default false. */
   readonly failFast?: boolean;
   /** Use only nodes of this cluster; `status()` returns the id. Default: the cluster found by the first call. */
   readonly clusterId?: string;
 }
 
 export interface CallOptions {
-  /** For this call, instead of the store's. */
+  /** Overrides the store's timeout for this call. */
   readonly timeoutMs?: number;
 }
 
 export interface GetOptions extends CallOptions {
   /**
-   * `linearizable` (the default): sees every write that was answered before. `stale`: what any replica has, at once and even
-   * without a leader; the entry says how old that may be.
+   * `linearizable` (the default) sees every write acknowledged before the read. `stale` reads from any replica, even
+   * without a leader, and sets `stalenessMs` on the entry.
    */
   readonly consistency?: 'linearizable' | 'stale';
-  /** With `stale`: fails with `too_stale` where no replica in reach is as young as that. Whole ms. */
+  /** The maximum age of a stale read, in whole ms. Fails with `too_stale` if no reachable replica is fresh enough. */
   readonly maxStalenessMs?: number;
-  /** `stale`: answer so when no leader answers in time, and not otherwise. */
+  /** Falls back to a stale read if no leader responds in time. */
   readonly fallback?: 'stale';
 }
 
 export interface Conditions {
-  /** Change only what has this ETag, quotes included; `*`: what exists. Otherwise the call fails with `precondition_failed`. */
+  /** Fails with `precondition_failed` unless the key has this ETag (quotes included). `*` matches any existing key. */
   readonly ifMatch?: string;
-  /** `*`: create only. Otherwise the call fails with `precondition_failed`. */
+  /** Pass `*` to create only: the call fails with `precondition_failed` if the key exists. */
   readonly ifNoneMatch?: string;
 }
 
 export interface WriteOptions extends CallOptions, Conditions {
   /**
-   * Names this write among its repeats: 1 to 128 visible ASCII characters. Default: a new one for each call, so that the
-   * client's own retries write once. Give `error.idempotencyKey` to repeat a call whose outcome was unknown.
+   * Identifies this write across retries: 1 to 128 visible ASCII characters. By default each call generates one, so
+   * automatic retries apply at most once. Pass `error.idempotencyKey` to retry a call whose outcome is unknown.
    */
   readonly idempotencyKey?: string;
 }
 
 export interface SetOptions extends WriteOptions {
-  /** How long the key is to live: seconds as a number, or a text such as `1500ms`, `60s`, `1h30m`. Without it the key stays. */
+  /** Time to live: a number of seconds, or a duration such as `1500ms`, `60s` or `1h30m`. Default: no expiry. */
   readonly ttl?: number | string;
-  /** Kept with the value and given back. Default `application/octet-stream`. */
+  /** Stored with the value and returned on reads. Default `application/octet-stream`. */
   readonly contentType?: string;
 }
 
 export interface SetResult {
-  /** Of this write; grows with every write of the key's partition. */
+  /** The revision of this write. Revisions increase within a partition. */
   readonly revision: number;
-  /** For `ifMatch`, quotes included. */
+  /** The value's version, including quotes. Pass it as `ifMatch`. */
   readonly etag: string;
-  /** False when it replaced a value. */
+  /** False if the write replaced an existing value. */
   readonly created: boolean;
   readonly expiresAt: Date | undefined;
 }
 
 export interface DeleteResult {
-  /** False when there was nothing to delete. */
+  /** False if the key did not exist. */
   readonly deleted: boolean;
-  /** Of the deletion; undefined when there was nothing to delete. */
+  /** The revision of the deletion. Undefined if the key did not exist. */
   readonly revision: number | undefined;
 }
 
@@ -84,11 +84,11 @@ export interface Entry {
   /** The value as UTF-8. */
   readonly text: () => string;
   readonly revision: number;
-  /** For `ifMatch`, quotes included. */
+  /** The value's version, including quotes. Pass it as `ifMatch`. */
   readonly etag: string;
   readonly contentType: string;
   readonly expiresAt: Date | undefined;
-  /** Of a stale read: everything that was written so long ago is in it, ms. Undefined for a linearizable one. */
+  /** A stale read reflects every write committed at least this many ms ago. Undefined for a linearizable read. */
   readonly stalenessMs: number | undefined;
 }
 
@@ -99,12 +99,12 @@ export type BatchOperation =
       readonly op: 'put';
       readonly key: Key;
       readonly value: Value;
-      /** As for `set`. */
+      /** Time to live, as in `set`. */
       readonly ttl?: number | string;
       readonly contentType?: string;
     } & Conditions);
 
-/** Of one operation. `failed`: the others are not touched by it. */
+/** The result of one operation. A failure does not roll back the other operations. */
 export type BatchResult =
   | ({ readonly type: 'put' } & SetResult)
   | { readonly type: 'get'; readonly entry: Entry | undefined }
@@ -116,22 +116,22 @@ export interface BatchOptions extends CallOptions {
 }
 
 export interface ScanOptions extends CallOptions {
-  /** Only keys that begin so. Together with `start` or `end`: both hold. */
+  /** Only keys with this prefix. `start` and `end` narrow the range further. */
   readonly prefix?: Key;
-  /** The lowest key, itself included. Means the same when reversed. */
+  /** The inclusive lower bound, also in a reverse scan. */
   readonly start?: Key;
-  /** The key above the highest, itself excluded. */
+  /** The exclusive upper bound. */
   readonly end?: Key;
-  /** At most so many in all. Default: no limit. */
+  /** The maximum number of items across all pages. Default: no limit. */
   readonly limit?: number;
-  /** From the highest key down. Default false. */
+  /** Scans in descending key order. Default false. */
   readonly reverse?: boolean;
-  /** Default: 100 items a request, 1,000 with `keysOnly`; at most 10,000. */
+  /** Items per request, at most 10,000. Default 100, or 1,000 with `keysOnly`. */
   readonly pageSize?: number;
 }
 
 export interface ScanKey {
-  /** Text where its bytes are UTF-8, else the bytes: either way what the other calls take. */
+  /** A string if the key is valid UTF-8, otherwise bytes. Other calls accept either. */
   readonly key: Key;
   readonly revision: number;
   readonly etag: string;
@@ -146,20 +146,20 @@ export interface ScanEntry extends ScanKey {
 
 export interface NodeStatus {
   readonly nodeId: string;
-  /** Where it serves, as it tells others. */
+  /** The advertised client URL. */
   readonly http: string;
-  /** Where it listens for the other nodes. */
+  /** The advertised peer address. */
   readonly peer: string;
   readonly labels: Readonly<Record<string, string>>;
   readonly state: 'up' | 'down' | 'joining' | 'draining' | 'removed';
-  /** Partitions that it leads, and that it has a replica of. */
+  /** The number of partitions that the node leads. */
   readonly leads: number;
   readonly replicas: number;
 }
 
 export interface PartitionStatus {
   readonly id: number;
-  /** Of key hashes, both ends included. */
+  /** The inclusive range of key hashes. */
   readonly range: readonly [number, number];
   readonly leader: string | null;
   readonly term: number;
@@ -174,12 +174,12 @@ export interface ReplicaStatus {
   readonly nodeId: string;
   readonly role: 'leader' | 'follower' | 'learner';
   readonly matchIndex: number;
-  /** Entries that it lacks. */
+  /** The number of log entries by which the replica lags. */
   readonly lag: number;
   readonly state: 'ok' | 'snapshot' | 'in_doubt' | 'stopped' | 'unreachable';
 }
 
-/** As one node sees it. */
+/** One node's view of the cluster. */
 export interface StoreStatus {
   readonly clusterId: string;
   readonly name: string;

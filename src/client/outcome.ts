@@ -44,7 +44,7 @@ export function labelledError(refusal: Refusal, policy: RetryPolicy, mayApply: b
 }
 
 function adviceFor({ once, repeatable }: RetryPolicy): string {
-  if (once === true) return 'The change may have been decided: look at the cluster before you ask again.';
+  if (once === true) return 'The change may have been committed. Check the cluster status before retrying.';
   if (repeatable === true) return 'The change may have been applied; it is safe to repeat.';
-  return 'The write may be applied, now or later: repeat it with the idempotencyKey of this error to be sure.';
+  return 'The write may have been applied, or may still be: repeat it with the idempotencyKey of this error.';
 }

@@ -6,7 +6,7 @@ import type { GetOptions, Key } from './options.ts';
 /** Throws a FlotillaError for an empty key and for text that is not well formed, which would be stored as something else. */
 export function keyBytes(key: Key): Buffer {
   const bytes = bytesOf(key, 'key');
-  if (bytes.length === 0) throw invalidArgument('The key is empty; keys have at least one byte.');
+  if (bytes.length === 0) throw invalidArgument('The key is empty. Pass a key of at least one byte.');
   return bytes;
 }
 
@@ -14,11 +14,12 @@ export function keyBytes(key: Key): Buffer {
 export function bytesOf(text: string | Uint8Array, what: string): Buffer {
   if (typeof text !== 'string') {
     // Callers without a compiler: a number, say, would end as something that nobody meant.
-    if (!((text as unknown) instanceof Uint8Array)) throw invalidArgument(`A ${what} is a string or a Uint8Array.`);
+    if (!((text as unknown) instanceof Uint8Array))
+      throw invalidArgument(`The ${what} must be a string or a Uint8Array.`);
     return Buffer.from(text.buffer, text.byteOffset, text.byteLength);
   }
   if (/\p{Surrogate}/u.test(text)) {
-    throw invalidArgument(`The ${what} has half of a surrogate pair and so is no text; give its bytes instead.`);
+    throw invalidArgument(`The ${what} contains an unpaired surrogate. Pass valid Unicode or a Uint8Array.`);
   }
   return Buffer.from(text);
 }

@@ -62,9 +62,9 @@ function checkedPageSize({ pageSize, limit = 1, keysOnly = false }: Options): nu
   const { pageSizeDefault, keysPageSizeDefault, pageSizeMax } = clientLimits;
   const size = pageSize ?? (keysOnly ? keysPageSizeDefault : pageSizeDefault);
   if (!Number.isInteger(size) || size < 1 || size > pageSizeMax) {
-    throw invalidArgument(`pageSize is a whole number from 1 to ${pageSizeMax}.`);
+    throw invalidArgument(`pageSize must be an integer from 1 to ${pageSizeMax}.`);
   }
-  if (!Number.isInteger(limit) && limit !== Infinity) throw invalidArgument('limit is a whole number.');
+  if (!Number.isInteger(limit) && limit !== Infinity) throw invalidArgument('limit must be an integer.');
   return size;
 }
 

@@ -1,4 +1,4 @@
-/** The calls that users make, as requests and back. */
+/** The client's public methods. */
 import { randomUUID } from 'node:crypto';
 import { dateHeader, jsonOf, numberHeader } from './answers.ts';
 import { runBatch } from './batch.ts';
@@ -39,11 +39,11 @@ export interface StoreOptions extends CallerOptions {
 }
 
 /**
- * A connection to a cluster, made by `connect`. Every call may fail with a `FlotillaError`, and ends within its `timeoutMs`.
- * Reads see every write that was answered before they began. Calls may be made side by side.
+ * A cluster client, created by `connect`. Calls may run concurrently. Each ends within its `timeoutMs` and may fail
+ * with a `FlotillaError`. By default, a read sees every write acknowledged before it started.
  */
 export class Store {
-  /** Who is a member, and what moves. */
+  /** Membership changes, rebalancing and leadership transfer. */
   readonly cluster: ClusterCalls;
   readonly #caller: Caller;
   readonly #watches: Watches;
@@ -59,7 +59,7 @@ export class Store {
     this.cluster = new ClusterCalls(this.#caller, (own) => this.#timeoutOf(own));
   }
 
-  /** Undefined when nothing is stored under the key. */
+  /** Reads a key. Returns undefined if it does not exist. */
   async get(key: Key, options: GetOptions = {}): Promise<Entry | undefined> {
     const bytes = keyBytes(key);
     const call: Call = {
@@ -73,8 +73,8 @@ export class Store {
   }
 
   /**
-   * Stores a value, and forgets the lifetime that an earlier one had. Retries write once. Fails with `precondition_failed`
-   * (the error has the current `etag` and `revision`) when a condition does not hold.
+   * Stores a value, replacing any previous value and TTL. Automatic retries apply at most once. If a condition is not
+   * met, fails with `precondition_failed`; the error has the current `etag` and `revision`.
    */
   async set(key: Key, value: Value, options: SetOptions = {}): Promise<SetResult> {
     const bytes = keyBytes(key);
@@ -90,7 +90,7 @@ export class Store {
     return { revision, etag: answer.headers.etag ?? '', created, expiresAt: due };
   }
 
-  /** Deleting what is not there is no error, unless a condition asks for it. */
+  /** Deletes a key. A missing key is not an error unless `ifMatch` is set. */
   async delete(key: Key, options: WriteOptions = {}): Promise<DeleteResult> {
     const bytes = keyBytes(key);
     const path = keyPath(bytes);
@@ -110,10 +110,10 @@ export class Store {
   }
 
   /**
-   * Up to 1,000 operations in one request, each with a result of its own, in order. Each is atomic, the whole is not: some
-   * may fail while others succeed. Operations on one key run in order.
+   * Runs up to 1,000 operations in one request and returns their results in order. Each operation is atomic, but the
+   * batch is not: some may fail while others succeed. Operations on one key run in order.
    *
-   * After a lost answer the whole is sent again, and writes are not repeated; but a `get` that stands before a write of the
+   * If a response is lost, the batch is retried. Writes are not applied twice, but a `get` that precedes a write to the
    * same key may then see that write.
    */
   async batch(operations: readonly BatchOperation[], options: BatchOptions = {}): Promise<BatchResult[]> {
@@ -121,8 +121,8 @@ export class Store {
   }
 
   /**
-   * Entries in byte order of their keys over the whole store, fetched page by page as they are read; every page has its own
-   * deadline. Each partition's part of a page is as of one moment, the whole is not.
+   * Iterates over entries in bytewise key order, fetching pages on demand. `timeoutMs` applies to each page. Within a
+   * page, each partition is read at one point in time, but the scan is not a single snapshot.
    */
   scan(options: ScanOptions & { readonly keysOnly: true }): AsyncIterable<ScanKey>;
   scan(options?: ScanOptions & { readonly keysOnly?: false }): AsyncIterable<ScanEntry>;
@@ -132,9 +132,9 @@ export class Store {
   }
 
   /**
-   * Changes of a key, of those with a prefix, or of all, as they happen: each once, those of one key in their order. It begins with the
-   * first turn of the loop, behind every write that was answered before, and goes on by itself at another node when one is lost. Leaving the
-   * loop ends it. Events that are not taken wait at the node: too long, and it fails with `cursor_expired`.
+   * Watches a key, a prefix or all keys. Each change is delivered once, in order per key. Without `from`, the watch
+   * starts on the first iteration, after every write acknowledged by then. It resumes on another node if its node
+   * fails, and ends when the loop exits. If the consumer falls too far behind, it fails with `cursor_expired`.
    */
   watch(options?: WatchOptions & { readonly bookmarks?: false }): AsyncIterable<WatchChange>;
   watch(options: WatchOptions): AsyncIterable<WatchChange | WatchBookmark>;
@@ -150,7 +150,7 @@ export class Store {
     return this.#watches.cursor(options, this.#timeoutOf(options));
   }
 
-  /** Who is in the cluster and who leads what, as one node sees it. */
+  /** Returns one node's view of the cluster's members and partitions. */
   async status(options: CallOptions = {}): Promise<StoreStatus> {
     const timeoutMs = this.#timeoutOf(options);
     const [cluster, partitions] = await Promise.all(
@@ -164,7 +164,7 @@ export class Store {
     return { clusterId, name, nodes, partitions: partitions as readonly PartitionStatus[] };
   }
 
-  /** Closes all connections. Calls under way fail with `closed`; a write among them has outcome `unknown` if it was sent. */
+  /** Closes all connections. In-flight calls fail with `closed`; writes already sent have outcome `unknown`. */
   close(): Promise<void> {
     this.#watches.close();
     this.#caller.close();
@@ -192,7 +192,7 @@ export class Store {
   } {
     const { idempotencyKey = randomUUID() } = options;
     if (!/^[\x21-\x7e]{1,128}$/.test(idempotencyKey)) {
-      throw invalidArgument('An idempotencyKey has 1 to 128 visible ASCII characters, without spaces.');
+      throw invalidArgument('idempotencyKey must be 1 to 128 visible ASCII characters, without spaces.');
     }
     return { timeoutMs: this.#timeoutOf(options), idempotencyKey, keySupplied: options.idempotencyKey !== undefined };
   }
@@ -211,7 +211,7 @@ function headersOf(given: Readonly<Record<string, string | undefined>>): Record<
     if (value === undefined) continue;
     if (!/^[\t\x20-\x7e\x80-\xff]*$/.test(value)) {
       throw invalidArgument(
-        `${JSON.stringify(value)} can't be sent as ${name}: it has characters that no header carries.`,
+        `Invalid ${name} ${JSON.stringify(value)}: it contains characters not allowed in an HTTP header.`,
       );
     }
     headers[name] = value;
@@ -233,5 +233,5 @@ function entryOf({ headers, body }: HttpAnswer): Entry {
 
 function checkTimeout(timeoutMs: number): number {
   if (timeoutMs >= 1 && timeoutMs <= clientLimits.timeoutMsMax) return timeoutMs;
-  throw invalidArgument(`timeoutMs is 1 to ${clientLimits.timeoutMsMax}, in milliseconds.`);
+  throw invalidArgument(`timeoutMs must be from 1 to ${clientLimits.timeoutMsMax} milliseconds.`);
 }

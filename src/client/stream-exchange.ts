@@ -32,7 +32,7 @@ export function openLines(request: HttpRequest, signal: AbortSignal): Promise<Li
   return new Promise((resolve) => {
     const outgoing = beginRequest(request, false);
     const attempt = new Attempt(outgoing, request);
-    const stop = (): void => void outgoing.destroy(new Error('nobody waits for it any more'));
+    const stop = (): void => void outgoing.destroy(new Error('request canceled'));
     signal.addEventListener('abort', stop, { once: true });
     outgoing.on('close', () => {
       attempt.end();
@@ -70,7 +70,7 @@ async function gather(incoming: IncomingMessage): Promise<Buffer> {
   let bytes = 0;
   for await (const chunk of incoming as AsyncIterable<Buffer>) {
     bytes += chunk.length;
-    if (bytes > clientLimits.problemBytesMax) throw new Error('an answer of that size is none of a node');
+    if (bytes > clientLimits.problemBytesMax) throw new Error('error response too large');
     chunks.push(chunk);
   }
   return Buffer.concat(chunks);
@@ -106,7 +106,7 @@ class LineReader {
         begun.push(chunk.subarray(from));
         begunBytes += chunk.length - from;
       }
-      this.broken = 'a line has no end';
+      this.broken = 'response line too long';
     } finally {
       this.#outgoing.destroy();
     }
@@ -115,7 +115,7 @@ class LineReader {
   /** Undefined at the end. The time runs only while somebody waits: whoever takes long over an event does not make the node silent. */
   async #next(chunks: AsyncIterator<Buffer, undefined>): Promise<Buffer | undefined> {
     const { watchSilenceMs } = clientLimits;
-    const silence = new Error(`nothing came for ${watchSilenceMs} ms`);
+    const silence = new Error(`no data received for ${watchSilenceMs} ms`);
     const timer = setTimeout(() => this.#incoming.destroy(silence), watchSilenceMs);
     try {
       return (await chunks.next()).value;

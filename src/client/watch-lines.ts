@@ -196,6 +196,6 @@ function parse(text: string, node: string): WatchLine {
 }
 
 function noWatch(node: string, status: number): Refusal {
-  const detail = `${node} answered with something that is no watch. Is there a proxy between that changes answers?`;
+  const detail = `${node} returned an invalid watch stream. Check whether a proxy is modifying responses.`;
   return { code: 'unexpected_answer', detail, outcome: 'not_applied', retryable: false, status };
 }

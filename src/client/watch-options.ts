@@ -1,33 +1,33 @@
-/** What users give to `store.watch` and get from it. */
+/** Option and event types of `store.watch`. */
 import type { CallOptions, Key } from './options.ts';
 
-/** `timeoutMs` is for the beginning: once it has begun, a watch goes on for as long as it takes. */
+/** `timeoutMs` applies only to starting the watch. An established watch has no time limit. */
 export interface WatchOptions extends CallOptions {
-  /** Only keys that begin so. Default: all keys. */
+  /** Only keys with this prefix. Default: all keys. */
   readonly prefix?: Key;
-  /** Only this key. Not together with `prefix`. */
+  /** Only this key. Cannot be combined with `prefix`. */
   readonly key?: Key;
   /**
    * Resumes after this cursor, taken from `watchCursor` or from an event for the same key or prefix. Default: start
    * now. After `cursor_expired`, take a new cursor, read the keys, then watch from that cursor.
    */
   readonly from?: string;
-  /** Ends the loop when it is aborted, as if there were nothing more. */
+  /** Aborting this signal ends the iteration without an error. */
   readonly signal?: AbortSignal;
-  /** Also tell, every few seconds, how far it is. Default false. */
+  /** Also yields a bookmark with the current cursor every few seconds. Default false. */
   readonly bookmarks?: boolean;
 }
 
 export type WatchCursorOptions = Pick<WatchOptions, 'prefix' | 'key' | 'timeoutMs'>;
 
 interface ChangeOfKey {
-  /** Text where its bytes are UTF-8, else the bytes: either way what the other calls take. */
+  /** A string if the key is valid UTF-8, otherwise bytes. Other calls accept either. */
   readonly key: Key;
-  /** Of the change; grows with every change of the key. */
+  /** The revision of the change. A key's revisions increase over time. */
   readonly revision: number;
   readonly etag: string;
   readonly partition: number;
-  /** To go on from, behind this event: `from`. */
+  /** Pass this as `from` to resume after this event. */
   readonly cursor: string;
 }
 
@@ -40,13 +40,16 @@ export interface WatchPut extends ChangeOfKey {
 }
 
 export interface WatchRemoval extends ChangeOfKey {
-  /** `expire`: its time to live was over. */
+  /** `expire` means that the key's TTL elapsed. */
   readonly type: 'delete' | 'expire';
 }
 
 export type WatchChange = WatchPut | WatchRemoval;
 
-/** All that was acknowledged before the node was last sure of it has been told. The first comes at once: the watch has begun. */
+/**
+ * A progress notification: every change acknowledged before the node's last progress check has been delivered. The
+ * first bookmark arrives as soon as the watch is established.
+ */
 export interface WatchBookmark {
   readonly type: 'bookmark';
   readonly cursor: string;

@@ -91,10 +91,10 @@ export class Watches {
 
 function requestOf({ prefix, key, from }: WatchOptions, timeoutMs: number): WatchRequest {
   if (prefix !== undefined && key !== undefined) {
-    throw invalidArgument('Either a key or a prefix is watched, not both; without either all keys are.');
+    throw invalidArgument('Pass either key or prefix, not both. Omit both to watch all keys.');
   }
   if (from !== undefined && !/^[\x21-\x7e]+$/.test(from)) {
-    throw invalidArgument('from is the cursor of an event or a bookmark, as it came.');
+    throw invalidArgument('from must be an unmodified cursor from watchCursor, an event or a bookmark.');
   }
   const what =
     key !== undefined ? jsonBytes('key', keyBytes(key)) : jsonBytes('prefix', bytesOf(prefix ?? '', 'prefix'));

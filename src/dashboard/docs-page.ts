@@ -15,16 +15,16 @@ export function docsPage(source: object): Page {
         <meta charset="utf-8" />
         <meta name="viewport" content="width=device-width, initial-scale=1" />
         <meta name="color-scheme" content="light dark" />
-        <title>The API · Flotilla</title>
+        <title>API reference · Flotilla</title>
         <link rel="icon" href="data:," />
         <style>${{ html: docsStyle }}</style>
       </head>
       <body class="docs">
-        <a class="skip" href="#content">To the routes</a>
+        <a class="skip" href="#content">Skip to the routes</a>
         <header>
           <h1><span class="mark" aria-hidden="true"></span>${document.info.title}</h1>
-          <p class="where">The API</p>
-          <p class="elsewhere"><a href="/">The page</a> <a href="/openapi.json">openapi.json</a></p>
+          <p class="where">API reference</p>
+          <p class="elsewhere"><a href="/">Dashboard</a> <a href="/openapi.json">openapi.json</a></p>
         </header>
         <div class="columns">
           ${contents(document, calls)}
@@ -33,7 +33,7 @@ export function docsPage(source: object): Page {
               <h2 id="introduction-title">${document.info.summary}</h2>
               <p>${prose(document.info.description)}</p>
               <details>
-                <summary>What any request may be refused with</summary>
+                <summary>Errors common to all routes</summary>
                 ${problemTable(commonCodes(calls))}
               </details>
             </section>

@@ -34,7 +34,7 @@ export function callSection(call: Call, common: readonly Code[]): Html {
       <span>${operation.summary}</span>
     </h3>
     ${operation.description === undefined ? nothing : markup`<p>${prose(operation.description)}</p>`}
-    ${withHead ? markup`<p class="quiet">HEAD gives the headers alone.</p>` : nothing}
+    ${withHead ? markup`<p class="quiet">HEAD returns only the headers.</p>` : nothing}
     <pre class="curl" tabindex="0" aria-label="Example">${curlOf(call, example)}</pre>
     ${parameterTable(call)}
     ${
@@ -48,7 +48,7 @@ export function callSection(call: Call, common: readonly Code[]): Html {
       special.length === 0
         ? nothing
         : markup`<details>
-            <summary>What it may be refused with</summary>
+            <summary>Errors</summary>
             ${problemTable(special)}
           </details>`
     }
@@ -60,7 +60,7 @@ function parameterTable({ parameters }: Call): Html {
   const row = (one: Call['parameters'][number]): Html =>
     markup`<tr>
       <th scope="row">
-        <code>${one.name}</code>${one.required === true ? markup`<small class="needed">needed</small>` : nothing}
+        <code>${one.name}</code>${one.required === true ? markup`<small class="needed">required</small>` : nothing}
       </th>
       <td>${one.in}<small>${typeOf(one.schema)}</small></td>
       <td>${prose(one.description)}</td>
@@ -71,8 +71,8 @@ function parameterTable({ parameters }: Call): Html {
         <thead>
           <tr>
             <th scope="col">Name</th>
-            <th scope="col">Where</th>
-            <th scope="col">What</th>
+            <th scope="col">In</th>
+            <th scope="col">Description</th>
           </tr>
         </thead>
         <tbody>
@@ -83,7 +83,7 @@ function parameterTable({ parameters }: Call): Html {
 }
 
 function typeOf(schema: JsonSchema): string {
-  const byDefault = schema['default'] === undefined ? '' : `, by default ${JSON.stringify(schema['default'])}`;
+  const byDefault = schema['default'] === undefined ? '' : `, default ${JSON.stringify(schema['default'])}`;
   return schemaText(schema, new Map()) + byDefault;
 }
 
@@ -94,13 +94,13 @@ function answerTable({ operation }: Call): Html {
       <td>${prose(one.description)}${headerList(one)}</td>
       <td>${one.content === undefined ? 'no body' : contentText(one.content)}</td>
     </tr>`;
-  return markup`<h4>Answers</h4>
+  return markup`<h4>Responses</h4>
     <div class="wide-table">
       <table>
         <thead>
           <tr>
             <th scope="col">Status</th>
-            <th scope="col">What</th>
+            <th scope="col">Description</th>
             <th scope="col">Body</th>
           </tr>
         </thead>
@@ -156,7 +156,7 @@ export function problemTable(codes: readonly Code[]): Html {
         <tr>
           <th scope="col">Status</th>
           <th scope="col">Code</th>
-          <th scope="col">What</th>
+          <th scope="col">Description</th>
         </tr>
       </thead>
       <tbody>
@@ -183,7 +183,7 @@ export function schemaSections({ components }: Document): Html {
   return markup`<section id="schemas" aria-labelledby="schemas-title">
     <h2 id="schemas-title">schemas</h2>
     <p>
-      What stands in bodies of JSON. A question mark: it may be missing; with <code>Base64</code> behind a name: bytes
+      JSON body schemas. A question mark denotes an optional field. Fields ending in <code>Base64</code> hold bytes
       that are not UTF-8.
     </p>
     ${Object.entries(components.schemas).map(one)}

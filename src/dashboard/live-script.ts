@@ -55,7 +55,7 @@ class Follower {
 
   #rest() {
     this.#close();
-    this.#say('warn', 'resting while nobody looks');
+    this.#say('warn', 'paused while the tab is hidden');
   }
 
   #close() {
@@ -86,7 +86,7 @@ class Follower {
 
   #heard() {
     clearTimeout(this.#silence);
-    this.#silence = setTimeout(() => this.#comeBack('Nothing was heard for ' + silentMsMax / 1000 + ' s.'), silentMsMax);
+    this.#silence = setTimeout(() => this.#comeBack('No data received for ' + silentMsMax / 1000 + ' s.'), silentMsMax);
   }
 
   #changed(type, data) {
@@ -103,16 +103,16 @@ class Follower {
 
   /* The browser comes back by itself, with the last cursor. Not behind a cursor that is too old, and not where it makes no sense. */
   #ended(problem) {
-    if (problem.code === 'cursor_expired') return this.#comeBack('Too much happened meanwhile: it is read anew.');
+    if (problem.code === 'cursor_expired') return this.#comeBack('The watch cursor expired. Reloading.');
     if (!problem.retryable) return this.#giveUp(problem.detail);
-    this.#say('warn', 'coming back… ' + problem.detail);
+    this.#say('warn', 'reconnecting… ' + problem.detail);
   }
 
   /* After a broken connection the browser tries again by itself; after an answer that is no stream it does not, and does not say why. */
   #broken(source) {
     clearTimeout(this.#silence);
     if (source.readyState === EventSource.CLOSED) return void this.#askWhy(source);
-    if (!this.#line.textContent.startsWith('coming back')) this.#say('warn', 'coming back… The connection broke.');
+    if (!this.#line.textContent.startsWith('reconnecting')) this.#say('warn', 'reconnecting… Connection lost.');
   }
 
   async #askWhy(source) {
@@ -135,7 +135,7 @@ class Follower {
   /* From now on, and without a cursor: what is shown is read anew as soon as the stream is there. */
   #comeBack(why) {
     this.#close();
-    this.#say('warn', 'coming back… ' + why);
+    this.#say('warn', 'reconnecting… ' + why);
     this.#return = setTimeout(() => this.#open(), this.#comeBackMs);
     this.#comeBackMs = Math.min(2 * this.#comeBackMs, comeBackMsMax);
   }
@@ -164,7 +164,7 @@ class Follower {
     } catch (error) {
       this.#dirty = true;
       pauseMs = refreshMs;
-      this.#tellNews('It could not be read anew. ' + clearWords(error));
+      this.#tellNews('Refresh failed. ' + clearWords(error));
     }
     setTimeout(() => {
       this.#busy = false;

@@ -2,7 +2,7 @@
 export const markup = `
 <header>
   <h1><span class="mark" aria-hidden="true"></span>Flotilla</h1>
-  <p class="where"><span id="cluster-name">…</span> · you are on <strong id="node-id">…</strong></p>
+  <p class="where"><span id="cluster-name">…</span> · connected to <strong id="node-id">…</strong></p>
   <p class="pill" id="health" role="status">connecting…</p>
 </header>
 <p class="banner" id="banner" role="alert" hidden></p>
@@ -14,7 +14,7 @@ export const markup = `
       <input id="key" name="key" required spellcheck="false" autocapitalize="off" placeholder="hello">
       <label for="value">Value <small>(for Set)</small></label>
       <textarea id="value" name="value" rows="3" spellcheck="false" placeholder="world"></textarea>
-      <label for="ttl">Time to live <small>(for Set; empty: it stays)</small></label>
+      <label for="ttl">Time to live <small>(for Set; empty: no expiry)</small></label>
       <input id="ttl" name="ttl" spellcheck="false" autocapitalize="off" placeholder="60s, 5m, 1h30m, 1d">
       <label for="type">Content type <small>(for Set)</small></label>
       <input id="type" name="type" spellcheck="false" autocapitalize="off" placeholder="text/plain; charset=utf-8">
@@ -25,14 +25,14 @@ export const markup = `
       </div>
     </form>
     <p id="key-live" class="live" hidden><span class="state" role="status"></span> <small></small></p>
-    <div id="result" class="result" role="status" aria-live="polite"><p class="quiet">What happens is told here: the answer, its revision, when it expires, and who gave it.</p></div>
+    <div id="result" class="result" role="status" aria-live="polite"><p class="quiet">The result appears here, with its revision, expiry time and responding node.</p></div>
   </section>
   <div class="stack">
   <section aria-labelledby="nodes-title">
     <h2 id="nodes-title">Nodes</h2>
     <table>
       <thead><tr><th scope="col">Node</th><th scope="col">State</th><th scope="col" class="number">Leads</th><th scope="col" class="number">Replicas</th></tr></thead>
-      <tbody id="nodes"><tr><td colspan="4" class="quiet">Asking…</td></tr></tbody>
+      <tbody id="nodes"><tr><td colspan="4" class="quiet">Loading…</td></tr></tbody>
     </table>
   </section>
   <section aria-labelledby="search-title">
@@ -51,7 +51,7 @@ export const markup = `
   <section aria-labelledby="moves-title" class="wide" id="moves-section" hidden>
     <h2 id="moves-title">Moves <small id="moves-summary"></small></h2>
     <table id="moves-table" hidden>
-      <thead><tr><th scope="col">Partition</th><th scope="col">From → to</th><th scope="col">Now</th><th scope="col" class="number">Done</th></tr></thead>
+      <thead><tr><th scope="col">Partition</th><th scope="col">From → to</th><th scope="col">Step</th><th scope="col" class="number">Progress</th></tr></thead>
       <tbody id="moves"></tbody>
     </table>
   </section>
@@ -60,6 +60,6 @@ export const markup = `
     <ul id="partitions" class="grid"></ul>
   </section>
 </main>
-<footer>Nodes and partitions are asked every 2 s · <span id="updated">not yet</span> · <a href="/docs">the API</a></footer>
-<noscript><p class="banner">This page needs JavaScript. The same is told by /v1/cluster, /v1/cluster/partitions and /v1/cluster/operations.</p></noscript>
+<footer>Nodes and partitions refresh every 2 s · <span id="updated">not updated yet</span> · <a href="/docs">API reference</a></footer>
+<noscript><p class="banner">This page needs JavaScript. The same data is available at /v1/cluster, /v1/cluster/partitions and /v1/cluster/operations.</p></noscript>
 `;

@@ -3,12 +3,12 @@ export const movesScript = String.raw`
 /* ---- moves ---- */
 
 const reasonWords = {
-  join: 'a node joins', drain: 'a node leaves', replace: 'a node is lost', repair: 'a replica is missing',
-  balance: 'evens out', purge: 'clears what is left',
+  join: 'node joining', drain: 'node draining', replace: 'node lost', repair: 'replica missing',
+  balance: 'rebalancing', purge: 'cleaning up',
 };
 const stepWords = {
-  waiting: 'waits its turn', learner: 'begins to copy', catch_up: 'catches up', voters: 'gets its vote',
-  leave: 'the old one leaves', record: 'is noted down',
+  waiting: 'queued', learner: 'adding learner', catch_up: 'catching up', voters: 'promoting to voter',
+  leave: 'removing old replica', record: 'updating metadata',
 };
 
 function progressBar(share) {
@@ -31,7 +31,7 @@ function moveRow(move) {
 
 /* Shown while something moves, and where nobody can say: there is nothing to see otherwise. */
 function showMoves(operations, unknown) {
-  const summary = unknown === undefined ? operations.length + ' under way or waiting' : 'Not known now. ' + unknown;
+  const summary = unknown === undefined ? operations.length + ' running or queued' : 'Status unavailable. ' + unknown;
   if (element('moves-summary').textContent !== summary) element('moves-summary').textContent = summary;
   draw('moves', operations, moveRow);
   element('moves-table').hidden = operations.length === 0;

@@ -37,7 +37,7 @@ async function fetchJson(path, headers = {}) {
 }
 
 function clearWords(error) {
-  if (error instanceof DOMException && error.name === 'TimeoutError') return 'No answer came within ' + timeoutMs / 1000 + ' s.';
+  if (error instanceof DOMException && error.name === 'TimeoutError') return 'No response within ' + timeoutMs / 1000 + ' s.';
   if (error instanceof TypeError) return 'The connection failed: is the node running?';
   return error.message;
 }
@@ -95,7 +95,7 @@ function showHealth(nodes, partitions) {
   health.className = 'pill ' + (!all ? 'bad' : nodes.some((node) => node.state === 'down') ? 'warn' : 'good');
   const words = nodesWords(nodes) + (all ? '' : ', ' + (partitions.length - led) + ' partitions without a leader');
   if (health.textContent !== words) health.textContent = words;
-  element('partitions-summary').textContent = led + ' of ' + partitions.length + ' led · leader on the right, replicas with how far they lag';
+  element('partitions-summary').textContent = led + ' of ' + partitions.length + ' with a leader · each card shows the leader (top right) and replica lag';
 }
 
 async function refresh() {
@@ -108,14 +108,14 @@ async function refresh() {
     draw('nodes', cluster.body.nodes, nodeRow);
     draw('partitions', partitions.body, partitionItem);
     showHealth(cluster.body.nodes, partitions.body);
-    element('updated').textContent = 'last at ' + new Date().toLocaleTimeString();
+    element('updated').textContent = 'updated at ' + new Date().toLocaleTimeString();
     banner.hidden = true;
   } catch (error) {
-    const words = 'This node does not answer; what you see is as it was last known. ' + clearWords(error);
+    const words = 'This node is not responding. Showing the last known state. ' + clearWords(error);
     if (banner.textContent !== words) banner.textContent = words;
     banner.hidden = false;
     element('health').className = 'pill bad';
-    element('health').textContent = 'no answer';
+    element('health').textContent = 'no response';
   }
 }
 

@@ -68,9 +68,9 @@ function drawnRow(item, known, { quiet }) {
 }
 
 function foundSummary(items, { more, nodeId, tookMs }) {
-  const count = items.length === 0 ? 'No key begins so' : items.length + (items.length === 1 ? ' key' : ' keys');
-  const rest = more ? '; more follow, so narrow the prefix' : '';
-  return count + rest + ' · ' + nodeId + ' asked every partition · ' + tookMs.toFixed(1) + ' ms';
+  const count = items.length === 0 ? 'No matching keys' : items.length + (items.length === 1 ? ' key' : ' keys');
+  const rest = more ? '; more keys match, so narrow the prefix' : '';
+  return count + rest + ' · ' + nodeId + ' scanned all partitions · ' + tookMs.toFixed(1) + ' ms';
 }
 
 async function find(prefix) {
@@ -134,8 +134,8 @@ element('search').addEventListener('submit', async (event) => {
   try {
     await search(element('prefix').value);
   } catch (error) {
-    const words = error instanceof URIError ? 'The prefix holds half of a character pair, which no URL can carry.' : clearWords(error);
-    element('found').replaceChildren(make('h3', { className: 'bad', text: 'No answer' }), make('p', { text: words }));
+    const words = error instanceof URIError ? 'The prefix contains an unpaired surrogate and cannot be URL-encoded.' : clearWords(error);
+    element('found').replaceChildren(make('h3', { className: 'bad', text: 'No response' }), make('p', { text: words }));
   } finally {
     button.disabled = false;
     button.focus();

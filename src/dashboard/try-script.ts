@@ -46,13 +46,13 @@ function whoAnswered(answer, place) {
   const node = header('Flotilla-Node') ?? 'An unknown node';
   const term = header('Flotilla-Term');
   if (term === null) {
-    const home = place === undefined ? '' : ' The key lives in partition ' + place.partition + ', ' +
-      (place.leader === null ? 'which has no leader now.' : 'led by ' + place.leader + '.');
-    return node + ' answered, and asked no leader.' + home;
+    const home = place === undefined ? '' : ' The key is in partition ' + place.partition + ', ' +
+      (place.leader === null ? 'which currently has no leader.' : 'led by ' + place.leader + '.');
+    return node + ' responded without a result from a leader.' + home;
   }
   const where = 'partition ' + header('Flotilla-Partition') + ' in term ' + term + '.';
   const leader = header('Flotilla-Leader');
-  return leader === null ? node + ' answered: it leads ' + where : node + ' asked ' + leader + ', which leads ' + where;
+  return leader === null ? node + ' responded as the leader of ' + where : node + ' forwarded the request to ' + leader + ', which leads ' + where;
 }
 
 async function locate(key) {
@@ -92,7 +92,7 @@ function shownValue(bytes, contentType) {
 
 const outcomes = {
   not_applied: 'Nothing was changed.',
-  unknown: 'It is not known whether this was applied: it may be, now or later, once or never.',
+  unknown: 'The outcome is unknown: the write may have been applied, or may still be.',
 };
 
 function showFailure(heading, detail, rows, who) {
@@ -173,7 +173,7 @@ function followKey(key, revision) {
 function showGone(key, heading, { answer, tookMs }, place) {
   element('result').replaceChildren(
     make('h3', { className: 'warn', text: heading }, document.createTextNode(' ' + JSON.stringify(key))),
-    make('p', { className: 'told', text: 'The key was here and is not any more. If it is set again, it is shown here.' }),
+    make('p', { className: 'told', text: 'The key no longer exists. It will reappear here if it is set again.' }),
     factList(facts(answer, undefined, tookMs, place).filter(([name]) => name !== 'Status')));
 }
 
@@ -187,8 +187,8 @@ element('form').addEventListener('submit', async (event) => {
     await run(action, element('key').value);
   } catch (error) {
     const unknown = action === 'get' || error instanceof URIError ? '' : ' ' + outcomes.unknown;
-    const words = error instanceof URIError ? 'The key holds half of a character pair, which no URL can carry.' : clearWords(error);
-    showFailure('No answer', words + unknown, []);
+    const words = error instanceof URIError ? 'The key contains an unpaired surrogate and cannot be URL-encoded.' : clearWords(error);
+    showFailure('No response', words + unknown, []);
   } finally {
     for (const button of buttons) button.disabled = false;
     if (focused !== element('key')) event.submitter?.focus();

@@ -119,15 +119,16 @@ async function serveRoute(context: FrontContext, exchange: Exchange, route: Rout
 function conclude(context: FrontContext, exchange: Exchange, error: unknown): void {
   if (error instanceof AssertionError) throw error;
   if (exchange.answered) {
-    context.logger.error({ err: error }, 'a request failed after its answer');
+    context.logger.error({ err: error }, 'request failed after its response had started');
     return exchange.breakOff();
   }
   if (error === undefined || error === null) {
     return exchange.problem(routeNotFound(routes, splitTarget(exchange.request.url ?? '').path));
   }
-  if (isClientError(error)) return exchange.problem(failure('invalid_request', 'The request could not be understood.'));
-  context.logger.error({ err: error, url: exchange.request.url }, 'a request failed inside this node');
-  const detail = 'This node met an internal error; its log says more.';
+  if (isClientError(error))
+    return exchange.problem(failure('invalid_request', 'The request is malformed. Check the URL encoding.'));
+  context.logger.error({ err: error, url: exchange.request.url }, 'request failed with an internal error');
+  const detail = "An internal error occurred. See this node's log for details.";
   exchange.problem(failure('internal_error', detail, { outcome: exchange.safe ? 'not_applied' : 'unknown' }));
 }
 

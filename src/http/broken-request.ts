@@ -33,7 +33,7 @@ export function answerBrokenRequest(options: {
 export function answerBeforeRequest(connection: Connection, host: ExchangeHost): void {
   if (connection.closing) return;
   connection.closing = true;
-  endWith({ code: 'shutting_down', detail: 'This node is shutting down; ask another one.' }, connection, host);
+  endWith({ code: 'shutting_down', detail: 'This node is shutting down. Try another node.' }, connection, host);
 }
 
 /** As with every last answer: what still comes is dropped for a while, so that a reset does not overtake it. */
@@ -53,11 +53,11 @@ interface Description {
 function describe(code: string | undefined): Description | undefined {
   switch (code) {
     case 'HPE_HEADER_OVERFLOW':
-      return { code: 'headers_too_large', detail: 'The request line and headers are larger than this node takes.' };
+      return { code: 'headers_too_large', detail: 'The request line and headers exceed the size limit.' };
     case 'HPE_CHUNK_EXTENSIONS_OVERFLOW':
-      return { code: 'value_too_large', detail: 'The chunk extensions are larger than this node takes.' };
+      return { code: 'value_too_large', detail: 'The chunk extensions exceed the size limit.' };
     case 'ERR_HTTP_REQUEST_TIMEOUT':
-      return { code: 'request_timeout', detail: 'The request did not arrive whole within the time allowed.' };
+      return { code: 'request_timeout', detail: 'Timed out waiting for the complete request. Send it again.' };
     default:
       if (code?.startsWith('HPE_') !== true) return undefined;
       return { code: 'invalid_request', detail: 'This is not a well-formed HTTP/1.1 request.' };

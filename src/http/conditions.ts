@@ -32,10 +32,10 @@ export function parseWanted(
   if (text.trim() === '*') return 'any';
   const tags = splitTags(text)?.map(parseETag);
   if (tags === undefined || tags.length === 0 || !tags.every((tag) => tag !== undefined)) {
-    const detail = `${name} takes * or an ETag in its quotes, such as "1-42"; several are separated by commas.`;
+    const detail = `${name} must be * or a comma-separated list of quoted ETags, such as "1-42".`;
     return failure('invalid_request', detail);
   }
-  if (tags.length > versionsMax) return failure('invalid_request', `${name} takes at most ${versionsMax} ETags.`);
+  if (tags.length > versionsMax) return failure('invalid_request', `${name} accepts at most ${versionsMax} ETags.`);
   // Ours are strong. A weak one never matches strongly, which is what If-Match asks for; If-None-Match takes it for the strong one.
   return tags.map(({ weak, version }) => (weak && name === 'If-Match' ? noVersion : version));
 }

@@ -15,7 +15,7 @@ export function storedContentType(sent: string | undefined, bytesMax: number): s
     return failure('invalid_request', `The Content-Type may have at most ${bytesMax} bytes.`);
   }
   if (!headerText.test(sent)) {
-    return failure('invalid_request', 'The content type has characters that no header can carry.');
+    return failure('invalid_request', 'The content type contains characters not allowed in an HTTP header.');
   }
   const lower = sent.toLowerCase();
   return lower === octetStream || lower === formDefault ? '' : sent;

@@ -74,7 +74,7 @@ export class Exchange {
 
   /** For what takes Node's own objects: Express, streams, bodies that are still on their way. */
   get node(): NodeCarrier {
-    assert(this.#node !== undefined, 'only a request for a single key comes without them, and it came whole');
+    assert(this.#node !== undefined, 'only complete single-key requests bypass the Node HTTP parser');
     return this.#node;
   }
 

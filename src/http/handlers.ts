@@ -51,5 +51,5 @@ export function handleKey(context: FrontContext, exchange: Exchange): void {
 }
 
 export function methodNotAllowed(allow: string): Failure {
-  return failure('method_not_allowed', `This route takes ${allow}.`, { headers: ['Allow', allow] });
+  return failure('method_not_allowed', `This route allows ${allow}.`, { headers: ['Allow', allow] });
 }

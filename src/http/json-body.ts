@@ -76,7 +76,7 @@ function checkHeaders({ request: { headers } }: Exchange): Failure | undefined {
   }
   const encoding = headers['content-encoding'];
   if (encoding === undefined || encoding.toLowerCase() === 'identity') return undefined;
-  return failure('unsupported_media_type', 'Send the JSON as it is, without Content-Encoding.');
+  return failure('unsupported_media_type', 'Content-Encoding is not supported. Send uncompressed JSON.');
 }
 
 const utf8 = new TextDecoder('utf-8', { fatal: true });
@@ -93,15 +93,15 @@ function parse(bytes: Buffer): { readonly type: 'parsed'; readonly value: unknow
 
 /** Names the field and what is wrong with it. */
 function mistake(error: ErrorObject | undefined): string {
-  if (error === undefined) return 'The body has not the shape that this route takes.';
+  if (error === undefined) return "The body does not match this route's schema. See /docs.";
   const path = dotted(error.instancePath);
   const described = error.parentSchema?.['description'] as string | undefined;
   const within = (name: unknown): string => shortened(path === '' ? String(name) : `${path}.${String(name)}`);
   switch (error.keyword) {
     case 'required':
-      return `The body lacks ${within(error.params['missingProperty'])}.`;
+      return `Missing required field: ${within(error.params['missingProperty'])}.`;
     case 'additionalProperties': {
-      const unknown = `The body has a field that is not known here: ${within(error.params['additionalProperty'])}.`;
+      const unknown = `Unknown field: ${within(error.params['additionalProperty'])}.`;
       return described === undefined ? unknown : `${unknown} ${described}`;
     }
     case 'discriminator':
@@ -109,10 +109,10 @@ function mistake(error: ErrorObject | undefined): string {
     case 'oneOf': {
       // Reported first only when both fields of a pair such as key and keyBase64 are present.
       const fields = (error.schema as { required: string[] }[]).flatMap(({ required }) => required);
-      return `${path === '' ? 'The body' : path} takes ${fields.join(' or ')}, not both.`;
+      return `${path === '' ? 'The body' : path} must have ${fields.join(' or ')}, not both.`;
     }
     case 'pattern':
-      return `${path === '' ? 'The body' : path} must ${described === undefined ? 'look otherwise' : `be ${described}`}.`;
+      return `${path === '' ? 'The body' : path} must ${described === undefined ? 'match the required format' : `be ${described}`}.`;
     default:
       return `${path === '' ? 'The body' : path} ${error.message ?? 'is not valid'}.`;
   }

@@ -61,7 +61,7 @@ export function parseJsonValue({ value, valueBase64 }: ValueFields): Buffer | Fa
   return failure('invalid_request', detail);
 }
 
-const notBase64 = 'takes standard base64 with padding (RFC 4648, section 4).';
+const notBase64 = 'must be standard base64 with padding (RFC 4648, section 4).';
 
 /** The schema has seen to it that there is exactly one. Undefined for what stands for no bytes. */
 function bytesOf(text: string | undefined, base64: string | undefined): Buffer | undefined {
@@ -139,20 +139,20 @@ export function resultInJson(key: Uint8Array, result: OperationResult, context: 
       return { status: 200, ...named, ...content, ...(contentType === '' ? {} : { contentType }), ...due };
     }
     case 'not_found':
-      return failedInJson(key, failure('key_not_found', 'Nothing is stored under this key.'), context);
+      return failedInJson(key, failure('key_not_found', 'The key does not exist.'), context);
     case 'condition_failed': {
       const { current } = result;
       if (current === undefined) {
-        const detail = 'The condition does not hold: nothing is stored under this key.';
+        const detail = 'Precondition failed: the key does not exist.';
         return failedInJson(key, failure('precondition_failed', detail), context);
       }
       const { revision, incarnation } = current;
       const etag = formatETag(incarnation, revision);
-      const detail = `The condition does not hold: the key's ETag is ${etag}. Read it again and decide anew.`;
+      const detail = `Precondition failed: the key's ETag is ${etag}. Read the key again before retrying.`;
       return { ...failedInJson(key, failure('precondition_failed', detail, { revision }), context), etag };
     }
     case 'key_reused': {
-      const detail = 'The Idempotency-Key was used for another request: use a new one for every new request.';
+      const detail = 'This Idempotency-Key was used for a different request. Use a new key for each new request.';
       return failedInJson(key, failure('idempotency_key_reused', detail), context);
     }
   }

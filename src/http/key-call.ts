@@ -42,9 +42,9 @@ export function perform(call: KeyCall, request: KvRequest, then: (call: KeyCall,
 /** A bug or broken I/O below: logged, and answered as such. A broken assertion stops the process. */
 export function failed({ context, exchange }: Pick<KeyCall, 'context' | 'exchange'>, error: unknown): void {
   if (error instanceof AssertionError) throw error;
-  context.logger.error({ err: error, method: exchange.request.method }, 'a request failed inside this node');
+  context.logger.error({ err: error, method: exchange.request.method }, 'request failed with an internal error');
   if (exchange.answered) return exchange.breakOff();
-  const detail = 'This node met an internal error; its log says more.';
+  const detail = "An internal error occurred. See this node's log for details.";
   exchange.problem(failure('internal_error', detail, { outcome: exchange.safe ? 'not_applied' : 'unknown' }));
 }
 
@@ -58,7 +58,7 @@ export function refuse(call: KeyCall, outcome: KvOutcome): void {
 export function refuseAbsent(call: KeyCall, origin: Origin, headers: readonly string[]): void {
   const { partition } = origin;
   const details = { partition, headers: [...originHeaders(call, origin), ...headers] };
-  call.exchange.problem(failure('key_not_found', 'Nothing is stored under this key.', details));
+  call.exchange.problem(failure('key_not_found', 'The key does not exist.', details));
 }
 
 /** 412, with what the key is now: nothing of it when it is absent. */
@@ -70,12 +70,12 @@ export function refuseCondition(
   const all = [...originHeaders(call, origin), ...headers];
   const { partition } = origin;
   if (current === undefined) {
-    const detail = 'The condition does not hold: nothing is stored under this key.';
+    const detail = 'Precondition failed: the key does not exist.';
     return call.exchange.problem(failure('precondition_failed', detail, { partition, headers: all }));
   }
   const { incarnation, revision } = current;
   const etag = formatETag(incarnation, revision);
-  const detail = `The condition does not hold: the key's ETag is ${etag}. Read it again and decide anew.`;
+  const detail = `Precondition failed: the key's ETag is ${etag}. Read the key again before retrying.`;
   all.push('ETag', etag);
   call.exchange.problem(failure('precondition_failed', detail, { partition, revision, headers: all }));
 }

@@ -80,7 +80,8 @@ export function parseRequestOptions(
 ): KeyOptions | Failure {
   if (headers['if-match'] !== undefined || headers['if-none-match'] !== undefined) {
     const detail =
-      'Conditions on many keys stand in the body: ifMatch and ifNoneMatch with each operation of a batch, compare in a transaction.';
+      'This route does not support conditional headers. Use ifMatch or ifNoneMatch on each batch operation, or ' +
+      'compare in a transaction.';
     return failure('invalid_request', detail);
   }
   return parseKeyOptions({ method: 'POST', headers, query }, settings);
@@ -112,7 +113,7 @@ export function parseQuery(query: string): Parameters | Failure {
     if (name === undefined || value === undefined) {
       return failure('invalid_request', 'The query is not valid percent-encoded UTF-8.');
     }
-    if (values.has(name)) return failure('invalid_request', `The query names ${JSON.stringify(name)} twice.`);
+    if (values.has(name)) return failure('invalid_request', `Duplicate query parameter ${JSON.stringify(name)}.`);
     values.set(name, value);
   }
   return { type: 'parameters', values };
@@ -122,10 +123,7 @@ function checkParameters(method: KeyMethod, parameters: ReadonlyMap<string, stri
   for (const name of parameters.keys()) {
     if (!parametersOf[method].includes(name)) {
       const known = parametersOf[method].join(', ');
-      return failure(
-        'invalid_request',
-        `${method} takes no query parameter ${JSON.stringify(name)}; it takes ${known}.`,
-      );
+      return failure('invalid_request', `Unknown query parameter ${JSON.stringify(name)}. ${method} accepts ${known}.`);
     }
   }
   return undefined;
@@ -144,10 +142,10 @@ function parseConsistency(method: KeyMethod, values: ReadonlyMap<string, string>
   if (fallback !== undefined && fallback !== 'stale') return failure('invalid_request', 'fallback must be stale.');
   const stale = level === 'stale';
   if (stale && fallback !== undefined) {
-    return failure('invalid_request', 'A read that is stale anyway has nothing to fall back to: leave out fallback.');
+    return failure('invalid_request', 'fallback cannot be combined with consistency=stale. Omit one of them.');
   }
   if (bound !== undefined && !stale && fallback === undefined) {
-    return failure('invalid_request', 'max_staleness goes with consistency=stale or fallback=stale.');
+    return failure('invalid_request', 'max_staleness requires consistency=stale or fallback=stale.');
   }
   const stalenessMsMax = bound === undefined ? Infinity : parseTtl(bound);
   if (stalenessMsMax === undefined) {
@@ -166,7 +164,7 @@ function parseLifetime(sent: string | undefined): number | Failure {
 export function parseIdempotencyKey(headers: IncomingHttpHeaders): string | undefined | Failure {
   const sent = headers['idempotency-key'];
   if (sent === undefined || (typeof sent === 'string' && /^[\x21-\x7e]{1,128}$/.test(sent))) return sent;
-  return failure('invalid_request', 'An Idempotency-Key has 1 to 128 visible ASCII characters, without spaces.');
+  return failure('invalid_request', 'Idempotency-Key must be 1 to 128 visible ASCII characters, without spaces.');
 }
 
 /** Redirects lose credentials (clients drop them on the way to another port), so whoever sends some is forwarded. */

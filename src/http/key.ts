@@ -11,7 +11,7 @@ export interface ParsedKey {
   readonly bytes: Buffer;
 }
 
-const useKv64 = 'Keys that are not UTF-8 go to /v1/kv64/{base64url of the key}.';
+const useKv64 = 'For keys that are not UTF-8, use /v1/kv64/{base64url of the key}.';
 
 /** `text` is the raw path after the prefix. */
 export function parsePathKey(text: string, keyBytesMax: number): ParsedKey | Failure {
@@ -28,7 +28,7 @@ export function parsePathKey(text: string, keyBytesMax: number): ParsedKey | Fai
 export function parseBase64UrlKey(text: string, keyBytesMax: number): ParsedKey | Failure {
   const bytes = Buffer.from(text, 'base64url');
   if (bytes.toString('base64url') !== text) {
-    return failure('invalid_key', 'After /v1/kv64/ stands the key as base64url: A-Z a-z 0-9 - _ and no padding.');
+    return failure('invalid_key', 'The key after /v1/kv64/ must be base64url: A-Z a-z 0-9 - _ and no padding.');
   }
   return withinBounds(bytes, keyBytesMax);
 }
@@ -39,7 +39,7 @@ function withinBounds(bytes: Buffer, keyBytesMax: number): ParsedKey | Failure {
 
 /** Undefined for a key of good length. */
 export function checkKeyBytes(bytes: Uint8Array, keyBytesMax: number): Failure | undefined {
-  if (bytes.length === 0) return failure('invalid_key', 'The key is empty; keys have at least one byte.');
+  if (bytes.length === 0) return failure('invalid_key', 'The key is empty. Pass a key of at least one byte.');
   if (bytes.length <= keyBytesMax) return undefined;
   return failure('invalid_key', `The key has ${bytes.length} bytes; at most ${keyBytesMax} are allowed.`);
 }

@@ -17,7 +17,7 @@ export function outcomeFailure(outcome: KvOutcome, kind: 'read' | 'write', targe
     case 'overloaded':
       return overloaded(outcome);
     case 'shutting_down':
-      return failure('shutting_down', 'This node is shutting down; ask another one.', { headers: retryAfter });
+      return failure('shutting_down', 'This node is shutting down. Try another node.', { headers: retryAfter });
     case 'unknown':
       // A read changes nothing, so nothing about it can be in doubt: it found no leader in time.
       if (kind === 'read') return unavailable('no_leader', outcome.detail, outcome.partition);
@@ -26,7 +26,7 @@ export function outcomeFailure(outcome: KvOutcome, kind: 'read' | 'write', targe
       if (kind === 'read') return unavailable('no_leader', outcome.detail, outcome.partition);
       return failure(
         'request_in_progress',
-        `The first request under this key has not come to an end: ${outcome.detail}`,
+        `An earlier request with this Idempotency-Key is still in progress: ${outcome.detail}`,
         {
           partition: outcome.partition,
           headers: ['Flotilla-Partition', String(outcome.partition), ...retryAfter],
@@ -39,7 +39,7 @@ export function outcomeFailure(outcome: KvOutcome, kind: 'read' | 'write', targe
     case 'values':
     case 'point':
     case 'done':
-      assert(false, () => `a ${kind} came to ${outcome.type}, which answers something else`);
+      assert(false, () => `unexpected outcome ${outcome.type} for a ${kind}`);
       break;
     default:
       return unreachable(outcome);
@@ -48,20 +48,24 @@ export function outcomeFailure(outcome: KvOutcome, kind: 'read' | 'write', targe
 
 function notLeader(outcome: Extract<KvOutcome, { type: 'not_leader' }>, target: string): Failure {
   const { hint, http, partition } = outcome;
-  return failure('not_leader', `This key is led by ${hint.nodeId}. Add -L to curl, or ?route=forward.`, {
-    partition,
-    leader: hint.nodeId,
-    headers: [
-      'Location',
-      `${http}${target}`,
-      'Flotilla-Leader',
-      hint.nodeId,
-      'Flotilla-Partition',
-      String(partition),
-      'Flotilla-Term',
-      String(hint.term),
-    ],
-  });
+  return failure(
+    'not_leader',
+    `The leader for this key is ${hint.nodeId}. Follow the redirect (curl -L), or add ?route=forward.`,
+    {
+      partition,
+      leader: hint.nodeId,
+      headers: [
+        'Location',
+        `${http}${target}`,
+        'Flotilla-Leader',
+        hint.nodeId,
+        'Flotilla-Partition',
+        String(partition),
+        'Flotilla-Term',
+        String(hint.term),
+      ],
+    },
+  );
 }
 
 export function unknownOutcome({

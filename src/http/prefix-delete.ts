@@ -130,7 +130,7 @@ function parseCursor(text: string | undefined, partitions: number): number | und
 function checkHeaders(headers: Exchange['request']['headers']): Failure | undefined {
   for (const name of ['idempotency-key', 'if-match', 'if-none-match']) {
     if (headers[name] === undefined) continue;
-    return failure('invalid_request', `A prefix delete takes no ${name} header.`);
+    return failure('invalid_request', `A prefix delete does not support the ${name} header.`);
   }
   return undefined;
 }
@@ -139,7 +139,7 @@ function parsePrefix(values: ReadonlyMap<string, string>, keyBytesMax: number): 
   const known = ['prefix', 'prefixBase64', 'confirm', 'confirmBase64', 'cursor', 'route'];
   const unknown = [...values.keys()].find((name) => !known.includes(name));
   if (unknown !== undefined) {
-    const detail = `A prefix delete takes no query parameter ${JSON.stringify(unknown)}; it takes prefix, confirm and cursor.`;
+    const detail = `Unknown query parameter ${JSON.stringify(unknown)}. A prefix delete accepts prefix, confirm and cursor.`;
     return failure('invalid_request', detail);
   }
   const name = values.has('prefixBase64') ? 'prefixBase64' : 'prefix';
@@ -150,10 +150,7 @@ function parsePrefix(values: ReadonlyMap<string, string>, keyBytesMax: number): 
   }
   if (confirmed !== prefix) {
     const repeat = `${name.replace('prefix', 'confirm')}=${encodeURIComponent(prefix)}`;
-    return failure(
-      'invalid_request',
-      `All keys with this prefix would be removed: repeat it, as ${repeat}, to confirm.`,
-    );
+    return failure('invalid_request', `This would delete all keys with the prefix. Add ${repeat} to confirm.`);
   }
   return parseBounds(values, keyBytesMax);
 }

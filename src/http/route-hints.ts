@@ -18,7 +18,7 @@ function hintFor(routes: readonly Route[], path: string): string {
   if (/^(?:healthz?|ready|live|ping)$/.test(wanted)) return 'The health checks are /livez and /readyz.';
   const similar = routes.find((route) => simplified(route.path) === wanted);
   if (similar === undefined || wanted === '') return 'Keys are under /v1/kv/{key}, and /docs lists all routes.';
-  return `Did you mean ${similar.path}? It takes ${similar.methods.join(', ')}.`;
+  return `Did you mean ${similar.path}? It allows ${similar.methods.join(', ')}.`;
 }
 
 /** Ignores letter case, extra slashes and the API version. */

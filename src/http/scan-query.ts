@@ -48,11 +48,11 @@ export function parseScan(
   const { values } = parameters;
   const unknown = [...values.keys()].find((name) => !known.includes(name));
   if (unknown !== undefined) {
-    const detail = `A scan takes no query parameter ${JSON.stringify(unknown)}; it takes ${known.join(', ')}.`;
+    const detail = `Unknown query parameter ${JSON.stringify(unknown)}. A scan accepts ${known.join(', ')}.`;
     return failure('invalid_request', detail);
   }
   if ((values.get('consistency') ?? 'linearizable') !== 'linearizable') {
-    return failure('invalid_request', 'A scan reads each partition linearizably: consistency must be linearizable.');
+    return failure('invalid_request', 'Scans support only consistency=linearizable.');
   }
   const timeoutMs = parseTimeout(headers, limits);
   if (typeof timeoutMs !== 'number') return timeoutMs;
@@ -100,15 +100,15 @@ export function parseBytes(
 ): Buffer | Failure | undefined {
   const [text, base64] = [values.get(name), values.get(`${name}Base64`)];
   if (text !== undefined && base64 !== undefined) {
-    return failure('invalid_request', `Either ${name} or ${name}Base64 may stand, not both.`);
+    return failure('invalid_request', `Pass either ${name} or ${name}Base64, not both.`);
   }
   if (text === undefined && base64 === undefined) return undefined;
   const bytes = text === undefined ? Buffer.from(base64 ?? '', 'base64') : Buffer.from(text);
   if (base64 !== undefined && bytes.toString('base64') !== base64) {
-    return failure('invalid_request', `${name}Base64 takes standard base64 with padding (RFC 4648, section 4).`);
+    return failure('invalid_request', `${name}Base64 must be standard base64 with padding (RFC 4648, section 4).`);
   }
   if (bytes.length <= keyBytesMax) return bytes;
-  return failure('invalid_key', `${name} has ${bytes.length} bytes; keys have at most ${keyBytesMax}.`);
+  return failure('invalid_key', `${name} has ${bytes.length} bytes; at most ${keyBytesMax} are allowed.`);
 }
 
 function parseLimit(
@@ -136,7 +136,10 @@ function afterCursor(query: ScanQuery, cursor: string): ScanQuery | Failure {
   const bytes = Buffer.from(cursor, 'base64url');
   const key = bytes.subarray(1 + digestBytes);
   if (bytes.toString('base64url') !== cursor || bytes[0] !== cursorVersion || key.length === 0) {
-    return failure('invalid_request', 'The cursor is none of ours: send one as it came, or none to begin anew.');
+    return failure(
+      'invalid_request',
+      "Invalid cursor. Pass the previous page's cursor unchanged, or omit it to restart the scan.",
+    );
   }
   if (!bytes.subarray(1, 1 + digestBytes).equals(digestOf(query))) {
     const detail = 'The cursor belongs to another scan: send it with the same prefix, start, end and reverse.';

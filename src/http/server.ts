@@ -58,7 +58,7 @@ export async function startHttp(options: {
   const port = await listen(front.server, host, options.config.http.port);
   options.metrics.followFront(() => front.readings());
   // A connection that could not be taken in (no file descriptors left) is no reason to stop serving the others.
-  front.server.on('error', (error) => options.logger.error({ err: error }, 'the HTTP listener met an error'));
+  front.server.on('error', (error) => options.logger.error({ err: error }, 'HTTP listener error'));
   return {
     url: `http://${host.includes(':') ? `[${host}]` : host}:${port}`,
     connections: () => front.openConnections,
@@ -67,7 +67,7 @@ export async function startHttp(options: {
 }
 
 /** What Node calls a connection on which no request came in time. */
-const neverSpoke: NodeJS.ErrnoException = Object.assign(new Error('no request came'), {
+const neverSpoke: NodeJS.ErrnoException = Object.assign(new Error('no request received'), {
   code: 'ERR_HTTP_REQUEST_TIMEOUT',
 });
 /** While it drains, connections are looked at so often. */
@@ -249,7 +249,7 @@ class Front implements ExchangeHost {
     const { server } = this;
     // What Node does with a new connection: for those that it is to read.
     const [readByNode] = server.listeners('connection') as ((this: Server, socket: Socket) => void)[];
-    assert(readByNode !== undefined, 'an HTTP server of Node listens for its connections');
+    assert(readByNode !== undefined, 'the Node HTTP server has a connection listener');
     server.removeAllListeners('connection');
     server.on('connection', (accepted) => {
       this.opened += 1;
@@ -278,7 +278,7 @@ class Front implements ExchangeHost {
     server.on('checkExpectation', (request, response) => {
       const exchange = this.#begin({ request, response }, connectionOf(request), true);
       if (exchange === undefined) return;
-      exchange.problem(failure('expectation_failed', 'The only expectation that is understood is 100-continue.'));
+      exchange.problem(failure('expectation_failed', 'Only Expect: 100-continue is supported.'));
     });
     server.on('clientError', (error: NodeJS.ErrnoException, socket) => {
       const connection = this.#connections.get(socket as Socket);

@@ -53,7 +53,7 @@ export class SlowRequests {
     this.#timer = undefined;
     this.#lines = 0;
     if (this.#leftOut === 0) return;
-    this.#logger.warn({ leftOut: this.#leftOut }, 'more requests were slow than have a line');
+    this.#logger.warn({ leftOut: this.#leftOut }, 'slow request log lines suppressed');
     this.#leftOut = 0;
   }
 }

@@ -26,7 +26,7 @@ export function parseWatch(
   const { values } = parameters;
   const unknown = [...values.keys()].find((name) => !known.includes(name));
   if (unknown !== undefined) {
-    const detail = `A watch takes no query parameter ${JSON.stringify(unknown)}; it takes ${known.join(', ')}.`;
+    const detail = `Unknown query parameter ${JSON.stringify(unknown)}. A watch accepts ${known.join(', ')}.`;
     return failure('invalid_request', detail);
   }
   const timeoutMs = parseTimeout(headers, limits);
@@ -53,7 +53,7 @@ function parseTarget(values: ReadonlyMap<string, string>, keyBytesMax: number): 
   if (key !== undefined && prefix !== undefined) {
     return failure('invalid_request', 'Either key or prefix is allowed, not both. Omit both to watch all keys.');
   }
-  if (key?.length === 0) return failure('invalid_key', 'A key has at least one byte.');
+  if (key?.length === 0) return failure('invalid_key', 'The key is empty. Pass a key of at least one byte.');
   return key === undefined ? { type: 'prefix', bytes: prefix ?? Buffer.alloc(0) } : { type: 'key', bytes: key };
 }
 

@@ -19,57 +19,62 @@ export class NodeGauges {
       };
     };
     this.#takes = [
-      gauge('ready', '1 or 0: what /readyz says.', ({ ready }) => (ready ? 1 : 0)),
+      gauge('ready', '1 or 0: whether /readyz reports the node as ready.', ({ ready }) => (ready ? 1 : 0)),
       total(
         'elections_started',
-        'elections: in which a replica here asked for votes, the pre-vote not counted.',
+        'elections: started by replicas on this node, excluding pre-votes.',
         ({ electionsStarted }) => electionsStarted,
       ),
-      total('elections_won', 'elections: that a replica here won.', ({ electionsWon }) => electionsWon),
+      total('elections_won', 'elections: won by replicas on this node.', ({ electionsWon }) => electionsWon),
       gauge(
         'raft_messages_waiting',
-        'messages: of Raft, that replicas here have not looked at yet.',
+        'messages: received Raft messages waiting to be processed.',
         ({ queues }) => queues.messages,
       ),
       gauge(
         'writes_waiting',
-        'writes: to be proposed or committed by leaders here; above raft.pendingRequestsMax in one partition more are refused.',
+        'writes: waiting to be proposed or committed by local leaders. Limited per partition by ' +
+          'raft.pendingRequestsMax.',
         ({ queues }) => queues.writes,
       ),
       gauge(
         'writes_under_way',
-        'writes: of clients, taken on by leaders here.',
+        'writes: in-flight client writes admitted by local leaders.',
         ({ writesUnderWay }) => writesUnderWay,
       ),
       gauge(
         'writes_under_way_max',
-        'writes: above it more are refused, by what the disk was seen to take; +Inf as long as it keeps up.',
+        'writes: current limit on in-flight writes, based on measured disk throughput. +Inf while the disk keeps up.',
         ({ writesUnderWayMax }) => writesUnderWayMax,
       ),
       gauge(
         'writes_stalled',
-        "writes: of clients, that wait to be taken on until the log's disk, which stands still, goes on.",
+        'writes: client writes waiting for admission because the log disk has stalled.',
         ({ writesStalled }) => writesStalled,
       ),
-      gauge('reads_waiting', 'reads: to be confirmed by leaders here, likewise.', ({ queues }) => queues.reads),
+      gauge(
+        'reads_waiting',
+        'reads: waiting for local leaders to confirm their leadership.',
+        ({ queues }) => queues.reads,
+      ),
       gauge(
         'storage_pending_bytes',
-        'bytes: staged and not durable yet; above storage.pendingBytesMax writes are refused.',
+        'bytes: staged but not yet durable. Writes are rejected above storage.pendingBytesMax.',
         ({ pendingBytes }) => pendingBytes,
       ),
-      gauge('snapshots_sending', 'snapshots: being sent or about to be.', ({ snapshots }) => snapshots.sending),
-      gauge('snapshots_receiving', 'snapshots: being taken in.', ({ snapshots }) => snapshots.receiving),
-      total('snapshot_sent_bytes', 'bytes: of snapshots, that receivers hold.', ({ snapshots }) => snapshots.sentBytes),
+      gauge('snapshots_sending', 'snapshots: being sent or waiting to be sent.', ({ snapshots }) => snapshots.sending),
+      gauge('snapshots_receiving', 'snapshots: being received.', ({ snapshots }) => snapshots.receiving),
       total(
-        'snapshots_installed',
-        'snapshots: that became the state of a replica here.',
-        ({ snapshots }) => snapshots.installed,
+        'snapshot_sent_bytes',
+        'bytes: snapshot data acknowledged by receivers.',
+        ({ snapshots }) => snapshots.sentBytes,
       ),
+      total('snapshots_installed', 'snapshots: installed on this node.', ({ snapshots }) => snapshots.installed),
       snapshotsEnded(registry),
-      gauge('watchers', 'watches: open at this node.', ({ watchers }) => watchers),
+      gauge('watchers', 'watches: open on this node.', ({ watchers }) => watchers),
       gauge(
         'watch_queued_bytes',
-        'bytes: told to watchers and not taken by them yet.',
+        'bytes: events queued for delivery to watchers.',
         ({ watchQueuedBytes }) => watchQueuedBytes,
       ),
       peers(registry),
@@ -84,7 +89,7 @@ export class NodeGauges {
 function snapshotsEnded(registry: Registry): (readings: NodeReadings) => void {
   const ended = new Counter({
     name: 'flotilla_snapshots_ended_total',
-    help: 'Counter, snapshots: that this node sent, by what came of it.',
+    help: 'Counter, snapshots: finished outgoing transfers, by outcome.',
     labelNames: ['outcome'],
     registers: [registry],
   });
@@ -106,13 +111,13 @@ function peers(registry: Registry): (readings: NodeReadings) => void {
   });
   const queued = new Gauge({
     name: 'flotilla_peer_queued_bytes',
-    help: 'Gauge, bytes: that wait to be sent to the peer, on both lanes.',
+    help: 'Gauge, bytes: queued for sending to the peer, across both connections.',
     labelNames,
     registers,
   });
   const dropped = new Counter({
     name: 'flotilla_peer_dropped_messages_total',
-    help: 'Counter, messages: of Raft, not sent to the peer as it was not connected or its queue was full.',
+    help: 'Counter, messages: Raft messages dropped because the peer was disconnected or its queue was full.',
     labelNames,
     registers,
   });

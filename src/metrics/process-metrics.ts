@@ -11,7 +11,7 @@ export class ProcessMetrics {
     const registers = [registry];
     const lag = new Histogram({
       name: 'flotilla_event_loop_lag_seconds',
-      help: 'Histogram, seconds: by which a timer was late that is due every metrics.loopSampleMs.',
+      help: 'Histogram, seconds: event loop lag, sampled every metrics.loopSampleMs.',
       buckets: [0.001, 0.0025, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1, 2.5],
       registers,
     });
@@ -24,17 +24,17 @@ export class ProcessMetrics {
     this.#timer.unref();
     this.#cpu = new Counter({
       name: 'process_cpu_seconds_total',
-      help: 'Counter, seconds: of processor time, user and system.',
+      help: 'Counter, seconds: total user and system CPU time.',
       registers,
     });
     this.#memory = new Gauge({
       name: 'process_resident_memory_bytes',
-      help: 'Gauge, bytes: of memory that the process has now.',
+      help: 'Gauge, bytes: resident memory size.',
       registers,
     });
     new Gauge({
       name: 'process_start_time_seconds',
-      help: 'Gauge, seconds since 1970: when the process started.',
+      help: 'Gauge, seconds: process start time since the Unix epoch.',
       registers,
     }).set(performance.timeOrigin / 1000);
   }

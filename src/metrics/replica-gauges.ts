@@ -20,22 +20,26 @@ export class ReplicaGauges {
     this.#partitionsMax = partitionsMax;
     this.#hosted = new Gauge({
       name: 'flotilla_partitions_hosted',
-      help: 'Gauge, partitions: of which a replica lives here, one in doubt or being removed too; the metadata group (0) among them.',
+      help:
+        'Gauge, partitions: hosted on this node, including the metadata group (0) and replicas that are ' +
+        'quarantined or being removed.',
       registers,
     });
     this.#leading = new Gauge({
       name: 'flotilla_partitions_led',
-      help: 'Gauge, partitions: that this node leads, the metadata group (0) among them.',
+      help: 'Gauge, partitions: led by this node, including the metadata group (0).',
       registers,
     });
     this.#leftOut = new Gauge({
       name: 'flotilla_partitions_left_out',
-      help: 'Gauge, partitions: hosted here and without series of their own, as they are more than metrics.partitionsMax; then none has any.',
+      help:
+        'Gauge, partitions: omitted from per-partition metrics. All are omitted when the node hosts more than ' +
+        'metrics.partitionsMax.',
       registers,
     });
     this.#replicas = new Gauge({
       name: 'flotilla_replicas',
-      help: 'Gauge, replicas: of this node, by their state.',
+      help: 'Gauge, replicas: hosted on this node, by state.',
       labelNames: ['state'],
       registers,
     });
@@ -66,13 +70,13 @@ class PartitionGauges {
     const registers = [registry];
     this.#role = new Gauge({
       name: 'flotilla_partition_role',
-      help: 'Gauge, 1 or 0: whether this is the role of the replica here.',
+      help: 'Gauge, 1 or 0: whether the local replica has this role.',
       labelNames: ['partition', 'role'],
       registers,
     });
     this.#followerLag = new Gauge({
       name: 'flotilla_partition_follower_lag_entries',
-      help: 'Gauge, log entries: that the peer lacks of what the leader has; told by the leader alone.',
+      help: 'Gauge, log entries: how far the peer lags behind the leader. Reported only by the leader.',
       labelNames: ['partition', 'peer'],
       registers,
     });
@@ -80,23 +84,23 @@ class PartitionGauges {
       new Gauge({ name: `flotilla_partition_${name}`, help, labelNames: ['partition'], registers });
     this.#plain = [
       {
-        gauge: plain('term', 'Gauge, Raft term: of the replica here; grows with elections.'),
+        gauge: plain('term', 'Gauge, Raft term: current term of the local replica.'),
         of: ({ term }) => term,
       },
       {
-        gauge: plain('commit_index', 'Gauge, log index: known here to be committed.'),
+        gauge: plain('commit_index', 'Gauge, log index: highest index the local replica knows is committed.'),
         of: ({ commitIndex }) => commitIndex,
       },
       {
-        gauge: plain('applied_index', 'Gauge, log index: applied to the state here.'),
+        gauge: plain('applied_index', 'Gauge, log index: highest index applied by the local replica.'),
         of: ({ appliedIndex }) => appliedIndex,
       },
       {
-        gauge: plain('apply_lag_entries', 'Gauge, log entries: known here to be committed and not applied yet.'),
+        gauge: plain('apply_lag_entries', 'Gauge, log entries: committed but not yet applied by the local replica.'),
         of: ({ commitIndex, appliedIndex }) => Math.max(0, commitIndex - appliedIndex),
       },
       {
-        gauge: plain('leader_known', 'Gauge, 1 or 0: whether the replica here knows who leads.'),
+        gauge: plain('leader_known', 'Gauge, 1 or 0: whether the local replica knows the leader.'),
         of: ({ leader }) => (leader === undefined ? 0 : 1),
       },
     ];

@@ -21,13 +21,15 @@ export class RequestMetrics implements RequestMeter {
     const registers = [registry];
     this.#duration = new TalliedHistogram({
       name: 'flotilla_http_request_duration_seconds',
-      help: 'Histogram, seconds: from the headers of a request until its answer was handed to the connection (of a stream, until it began), by operation and outcome. operation="none": answered before it was known, as a refusal on arrival.',
+      help:
+        'Histogram, seconds: time from receiving the request headers to writing the response or starting its ' +
+        'stream, by operation and outcome. operation="none" means the response was sent before routing.',
       bounds: durationBounds,
       registry,
     });
     const refusals = new Counter({
       name: 'flotilla_http_refusals_total',
-      help: 'Counter, requests: answered with a problem, by its code; a key that is not there and a condition that does not hold among them.',
+      help: 'Counter, requests: error responses by code, including key_not_found and precondition_failed.',
       labelNames: ['reason'],
       registers,
     });
@@ -39,12 +41,12 @@ export class RequestMetrics implements RequestMeter {
     }
     this.#slow = new Counter({
       name: 'flotilla_http_slow_requests_total',
-      help: 'Counter, requests: that took longer than limits.slowRequestMs, logged or not.',
+      help: 'Counter, requests: slower than limits.slowRequestMs, whether logged or not.',
       registers,
     });
     this.#connectionsRefused = new Counter({
       name: 'flotilla_http_connections_refused_total',
-      help: 'Counter, connections: not let in as limits.connectionsMax were open.',
+      help: 'Counter, connections: rejected because limits.connectionsMax was reached.',
       registers,
     });
   }
@@ -78,12 +80,12 @@ export class FrontGauges {
     const registers = [registry];
     this.#requests = new Gauge({
       name: 'flotilla_http_requests_in_flight',
-      help: 'Gauge, requests: under way in this node, watches left out; above limits.requestsMax more are refused.',
+      help: 'Gauge, requests: in flight on this node, excluding watches. Limited by limits.requestsMax.',
       registers,
     });
     this.#connections = new Gauge({
       name: 'flotilla_http_connections',
-      help: 'Gauge, connections: of clients, open now.',
+      help: 'Gauge, connections: open client connections.',
       registers,
     });
   }

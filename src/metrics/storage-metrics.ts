@@ -13,19 +13,19 @@ export class StorageMetrics implements StorageMeter {
   constructor(registry: Registry) {
     const duration = new TalliedHistogram<'database'>({
       name: 'flotilla_storage_batch_duration_seconds',
-      help: 'Histogram, seconds: until a batch was written and synced (fsync), by database.',
+      help: 'Histogram, seconds: time to write and fsync a batch, by database.',
       bounds: [0.0001, 0.00025, 0.0005, 0.001, 0.0025, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1, 2.5],
       registry,
     });
     const size = new TalliedHistogram<'database'>({
       name: 'flotilla_storage_batch_bytes',
-      help: 'Histogram, bytes: that shared one fsync, as they were reckoned when the batch was made.',
+      help: 'Histogram, bytes: estimated size of each fsynced batch.',
       bounds: [256, KiB, 4 * KiB, 16 * KiB, 64 * KiB, 256 * KiB, 1024 * KiB, 4096 * KiB, 16_384 * KiB],
       registry,
     });
     const items = new TalliedHistogram<'database'>({
       name: 'flotilla_storage_batch_items',
-      help: 'Histogram, writes: of all groups that shared one fsync.',
+      help: 'Histogram, writes: number per fsynced batch, across all Raft groups.',
       bounds: [1, 2, 4, 8, 16, 32, 64, 128, 256, 512, 1024],
       registry,
     });

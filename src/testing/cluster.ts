@@ -1,5 +1,5 @@
 /**
- * A whole cluster of real node processes for tests, ours and our users':
+ * Runs a cluster of real node processes for tests:
  *
  *     import { startCluster } from 'flotilla/testing';
  *
@@ -11,7 +11,7 @@
  *     await victim.restart();
  *     await cluster.close();
  *
- * Processes, ports and directories are cleaned up by `close`, and when this process ends without it.
+ * Processes, ports and directories are cleaned up by `close`, or when this process exits.
  */
 import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -25,7 +25,7 @@ import { everyPartitionReads } from './readiness.ts';
 export type { RequestOptions, Response } from './http.ts';
 export type { Exit, NodeProcessState } from './node-process.ts';
 
-/** Any part of a node's configuration but its identity, which the cluster chooses. */
+/** Node settings, except the identity, addresses, data directory and membership, which `startCluster` assigns. */
 export type ClusterSettings = {
   readonly [Name in Exclude<keyof Config, 'nodeId' | 'dataDir' | 'http' | 'peer' | 'bootstrap' | 'join'>]?: Partial<
     Config[Name]
@@ -42,65 +42,65 @@ export interface ClusterOptions {
   readonly settings?: ClusterSettings;
   /** Directory for data, configuration and logs. Default: a new temporary one. */
   readonly dataRoot?: string;
-  /** Leaves the directory when the cluster is closed. Default: false for a temporary one, true for a given one. */
+  /** Keeps the directory after `close`. Default: true if `dataRoot` is set, otherwise false. */
   readonly keepData?: boolean;
-  /** For the whole start. Default 20,000. */
+  /** The startup timeout. Default 20,000. */
   readonly timeoutMs?: number;
-  /** Variables for a node's process beside those of this one. */
+  /** Returns extra environment variables for a node's process. */
   readonly environment?: (nodeId: string) => Readonly<Record<string, string>>;
-  /** Something that stands before the port at which a node listens for other nodes: returns the port of 127.0.0.1 at which it does. */
+  /** Puts a proxy in front of a node's peer port. Must return the proxy's port on 127.0.0.1. */
   readonly peerFront?: (nodeId: string, port: number) => Promise<number>;
 }
 
 export interface TestNode {
   readonly nodeId: string;
-  /** Without a trailing slash. */
+  /** The client URL, without a trailing slash. */
   readonly url: string;
   readonly peer: string;
   readonly dataDir: string;
-  /** Of the running process, or of the last one. */
+  /** The id of the current or most recent process. */
   readonly pid: number | undefined;
   readonly state: NodeProcessState;
-  /** Ends the process and resolves when it has ended. Default SIGKILL: a crash. SIGTERM: a clean stop. */
+  /** Signals the process and waits for it to exit. SIGKILL (the default) crashes it; SIGTERM stops it cleanly. */
   kill(signal?: 'SIGKILL' | 'SIGTERM' | 'SIGINT'): Promise<void>;
-  /** How the process ended, once it has; undefined when none was ever started. */
+  /** Waits for the process to exit. Resolves to undefined if it was never started. */
   exited(): Promise<Exit | undefined>;
-  /** Starts it again, ending a running process by SIGKILL first. Resolves when the node is ready: that takes a majority. */
+  /** Restarts the node, with SIGKILL if it is running. Resolves when it is ready, which requires a quorum. */
   restart(): Promise<void>;
-  /** Freezes the process (SIGSTOP): its connections stay open and nothing is answered. */
+  /** Freezes the process (SIGSTOP). Its connections stay open, but it does not respond. */
   pause(): void;
   resume(): void;
-  /** All it has logged so far, over all its starts. */
+  /** Returns the node's log output, across all restarts. */
   stderr(): string;
 }
 
 export interface ClusterRequestOptions extends RequestOptions {
-  /** Which node to ask. Default: the first that runs. */
+  /** The node to send the request to. Default: the first running node. */
   readonly node?: TestNode;
 }
 
 export interface TestCluster {
   readonly nodes: readonly TestNode[];
-  /** Data, configuration and logs of all nodes. */
+  /** The directory with the data, configuration and logs of all nodes. */
   readonly dataRoot: string;
-  /** `path` begins with a slash. Rejects when there is no answer. */
+  /** Sends an HTTP request. `path` must start with a slash. Rejects if there is no response. */
   request(method: string, path: string, options?: ClusterRequestOptions): Promise<Response>;
-  /** Undefined while none is known to the node asked. */
+  /** Returns the partition's leader, or undefined if the first running node knows of none. */
   leaderOf(partition: number): Promise<TestNode | undefined>;
-  /** The node that leads most partitions, by what the first running node knows. */
+  /** Returns the node that leads the most partitions, according to the first running node. */
   mostLeading(): Promise<TestNode>;
-  /** One more node, named after those there are, that asks the running ones to let it in. Resolves when it is a member; its share comes later. */
+  /** Starts and joins a new node. Resolves once it is a member; replicas move to it in the background. */
   addNode(): Promise<TestNode>;
-  /** Resolves when every partition answered a linearizable read through every running node. Default 20,000 ms. */
+  /** Waits until every partition serves a linearizable read through every running node. Default timeout 20,000 ms. */
   waitReady(timeoutMs?: number): Promise<void>;
-  /** Ends all processes (SIGKILL) and removes what was made. */
+  /** Kills all nodes (SIGKILL) and removes the data directory, subject to `keepData`. */
   close(): Promise<void>;
 }
 
 const startTimeoutMs = 20_000;
 const portAttempts = 5;
 
-/** Starts the nodes and resolves when every partition serves reads through every node. Rejects with the reason, and leaves nothing behind. */
+/** Starts a cluster and waits until every partition serves reads through every node. Cleans up if startup fails. */
 export async function startCluster(options: ClusterOptions = {}): Promise<TestCluster> {
   for (let attempt = 1; ; attempt += 1) {
     const cluster = await prepare(options);

@@ -7,20 +7,20 @@ import { Agent, request as httpRequest, type IncomingHttpHeaders } from 'node:ht
 export interface RequestOptions {
   readonly headers?: Readonly<Record<string, string>>;
   readonly body?: string | Uint8Array;
-  /** For the whole exchange. Default 10,000. */
+  /** The timeout for the request and its response. Default 10,000. */
   readonly timeoutMs?: number;
-  /** Follow 307 answers, at most this many. Default 0. */
+  /** The maximum number of 307 redirects to follow. Default 0. */
   readonly redirectsMax?: number;
 }
 
 export interface Response {
   readonly status: number;
-  /** Names in lower case. */
+  /** Header names are lowercase. */
   readonly headers: IncomingHttpHeaders;
   readonly body: Buffer;
   /** The body as text. */
   text(): string;
-  /** The body as JSON; throws when it is none. */
+  /** Parses the body as JSON. Throws if it is invalid. */
   json(): unknown;
 }
 

@@ -19,7 +19,7 @@ export interface NodeProcessOptions {
   readonly environment?: Readonly<Record<string, string>>;
 }
 
-/** How a process ended: by itself with a code, or by a signal. */
+/** A process's exit code, or the signal that terminated it. */
 export interface Exit {
   readonly code: number | null;
   readonly signal: NodeJS.Signals | null;

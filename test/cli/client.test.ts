@@ -95,7 +95,7 @@ describe('put, get and del', () => {
       flotilla(['put', 'guarded', 'two', '--if-none-match', '*']),
       flotilla(['del', 'guarded', '--if-match', '"1-1"']),
     ]);
-    const stderr = `flotilla: The condition does not hold: the key's ETag is ${etag}. Read it again and decide anew.\n`;
+    const stderr = `flotilla: Precondition failed: the key's ETag is ${etag}. Read the key again before retrying.\n`;
     expect([again, other]).toMatchObject(Array(2).fill({ code: 4, stdout: '', stderr }));
     expect(await flotilla(['put', 'guarded', 'two', '--if-match', etag])).toMatchObject(done);
   });
@@ -143,13 +143,10 @@ describe('wrong usage', () => {
   it.each([
     [['put', 'only-a-key'], "flotilla: missing required argument 'value'"],
     [['get'], "flotilla: missing required argument 'key'"],
-    [['get', ''], 'flotilla: The key is empty; keys have at least one byte.'],
+    [['get', ''], 'flotilla: The key is empty. Pass a key of at least one byte.'],
     [['put', 'k', 'v', '--ttl', 'soon'], 'flotilla: "soon" is no time to live.'],
     [['get', 'k', '--timeout', 'soon'], "flotilla: option '--timeout <time>' argument 'soon' is invalid."],
-    [
-      ['get', 'k', '--server', 'https://x'],
-      'flotilla: The server "https://x" is not spoken to: nodes speak plain HTTP',
-    ],
+    [['get', 'k', '--server', 'https://x'], 'flotilla: The server "https://x" must use plain HTTP'],
     [['scan', '--values', '--keys-only'], 'flotilla: use either --values or --keys-only, not both'],
   ])('is exit code 2 and one line: %o', async (words, message) => {
     const { code, stdout, stderr } = await flotilla(words);
@@ -164,8 +161,8 @@ describe('a cluster that can not be reached', () => {
     const ran = await flotilla(['get', 'k'], { server: `localhost:${port}` });
     expect(ran).toMatchObject({ code: 5, stdout: '' });
     expect(ran.stderr).toBe(
-      `flotilla: No node can be reached (localhost:${port}: connection refused). Check the addresses and that a node ` +
-        'runs there. Set the address with --server or FLOTILLA_SERVER.\n',
+      `flotilla: No node can be reached (localhost:${port}: connection refused). Check the addresses and that the ` +
+        'nodes are running. Set the address with --server or FLOTILLA_SERVER.\n',
     );
   });
 
@@ -175,7 +172,7 @@ describe('a cluster that can not be reached', () => {
     await frozen.close();
     expect(ran.code).toBe(5);
     expect(ran.stderr).toMatch(
-      /^flotilla: No answer came .* The write may be applied, now or later; read it to find out.\n$/,
+      /^flotilla: No response .* The write may have been applied, or may still be; read it to find out.\n$/,
     );
   });
 });

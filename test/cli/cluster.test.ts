@@ -245,7 +245,9 @@ describe('a refusal', () => {
     for (const script of [() => refusal('outcome_unknown'), () => undefined]) {
       const ran = await flotilla(drain, script);
       expect(ran).toMatchObject({ code: 5, stdout: '' });
-      expect(ran.stderr).toMatch(/^flotilla: .* The change may have been decided: look at the cluster before .*\n$/);
+      expect(ran.stderr).toMatch(
+        /^flotilla: .* The change may have been committed\. Check the cluster status before .*\n$/,
+      );
       expect(ran.asked).toHaveLength(1);
     }
   });

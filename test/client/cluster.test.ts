@@ -92,7 +92,7 @@ describe.each(changes)('%s', (name, change, method, path) => {
     const nodes = await Promise.all([stub(script), stub(script)]);
     const error = await errorOf(change(storeOf(...nodes.map(({ url }) => url))));
     expect(error).toMatchObject({ code, outcome: 'unknown', retryable: false, idempotencyKey: undefined });
-    expect(error.message).toContain('The change may have been decided');
+    expect(error.message).toContain('The change may have been committed');
     expect(nodes.flatMap(({ requests }) => requests)).toHaveLength(1);
     expect(nodes.flatMap(({ requests }) => requests)[0]?.headers['idempotency-key']).toBeUndefined();
   });

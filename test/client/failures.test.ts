@@ -40,7 +40,7 @@ describe('a wrong address', () => {
     const error = await errorOf(store.set('k', 'v'));
     expect(error).toMatchObject({ code: 'unreachable', status: undefined, outcome: 'not_applied', retryable: true });
     expect(error.message).toBe(
-      `No node can be reached (127.0.0.1:${port}: connection refused). Check the addresses and that a node runs there.`,
+      `No node can be reached (127.0.0.1:${port}: connection refused). Check the addresses and that the nodes are running.`,
     );
   });
 
@@ -59,7 +59,7 @@ describe('a wrong address', () => {
     const { port } = server.address() as AddressInfo;
     const error = await errorOf(storeOf(`127.0.0.1:${port}`, { timeoutMs: 1000 }).get('k'));
     expect(sockets).toHaveLength(2);
-    expect(error.message).toContain(`127.0.0.1:${port}: the connection broke`);
+    expect(error.message).toContain(`127.0.0.1:${port}: connection lost`);
   });
 
   it('is told at once when asked for', async () => {
@@ -74,17 +74,17 @@ describe('a wrong address', () => {
     const other = await stub(() => ({ status: 200, body: '<html>' }));
     const error = await errorOf(storeOf(other.url).get('k'));
     expect(error).toMatchObject({ code: 'unexpected_answer', status: 200, outcome: 'not_applied' });
-    expect(error.message).toBe(`${other.url} answered 200, and not as a Flotilla node does. Check the address.`);
+    expect(error.message).toBe(`${other.url} responded 200, but not as a Flotilla node. Check the address.`);
     expect(await errorOf(storeOf(other.url).set('k', 'v'))).toMatchObject({ outcome: 'unknown', retryable: false });
   });
 
   it.each([
-    ['', 'No server is named'],
-    ['https://a:1', 'nodes speak plain HTTP'],
-    ['http://a:1/v1', 'more than a host and a port'],
-    ['u:p@a:1', 'has credentials'],
-    ['a b', 'is no address'],
-    ['localhost:99999', 'is no address'],
+    ['', 'No server address was given'],
+    ['https://a:1', 'must use plain HTTP'],
+    ['http://a:1/v1', 'must not have a path, query or fragment'],
+    ['u:p@a:1', 'must not contain credentials'],
+    ['a b', 'is not a valid address'],
+    ['localhost:99999', 'is not a valid address'],
   ])('is refused before anything is sent: %o', (address, problem) => {
     expect(() => connect(address)).toThrow(problem);
   });
@@ -118,7 +118,7 @@ describe('a lost answer', () => {
     const error = await errorOf(storeOf(node.url, { timeoutMs: 300 }).set('k', 'v'));
     expect(error).toMatchObject({ code: 'unreachable', outcome: 'unknown', retryable: false });
     expect([...idempotencyKeys(node)]).toEqual([error.idempotencyKey]);
-    expect(error.message).toContain('may be applied');
+    expect(error.message).toContain('may have been applied, or may still be');
   });
 
   it('stays unknown when all that comes later is that a node could not take it', async () => {
@@ -243,8 +243,8 @@ describe('a call that has to wait for a free connection', () => {
     expect(held).toHaveLength(1);
     expect(error).toMatchObject({ code: 'deadline_exceeded', outcome: 'not_applied', retryable: true });
     expect(error.message).toBe(
-      `The 100 ms of this call ended while it waited for a free connection to ${one.url}: other calls use all of them ` +
-        '(1). Make fewer calls at a time, or raise connectionsPerNode.',
+      `Timed out after 100 ms waiting for a free connection to ${one.url} ` +
+        '(1 in use). Make fewer concurrent calls, or raise connectionsPerNode.',
     );
     const third = store.set('k', 'v');
     held[0]!();
@@ -302,7 +302,7 @@ describe('an address that works within the cluster only', () => {
     urls.push(one.url, two.url);
     const error = await errorOf(storeOf(urls, { timeoutMs: 400 }).get('k'));
     expect(error).toMatchObject({ code: 'not_leader', status: 307, outcome: 'not_applied', retryable: true });
-    expect(error.message).toBe('The nodes do not agree on who leads this key. Try again in a moment.');
+    expect(error.message).toBe("Too many redirects: the nodes disagree about this key's leader. Retry shortly.");
     expect(one.requests.length + two.requests.length).toBeLessThan(60);
   });
 });

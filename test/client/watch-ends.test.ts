@@ -57,7 +57,7 @@ describe('what can not be repeated is an error', () => {
     const error = await errorOf(storeOf(node.url).watch({ timeoutMs: 3000 }));
     expect(node.watches()).toHaveLength(2);
     expect(error).toMatchObject({ code: 'unreachable' });
-    expect(error.message).toContain('the connection broke');
+    expect(error.message).toContain('connection lost');
   });
 });
 

@@ -44,7 +44,7 @@ export function badInputCases(way: Way): void {
     ['colour=red', 'colour'],
     ['__proto__=1', '__proto__'],
     ['route=sideways', 'route'],
-    ['route=forward&route=forward', 'twice'],
+    ['route=forward&route=forward', 'Duplicate query parameter'],
     ['consistency=eventual', 'linearizable'],
     ['max_staleness=500ms', 'max_staleness'],
     ['fallback=old', 'fallback'],

@@ -107,7 +107,7 @@ describe.each([
       ['?dry_run=maybe', 'dry_run must be true or false'],
       ['?dry_run', 'dry_run must be true or false'],
       ['?dry_run=2', 'dry_run must be true or false'],
-      ['?dry_run=true&dry_run=true', 'twice'],
+      ['?dry_run=true&dry_run=true', 'Duplicate query parameter'],
       ['?dryRun=true', 'dryRun'],
       ['?route=forward', 'route'],
       ['?dry_run=%zz', 'percent'],
@@ -186,10 +186,10 @@ describe.each([
       ['nothing', '', 'empty'],
       ['no JSON', '{', 'not JSON'],
       ['a list', [n4], 'The body must be object'],
-      ['without an id', { ...n4, nodeId: undefined }, 'lacks nodeId'],
-      ['without an address for clients', { ...n4, http: undefined }, 'lacks http'],
-      ['without an address for nodes', { ...n4, peer: undefined }, 'lacks peer'],
-      ['with another field', { ...n4, dryRun: true }, 'known here: dryRun'],
+      ['without an id', { ...n4, nodeId: undefined }, 'Missing required field: nodeId'],
+      ['without an address for clients', { ...n4, http: undefined }, 'Missing required field: http'],
+      ['without an address for nodes', { ...n4, peer: undefined }, 'Missing required field: peer'],
+      ['with another field', { ...n4, dryRun: true }, 'Unknown field: dryRun'],
       ['with an id of other characters', { ...n4, nodeId: 'n 4' }, 'nodeId must be 1 to 64 of the characters'],
       ['with an id that is too long', { ...n4, nodeId: 'n'.repeat(65) }, 'nodeId must'],
       ['with an id that is none', { ...n4, nodeId: 4 }, 'nodeId must be string'],
@@ -207,13 +207,17 @@ describe.each([
       ['with too large a share', { ...n4, weight: 1000.5 }, 'weight must be <= 1000'],
       ['with a share as text', { ...n4, weight: '2' }, 'weight must be number'],
       ['with a label that is no text', { ...n4, labels: { zone: 1 } }, 'labels.zone must be string'],
-      ['with a label of no good name', { ...n4, labels: { 'a b': 'x' } }, 'labels must be an object with names'],
+      ['with a label of no good name', { ...n4, labels: { 'a b': 'x' } }, 'labels must be an object whose names'],
       [
         'with a prototype for a label',
         JSON.stringify(n4).replace('}', ',"labels":{"__proto__":"x"}}'),
         'labels must be',
       ],
-      ['with half of a character pair', { ...n4, labels: { a: '\ud800' } }, 'labels.a must be a well-formed text'],
+      [
+        'with half of a character pair',
+        { ...n4, labels: { a: '\ud800' } },
+        'labels.a must be a well-formed Unicode string',
+      ],
       ['with a host that no header carries', { ...n4, http: 'http://h\u00001' }, 'http must be a URL such as'],
       ['with a host in another script', { ...n4, http: 'http://ñ.example' }, 'http must be a URL such as'],
       ['with labels in a list', { ...n4, labels: ['zone'] }, 'labels must be object'],
@@ -269,7 +273,7 @@ describe.each([
       const body = '{"dry_run":true}';
       for (const headers of [{ 'Content-Length': String(body.length) }, { 'Transfer-Encoding': 'chunked' }]) {
         const answer = await send(front.baseUrl, { method, path, body, headers });
-        expect(expectProblem(answer, 'invalid_request').detail).toContain('dry_run=true stands in the query');
+        expect(expectProblem(answer, 'invalid_request').detail).toContain('For a dry run, add ?dry_run=true');
       }
       const headers = { 'Transfer-Encoding': 'chunked' };
       const long = await send(front.baseUrl, { method, path, body: 'x'.repeat(jsonBytesMax + 1), headers });

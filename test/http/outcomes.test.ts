@@ -50,9 +50,9 @@ describe.each([
     if (method === 'HEAD') return;
     expect(expectProblem(answer, 'not_leader')).toEqual({
       type: 'urn:flotilla:problem:not_leader',
-      title: 'Another node leads this key',
+      title: 'Not the leader',
       status: 307,
-      detail: 'This key is led by n2. Add -L to curl, or ?route=forward.',
+      detail: 'The leader for this key is n2. Follow the redirect (curl -L), or add ?route=forward.',
       code: 'not_leader',
       outcome: 'not_applied',
       retryable: true,

@@ -111,13 +111,13 @@ describe('a scan', () => {
     ['?limit=ten', 'limit must be'],
     ['?reverse=maybe', 'reverse must be true or false'],
     ['?keys_only=2', 'keys_only must be true or false'],
-    ['?colour=red', 'takes no query parameter "colour"'],
-    ['?prefix=a&prefixBase64=YQ==', 'Either prefix or prefixBase64'],
+    ['?colour=red', 'Unknown query parameter "colour"'],
+    ['?prefix=a&prefixBase64=YQ==', 'Pass either prefix or prefixBase64'],
     ['?prefixBase64=YQ', 'standard base64'],
-    ['?cursor=nonsense!', 'none of ours'],
-    ['?cursor=AAAA', 'none of ours'],
-    ['?consistency=stale', 'must be linearizable'],
-    ['?limit=1&limit=2', 'twice'],
+    ['?cursor=nonsense!', 'Invalid cursor'],
+    ['?cursor=AAAA', 'Invalid cursor'],
+    ['?consistency=stale', 'only consistency=linearizable'],
+    ['?limit=1&limit=2', 'Duplicate query parameter'],
   ])('refuses %s and says why', async (query, detail) => {
     expect(expectProblem(await get(query), 'invalid_request').detail).toContain(detail);
   });

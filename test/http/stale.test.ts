@@ -54,10 +54,10 @@ describe('a stale read', () => {
 
   it.each([
     ['?consistency=eventual', 'linearizable or stale'],
-    ['?max_staleness=1s', 'goes with consistency=stale'],
+    ['?max_staleness=1s', 'requires consistency=stale'],
     ['?consistency=stale&max_staleness=soon', 'Invalid max_staleness'],
     ['?fallback=old', 'fallback must be stale'],
-    ['?consistency=stale&fallback=stale', 'nothing to fall back to'],
+    ['?consistency=stale&fallback=stale', 'fallback cannot be combined with consistency=stale'],
   ])('refuses %s', async (query, detail) => {
     expect(expectProblem(await get(query), 'invalid_request').detail).toContain(detail);
   });

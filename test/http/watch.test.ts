@@ -61,7 +61,7 @@ const putData = String.raw`{"key":"ü/1","value":"a\nü \"🚢\"","contentType":
 const binaryData = String.raw`{"keyBase64":"/w==","valueBase64":"/gA=","revision":12,"etag":"\"3-12\"","partition":2}`;
 const removedData = String.raw`{"key":"a","revision":12,"etag":"\"3-12\"","partition":3}`;
 const expiredData = String.raw`{"keyBase64":"/w==","revision":12,"etag":"\"3-12\"","partition":4}`;
-const endData = String.raw`{"type":"urn:flotilla:problem:shutting_down","title":"This node is shutting down","status":503,"detail":"This node is shutting down. Resume on another node.","code":"shutting_down","outcome":"not_applied","retryable":true,"requestId":"mine"}`;
+const endData = String.raw`{"type":"urn:flotilla:problem:shutting_down","title":"Node shutting down","status":503,"detail":"This node is shutting down. Resume on another node.","code":"shutting_down","outcome":"not_applied","retryable":true,"requestId":"mine"}`;
 
 describe('what is told', () => {
   it('is server-sent events, byte for byte', async () => {
@@ -190,9 +190,9 @@ describe('what is refused', () => {
   it.each([
     ['?key=a&prefix=a', 'invalid_request', 'Either key or prefix'],
     ['?keyBase64=YQ==&prefixBase64=YQ==', 'invalid_request', 'Either key or prefix'],
-    ['?key=a&keyBase64=YQ==', 'invalid_request', 'Either key or keyBase64'],
-    ['?colour=red', 'invalid_request', 'takes no query parameter "colour"'],
-    ['?key=a&key=b', 'invalid_request', 'twice'],
+    ['?key=a&keyBase64=YQ==', 'invalid_request', 'Pass either key or keyBase64'],
+    ['?colour=red', 'invalid_request', 'Unknown query parameter "colour"'],
+    ['?key=a&key=b', 'invalid_request', 'Duplicate query parameter'],
     ['?keyBase64=YQ', 'invalid_request', 'standard base64'],
     ['?prefix=%ff', 'invalid_request', 'UTF-8'],
     ['?key=', 'invalid_key', 'at least one byte'],

@@ -126,7 +126,7 @@ describe('a single key', () => {
 
   it('that is not there yet is shown once it is', async () => {
     await look('later');
-    await page.locator('#result', { hasText: 'There is no such key' }).waitFor();
+    await page.locator('#result', { hasText: 'Key not found' }).waitFor();
     await line('key-live', 'live');
     await put('later', '<b>here</b>');
     await page.locator('#result pre', { hasText: '<b>here</b>' }).waitFor();
@@ -140,7 +140,7 @@ it('comes back to a node that was stopped and started again, and shows what happ
   await line('list-live', 'live');
   for (const signal of ['SIGKILL', 'SIGTERM'] as const) {
     await first.kill(signal);
-    await line('list-live', 'coming back…');
+    await line('list-live', 'reconnecting…');
     const value = `while away by ${signal}`;
     await expect.poll(async () => (await put('away/a', value)).status, { timeout: 20_000 }).toBe(200);
     await first.restart();

@@ -64,16 +64,16 @@ it('shows moves as they happen, and nothing where nothing moves', async () => {
   };
   front.node.operationsOutcome = told([move, held]);
   await moves().waitFor();
-  expect(await moves().innerText()).toContain('2 under way or waiting');
+  expect(await moves().innerText()).toContain('2 running or queued');
   const [first, second] = await page.locator('#moves tr').allInnerTexts();
-  for (const word of ['p1', 'a node joins', 'n1 → n3', 'catches up · 1,200 entries behind', '42%']) {
+  for (const word of ['p1', 'node joining', 'n1 → n3', 'catching up · 1,200 entries behind', '42%']) {
     expect(first).toContain(word);
   }
-  for (const word of ['none → n3', 'waits its turn', '<b>n3</b> is down', '0%']) expect(second).toContain(word);
+  for (const word of ['none → n3', 'queued', '<b>n3</b> is down', '0%']) expect(second).toContain(word);
   expect(await page.locator('#moves b').count()).toBe(0);
 
   front.node.operationsOutcome = told([{ ...move, progress: 1, step: 'voters' }]);
-  await page.getByText('gets its vote').waitFor();
+  await page.getByText('promoting to voter').waitFor();
   expect(await page.locator('#moves tr').count()).toBe(1);
   front.node.operationsOutcome = told([]);
   await moves().waitFor({ state: 'hidden' });
@@ -84,7 +84,7 @@ it('goes on where nobody can say what moves, and says that', async () => {
   await open();
   await page.getByText('2 of 2 nodes up').waitFor();
   await moves().waitFor();
-  expect(await moves().innerText()).toContain('Not known now. Nobody leads group 0.');
+  expect(await moves().innerText()).toContain('Status unavailable. Nobody leads group 0.');
   expect(await page.locator('#moves-table').isVisible()).toBe(false);
   expect(await page.locator('#banner').isVisible()).toBe(false);
   expect(await page.locator('#partitions > li').count()).toBe(1);
@@ -101,7 +101,7 @@ it('does not wait for whoever could say', async () => {
   expect(front.node.seenOperations).toHaveLength(1);
   expect(front.node.seenOperations[0]).toBeLessThanOrEqual(2000);
   answer(told([move])());
-  await page.getByText('catches up').waitFor();
+  await page.getByText('catching up').waitFor();
 });
 
 it('shows nodes that come and go, and who only learns', async () => {

@@ -58,7 +58,7 @@ it('goes on behind the last cursor where the node ends it, and says why', async 
   await stands(/^live$/);
   sink.bookmark(cursor());
   sink.end({ type: 'no_contact', detail: 'Nobody leads partition 1' });
-  await stands('coming back… Nobody leads partition 1');
+  await stands('reconnecting… Nobody leads partition 1');
   expect((await watch(2)).call.from).toEqual({ cluster: 7, positions });
   await stands(/^live$/);
 });
@@ -68,7 +68,7 @@ it('reads anew and watches anew where the cursor is too old, said at the end or 
   const { sink } = await watch(1);
   sink.bookmark(cursor());
   sink.end({ type: 'too_old', detail: 'the log begins at 9' });
-  await stands('coming back… Too much happened meanwhile');
+  await stands('reconnecting… The watch cursor expired');
   await put('a1');
   const second = await watch(2);
   expect(second.call.from).toBeUndefined();
@@ -118,7 +118,7 @@ it('comes back after an answer that is no stream, where that may help', async ()
   const { watchOutcome } = front.node;
   front.node.watchOutcome = () => ({ type: 'too_many', detail: 'This node has 1,000 watches already' });
   await list();
-  await stands('coming back… This node has 1,000 watches already');
+  await stands('reconnecting… This node has 1,000 watches already');
   front.node.watchOutcome = watchOutcome;
   await stands(/^live$/);
 });
@@ -126,7 +126,7 @@ it('comes back after an answer that is no stream, where that may help', async ()
 it('says why it ends where coming back makes no sense', async () => {
   front.node.watchOutcome = () => ({ type: 'bad_cursor', detail: 'it is of another cluster' });
   await list();
-  await stands("not live: The cursor can't be used");
+  await stands('not live: Invalid cursor');
 });
 
 it('lets go of its streams when nobody looks for long, and begins anew when somebody does', async () => {
@@ -139,7 +139,7 @@ it('lets go of its streams when nobody looks for long, and begins anew when some
   expect(front.node.watchesClosed).toBe(0);
   await page.clock.runFor(2000);
   await expect.poll(() => front.node.watchesClosed).toBe(1);
-  await stands('resting');
+  await stands('paused while the tab is hidden');
   await look(true);
   await watch(2);
   await stands(/^live$/);
@@ -153,7 +153,7 @@ it('takes a stream that says nothing for a dead one', async () => {
   await page.clock.runFor(14_900);
   await stands(/^live$/);
   await page.clock.runFor(200);
-  await stands('coming back… Nothing was heard for 15 s.');
+  await stands('reconnecting… No data received for 15 s.');
   await page.clock.runFor(500);
   await watch(2);
 });

@@ -57,7 +57,8 @@ async function run(
   return page.locator('#result').innerText();
 }
 
-const whoAnswered = /n1 (answered: it leads|asked n[23], which leads) partition \d+ in term \d+\./;
+const whoAnswered =
+  /n1 (responded as the leader of|forwarded the request to n[23], which leads) partition \d+ in term \d+\./;
 
 it('shows the nodes and partitions', async () => {
   await page.getByText('3 of 3 nodes up').waitFor();
@@ -78,7 +79,7 @@ describe('set, get and delete', () => {
     expect(found).toMatch(whoAnswered);
     expect(await run('Delete', { key: 'page/a' })).toContain('Deleted');
     const absent = await run('Get', { key: 'page/a' });
-    expect(absent).toContain('There is no such key');
+    expect(absent).toContain('Key not found');
     expect(absent).toMatch(whoAnswered);
   });
 
@@ -90,7 +91,8 @@ describe('set, get and delete', () => {
         readonly leader: string;
         readonly partition: number;
       };
-      const who = leader === 'n1' ? 'n1 answered: it leads' : `n1 asked ${leader}, which leads`;
+      const who =
+        leader === 'n1' ? 'n1 responded as the leader of' : `n1 forwarded the request to ${leader}, which leads`;
       expect(text).toContain(`${who} partition ${partition} in term`);
       sentences.add(who);
     }
@@ -101,10 +103,10 @@ describe('set, get and delete', () => {
     expect(await run('Set', { key: 'page/ttl', value: 'x', ttl: '1h30m' })).toMatch(/Expires\s+.*\(in 90 minutes\)/);
     expect(await run('Get', { key: 'page/ttl' })).toMatch(/Expires\s+.*\(in/);
     const refused = await run('Set', { key: 'page/ttl', value: 'y', ttl: 'soon' });
-    expect(refused).toContain('The time to live is not valid');
+    expect(refused).toContain('Invalid TTL');
     expect(refused).toContain('1h30m');
     expect(refused).toContain('Nothing was changed.');
-    expect(refused).toMatch(/n1 answered, and asked no leader\. The key lives in partition \d+, led by n\d\./);
+    expect(refused).toMatch(/n1 responded without a result from a leader\. The key is in partition \d+, led by n\d\./);
     // A Set without one makes it stay.
     expect(await run('Set', { key: 'page/ttl', value: 'z' })).toMatch(/Expires\s+never/);
   });
@@ -146,7 +148,7 @@ describe('finding keys', () => {
     const text = await search('user:');
     for (const told of [
       '3 keys',
-      'n1 asked every partition',
+      'n1 scanned all partitions',
       'Ada',
       'user:<b>',
       'in 60 minutes',
@@ -155,7 +157,7 @@ describe('finding keys', () => {
     ]) {
       expect(text).toContain(told);
     }
-    expect(text).not.toMatch(/more follow|Bob/);
+    expect(text).not.toMatch(/more keys match|Bob/);
     expect(await page.locator('#found tbody tr').count()).toBe(3);
     expect(await page.locator('#found b').count()).toBe(0);
     await page.getByRole('button', { name: 'user:1' }).click();
@@ -163,15 +165,15 @@ describe('finding keys', () => {
     expect(await page.locator('#result').innerText()).toContain('Ada');
   });
 
-  it('says that more follow than it shows, takes a prefix as it is typed, and says where nothing begins so', async () => {
+  it('says that more keys match than it shows, takes a prefix as it is typed, and says where nothing begins so', async () => {
     await store.batch(Array.from({ length: 51 }, (_, n) => ({ op: 'put', key: `many & more/${n}`, value: 'v' })));
-    expect(await search('many & more/')).toContain('50 keys; more follow');
+    expect(await search('many & more/')).toContain('50 keys; more keys match');
     expect(await page.locator('#found tbody tr').count()).toBe(50);
-    expect(await search('nobody')).toContain('No key begins so');
+    expect(await search('nobody')).toContain('No matching keys');
   });
 
   it('tells why where there is no answer', async () => {
-    const problem = { title: 'No leader can be reached', detail: 'Partition 3 has no leader.', code: 'no_leader' };
+    const problem = { title: 'No leader available', detail: 'Partition 3 has no leader.', code: 'no_leader' };
     await page.route(/\/v1\/kv\?/, (route) => {
       const contentType = 'application/problem+json';
       return route.fulfill({
@@ -182,7 +184,7 @@ describe('finding keys', () => {
       });
     });
     const text = await search('a');
-    expect(text).toContain('No leader can be reached');
+    expect(text).toContain('No leader available');
     expect(text).toContain('Partition 3 has no leader.');
   });
 });

@@ -7,8 +7,8 @@ export const changeRouteDescriptions: readonly RouteDescription[] = [
   {
     path: '/v1/cluster/nodes',
     operations: {
-      post: change('addNode', 'Take a node into the cluster', {
-        description: 'The node joins and is given its share of replicas, a few at a time.',
+      post: change('addNode', 'Add a node', {
+        description: 'The node joins the cluster and receives its share of replicas, a few at a time.',
         body: { type: 'json', schema: 'addNode' },
       }),
     },
@@ -16,8 +16,8 @@ export const changeRouteDescriptions: readonly RouteDescription[] = [
   {
     path: '/v1/cluster/nodes/{id}',
     operations: {
-      delete: change('removeNode', 'Take a node out of the cluster', {
-        description: 'Its replicas are moved elsewhere first; once it holds none it is no member any more.',
+      delete: change('removeNode', 'Remove a node', {
+        description: 'Moves the node’s replicas to other nodes, then removes it from the cluster.',
         of: 'nodeId',
         problem: 'not_found',
       }),
@@ -26,8 +26,8 @@ export const changeRouteDescriptions: readonly RouteDescription[] = [
   {
     path: '/v1/cluster/rebalance',
     operations: {
-      post: change('rebalance', 'Even out what the nodes hold', {
-        description: 'Moves no more replicas than it takes.',
+      post: change('rebalance', 'Rebalance replicas', {
+        description: 'Moves only as many replicas as needed to balance the nodes.',
       }),
     },
   },
@@ -37,12 +37,12 @@ export const changeRouteDescriptions: readonly RouteDescription[] = [
       get: {
         operationId: 'listOperations',
         tag: 'cluster',
-        summary: 'Moves of replicas that are under way or wait',
+        summary: 'List running and queued replica moves',
         parameters: ['timeoutMs', 'requestId'],
         answers: [
           {
             status: 200,
-            description: 'As whoever leads the cluster’s own group knows it.',
+            description: 'The moves known to the metadata leader.',
             content: { type: 'json', schema: 'operations' },
           },
         ],
@@ -56,13 +56,13 @@ export const changeRouteDescriptions: readonly RouteDescription[] = [
       post: {
         operationId: 'moveLeader',
         tag: 'cluster',
-        summary: 'Move the leadership of a partition',
+        summary: 'Transfer a partition’s leadership',
         parameters: ['partitionId', 'timeoutMs', 'requestId'],
         body: { type: 'json', schema: 'moveLeader' },
         answers: [
           {
             status: 200,
-            description: 'It is led by the node that was named.',
+            description: 'The requested node is the leader.',
             headers: ['Flotilla-Partition', 'Flotilla-Term', 'Flotilla-Leader'],
             content: { type: 'json', schema: 'leader' },
           },
@@ -96,16 +96,20 @@ function change(
     operationId,
     tag: 'cluster',
     summary,
-    description: `${description} Refused, with the reason, where that would cost a quorum.`,
+    description: `${description} A change that would lose a quorum is rejected with the reason.`,
     parameters: [...(of === undefined ? [] : [of]), 'dryRun', 'timeoutMs', 'requestId'],
     ...(body === undefined ? {} : { body }),
     answers: [
       {
         status: 202,
-        description: 'It is decided. What moves is told by `/v1/cluster/operations`.',
+        description: 'The change is committed. Track its progress at `/v1/cluster/operations`.',
         content: { type: 'json', schema: 'plan' },
       },
-      { status: 200, description: 'What would be done; nothing is.', content: { type: 'json', schema: 'plan' } },
+      {
+        status: 200,
+        description: 'The plan from a dry run. Nothing was changed.',
+        content: { type: 'json', schema: 'plan' },
+      },
     ],
     problems: [
       'cross_site_refused',

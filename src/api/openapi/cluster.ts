@@ -7,27 +7,32 @@ import type { OperationDescription, RouteDescription, TagName } from './types.ts
 const ofNodes: readonly SchemaName[] = ['livez', 'readyz', 'openApi'];
 
 export const clusterRouteDescriptions: readonly RouteDescription[] = [
-  { path: '/v1/cluster', operations: { get: told('getCluster', 'cluster', 'The nodes of the cluster') } },
+  { path: '/v1/cluster', operations: { get: told('getCluster', 'cluster', 'Get the cluster and its nodes') } },
   {
     path: '/v1/cluster/partitions',
-    operations: { get: told('listPartitions', 'partitions', 'All partitions: who leads them, who lags') },
+    operations: { get: told('listPartitions', 'partitions', 'List partitions with their leaders and replication lag') },
   },
   {
     path: '/v1/cluster/partitions/{id}',
     operations: {
-      get: told('getPartition', 'partition', 'One partition', { of: 'partitionId', problem: 'not_found' }),
+      get: told('getPartition', 'partition', 'Get a partition', { of: 'partitionId', problem: 'not_found' }),
     },
   },
   {
     path: '/v1/locate/{key}',
-    operations: { get: told('locate', 'locate', 'Where a key lives', { of: 'keyOfLocate', problem: 'invalid_key' }) },
+    operations: {
+      get: told('locate', 'locate', 'Locate a key’s partition and replicas', {
+        of: 'keyOfLocate',
+        problem: 'invalid_key',
+      }),
+    },
   },
   {
     path: '/dashboard',
     operations: {
-      get: withAnswer(told('getDashboard', 'dashboard', 'Nodes and partitions in one'), {
+      get: withAnswer(told('getDashboard', 'dashboard', 'Get nodes and partitions in one response'), {
         status: 303,
-        description: 'A browser that asks for HTML is led to the page.',
+        description: 'Redirects a request for HTML to the dashboard.',
         headers: ['Location'],
       }),
     },
@@ -35,19 +40,16 @@ export const clusterRouteDescriptions: readonly RouteDescription[] = [
 ];
 
 export const nodeRouteDescriptions: readonly RouteDescription[] = [
-  { path: '/livez', operations: { get: told('livez', 'livez', 'Whether the process lives') } },
+  { path: '/livez', operations: { get: told('livez', 'livez', 'Check liveness') } },
   {
     path: '/readyz',
     operations: {
-      get: withAnswer(
-        told('readyz', 'readyz', 'Whether the node serves all its partitions, and what it has to warn of'),
-        {
-          status: 503,
-          description: 'Not now, and why.',
-          headers: ['Retry-After'],
-          content: { type: 'json', schema: 'readyz' },
-        },
-      ),
+      get: withAnswer(told('readyz', 'readyz', 'Check readiness to serve all hosted partitions, and list warnings'), {
+        status: 503,
+        description: 'The node is not ready. The body lists the reasons.',
+        headers: ['Retry-After'],
+        content: { type: 'json', schema: 'readyz' },
+      }),
     },
   },
   {
@@ -56,23 +58,29 @@ export const nodeRouteDescriptions: readonly RouteDescription[] = [
       get: {
         operationId: 'metrics',
         tag: 'node',
-        summary: 'What the node counts, for Prometheus',
+        summary: 'Get Prometheus metrics',
         description:
-          'Its replicas, requests by operation and outcome, refusals, queues, disk batches, elections, snapshots, watches, peers, and how late its event ' +
-          'loop is. Of this node alone: answered when others are out of reach, and when it refuses everything else.',
+          'Covers this node’s replicas, requests, errors, queues, disk batches, elections, snapshots, watches, ' +
+          'peers and event loop lag. Available even when peers are unreachable or the node is overloaded.',
         parameters: ['requestId'],
-        answers: [{ status: 200, description: 'In the text format, version 0.0.4.', content: { type: 'metrics' } }],
+        answers: [
+          {
+            status: 200,
+            description: 'Metrics in the Prometheus text format, version 0.0.4.',
+            content: { type: 'metrics' },
+          },
+        ],
       },
     },
   },
-  { path: '/openapi.json', operations: { get: told('openApi', 'openApi', 'This document') } },
-  { path: '/docs', operations: { get: shown('docs', 'This document, for people') } },
-  { path: '/', operations: { get: shown('page', 'The page, for people') } },
+  { path: '/openapi.json', operations: { get: told('openApi', 'openApi', 'Get the OpenAPI document') } },
+  { path: '/docs', operations: { get: shown('docs', 'View the API reference') } },
+  { path: '/', operations: { get: shown('page', 'View the dashboard') } },
 ];
 
 /** One document that needs nothing else. */
 function shown(operationId: string, summary: string): OperationDescription {
-  const description = 'One document that needs nothing else.';
+  const description = 'A self-contained HTML page.';
   const answers = [{ status: 200, description, content: { type: 'html' } }] as const;
   return { operationId, tag: 'node', summary, parameters: ['requestId'], answers };
 }
@@ -90,7 +98,7 @@ function told(
     tag,
     summary,
     parameters: variable === undefined ? ['requestId'] : [variable.of, 'requestId'],
-    answers: [{ status: 200, description: 'As this node knows it.', content: { type: 'json', schema } }],
+    answers: [{ status: 200, description: 'This node’s current view.', content: { type: 'json', schema } }],
     ...(variable === undefined ? {} : { problems: [variable.problem] }),
   };
 }

@@ -54,12 +54,12 @@ export function openApiDocument(): Json {
       title: 'Flotilla',
       summary: 'A strongly consistent, partitioned key-value store.',
       description:
-        'Any node takes any request. Errors are problem details (RFC 9457): `code` is stable, `outcome` says whether a write ' +
-        'was certainly not applied or may be, `retryable` whether the very same request may be sent again.',
+        'Any node accepts any request. Errors are problem details (RFC 9457): `code` is stable, `outcome` says ' +
+        'whether a write may have been applied, and `retryable` says whether the same request can be retried.',
       version: '1',
       license: { name: 'MIT', identifier: 'MIT' },
     },
-    servers: [{ url: '/', description: 'The node that gave this document; any other one serves as well.' }],
+    servers: [{ url: '/', description: 'The node that served this document. Any other node also works.' }],
     // There are no credentials yet: who reaches the listener may do everything.
     security: [],
     tags: Object.entries(tags).map(([name, description]) => ({ name, description })),
@@ -91,7 +91,7 @@ function operation(one: OperationDescription, { ofHead } = { ofHead: false }): J
   return {
     operationId: ofHead ? `${operationId}Head` : operationId,
     tags: [tag],
-    summary: ofHead ? `${summary} (headers alone)` : summary,
+    summary: ofHead ? `${summary} (headers only)` : summary,
     ...(description === undefined ? {} : { description }),
     parameters: [...(one.parameters ?? []), 'clusterId'].map((name) => reference('parameters', name)),
     ...(body === undefined ? {} : { requestBody: requestBody(body) }),

@@ -64,7 +64,7 @@ function read({ parameter, suffix, how }: Spelling): OperationDescription {
         headers: version,
         content: { type: 'bytes' },
       },
-      { status: 304, description: 'The client has this version already.', headers: version },
+      { status: 304, description: 'Not modified: the ETag matches `If-None-Match`.', headers: version },
     ],
     problems: ['not_leader', 'invalid_key', 'key_not_found', 'precondition_failed', 'too_stale', ...readProblems],
   };
@@ -81,10 +81,11 @@ function write({ parameter, suffix, how }: Spelling): OperationDescription {
     operationId: `putKey${suffix}`,
     tag: 'keys',
     summary: `Write ${how}`,
-    description: 'Answered once a majority has it on its disks. The Content-Type is stored and given back.',
+    description:
+      'Responds once the write is durable on a majority of replicas. The Content-Type is stored with the value.',
     parameters: [parameter, 'ttl', ...writeParameters],
     body: { type: 'bytes' },
-    answers: [answer(200, 'The key had a value, and this replaced it.'), answer(201, 'The key is new.')],
+    answers: [answer(200, 'The value was replaced.'), answer(201, 'The key was created.')],
     problems: [
       'not_leader',
       'invalid_key',
@@ -106,7 +107,7 @@ function remove({ parameter, suffix, how }: Spelling): OperationDescription {
     answers: [
       {
         status: 200,
-        description: 'The key is gone.',
+        description: 'The key was deleted.',
         headers: ['Idempotency-Replayed', ...origin],
         content: { type: 'json', schema: 'deleteResult' },
       },

@@ -9,10 +9,11 @@ export const manyKeysRoutes: readonly RouteDescription[] = [
       get: {
         operationId: 'scan',
         tag: 'many keys',
-        summary: 'Read keys in their order',
+        summary: 'Scan keys in order',
         description:
-          'Over all partitions, by the bytes of the keys. A page ends at its limit, or before it grows beyond some megabytes; ' +
-          'then it has a cursor. With `Accept: application/x-ndjson` one line for each key, and a last one that says how it ended.',
+          'Scans all partitions in bytewise key order. A page ends at `limit` or at a size limit of a few ' +
+          'megabytes, and has a cursor if more keys may follow. With `Accept: application/x-ndjson`, the ' +
+          'response has one line per key and a final status line.',
         parameters: [
           'prefix',
           'prefixBase64',
@@ -32,7 +33,7 @@ export const manyKeysRoutes: readonly RouteDescription[] = [
         answers: [
           {
             status: 200,
-            description: 'Keys in their order, and where to go on.',
+            description: 'A page of keys, with a cursor if more may follow.',
             headers: ['Flotilla-Scan', 'Flotilla-Consistency'],
             content: { type: 'json', schema: 'scan', lines: 'scanLine' },
           },
@@ -42,7 +43,7 @@ export const manyKeysRoutes: readonly RouteDescription[] = [
       delete: {
         operationId: 'deletePrefix',
         tag: 'many keys',
-        summary: 'Remove all keys with a prefix',
+        summary: 'Delete all keys with a prefix',
         description:
           'Not atomic: a key written meanwhile may survive. Runs until it is complete, unless `Flotilla-Timeout-Ms` ' +
           'or `cursor` is given. After a failure, send the request again to delete the rest.',
@@ -57,7 +58,11 @@ export const manyKeysRoutes: readonly RouteDescription[] = [
           'requestId',
         ],
         answers: [
-          { status: 200, description: 'How many were removed.', content: { type: 'json', schema: 'prefixDelete' } },
+          {
+            status: 200,
+            description: 'The number of deleted keys.',
+            content: { type: 'json', schema: 'prefixDelete' },
+          },
         ],
         problems: ['invalid_key', 'cross_site_refused', 'no_leader', 'partition_stopped', 'outcome_unknown'],
       },
@@ -69,7 +74,7 @@ export const manyKeysRoutes: readonly RouteDescription[] = [
       post: {
         operationId: 'batch',
         tag: 'many keys',
-        summary: 'Run many operations',
+        summary: 'Run a batch of operations',
         description:
           'The keys may be in any partitions. Each operation is atomic and has its own status; the batch is not atomic. ' +
           'Operations on one key run in order, also across retries with the same `Idempotency-Key`, and each write has ' +
@@ -80,7 +85,7 @@ export const manyKeysRoutes: readonly RouteDescription[] = [
         answers: [
           {
             status: 200,
-            description: 'One result for each operation, in their order.',
+            description: 'One result per operation, in request order.',
             content: { type: 'json', schema: 'batch' },
           },
         ],
@@ -94,17 +99,17 @@ export const manyKeysRoutes: readonly RouteDescription[] = [
       post: {
         operationId: 'transaction',
         tag: 'many keys',
-        summary: 'Compare, then do one or the other',
+        summary: 'Run a transaction',
         description:
-          'Atomic and strictly serializable, over keys of one partition. Conditions stand in `compare`, for the whole. ' +
-          'Keys with the same `{tag}` are in the same partition. All writes share one revision. A value that the ' +
-          'transaction itself overwrites has an ETag that never matches.',
+          'Runs `then` if every condition in `compare` holds, and `else` otherwise. Atomic and strictly ' +
+          'serializable. All keys must be in one partition; keys with the same `{tag}` always are. All writes ' +
+          'share one revision. A value that the transaction itself overwrites has an ETag that never matches.',
         parameters: ['route', 'routeHeader', 'timeoutMs', 'idempotencyKey', 'requestId'],
         body: { type: 'json', schema: 'transaction' },
         answers: [
           {
             status: 200,
-            description: 'Whether all comparisons held, and the results of the operations that this led to.',
+            description: 'Whether all comparisons held, and the results of the branch that ran.',
             headers: ['Idempotency-Replayed', ...origin],
             content: { type: 'json', schema: 'transaction' },
           },

@@ -27,18 +27,19 @@ function inHeader(name: string, description: string, schema: JsonSchema = text):
 }
 
 const lifetime =
-  '1 ms to 10 years: `1500ms`, `60s`, `1.5s`, `5m`, `1h30m`, `5 min`, `1d`, `1w`, `PT1H`, or whole seconds. A write without it clears an earlier one.';
+  '1 ms to 10 years, written as `1500ms`, `60s`, `1.5s`, `5m`, `1h30m`, `5 min`, `1d`, `1w`, `PT1H` or whole ' +
+  'seconds. A write without `ttl` clears the existing TTL.';
 
 export const parameters = {
   key: {
     ...inPath(
       'key',
-      'The key, 1 to 1,024 bytes of UTF-8, percent-decoded once and never normalised. A slash may stand as it is or as `%2F`.',
+      'The key: 1 to 1,024 bytes of UTF-8, percent-decoded once and never normalized. A slash may be `/` or `%2F`.',
     ),
     example: 'user/1',
   },
   keyBase64: {
-    ...inPath('keyBase64', 'The bytes of the key as base64url without padding, for keys that no path can carry.', {
+    ...inPath('keyBase64', 'The key as unpadded base64url, for keys that cannot be written in a path.', {
       type: 'string',
       pattern: '^[A-Za-z0-9_-]+$',
     }),
@@ -46,99 +47,97 @@ export const parameters = {
   },
   keyOfLocate: { ...inPath('key', 'The key, percent-decoded once.'), example: 'user/1' },
   partitionId: {
-    ...inPath('id', 'The id of a partition; 0 is the group that looks after the cluster and holds no keys.', count),
+    ...inPath('id', 'The partition id. Partition 0 is the metadata group and holds no keys.', count),
     example: 1,
   },
-  nodeId: { ...inPath('id', 'The id of a node.'), example: 'n3' },
+  nodeId: { ...inPath('id', 'The node id.'), example: 'n3' },
   clusterId: inHeader('Flotilla-Cluster', 'The expected cluster id. A node of another cluster responds 421.', someText),
-  dryRun: inQuery('dry_run', 'Changes nothing: shows what would move, and what is less safe meanwhile.', {
+  dryRun: inQuery('dry_run', 'Returns the planned moves and their risks without changing anything.', {
     type: 'boolean',
     default: false,
   }),
   simpleKeyInPath: { ...inPath('key', 'The key, percent-encoded; it ends at the first slash.'), example: 'user1' },
   simpleKey: { ...inPath('key', 'The key, percent-encoded.'), example: 'user1' },
   simpleValueInPath: {
-    ...inPath('value', 'The value, percent-encoded UTF-8; more slashes belong to it.', text),
+    ...inPath('value', 'The value, as percent-encoded UTF-8. It may contain slashes.', text),
     example: 'Ada',
   },
   simpleKeyInQuery: { ...inQuery('key', 'The key.', someText), required: true, example: 'user/1' },
-  simpleValueInQuery: { ...inQuery('value', 'The value, a text.'), required: true, example: 'Ada' },
-  ttl: { ...inQuery('ttl', `How long the key is to live: ${lifetime}`), example: '60s' },
+  simpleValueInQuery: { ...inQuery('value', 'The value, as text.'), required: true, example: 'Ada' },
+  ttl: { ...inQuery('ttl', `Time to live: ${lifetime}`), example: '60s' },
   route: inQuery(
     'route',
-    '`forward`: the node fetches the answer from the leader itself, instead of a 307 that names it.',
+    'With `forward`, the node proxies the request to the leader instead of redirecting with 307.',
     {
       enum: ['redirect', 'forward'],
     },
   ),
-  consistency: inQuery('consistency', 'How fresh the answer is.', { enum: ['linearizable'], default: 'linearizable' }),
-  readConsistency: inQuery('consistency', '`stale`: what any replica has, at once, labelled with its age.', {
+  consistency: inQuery('consistency', 'The consistency level.', { enum: ['linearizable'], default: 'linearizable' }),
+  readConsistency: inQuery('consistency', '`stale` reads from any replica and reports its staleness.', {
     enum: ['linearizable', 'stale'],
     default: 'linearizable',
   }),
   maxStaleness: {
-    ...inQuery('max_staleness', 'How old a stale answer may be; an older one is refused with `too_stale`.'),
+    ...inQuery('max_staleness', 'The maximum age of a stale read. An older one fails with `too_stale`.'),
     example: '500ms',
   },
-  fallback: inQuery('fallback', 'Answers stale, labelled, where no leader answers in time.', { enum: ['stale'] }),
-  prefix: { ...inQuery('prefix', 'Keys that begin with it.'), example: 'user/' },
-  prefixBase64: inQuery('prefixBase64', 'The same in standard base64, for bytes that are not UTF-8.'),
-  watchedKey: { ...inQuery('key', 'The one key; it and a prefix do not go together.', someText), example: 'user/1' },
-  watchedKeyBase64: inQuery('keyBase64', 'The same in standard base64.', someText),
-  from: inQuery('from', 'The cursor to go on from; without one it begins with what happens from now on.'),
-  start: inQuery('start', 'Keys from this one on.'),
-  startBase64: inQuery('startBase64', 'The same in standard base64.'),
-  end: inQuery('end', 'Keys before this one.'),
-  endBase64: inQuery('endBase64', 'The same in standard base64.'),
-  limit: inQuery('limit', 'So many keys at most; as lines, all of them when it is left out.', {
+  fallback: inQuery('fallback', 'Falls back to a stale read if no leader responds in time.', { enum: ['stale'] }),
+  prefix: { ...inQuery('prefix', 'Only keys with this prefix.'), example: 'user/' },
+  prefixBase64: inQuery('prefixBase64', '`prefix` in standard base64, for bytes that are not UTF-8.'),
+  watchedKey: { ...inQuery('key', 'The key to watch. Cannot be combined with a prefix.', someText), example: 'user/1' },
+  watchedKeyBase64: inQuery('keyBase64', '`key` in standard base64.', someText),
+  from: inQuery('from', 'The cursor to resume after. Without it, the watch starts now.'),
+  start: inQuery('start', 'The lower bound of the key range, inclusive.'),
+  startBase64: inQuery('startBase64', '`start` in standard base64.'),
+  end: inQuery('end', 'The upper bound of the key range, exclusive.'),
+  endBase64: inQuery('endBase64', '`end` in standard base64.'),
+  limit: inQuery('limit', 'The maximum number of keys. An NDJSON scan is unlimited by default.', {
     type: 'integer',
     minimum: 1,
     maximum: 10_000,
     default: 100,
   }),
-  cursor: inQuery('cursor', 'Where an earlier page of the same scan ended.'),
-  keysOnly: inQuery('keys_only', 'Values are left out.', { type: 'boolean', default: false }),
-  reverse: inQuery('reverse', 'From the last key backwards; start and end keep their meaning.', {
+  cursor: inQuery('cursor', 'The cursor from the previous page of the same scan.'),
+  keysOnly: inQuery('keys_only', 'Omits values.', { type: 'boolean', default: false }),
+  reverse: inQuery('reverse', 'Scans in descending order. `start` is still the lower bound.', {
     type: 'boolean',
     default: false,
   }),
   removedPrefix: {
-    ...inQuery('prefix', 'Of the keys to remove; one byte at least. It or `prefixBase64` has to stand.'),
+    ...inQuery('prefix', 'The non-empty prefix to delete. Either this or `prefixBase64` is required.'),
     example: 'user/',
   },
   confirm: {
-    ...inQuery('confirm', 'The prefix again, so that nobody removes everything by accident.'),
+    ...inQuery('confirm', 'Must equal `prefix`, to prevent accidental deletion.'),
     example: 'user/',
   },
-  confirmBase64: inQuery('confirmBase64', 'Goes with `prefixBase64`.'),
+  confirmBase64: inQuery('confirmBase64', 'Must equal `prefixBase64`.'),
   deleteCursor: inQuery(
     'cursor',
     'Deletes in several requests: pass `0`, then each returned cursor until there is none.',
   ),
-  routeHeader: inHeader('Flotilla-Route', 'The same as the parameter `route`, which goes before it.', {
+  routeHeader: inHeader('Flotilla-Route', 'Same as the `route` parameter, which takes precedence.', {
     enum: ['redirect', 'forward'],
   }),
-  timeoutMs: inHeader('Flotilla-Timeout-Ms', 'How long the request may take, in milliseconds.', {
+  timeoutMs: inHeader('Flotilla-Timeout-Ms', 'The request timeout in milliseconds.', {
     type: 'integer',
     minimum: 1,
     maximum: 60_000,
     default: 5000,
   }),
-  lastEventId: inHeader(
-    'Last-Event-ID',
-    'The same as `from`, and goes before it: browsers send it when they come back.',
-  ),
-  ifMatch: inHeader('If-Match', 'Does it only if the key has one of these ETags; `*`: if the key is there.'),
+  lastEventId: inHeader('Last-Event-ID', 'Overrides `from`. Browsers send it when they reconnect.'),
+  ifMatch: inHeader('If-Match', 'Requires the key to have one of these ETags. `*` requires it to exist.'),
   ifNoneMatch: inHeader(
     'If-None-Match',
-    'A write happens only if the key has none of these ETags; `*`: if it is not there. A read answers 304 instead of what the client has.',
+    'Requires the key to have none of these ETags. `*` requires it to be absent. On a match, a read returns 304.',
   ),
   idempotencyKey: inHeader(
     'Idempotency-Key',
-    'Names the request: a repeat gets the first answer again, and nothing is done twice. Kept for ten minutes unless configured otherwise.',
+    'A retry with the same key returns the original response and is not applied again. Keys are kept for ten ' +
+      'minutes by default.',
     { type: 'string', pattern: '^[\\x21-\\x7e]{1,128}$' },
   ),
-  requestId: inHeader('X-Request-Id', 'A name of the client for this request: given back, and used in problems.', {
+  requestId: inHeader('X-Request-Id', 'A client-chosen request id, echoed in the response and in errors.', {
     type: 'string',
     pattern: '^[\\x21-\\x7e]{1,128}$',
   }),
@@ -152,33 +151,36 @@ export interface Header {
 }
 
 export const headers = {
-  'Flotilla-Node': { description: 'The node that answered.', schema: someText },
+  'Flotilla-Node': { description: 'The node that responded.', schema: someText },
   'Flotilla-Cluster': { description: 'The id of the node’s cluster, once it has joined one.', schema: someText },
   'Flotilla-Partition': { description: 'The partition of the key.', schema: count },
   'Flotilla-Term': { description: 'The term of the partition’s leader.', schema: count },
-  'Flotilla-Leader': { description: 'The leader, where it is not the node that answered.', schema: someText },
-  'Flotilla-Revision': { description: 'The revision of the write that made the value.', schema: count },
+  'Flotilla-Leader': { description: 'The leader, if it is not the responding node.', schema: someText },
+  'Flotilla-Revision': { description: 'The revision at which the value was written.', schema: count },
   'Flotilla-Expires-At': {
-    description: 'When the key expires, if it does.',
+    description: 'The expiry time, if the key has a TTL.',
     schema: { type: 'string', format: 'date-time' },
   },
-  'Flotilla-Consistency': { description: 'How fresh the answer is.', schema: { enum: ['linearizable', 'stale'] } },
+  'Flotilla-Consistency': {
+    description: 'The consistency level of the read.',
+    schema: { enum: ['linearizable', 'stale'] },
+  },
   'Flotilla-Staleness-Ms': {
-    description: 'Everything that was committed so many milliseconds ago is in a stale answer.',
+    description: 'The stale read reflects every write committed at least this many milliseconds ago.',
     schema: count,
   },
   'Flotilla-Scan': {
-    description: 'Each partition’s part is linearizable, the whole is not one snapshot.',
+    description: 'Each partition is read linearizably, but the scan is not a single snapshot.',
     schema: { const: 'per-partition' },
   },
   'Idempotency-Replayed': {
-    description: 'This is the answer to an earlier request, whose repeat this one is.',
+    description: 'The response is replayed from an earlier request with the same idempotency key.',
     schema: { const: 'true' },
   },
-  ETag: { description: 'The version of the value, in its quotes.', schema: someText },
-  Location: { description: 'Where to go: the same path and query at the leader.', schema: text },
-  'Retry-After': { description: 'Seconds until a repeat makes sense.', schema: count },
-  'X-Request-Id': { description: 'The name of this request.', schema: someText },
+  ETag: { description: 'The version of the value, in quotes.', schema: someText },
+  Location: { description: 'The redirect target. For a 307, the same path and query on the leader.', schema: text },
+  'Retry-After': { description: 'Seconds to wait before retrying.', schema: count },
+  'X-Request-Id': { description: 'The request id.', schema: someText },
 } as const satisfies Record<string, Header>;
 
 export type HeaderName = keyof typeof headers;

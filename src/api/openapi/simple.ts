@@ -39,7 +39,7 @@ export const simpleRouteDescriptions: readonly RouteDescription[] = [
         answers: [
           {
             status: 200,
-            description: 'The key is gone.',
+            description: 'The key was deleted.',
             headers: ['Idempotency-Replayed', ...origin],
             content: { type: 'json', schema: 'simpleDelete' },
           },
@@ -60,14 +60,14 @@ function setting(
     tag: 'simple routes',
     summary: 'Write a key',
     description:
-      'Values are text; of a JSON body, another type is stored as its JSON text, and bytes come as `valueBase64`. ' +
-      'Answers with the value as stored.',
+      'Values are text. In a JSON body, a non-string value is stored as its JSON text; use `valueBase64` for ' +
+      'binary data. Returns the value as stored.',
     parameters: [...parameters, ...ofWrites],
     ...(body === undefined ? {} : { body }),
     answers: [
       {
         status: 200,
-        description: 'The value is stored.',
+        description: 'The value was stored.',
         headers: ['ETag', 'Idempotency-Replayed', ...origin],
         content: { type: 'json', schema: 'simpleSet' },
       },
@@ -92,11 +92,11 @@ function getting(operationId: string, key: ParameterName): OperationDescription 
     answers: [
       {
         status: 200,
-        description: 'The value: as text, or as base64 where it is not UTF-8.',
+        description: 'The value as text, or as base64 if it is not UTF-8.',
         headers: ofValues,
         content: { type: 'json', schema: 'simpleGet' },
       },
-      { status: 304, description: 'The client has this version already.', headers: ofValues },
+      { status: 304, description: 'Not modified: the ETag matches `If-None-Match`.', headers: ofValues },
     ],
     problems: ['invalid_key', 'key_not_found', 'precondition_failed', ...readProblems],
   };

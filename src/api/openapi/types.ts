@@ -49,9 +49,9 @@ export type ContentDescription =
 export const tags = {
   keys: 'Single keys: linearizable reads and durable writes.',
   'many keys': 'Several keys in one request.',
-  'simple routes': 'The forms that small key-value servers made popular. Always forwarded, never redirected.',
-  cluster: 'Who is there, who leads what, and where a key lives.',
-  node: 'What one node says of itself.',
+  'simple routes': 'Shorthand routes to set, get and delete a key. Always forwarded, never redirected.',
+  cluster: 'Membership, partition leaders and key placement.',
+  node: 'Health checks, metrics and documentation.',
 } as const;
 
 export type TagName = keyof typeof tags;

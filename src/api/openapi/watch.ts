@@ -10,7 +10,7 @@ export const watchRoutes: readonly RouteDescription[] = [
       get: {
         operationId: 'watch',
         tag: 'many keys',
-        summary: 'Follow changes',
+        summary: 'Watch for changes',
         description:
           'Streams `put`, `delete` and `expire` events for one key, a prefix or all keys, in revision order per key. ' +
           'Without a cursor the watch starts now. To read keys and then follow them without a gap, take a cursor ' +

@@ -24,7 +24,7 @@ export function parseChangeCall({ request }: Exchange, limits: Config['limits'])
   const { values } = parameters;
   const unknown = [...values.keys()].find((name) => name !== 'dry_run');
   if (unknown !== undefined) {
-    const detail = `A change of the cluster takes no query parameter ${JSON.stringify(unknown)}; it takes dry_run.`;
+    const detail = `Unknown query parameter ${JSON.stringify(unknown)}. A cluster change accepts only dry_run.`;
     return failure('invalid_request', detail);
   }
   const dryRun = parseSwitch(values, 'dry_run');
@@ -45,7 +45,7 @@ export async function readBareCall(
   const body = await readBody(exchange, limits.jsonBytesMax, memory);
   if (body.type !== 'body') return body;
   if (body.bytes.length === 0) return call;
-  return failure('invalid_request', 'This route takes no body; dry_run=true stands in the query.');
+  return failure('invalid_request', 'This route does not accept a body. For a dry run, add ?dry_run=true.');
 }
 
 /** Has the change made, or shown, and answers with its plan. */

@@ -86,7 +86,7 @@ async function setByQuery(context: FrontContext, exchange: Exchange): Promise<vo
   const value = query.values.get('value');
   if (key === undefined || value === undefined) {
     return exchange.problem(
-      failure('invalid_request', 'Say what to set: /set?key=name&value=text, and ttl=60s if it is to pass.'),
+      failure('invalid_request', 'Missing key or value. Use /set?key=name&value=text, optionally with &ttl=60s.'),
     );
   }
   const ttl = query.values.get('ttl');
@@ -152,7 +152,7 @@ async function getByPath(
   const query = parametersOf(exchange, []);
   if (query.type === 'failure') return exchange.problem(query);
   if (!rest.startsWith('key=')) {
-    return exchange.problem(failure('invalid_request', 'Say what to get: /get/key=name or /get?key=name.'));
+    return exchange.problem(failure('invalid_request', 'Missing key. Use /get/key=name or /get?key=name.'));
   }
   const key = parsePathKey(rest.slice('key='.length), context.config.limits.keyBytesMax);
   if (key.type === 'failure') return exchange.problem(key);
@@ -215,7 +215,7 @@ function keyOfQuery(exchange: Exchange, example: string): Buffer | Failure {
   const query = parametersOf(exchange, ['key']);
   if (query.type === 'failure') return query;
   const key = query.values.get('key');
-  return key === undefined ? failure('invalid_request', `Say which key: ${example}.`) : Buffer.from(key);
+  return key === undefined ? failure('invalid_request', `Missing key. Use ${example}.`) : Buffer.from(key);
 }
 
 function parametersOf(exchange: Exchange, known: readonly string[]): ReturnType<typeof parseQuery> {

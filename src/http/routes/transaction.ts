@@ -49,12 +49,12 @@ async function runTransaction(
   const dedup = idempotencyKey === undefined ? undefined : dedupOf(idempotencyKey, transaction);
   const command = encodeCommand(transaction, dedup);
   if (command.length > limits.commandBytesMax) {
-    const detail = `The transaction takes ${command.length} bytes; at most ${limits.commandBytesMax} go into one.`;
+    const detail = `The encoded transaction has ${command.length} bytes; at most ${limits.commandBytesMax} are allowed.`;
     return exchange.problem(failure('value_too_large', detail));
   }
   const outcome = await execute(call, { type: 'write', key, body: command });
   if (outcome.type === 'done' && outcome.result.type === 'result_too_large') {
-    const detail = `The transaction would read more than ${transactionReadBytesMax} bytes of values: read fewer of them at once.`;
+    const detail = `The transaction would read more than ${transactionReadBytesMax} bytes of values. Read fewer keys.`;
     const { origin } = outcome;
     const headers = originHeaders(call, origin);
     return exchange.problem(failure('value_too_large', detail, { partition: origin.partition, headers }));
@@ -124,7 +124,7 @@ function parseComparison(fields: JsonComparison, limits: Limits): ParsedComparis
   if (value !== undefined && !Buffer.isBuffer(value)) return value;
   const tag = fields.etag === undefined ? undefined : parseETag(fields.etag);
   if (fields.etag !== undefined && tag === undefined) {
-    return failure('invalid_request', 'etag takes an ETag with its quotes, such as "\\"1-42\\"".');
+    return failure('invalid_request', 'etag must be an ETag including its quotes, such as "\\"1-42\\"".');
   }
   const { exists, revision } = fields;
   return { type: 'comparison', comparison: { key, exists, revision, version: tag?.version, value } };
@@ -134,7 +134,7 @@ function crossPartition({ node }: FrontContext, keys: readonly Buffer[]): Failur
   const partitions = new Set(keys.map((key) => node.locate(key).partition));
   if (partitions.size === 1) return undefined;
   const detail =
-    `The keys lie in ${partitions.size} partitions. Give related keys a common {tag}: of user:{42}:name only 42 is hashed, ` +
-    'so all keys with {42} lie together.';
+    `The keys span ${partitions.size} partitions. Give related keys a common {tag}: in user:{42}:name only 42 is ` +
+    'hashed, so all keys with {42} share a partition.';
   return failure('cross_partition', detail);
 }

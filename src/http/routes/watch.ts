@@ -86,7 +86,7 @@ function refusalOf(outcome: Exclude<WatchOutcome, { type: 'watching' }>): Failur
     case 'too_old':
       return expired(outcome.detail);
     case 'bad_cursor':
-      return failure('invalid_request', `The cursor can't be used: ${outcome.detail}.`);
+      return failure('invalid_request', `Invalid cursor: ${outcome.detail}.`);
     case 'too_many':
       return failure('overloaded', `${outcome.detail}.`, { headers: ['Retry-After', '1'] });
     case 'failed':
