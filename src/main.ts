@@ -81,7 +81,7 @@ async function runNode({ config, notices }: NodeStart): Promise<void> {
     stopServing = () => (ending.ended ??= leave());
     // Nothing has failed yet: it takes its leave, and whatever fails meanwhile still ends it at once.
     void node.full.then((reason) => {
-      logger.fatal({ err: reason }, `the node stops: ${reason.message}`);
+      logger.fatal({ err: reason }, `stopping the node: ${reason.message}`);
       stopInOrder(exitCodes.diskFailed);
     });
     let failure = await Promise.race([node.ready, node.failed]);
@@ -148,14 +148,14 @@ function closeWithin(
 
 /** A node that must not go on answers nothing more: no draining. */
 function stopForGood(error: Error, logger: Logger): never {
-  logger.fatal({ err: error }, `the node stops: ${error.message}`);
+  logger.fatal({ err: error }, `stopping the node: ${error.message}`);
   process.exit(exitCodes.diskFailed);
 }
 
 async function within(timeoutMs: number, work: Promise<void>): Promise<void> {
   let timer: NodeJS.Timeout | undefined;
   const tooLate = new Promise<never>((_, reject) => {
-    timer = setTimeout(() => reject(new Error(`not done after ${timeoutMs} ms`)), timeoutMs);
+    timer = setTimeout(() => reject(new Error(`timed out after ${timeoutMs} ms`)), timeoutMs);
   });
   await Promise.race([work, tooLate]).finally(() => clearTimeout(timer));
 }

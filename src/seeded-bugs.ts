@@ -6,75 +6,85 @@
 
 /** Each bug, in one sentence. */
 export const bugDescriptions = {
-  'vote-before-durable': 'A vote is answered before it is durable, so that a crash can take it back and give it again.',
+  'vote-before-durable': 'A vote is granted before it is durable, so a replica can vote again after a crash.',
   'term-and-vote-apart':
-    'Term and vote are written one batch after the other and the answer waits for the first: a crash in between forgets the vote of the term.',
+    'Term and vote are written in separate batches and the response waits only for the first, so a crash between ' +
+    'them loses the vote.',
   'vote-erased-on-step-down':
-    'Whoever steps down forgets its vote even when the term stays the same, and may vote again in it.',
+    'A replica that steps down within a term forgets its vote and can vote again in that term.',
   'old-term-counted': 'A leader commits an entry of an earlier term by counting replicas (paper 5.4.2, figure 8).',
   'matching-suffix-truncated':
-    'A follower cuts its log off after the last entry of an AppendEntries, so that a late one removes what a later one brought.',
+    'A follower truncates its log after the last entry of every AppendEntries, so a delayed message removes ' +
+    'newer entries.',
   'commit-beyond-verified':
-    "A follower bounds the leader's commit index by its own log's end and not by the last entry that the message verified.",
-  'duplicate-vote-counted': "A voter's repeated answer counts as the vote of another voter.",
-  'read-before-noop': "A new leader notes a read's index before the no-op of its term is committed.",
+    "A follower caps the leader's commit index at the end of its own log instead of the last entry that the " +
+    'message verified.',
+  'duplicate-vote-counted': "A duplicate vote response counts as another voter's vote.",
+  'read-before-noop': 'A new leader chooses a read index before the no-op of its term is committed.',
   'fresh-before-noop':
-    "A new leader takes its commit index for all that is committed before the no-op of its term is: copies are called fresh that lack an earlier leader's last writes.",
-  'read-by-clock':
-    'A leader answers reads by its own clock: until its ticks tell it to step down, without asking a quorum.',
+    'A new leader trusts its commit index before the no-op of its term is committed, so replicas that lack the ' +
+    "previous leader's last writes are reported as fresh.",
+  'read-by-clock': 'A leader serves reads without contacting a quorum until its own clock makes it step down.',
   'stamp-outlives-term':
-    "A node's term stamp stays the same when one of its replicas enters a new term: it confirms reads of a leader that was replaced.",
+    "A node's term stamp does not change when one of its replicas enters a new term, so it confirms reads for a " +
+    'deposed leader.',
   'old-heartbeat-confirms':
-    "An old leader's heartbeat is answered in the new term with its read round: whoever sent it and leads by now counts that for a round of the new term.",
-  'applied-index-apart':
-    'The applied index is written ahead of the values that belong to it, which follow in a later batch.',
-  'own-append-counted-early': "A leader counts its own log's end as stored before its fsync has returned.",
-  'fsync-error-swallowed': 'A batch whose write or fsync failed is taken for durable.',
+    'The response to a stale heartbeat carries the new term and the old read round, so a re-elected sender ' +
+    'counts it toward a round of the new term.',
+  'applied-index-apart': 'The applied index is written in an earlier batch than the values it covers.',
+  'own-append-counted-early': 'A leader counts its own entries as durable before fsync returns.',
+  'fsync-error-swallowed': 'A batch whose write or fsync failed is treated as durable.',
   'install-state-before-index':
-    'An installed snapshot becomes the live state without waiting for the log that begins behind it: a crash in between leaves a state ahead of its log.',
-  'pre-vote-refreshes-contact': 'A pre-vote request counts as word from the leader, whom it thereby keeps alive.',
-  'change-before-noop': 'A leader changes the members before an entry of its own term is committed.',
+    'An installed snapshot becomes the live state before the log is reset to follow it, so a crash in between ' +
+    'leaves the state ahead of the log.',
+  'pre-vote-refreshes-contact': 'A pre-vote request counts as contact with the leader, so a dead leader appears alive.',
+  'change-before-noop': 'A leader changes the membership before an entry of its own term is committed.',
   'removed-replica-votes':
-    'A candidate asks and counts the voters of the last committed configuration and not of the newest in its log: who was left out elects.',
-  'transfer-to-lagging': 'A leader hands over to a replica that does not hold all of its log.',
+    'A candidate uses the last committed configuration instead of the newest in its log, so removed voters can ' +
+    'elect it.',
+  'transfer-to-lagging': 'A leader transfers leadership to a replica that lacks part of its log.',
   'compacted-prev-truncates':
-    'A follower takes a prevLogIndex that it has compacted away for a conflict, and drops what it holds above its commit index.',
-  'quiesced-reads-without-quorum': 'A leader whose group has fallen silent answers reads without asking a quorum.',
+    'A follower treats a compacted prevLogIndex as a conflict and drops the entries above its commit index.',
+  'quiesced-reads-without-quorum': 'The leader of a quiesced group serves reads without contacting a quorum.',
   'scan-skips-at-border':
-    'A piece of a range names the key that it has no more room for as the one behind which the next piece begins: that key is passed over.',
+    'A range scan resumes after the first key that did not fit in the previous page, so that key is skipped.',
   'dead-id-founded-again':
-    'At a start a node founds the replica that the partition map places there, though it was removed and destroyed: without its votes, it votes again.',
+    'At startup a node recreates a removed and destroyed replica from the partition map, and the replica votes ' +
+    'again with no record of its earlier votes.',
   'emptied-let-in-unpurged':
-    'A node that comes back with an emptied directory is let in like a new one, while its old replicas are still members: without their votes, they vote again.',
+    'A wiped node is admitted as new while its old replicas are still members, so they vote again with no record ' +
+    'of their earlier votes.',
   'emptied-not-buried':
-    'A node that comes back with an emptied directory is not told which replica ids are dead there: it founds its old replicas again.',
-  'destroyed-without-tombstone': "A removed replica's data are destroyed, and nothing is written down that says so.",
+    'A wiped node is not told which of its replica ids were removed, so it recreates its old replicas.',
+  'destroyed-without-tombstone': "A removed replica's data is deleted without writing a tombstone.",
   'directory-before-group':
-    'The directory names the new members of a partition while the group is still changing them: a change that is lost leaves it wrong for good.',
-  'source-leaves-first':
-    'A move takes the replica that is to go out of its group before the one that is to come is there.',
+    "The directory lists a partition's new members before the membership change completes, so a lost change " +
+    'leaves it permanently wrong.',
+  'source-leaves-first': 'A move removes the source replica before adding the target replica.',
   'retired-before-empty':
-    'A drained node is no member any more as soon as no group has it, though it does not know that yet: what it stores stays.',
+    'A drained node is removed from the cluster before it learns that its replicas were removed, so its data is ' +
+    'never deleted.',
   'in-doubt-until-restart':
-    'That a replica is in doubt is kept in memory: after a restart it votes and acknowledges again, without what it has forgotten.',
+    "A replica's quarantine is kept only in memory, so after a restart it votes and acknowledges despite having " +
+    'lost data.',
   'digest-of-places':
-    'The digest of a state takes in where its records lie: a state that came by a snapshot differs from one that was made here.',
-  'dedup-by-node':
-    'The results kept for repeats belong to the node that leads: a repeat through the next leader is done a second time.',
-  'dedup-not-in-snapshot': 'A snapshot leaves out the results that are kept for repeats.',
+    'The state digest includes where records are stored, so a state installed from a snapshot differs from one ' +
+    'built locally.',
+  'dedup-by-node': 'Idempotency records are local to the leader, so a retry through the next leader is applied twice.',
+  'dedup-not-in-snapshot': 'A snapshot omits the idempotency records.',
   'ttl-reset-at-leader-change':
-    "A new leader goes on from the log time of the last applied entry: what passed since then is added to every key's life.",
+    'A new leader resumes from the log time of the last applied entry, so every TTL is extended by the time ' +
+    'elapsed since.',
   'expiry-by-local-clock': "Log time is the leader's wall clock.",
-  'late-expiry-deletes-renewed': 'A sweep takes out the keys that it names, whatever is there by then.',
+  'late-expiry-deletes-renewed': 'An expiry sweep deletes the keys it lists even if they have been rewritten since.',
   'watch-gap-at-leader-change':
-    'Of entries that are read for watchers, those of an earlier term than the last are passed over.',
-  'watch-repeats-after-resume':
-    'A watch that goes on from a cursor begins with the entry that the cursor names, which was told.',
-  'watch-over-snapshot':
-    'Where a snapshot has taken the place of the log, a watch goes on behind it as if there were nothing between.',
+    'When entries are read for watchers, those with an earlier term than the last one are skipped.',
+  'watch-repeats-after-resume': "A resumed watch starts at the cursor's own entry, which was already delivered.",
+  'watch-over-snapshot': 'A watch silently skips the entries that a snapshot replaced.',
   'watch-presumes-outcome':
-    'What an entry changed is told from what it says, whatever was kept of it: writes whose condition did not hold are told of, and repeats.',
-  'condition-before-log': 'A condition is checked when the command comes to the leader, and not when it is applied.',
+    'Watch events are derived from the command instead of its recorded outcome, so failed conditional writes and ' +
+    'retries produce events.',
+  'condition-before-log': 'A condition is checked when the leader receives the command instead of when it is applied.',
 } as const satisfies Record<string, string>;
 
 export type SeededBug = keyof typeof bugDescriptions;

@@ -50,7 +50,7 @@ export function judge(situation: Situation): Verdict {
   const answered = [...states.values()];
   if (own.phase === 'prepared' && answered.some(({ phase }) => phase === 'formed')) return form(own);
   const absent = others.filter((nodeId) => !states.has(nodeId));
-  if (absent.length > 0) return { type: 'wait', reason: `waiting for the founding nodes ${absent.join(', ')}` };
+  if (absent.length > 0) return { type: 'wait', reason: `waiting for the initial members ${absent.join(', ')}` };
   if (!coordinates) return { type: 'wait', reason: 'waiting for the coordinator to form the cluster' };
   if (own.phase !== 'prepared') return { type: 'draw' };
   const unprepared = [...states]
@@ -61,7 +61,7 @@ export function judge(situation: Situation): Verdict {
 }
 
 export function refusal(nodeId: NodeId, difference: string): Extract<Verdict, { type: 'refused' }> {
-  return { type: 'refused', message: `${nodeId} has another bootstrap section: ${difference}` };
+  return { type: 'refused', message: `${nodeId} has a different bootstrap section: ${difference}` };
 }
 
 function form({ clusterId, founding }: Agreement): Verdict {
@@ -82,14 +82,17 @@ function findDoubt({ own, coordinates, nodeId, state }: Meeting): string | undef
   if (own.phase === 'unformed') {
     // Another founder may be asked to prepare before this one; for a coordinator nothing begins but by itself.
     if (state.phase === 'prepared' && !coordinates) return undefined;
-    return `${theirs}, but this node's data directory is empty: it was emptied or replaced since`;
+    return `${theirs}, but this node's data directory is empty: it was wiped or replaced`;
   }
   if (own.clusterId !== state.clusterId) {
-    return `${theirs}, but this node is ${own.phase} for ${own.clusterId}: one of the two data directories was emptied or belongs to another cluster`;
+    return (
+      `${theirs}, but this node is ${own.phase} for ${own.clusterId}: one of the two data directories was wiped or ` +
+      'belongs to another cluster'
+    );
   }
   // The coordinator is the first to be formed: one that is not, while another is, has an old copy of its disk.
   if (coordinates && own.phase === 'prepared' && state.phase === 'formed') {
-    return `${theirs}, but this node, which formed it, is only prepared: its data directory is an older copy`;
+    return `${theirs}, but this node, which formed it, is only prepared: its data directory is a stale copy`;
   }
   return undefined;
 }

@@ -155,7 +155,7 @@ export class Formation {
     );
     const missing = answers.find(({ answer }) => answer?.type !== 'prepared');
     if (missing === undefined) return 'again';
-    const reason = missing.answer?.type === 'refused' ? missing.answer.reason : 'no answer';
+    const reason = missing.answer?.type === 'refused' ? missing.answer.reason : 'no response';
     this.#report(`waiting for ${missing.nodeId} to prepare: ${reason}`);
     return 'wait';
   }
@@ -173,7 +173,7 @@ export class Formation {
     if (request === undefined) return 'malformed request';
     if (from !== this.#coordinator) return `${from} is not the coordinator, ${this.#coordinator} is`;
     const { store } = this.#ports;
-    if (request.nonce !== store.identity().nonce) return 'meant for an earlier start of this node';
+    if (request.nonce !== store.identity().nonce) return 'the request was sent before this node restarted';
     const difference = foundingDifference(this.#ownState().founding, request.founding);
     if (difference !== undefined) return difference;
     const own = this.#formation();
@@ -181,7 +181,7 @@ export class Formation {
       store.saveFormation({ phase: 'prepared', clusterId: request.clusterId, founding: request.founding });
       return undefined;
     }
-    return own.clusterId === request.clusterId ? undefined : `${own.phase} for cluster ${own.clusterId} already`;
+    return own.clusterId === request.clusterId ? undefined : `already ${own.phase} for cluster ${own.clusterId}`;
   }
 
   #formation(): FormationState {

@@ -23,7 +23,7 @@ export function bootstrapProblems(bootstrap: BootstrapConfig): readonly string[]
       `replicationFactor is ${replicationFactor}: expected 1, 3, 5 or 7 (an even number tolerates no more failures)`,
     );
   } else if (nodes.length < replicationFactor) {
-    problems.push(`replicationFactor is ${replicationFactor}, but only ${nodes.length} founding nodes are named`);
+    problems.push(`replicationFactor is ${replicationFactor}, but only ${nodes.length} initial members are listed`);
   }
   for (const { nodeId } of nodes) {
     if (nodeIdPattern.test(nodeId)) continue;
@@ -38,8 +38,8 @@ function repeated(nodes: readonly FounderConfig[], field: 'nodeId' | 'peer' | 'h
     const sharing = nodes.filter((node) => node[field] === value).map(({ nodeId }) => nodeId);
     if (sharing.length === 1) return [];
     return field === 'nodeId'
-      ? [`nodeId ${value} is named ${sharing.length} times`]
-      : [`${field} ${value} is given to several nodes: ${sharing.join(', ')}`];
+      ? [`nodeId ${value} is listed ${sharing.length} times`]
+      : [`${field} ${value} is used by several nodes: ${sharing.join(', ')}`];
   });
 }
 
@@ -69,7 +69,7 @@ export function parseFounding(text: string): ParsedFounding {
   const founding = parseJson(text);
   if (!isRecord(founding)) return unreadable('it is not a JSON object');
   if (founding['version'] !== foundingVersion) {
-    return unreadable(`its version is ${String(founding['version'])}, this node knows ${foundingVersion}`);
+    return unreadable(`its version is ${String(founding['version'])}, but this node supports ${foundingVersion}`);
   }
   const { partitions, replicationFactor, nodes } = founding;
   if (typeof partitions !== 'number' || typeof replicationFactor !== 'number' || !Array.isArray(nodes)) {
@@ -116,8 +116,8 @@ function isRecord(value: unknown): value is Record<string, unknown> {
 export function foundingDifference(ours: string, theirs: string): string | undefined {
   if (ours === theirs) return undefined;
   const [mine, other] = [parseFounding(ours), parseFounding(theirs)];
-  if (mine.type === 'unreadable') return `this node's founders' list can't be read: ${mine.reason}`;
-  if (other.type === 'unreadable') return `the other's founders' list can't be read: ${other.reason}`;
+  if (mine.type === 'unreadable') return `this node's bootstrap member list is invalid: ${mine.reason}`;
+  if (other.type === 'unreadable') return `the peer's bootstrap member list is invalid: ${other.reason}`;
   const [a, b] = [mine.bootstrap, other.bootstrap];
   for (const field of ['partitions', 'replicationFactor'] as const) {
     if (a[field] !== b[field]) return `${field} is ${a[field]} here and ${b[field]} there`;
@@ -125,13 +125,13 @@ export function foundingDifference(ours: string, theirs: string): string | undef
   const there = new Map(b.nodes.map((node) => [node.nodeId, node]));
   for (const node of a.nodes) {
     const twin = there.get(node.nodeId);
-    if (twin === undefined) return `founding node ${node.nodeId} is named here and not there`;
+    if (twin === undefined) return `initial member ${node.nodeId} is listed here but not there`;
     const difference = founderDifference(node, twin);
     if (difference !== undefined) return difference;
   }
   const here = new Set(a.nodes.map((node) => node.nodeId));
   const extra = b.nodes.find((node) => !here.has(node.nodeId));
-  return `founding node ${extra?.nodeId ?? '?'} is named there and not here`;
+  return `initial member ${extra?.nodeId ?? '?'} is listed there but not here`;
 }
 
 function founderDifference(here: FounderConfig, there: FounderConfig): string | undefined {

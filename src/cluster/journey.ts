@@ -33,7 +33,7 @@ export function beginJourney(request: LeaderRequest, options: RequestOptions, pa
 export function giveUp({ request, partition, mayApply, refusal }: Journey): KvOutcome {
   const { id } = partition;
   if (mayApply && request.type === 'write') {
-    return { type: 'unknown', partition: id, detail: 'no answer within the deadline' };
+    return { type: 'unknown', partition: id, detail: 'no response within the deadline' };
   }
-  return refusal ?? { type: 'no_leader', partition: id, detail: `partition ${id} has no leader that answers in time` };
+  return refusal ?? { type: 'no_leader', partition: id, detail: `no leader of partition ${id} responded in time` };
 }

@@ -180,7 +180,7 @@ export class LeaderTransfers {
       case 'under_way':
         return undefined;
       case 'given_up': {
-        const detail = `${move.to} did not catch up in time to lead partition ${partition}; ${leader} leads on`;
+        const detail = `${move.to} did not catch up in time to lead partition ${partition}; ${leader} leads it`;
         return { type: 'not_moved', partition, detail };
       }
       case 'in_doubt':
@@ -206,12 +206,12 @@ export class LeaderTransfers {
       );
     } catch (failure) {
       hints.drop(id, hint);
-      if (!neverSent(failure)) return unknown(move, `the connection to ${hint.nodeId} was lost before it answered`);
+      if (!neverSent(failure)) return unknown(move, `the connection to ${hint.nodeId} was lost before it responded`);
       move.begun = false;
       return afterFailure(hint);
     }
     const answer = decodeTransferAnswer(payload, { partition: id, to: move.to });
-    if (answer === undefined) return unknown(move, `${hint.nodeId} answered what this node does not understand`);
+    if (answer === undefined) return unknown(move, `${hint.nodeId} sent an invalid response`);
     return this.#answered(move, hint, answer);
   }
 
@@ -246,8 +246,9 @@ type NotFound = Extract<TransferOutcome, { type: 'not_found' }>;
 /** What is true of the move when nothing more is tried. */
 function giveUp(move: Move): TransferOutcome {
   const { id } = move.partition;
-  if (move.begun) return unknown(move, `partition ${id} was not seen to be led by ${move.to} within the deadline`);
-  return { type: 'no_leader', partition: id, detail: `partition ${id} has no leader that answers in time` };
+  if (move.begun)
+    return unknown(move, `the transfer of partition ${id} to ${move.to} was not confirmed within the deadline`);
+  return { type: 'no_leader', partition: id, detail: `no leader of partition ${id} responded in time` };
 }
 
 function unknown(move: Move, detail: string): TransferOutcome {

@@ -22,15 +22,15 @@ export function problemsOf(draft: Draft): readonly string[] {
   const why = reason(draft);
   const lines = [...staying]
     .toSorted(([a], [b]) => compareText(a, b))
-    .map(([nodeId, ids]) => `${nodeId} cannot give up ${named(ids)}: ${why}`);
+    .map(([nodeId, ids]) => `cannot move ${named(ids)} off ${nodeId}: ${why}`);
   if (short.length > 0) lines.push(`fewer than ${draft.replicationFactor} replicas of ${named(short)}: ${why}`);
   return lines;
 }
 
 function reason({ takers }: Draft): string {
-  if (takers.length === 0) return 'no node may be given replicas now';
-  if (takers.length === 1) return 'the only node that may be given replicas now has one already';
-  return `each of the ${takers.length} nodes that may be given replicas now has one already`;
+  if (takers.length === 0) return 'no node is eligible for new replicas';
+  if (takers.length === 1) return 'the only eligible node already has a replica';
+  return `each of the ${takers.length} eligible nodes already has a replica`;
 }
 
 function named(ids: readonly PartitionId[]): string {

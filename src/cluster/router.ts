@@ -198,7 +198,7 @@ export class Router {
     }
     const outcome = decodeOutcome(answer, request.type);
     if (outcome === undefined) {
-      return this.#lost(journey, hint, `${hint.nodeId} answered what this node does not understand`);
+      return this.#lost(journey, hint, `${hint.nodeId} sent an invalid response`);
     }
     return this.#forwardAnswered(journey, hint, outcome);
   }
@@ -239,7 +239,7 @@ export class Router {
       this.#ports.hints.drop(journey.partition.id, hint);
       return afterFailure(hint);
     }
-    return this.#lost(journey, hint, `the connection to ${hint.nodeId} was lost before it answered`);
+    return this.#lost(journey, hint, `the connection to ${hint.nodeId} was lost before it responded`);
   }
 
   /** An attempt whose end nobody knows: final for a write, nothing to a read. */

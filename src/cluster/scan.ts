@@ -51,7 +51,7 @@ export class ScanFailure extends Error {
   readonly outcome: KvOutcome;
 
   constructor(outcome: KvOutcome) {
-    super(`a partition answered ${outcome.type}`);
+    super(`unexpected response from a partition: ${outcome.type}`);
     this.outcome = outcome;
   }
 }

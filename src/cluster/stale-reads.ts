@@ -79,13 +79,13 @@ function stalenessOf(found: StaleValue): number {
 }
 
 function nobody(partition: PartitionId): KvOutcome {
-  return { type: 'no_leader', partition, detail: `no replica of partition ${partition} is in reach` };
+  return { type: 'no_leader', partition, detail: `no replica of partition ${partition} is reachable` };
 }
 
 function tooStale({ origin, stalenessMs, estimated }: StaleValue, { stalenessMsMax }: StaleRequest): KvOutcome {
   const { partition, nodeId } = origin;
   const age = estimated
-    ? `${nodeId} has not heard of a leader since it started`
-    : `the freshest replica in reach, on ${nodeId}, is ${stalenessMs} ms old`;
-  return { type: 'too_stale', partition, detail: `${age}; at most ${stalenessMsMax} ms were asked for` };
+    ? `${nodeId} has not heard from a leader since it started`
+    : `the freshest reachable replica, on ${nodeId}, is ${stalenessMs} ms old`;
+  return { type: 'too_stale', partition, detail: `${age}; the requested maximum staleness is ${stalenessMsMax} ms` };
 }

@@ -36,7 +36,7 @@ export class ByteReader {
   /** One byte, 0 or 1. */
   flag(): boolean {
     const byte = this.u8();
-    if (byte > 1) throw new CommandFormatError(`${byte} where only 0 and 1 mean anything`);
+    if (byte > 1) throw new CommandFormatError(`invalid flag ${byte}: expected 0 or 1`);
     return byte === 1;
   }
 
@@ -53,7 +53,7 @@ export class ByteReader {
     try {
       return readU64(this.#bytes, at);
     } catch (error) {
-      throw new CommandFormatError('a number beyond 2^53 - 1', { cause: error });
+      throw new CommandFormatError('a number exceeds 2^53 - 1', { cause: error });
     }
   }
 
@@ -82,7 +82,7 @@ export class ByteReader {
 
   /** Fails when anything is left behind `what`. */
   end(what: string): void {
-    if (this.#at !== this.#end) throw new CommandFormatError(`bytes after ${what}`);
+    if (this.#at !== this.#end) throw new CommandFormatError(`trailing bytes after ${what}`);
   }
 
   #move(length: number): number {
@@ -93,6 +93,6 @@ export class ByteReader {
   }
 
   #truncated(wanted: number): CommandFormatError {
-    return new CommandFormatError(`truncated command: ${wanted} bytes wanted, ${this.#end} there`);
+    return new CommandFormatError(`truncated command: expected ${wanted} bytes, found ${this.#end}`);
   }
 }

@@ -86,7 +86,7 @@ export function changesOf(
   return outlines.map(({ type, key, operation }) => {
     if (type !== 'put') return { type, key, revision, incarnation };
     const put = operations[operation];
-    if (put?.type !== 'put') throw new CommandFormatError(`operation ${operation} puts nothing`);
+    if (put?.type !== 'put') throw new CommandFormatError(`operation ${operation} is not a put`);
     return { type, key, value: put.value, contentType: put.contentType, revision, incarnation };
   });
 }
@@ -147,7 +147,7 @@ function outlinesOf(command: Command, events: readonly StateEvent[]): readonly O
         put?.type === 'put' && put.contentType === record.contentType && Buffer.compare(put.value, record.value) === 0
       );
     });
-    if (operation === undefined) throw new CommandFormatError('a value that no operation has put');
+    if (operation === undefined) throw new CommandFormatError('a stored value matches no put in the command');
     return { type: 'put', key, operation };
   });
 }
@@ -178,7 +178,8 @@ function encode(outlines: readonly Outline[]): Uint8Array {
 function decode(kept: Buffer): readonly Outline[] {
   const reader = new ByteReader(kept);
   const found = reader.u8();
-  if (found !== version) throw new CommandFormatError(`changes of version ${found}: this node knows ${version}`);
+  if (found !== version)
+    throw new CommandFormatError(`unsupported change record version ${found}: this node supports ${version}`);
   const outlines: Outline[] = [];
   while (!reader.isAtEnd()) {
     const type = types[reader.u8()];

@@ -100,7 +100,7 @@ export function stampedTime(body: Uint8Array): number {
 export function decodeCommand(body: Buffer): DecodedCommand {
   const version = body.length > 0 ? body[0] : undefined;
   if (version !== commandVersion) {
-    throw new CommandFormatError(`command version ${version ?? 'missing'}: this node knows ${commandVersion}`);
+    throw new CommandFormatError(`command version ${version ?? 'missing'}: this node supports ${commandVersion}`);
   }
   const reader = new ByteReader(body, 1);
   const flags = reader.u8();
@@ -300,7 +300,9 @@ function dedupBytes({ name }: Dedup): number {
 
 function writeDedup(body: Buffer, at: number, { name, digest }: Dedup): number {
   if (name.length < 1 || digest.length !== dedupDigestBytes) {
-    throw new CommandFormatError(`a request's name has at least one byte, and its digest ${dedupDigestBytes}`);
+    throw new CommandFormatError(
+      `an idempotency key needs at least one byte, and its digest exactly ${dedupDigestBytes} bytes`,
+    );
   }
   const digestAt = writeName(body, at, name);
   writeBytes(body, digest, digestAt);
@@ -309,7 +311,7 @@ function writeDedup(body: Buffer, at: number, { name, digest }: Dedup): number {
 
 function writeName(body: Buffer, at: number, name: Uint8Array): number {
   if (name.length > requestNameBytesMax) {
-    throw new CommandFormatError(`a request's name has at most ${requestNameBytesMax} bytes`);
+    throw new CommandFormatError(`an idempotency key must not exceed ${requestNameBytesMax} bytes`);
   }
   body[at] = name.length;
   writeBytes(body, name, at + 1);

@@ -94,7 +94,7 @@ export function readOperation(reader: ByteReader): Operation {
 }
 
 export function unknownOperation(code: number): never {
-  throw new CommandFormatError(`operation ${code} is not known here`);
+  throw new CommandFormatError(`unknown operation ${code}`);
 }
 
 export function writeVersion(body: Buffer, at: number, { incarnation, revision }: Version): number {
@@ -127,7 +127,7 @@ function wantedBytes(wanted: Wanted): number {
 function writeWanted(body: Buffer, at: number, wanted: NonNullable<Wanted>): number {
   const versions = wanted === 'any' ? [] : wanted;
   if (wanted !== 'any' && (versions.length === 0 || versions.length > versionsMax)) {
-    throw new CommandFormatError(`a condition names 1 to ${versionsMax} versions`);
+    throw new CommandFormatError(`a condition must list 1 to ${versionsMax} versions`);
   }
   body[at] = versions.length;
   return versions.reduce((end, version) => writeVersion(body, end, version), at + 1);

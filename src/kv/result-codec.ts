@@ -159,7 +159,7 @@ function readOperationResult(reader: ByteReader, code: number): OperationResult 
     case Code.condition_failed:
       return { type: 'condition_failed', current: reader.flag() ? readVersion(reader) : undefined };
     default:
-      throw new CommandFormatError(`result ${code} is not known here`);
+      throw new CommandFormatError(`unknown result type ${code}`);
   }
 }
 

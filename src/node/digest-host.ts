@@ -75,7 +75,7 @@ export class DigestHost {
     const { partition } = replica;
     const attemptMs = config.raft.electionTicksMin * config.raft.tickMs;
     const gone = await stepDown({ clock, replica, heirs, attemptMs });
-    if (!gone) logger.warn({ partition, heirs }, 'nobody took over from a leader whose state is in doubt');
+    if (!gone) logger.warn({ partition, heirs }, 'could not transfer leadership away from a diverged replica');
     // Another one may live here by now.
     if (!this.#stopped && this.#options.replica(partition) === replica) onDiffers(partition, reason);
   }

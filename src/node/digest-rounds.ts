@@ -115,7 +115,7 @@ export class DigestRounds {
     if (this.#stopped) return;
     switch (outcome.type) {
       case 'void':
-        logger.debug({ partition, reason: outcome.reason }, 'replicas were not compared');
+        logger.debug({ partition, reason: outcome.reason }, 'consistency check abandoned');
         this.#postpone(partition, limits.retryMs);
         return;
       case 'compared':
@@ -142,21 +142,24 @@ export class DigestRounds {
     const round = { partition, index: group.lastIndex, records, bytes, ms: tookMs, replicas: digests.length };
     const fields = leftOut.size === 0 ? round : { ...round, leftOut: Object.fromEntries(leftOut) };
     if (verdict.type !== 'differ' && digest.miscounted !== undefined) {
-      logger.error({ ...fields, miscounted: digest.miscounted }, 'a state is not as much as it counts');
+      logger.error(
+        { ...fields, miscounted: digest.miscounted },
+        "a replica's stored records do not match its counters",
+      );
     }
     switch (verdict.type) {
       case 'agree':
-        logger.info(fields, 'replicas were compared: all that took part hold the same');
+        logger.info(fields, 'consistency check passed: all compared replicas match');
         return;
       case 'differ':
         logger.error(
           { ...fields, odd: verdict.odd, holders: verdict.holders },
-          'replicas were compared: some differ from a majority',
+          'consistency check failed: some replicas differ from the majority',
         );
         return;
       case 'split': {
         const sums = Object.fromEntries(digests.map(({ replicaId, sum }) => [replicaId, hex(sum)]));
-        logger.error({ ...fields, sums }, 'replicas were compared: they differ, and no majority holds the same');
+        logger.error({ ...fields, sums }, 'consistency check failed: replicas differ and no majority agrees');
         return;
       }
       default:
@@ -186,8 +189,8 @@ export class DigestRounds {
     );
     if (answer?.type === 'believed') return;
     const { partition, to: replicaId } = differs;
-    const reason = answer?.reason ?? 'no answer';
-    logger.warn({ partition, replicaId, reason }, 'a replica that differs has not put itself in doubt');
+    const reason = answer?.reason ?? 'no response';
+    logger.warn({ partition, replicaId, reason }, 'a diverged replica did not confirm its quarantine');
     // It is found again.
     this.#postpone(partition, limits.retryMs);
   }

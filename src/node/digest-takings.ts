@@ -82,7 +82,7 @@ export class DigestTakings {
 
   /** Answers whatever a peer sends. */
   handle(from: NodeId, kind: string, payload: unknown): unknown {
-    return this.#stopped ? refusedDigest('the node stops') : this.#answer(from, kind, payload);
+    return this.#stopped ? refusedDigest('the node is shutting down') : this.#answer(from, kind, payload);
   }
 
   /** The replica here is no more. */
@@ -110,7 +110,7 @@ export class DigestTakings {
       case 'digest.differs':
         return this.#checked(from, decodeDigestDiffers(payload), (differs) => this.#differs(differs));
       default:
-        return refusedDigest(`this node knows no request of kind ${JSON.stringify(kind)}`);
+        return refusedDigest(`unknown request kind ${JSON.stringify(kind)}`);
     }
   }
 
@@ -120,13 +120,13 @@ export class DigestTakings {
     asked: Asked | undefined,
     answer: (asked: Asked) => Answer,
   ): Answer | DigestRefused {
-    if (asked === undefined) return refusedDigest('what was sent makes no sense');
+    if (asked === undefined) return refusedDigest('malformed request');
     const { partition, from, to, term } = asked;
     const replica = this.#options.replica(partition);
-    if (replica?.replicaId !== to || replica.removed) return refusedDigest(`replica ${to} is not here`);
-    if (replica.hostOf(from) !== node) return refusedDigest(`replica ${from} does not live on ${node}`);
+    if (replica?.replicaId !== to || replica.removed) return refusedDigest(`replica ${to} is not on this node`);
+    if (replica.hostOf(from) !== node) return refusedDigest(`replica ${from} is not hosted on ${node}`);
     const { term: current } = replica.status();
-    if (term < current) return refusedDigest(`term ${term} is over: this is term ${current}`);
+    if (term < current) return refusedDigest(`term ${term} is stale: the current term is ${current}`);
     return answer(asked);
   }
 
@@ -144,7 +144,7 @@ export class DigestTakings {
 
   #result(id: DigestId): DigestResultAnswer {
     const taking = this.#takingOf(id);
-    if (taking === undefined) return refusedDigest(`nothing is known here of a digest of index ${id.index}`);
+    if (taking === undefined) return refusedDigest(`no digest job for index ${id.index} on this node`);
     this.#asked(taking);
     const { standing } = taking;
     switch (standing.type) {
@@ -170,12 +170,12 @@ export class DigestTakings {
     const standing = this.#takingOf(differs)?.standing;
     if (standing?.type !== 'taken') return refusedDigest(`this replica has no digest of index ${index}`);
     const { digest } = standing;
-    if (digest.version !== version) return refusedDigest(`this node sums up by version ${digest.version}`);
-    if (Buffer.compare(digest.sum, sum) === 0) return refusedDigest('this replica holds the very same');
+    if (digest.version !== version) return refusedDigest(`this node uses digest version ${digest.version}`);
+    if (Buffer.compare(digest.sum, sum) === 0) return refusedDigest('this replica has the same digest');
     const { voters = [], votersOutgoing = [] } = this.#options.replica(partition)?.committedConfiguration() ?? {};
     const agreeing = voters.filter((voter) => voter !== to && holders.includes(voter));
     if (votersOutgoing.length > 0 || !isMajority(agreeing.length, voters.length)) {
-      return refusedDigest(`replicas ${holders.join(', ')} are no majority, as far as is known here`);
+      return refusedDigest(`replicas ${holders.join(', ')} are not a majority of the membership known to this node`);
     }
     this.#options.onDiffers(partition, reasonOf(index, agreeing, digest.miscounted));
     return { type: 'believed' };
@@ -204,5 +204,5 @@ export class DigestTakings {
 /** For people. */
 export function reasonOf(index: LogIndex, holders: readonly ReplicaId[], miscounted: string | undefined): string {
   const counted = miscounted === undefined ? '' : `; ${miscounted}`;
-  return `its state of index ${index} is not that which replicas ${holders.join(', ')} hold, all the same${counted}`;
+  return `its state at index ${index} differs from that of replicas ${holders.join(', ')}, which agree${counted}`;
 }

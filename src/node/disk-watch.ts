@@ -82,7 +82,7 @@ export class DiskWatch {
     const low = this.#low.get(nodeId);
     if (low !== undefined || this.#freeBytes === undefined) return low;
     if (this.#freeBytes - bytes >= limits.diskFreeBytesMin) return undefined;
-    return `${nodeId} has ${inMiB(this.#freeBytes)} left on its disk, too little to take in ${inMiB(bytes)}`;
+    return `${nodeId} has ${inMiB(this.#freeBytes)} left on its disk, too little to receive ${inMiB(bytes)}`;
   }
 
   #look(then: () => void = () => undefined): void {
@@ -99,7 +99,7 @@ export class DiskWatch {
   #measured(freeBytes: number | undefined): void {
     const { nodeId, dataDir, limits, logger, onFull } = this.#options;
     if (freeBytes === undefined) {
-      if (!this.#isUnknown) logger.warn({ dataDir }, 'the system does not say how much room the disk has');
+      if (!this.#isUnknown) logger.warn({ dataDir }, 'cannot determine the free disk space');
       this.#isUnknown = true;
       if (this.#low.has(nodeId)) this.#tell(this.#freeBytes ?? 0);
       return;
@@ -131,10 +131,10 @@ export class DiskWatch {
 
   #setLow(nodeId: NodeId, freeBytes: number): void {
     const what =
-      `${nodeId} has ${inMiB(freeBytes)} left on its disk, so nothing is written that would need more room there. ` +
-      'Reads and deletes still work; writes do again by themselves once keys are deleted or its disk has room.';
+      `${nodeId} has ${inMiB(freeBytes)} left on its disk, so writes that need space there are rejected. Reads and ` +
+      'deletes still work. Delete keys or free disk space; writes then resume automatically.';
     if (!this.#low.has(nodeId)) {
-      this.#options.logger.warn({ disk: nodeId, freeBytes }, 'a disk has little room left: what needs more is refused');
+      this.#options.logger.warn({ disk: nodeId, freeBytes }, 'low disk space: rejecting writes that need more space');
     }
     this.#low.set(nodeId, what);
   }
@@ -142,7 +142,7 @@ export class DiskWatch {
   #setWell(nodeId: NodeId): void {
     this.#toldAt.delete(nodeId);
     if (this.#low.delete(nodeId))
-      this.#options.logger.info({ disk: nodeId }, 'nothing is refused for that disk any more');
+      this.#options.logger.info({ disk: nodeId }, 'no longer rejecting writes for low space on this disk');
   }
 
   #forgetOld(): void {

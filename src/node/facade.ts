@@ -127,14 +127,14 @@ export class Facade implements NodeFacade {
 
   transferLeadership(partition: PartitionId, to: NodeId, deadlineAt: number): Promise<TransferOutcome> {
     if (this.#shuttingDown) {
-      return Promise.resolve({ type: 'no_leader', partition, detail: 'this node is shutting down; ask another one' });
+      return Promise.resolve({ type: 'no_leader', partition, detail: 'this node is shutting down; try another node' });
     }
     return this.#options.transfers.transfer({ partition, to, deadlineAt });
   }
 
   changeCluster(change: ClusterChange, options: ChangeOptions): Promise<ClusterChangeOutcome> {
     if (this.#shuttingDown)
-      return Promise.resolve({ type: 'no_leader', detail: 'this node is shutting down; ask another one' });
+      return Promise.resolve({ type: 'no_leader', detail: 'this node is shutting down; try another node' });
     return this.#options.metadata.control.change(change, options);
   }
 

@@ -100,7 +100,7 @@ export class GroupHost implements RoutedReplicas, LocalLeaderships, LocalChanges
   /** Partitions founded or found here that have not heard of a leader since the start. Data is served without the metadata group. */
   readonly #unled: Set<PartitionId>;
   #announce: (partition: PartitionId) => void = () => undefined;
-  #leave: ReplicasInDoubtOptions['leave'] = () => Promise.resolve({ type: 'not_yet', detail: 'the node starts' });
+  #leave: ReplicasInDoubtOptions['leave'] = () => Promise.resolve({ type: 'not_yet', detail: 'the node is starting' });
   #becomeReady: () => void = () => undefined;
   #cancelTick: () => void = () => undefined;
   #started = false;
@@ -428,7 +428,7 @@ export class GroupHost implements RoutedReplicas, LocalLeaderships, LocalChanges
 
   readiness(): Readiness {
     if (!this.#started)
-      return { ready: false, reasons: ['the cluster is not formed: other founding nodes are awaited'] };
+      return { ready: false, reasons: ['the cluster is not formed: waiting for the other initial members'] };
     const leaderless: PartitionId[] = [];
     const unverified: PartitionId[] = [];
     for (const { partition, removed, isUnverified } of this.#hosted.all()) {
@@ -498,7 +498,7 @@ export class GroupHost implements RoutedReplicas, LocalLeaderships, LocalChanges
     if (!this.#started || !isFromLeader(message) || !this.#removed.isRoom(id) || this.#inDoubt.has(id)) return false;
     const partition = this.#options.map.founding.partition(id);
     if (partition === undefined || partition.replicas.some(({ replicaId }) => replicaId === message.to)) return false;
-    this.#options.logger.info({ partition: id, replicaId: message.to }, 'a replica comes into being');
+    this.#options.logger.info({ partition: id, replicaId: message.to }, 'creating a replica');
     this.#options.storage.foundGroup(id, message.to);
     this.#hosted.add(this.#createReplica(partition, message.to));
     return true;
@@ -532,7 +532,7 @@ export class GroupHost implements RoutedReplicas, LocalLeaderships, LocalChanges
 
   /** What the replica here has stored is not what a majority of its group has; it leads no more, if that could be had. */
   #replicaDiffers(partition: PartitionId, reason: string): void {
-    this.#options.logger.error({ partition, reason }, 'the replica here differs from a majority of its group');
+    this.#options.logger.error({ partition, reason }, 'the local replica differs from a majority of its group');
     // Its records are sound one by one: which of them are wrong only the others know.
     const error = new StorageDamage(`partition ${partition}: ${reason}`, partition);
     if (!this.#putsInDoubt(partition, error.message)) this.#options.onFailure(error);
@@ -586,7 +586,7 @@ export class GroupHost implements RoutedReplicas, LocalLeaderships, LocalChanges
       return false;
     }
     this.#hosted.remove(replica);
-    replica.stop('The replica came to be in doubt before the write was known to be committed.');
+    replica.stop('The replica was quarantined before the write was known to be committed.');
     this.#digests.end(partition);
     void this.#snapshots.end(partition);
     this.#options.onReplicaInDoubt?.(partition, message);

@@ -32,7 +32,10 @@ export function verifyIncarnation(
     if (seen.nonce === givenUpNonce) {
       return `node ${hello.nodeId} was declared lost in a forced recovery: restart it so that it rejoins without its old data`;
     }
-    return `node ${hello.nodeId} has incarnation ${hello.incarnation}, but ${seen.incarnation} was seen: its data directory is an old copy`;
+    return (
+      `node ${hello.nodeId} has incarnation ${hello.incarnation}, but ${seen.incarnation} was seen: its data ` +
+      'directory is a stale copy'
+    );
   }
   if (seen?.incarnation === hello.incarnation) {
     if (seen.nonce === hello.nonce) {

@@ -47,11 +47,11 @@ export async function awaitAdmission(options: JoinPhaseOptions): Promise<void> {
   let underWay: { readonly asked: string; readonly answer: Promise<AdmissionAnswer> } | undefined;
   const answer = (kind: string, payload: unknown): Promise<unknown> => {
     if (kind === 'join.state') return Promise.resolve(ownState(options));
-    if (kind !== 'join.admit') return Promise.reject(new Error('this node waits to be let into the cluster'));
+    if (kind !== 'join.admit') return Promise.reject(new Error('this node is waiting to be added to the cluster'));
     // A repeat is answered as the first was, anything else as what it is not.
     const asked = admissionName(payload);
     if (underWay !== undefined && underWay.asked !== asked)
-      return Promise.resolve(refused('another admission came first'));
+      return Promise.resolve(refused('another admission is already in progress'));
     underWay ??= {
       asked,
       answer: admit(options, payload).then(
@@ -107,13 +107,13 @@ async function admit({ identity, storage, logger }: JoinPhaseOptions, payload: u
   const admission = decodeAdmission(payload);
   if (admission === undefined) return refused('the admission is malformed');
   const { nonce, clusterId, founding, stay, map } = admission;
-  if (nonce !== identity.identity().nonce) return refused('meant for an earlier start of this node');
+  if (nonce !== identity.identity().nonce) return refused('the request was sent before this node restarted');
   const list = parseFounding(founding);
-  if (list.type === 'unreadable') return refused(`the founders' list can't be used: ${list.reason}`);
+  if (list.type === 'unreadable') return refused(`invalid bootstrap member list: ${list.reason}`);
   await bury(storage, admission);
   identity.saveMap(encodeMapChange(map));
   identity.admit({ phase: 'formed', clusterId, founding }, incarnationOf(stay) + 1);
-  logger.info({ clusterId, stay }, 'let into the cluster');
+  logger.info({ clusterId, stay }, 'added to the cluster');
   return { type: 'admitted' };
 }
 

@@ -27,6 +27,6 @@ export class LedGroups implements LocalGroups {
     if (replica === undefined || replica.status().role !== 'leader') return undefined;
     const { index } = replica.configuration();
     if (index === ifIndex) return replica.changeConfiguration(change);
-    return { type: 'refused', reason: `the members have changed since: by entry ${index}, not ${ifIndex}` };
+    return { type: 'refused', reason: `the membership has changed: it was set by entry ${index}, not ${ifIndex}` };
   }
 }

@@ -70,7 +70,10 @@ export class MergeSpacing {
     const { middle, width } = widestGap([...this.#heard.values()].map(({ position }) => position));
     if (width / 2 < inStep) return;
     const peers = together.map(([peer]) => peer);
-    logger.info({ peers, position: middle }, 'the next merge is brought forward, as others merge at the same time');
+    logger.info(
+      { peers, position: middle },
+      'scheduling the next compaction early to avoid compacting together with peers',
+    );
     cycle.mergeEarlyAt(middle);
     this.#movesFrom = this.#cycle + restCycles;
   }

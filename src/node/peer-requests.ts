@@ -73,7 +73,7 @@ export class PeerRequests {
     if (isOfSnapshots(kind)) return host.handleSnapshot(from, kind, payload);
     // Safety: what comes on the bulk lane is only lent, and nobody else knows how to deal with that.
     if (lane === 'bulk')
-      return Promise.reject(new Error(`only snapshots come on the bulk lane, not ${JSON.stringify(kind)}`));
+      return Promise.reject(new Error(`the bulk lane accepts only snapshots, not ${JSON.stringify(kind)}`));
     switch (kind) {
       case 'forward':
         return router.handleForward(payload);
@@ -105,7 +105,7 @@ export class PeerRequests {
       default:
         return (
           metadata.handle(kind, payload, from) ??
-          Promise.reject(new Error(`this node knows no request of kind ${JSON.stringify(kind)}`))
+          Promise.reject(new Error(`unknown request kind ${JSON.stringify(kind)}`))
         );
     }
   }
@@ -113,7 +113,7 @@ export class PeerRequests {
 
 /** The answer of a node that begins nothing any more; undefined for what it still does, since it only tells or notes something. */
 function refusalOf(kind: string, payload: unknown): unknown {
-  if (isOfSnapshots(kind)) return refused('the node stops');
+  if (isOfSnapshots(kind)) return refused('the node is shutting down');
   switch (kind) {
     case 'forward':
       return encodeOutcome({ type: 'shutting_down' });
@@ -122,7 +122,7 @@ function refusalOf(kind: string, payload: unknown): unknown {
     case changesRequest:
       return encodeChanges({ type: 'not_here' });
     case 'digest.begin':
-      return refusedDigest('the node stops');
+      return refusedDigest('the node is shutting down');
     default:
       return undefined;
   }

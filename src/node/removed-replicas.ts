@@ -71,11 +71,12 @@ export class RemovedReplicas {
     this.#destroy(removed).then(
       () => {
         this.#leaving.delete(partition);
-        logger.info({ partition, replicaId }, 'what a removed replica had stored is gone');
+        logger.info({ partition, replicaId }, 'deleted the data of a removed replica');
         gone();
       },
       // A storage that failed has said so itself; one that was closed goes on at its next opening.
-      (error: unknown) => logger.info({ partition, replicaId, error }, 'a removed replica is not destroyed yet'),
+      (error: unknown) =>
+        logger.info({ partition, replicaId, error }, 'could not delete the data of a removed replica yet'),
     );
   }
 
@@ -102,7 +103,7 @@ export class RemovedReplicas {
     const { storage, endSnapshots } = this.#options;
     const ending = endSnapshots(partition);
     if (ending !== undefined) await ending;
-    if (this.#stopped) throw new Error('the node stops');
+    if (this.#stopped) throw new Error('the node is shutting down');
     await storage.destroyGroup(partition, { replicaId, configuration });
   }
 }

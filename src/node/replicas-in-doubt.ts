@@ -79,7 +79,7 @@ export class ReplicasInDoubt {
     this.#options.doubts.put(doubt);
     this.#options.logger.error(
       { partition, replicaId, reason },
-      'a replica here is in doubt: it takes part in nothing any more, and its group is asked to go on without it and to replace it',
+      'quarantined a local replica; asking its group to remove and replace it',
     );
     this.#ask(doubt);
   }
@@ -103,10 +103,10 @@ export class ReplicasInDoubt {
   }
 
   #words({ partition, reason, isGone }: ReplicaDoubt): string {
-    const why = `partition ${partition}: the replica here could not be believed (${reason})`;
+    const why = `partition ${partition}: the local replica was quarantined (${reason})`;
     return isGone
-      ? `${why}, and another one is not whole yet`
-      : `${why}: ${this.#waiting.get(partition) ?? 'it leaves'}`;
+      ? `${why}, and its replacement is not ready yet`
+      : `${why}: ${this.#waiting.get(partition) ?? 'requesting its removal from the group'}`;
   }
 
   #silent(): readonly ReplicaDoubt[] {
@@ -125,7 +125,10 @@ export class ReplicasInDoubt {
     if (this.#isStopped()) return;
     if (answer.type === 'left_out') return this.#leftOut(doubt, answer.configuration);
     if (this.#waiting.get(partition) !== answer.detail)
-      logger.warn({ partition, replicaId, detail: answer.detail }, 'a replica in doubt is not left out yet');
+      logger.warn(
+        { partition, replicaId, detail: answer.detail },
+        'a quarantined replica has not been removed from its group yet',
+      );
     this.#waiting.set(partition, answer.detail);
     clock.after(limits.idleStepMs, () => this.#ask(doubt));
   }
@@ -133,7 +136,7 @@ export class ReplicasInDoubt {
   #leftOut(doubt: ReplicaDoubt, configuration: Uint8Array): void {
     const { destroy, doubts } = this.#options;
     const { partition, replicaId } = doubt;
-    this.#waiting.set(partition, 'its group goes on without it, and what it had stored goes');
+    this.#waiting.set(partition, 'it was removed from its group, and its data is being deleted');
     destroy({ partition, replicaId, configuration }, () => {
       if (this.#stopped) return;
       this.#save(() => doubts.put({ ...doubt, isGone: true }));

@@ -93,7 +93,7 @@ export class SnapshotHost {
       else this.#refused.delete(target);
       // It asks again all the time, and what stands in its way may last: a disk with too little room, say.
       if (reason === undefined || reason !== refusedBefore)
-        logger.info({ partition, to: to.nodeId, outcome: outcome.type, reason }, 'the snapshot has ended');
+        logger.info({ partition, to: to.nodeId, outcome: outcome.type, reason }, 'snapshot transfer ended');
       if (outcome.type === 'unreadable') onFailure(outcome.error);
       else replica(partition)?.snapshotEnded(to.replicaId);
     });
@@ -148,7 +148,7 @@ export class SnapshotHost {
     const replica = this.#options.replica(partition);
     if (replica === undefined) return { type: 'refused', reason: `partition ${partition} has no replica here` };
     if (!replica.speaksFor(from, node)) {
-      return { type: 'refused', reason: `replica ${from} of partition ${partition} does not live on ${node}` };
+      return { type: 'refused', reason: `replica ${from} of partition ${partition} is not hosted on ${node}` };
     }
     return replica.wantsSnapshot({ to, term, index });
   }

@@ -87,7 +87,7 @@ export class StalledWrites {
 
   /** Nothing is taken on any more. */
   stop(): void {
-    while (this.size > 0) this.#left(this.#line.shift())?.refuse('the node stopped before the write was begun');
+    while (this.size > 0) this.#left(this.#line.shift())?.refuse('the node stopped before the write started');
   }
 
   #left(waiting: Waiting | undefined): StalledWrite | undefined {

@@ -107,8 +107,8 @@ export class WriteAdmission {
   reason(): string {
     const ms = this.#msPerWrite();
     // Who waited out a stall in vain may hear so when it has just ended, and before the disk was ever measured.
-    const pace = ms === 0 ? 'stood still for a while' : `takes ${ms.toPrecision(2)} ms for each`;
-    return `${this.#underWay} writes wait for the disk of this node, which ${pace}`;
+    const pace = ms === 0 ? 'stalled' : `takes ${ms.toPrecision(2)} ms per write`;
+    return `${this.#underWay} writes are waiting for this node's disk, which ${pace}`;
   }
 
   end(): void {

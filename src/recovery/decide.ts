@@ -37,7 +37,7 @@ export type Decided =
 export function decide(unsorted: readonly Survey[], names: readonly NodeId[]): Decided {
   const surveys = unsorted.toSorted((a, b) => compareText(a.nodeId, b.nodeId));
   const [first] = surveys;
-  if (first === undefined) return { type: 'refused', problems: ['there is no survey to decide by'] };
+  if (first === undefined) return { type: 'refused', problems: ['no plan of a surviving node was supplied'] };
   const strangers = surveys.filter(({ clusterId, founding }) => {
     return clusterId !== first.clusterId || founding !== first.founding;
   });
@@ -79,7 +79,7 @@ function nodeProblems(map: LiveMap, surveys: readonly Survey[], names: readonly 
   const isMember = (nodeId: NodeId): boolean => members.some((member) => member.nodeId === nodeId);
   if (names.length === 0) problems.push('no node is named as lost');
   for (const nodeId of new Set(surveyed)) {
-    if (surveyed.filter((other) => other === nodeId).length > 1) problems.push(`there are two surveys of ${nodeId}`);
+    if (surveyed.filter((other) => other === nodeId).length > 1) problems.push(`there are two plans for ${nodeId}`);
     if (!isMember(nodeId)) problems.push(`${nodeId} is no longer a member of the cluster, so its data cannot be used`);
     if (names.includes(nodeId)) problems.push(`${nodeId} is named as lost, but its data was supplied`);
   }
@@ -89,7 +89,8 @@ function nodeProblems(map: LiveMap, surveys: readonly Survey[], names: readonly 
   for (const { nodeId, standing } of members) {
     if (standing === 'joining' || surveyed.includes(nodeId) || names.includes(nodeId)) continue;
     problems.push(
-      `${nodeId} is a member, and neither named as lost nor surveyed: name it with --lost, or survey it with --plan <file> and give that to --plans`,
+      `${nodeId} is a member, but is not named as lost and has no plan: add it to --lost, or run --plan <file> on ` +
+        'it and pass that file to --plans',
     );
   }
   return problems;

@@ -118,7 +118,7 @@ export async function surveyOf(parts: SurveyParts): Promise<Survey | { readonly 
 /** Throws for a list that this version does not read. */
 export function mapOfFounding(founding: string): PartitionMap {
   const parsed = parseFounding(founding);
-  if (parsed.type === 'unreadable') throw new Error(`the founders' list can't be used: ${parsed.reason}`);
+  if (parsed.type === 'unreadable') throw new Error(`invalid bootstrap member list: ${parsed.reason}`);
   return buildPartitionMap(parsed.bootstrap);
 }
 

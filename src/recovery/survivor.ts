@@ -49,7 +49,7 @@ export type Opened =
  */
 export async function openSurvivor(directory: string): Promise<Opened> {
   const owner = fs.existsSync(directory) ? ownerOf(directory) : undefined;
-  if (owner === undefined) return { type: 'refused', problem: `${directory} holds no node's data` };
+  if (owner === undefined) return { type: 'refused', problem: `${directory} contains no Flotilla data` };
   let identity: OpenIdentity;
   try {
     identity = await openIdentity({ directory, nodeId: owner.nodeId, clusterName: owner.clusterName });

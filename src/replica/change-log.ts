@@ -56,7 +56,7 @@ export class ChangeLog {
     const { partition, firstIndex, now, entries } = this.#options;
     const { incarnation, index: applied } = now();
     if (after.incarnation !== incarnation) {
-      const detail = `partition ${partition} was begun anew since: it is of incarnation ${incarnation} now`;
+      const detail = `partition ${partition} was force-recovered and is now at incarnation ${incarnation}`;
       return { type: 'too_old', detail };
     }
     const next = (after.index + 1) as LogIndex;

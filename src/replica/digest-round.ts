@@ -91,7 +91,7 @@ export class DigestRound {
   /** Called once. */
   async run(): Promise<RoundOutcome> {
     const group = this.#ports.group();
-    if (group === undefined || !group.settled) return nothing('its members are being changed');
+    if (group === undefined || !group.settled) return nothing('a membership change is in progress');
     const own = this.#ports.takeOwn(group.lastIndex);
     if (own === 'busy' || own === 'passed') return nothing(`this node: ${own}`);
     const members = this.#membersOf(group);
@@ -104,27 +104,27 @@ export class DigestRound {
   async #led(group: LedGroup, own: OwnTaking, members: readonly Member[]): Promise<RoundOutcome> {
     const { limits } = this.#ports;
     const answers = await Promise.all(members.map((member) => this.#begin(member)));
-    if (answers.includes('later')) return nothing('a member is busy, or was beyond the index');
+    if (answers.includes('later')) return nothing('a member is busy or has already applied past the index');
     for (;;) {
       const standing = this.#standing(group, own, members);
       if (standing !== 'waiting') return standing;
       if (this.#now() - this.#startedAt > limits.timeoutMs)
-        return nothing(`not all were done in ${limits.timeoutMs} ms`);
+        return nothing(`not all members finished within ${limits.timeoutMs} ms`);
       await this.#pause(limits.askEveryMs);
       await Promise.all(members.filter(isReading).map((member) => this.#ask(member)));
     }
   }
 
   #standing(group: LedGroup, own: OwnTaking, members: readonly Member[]): RoundOutcome | 'waiting' {
-    if (this.#cancelled) return nothing('it was broken off');
-    if (!isSame(group, this.#ports.group())) return nothing('its leader or its members have changed');
+    if (this.#cancelled) return nothing('cancelled');
+    if (!isSame(group, this.#ports.group())) return nothing('the leader or the membership changed');
     const newest = Math.max(...members.map(({ standing }) => (standing.type === 'taken' ? standing.term : 0)));
-    if (newest > group.term) return nothing(`a member is in term ${newest} already`);
+    if (newest > group.term) return nothing(`a member is already in term ${newest}`);
     if (own.standing.type === 'failed') return nothing(`this node: ${own.standing.reason}`);
     const { voters } = group.configuration;
     const present = members.filter(({ standing }) => standing.type === 'reading' || standing.type === 'taken');
     const presentVoters = [group.self, ...present.map(({ id }) => id.to)].filter((id) => voters.includes(id));
-    if (!isMajority(presentVoters.length, voters.length)) return nothing('too few members take part');
+    if (!isMajority(presentVoters.length, voters.length)) return nothing('too few members are participating');
     if (own.standing.type === 'reading' || members.some(isReading)) return 'waiting';
     return this.#compare(group, own.standing.digest, members);
   }
@@ -134,7 +134,7 @@ export class DigestRound {
     const leftOut = new Map<ReplicaId, string>();
     for (const { id, standing } of members) {
       if (standing.type !== 'taken') leftOut.set(id.to, 'reason' in standing ? standing.reason : standing.type);
-      else if (standing.version !== digest.version) leftOut.set(id.to, `it sums up by version ${standing.version}`);
+      else if (standing.version !== digest.version) leftOut.set(id.to, `it uses digest version ${standing.version}`);
       else digests.push({ replicaId: id.to, sum: standing.sum });
     }
     const verdict = verdictOf(group.configuration.voters, digests);
@@ -144,7 +144,7 @@ export class DigestRound {
 
   async #begin(member: Member): Promise<'begun' | 'later' | 'left_out'> {
     const answer = await this.#request(member, 'digest.begin', member.id, decodeDigestBeginAnswer);
-    if (answer === undefined) return this.#leaveOut(member, 'it could not be asked');
+    if (answer === undefined) return this.#leaveOut(member, 'the digest request failed');
     member.heardAt = this.#now();
     switch (answer.type) {
       case 'begun':
@@ -166,7 +166,7 @@ export class DigestRound {
       member.heardAt = this.#now();
       member.standing = answer;
     } else if (this.#now() - member.heardAt > silenceMs) {
-      this.#leaveOut(member, 'it does not answer any more');
+      this.#leaveOut(member, 'it stopped responding');
     }
   }
 

@@ -56,7 +56,7 @@ export class DigestTaking {
         digest === undefined
           ? {
               type: 'failed',
-              reason: this.#isCancelled() ? 'it was broken off' : `it did not stop at index ${this.index} in time`,
+              reason: this.#isCancelled() ? 'cancelled' : `the state at index ${this.index} was not captured in time`,
             }
           : { type: 'taken', digest };
     } catch (error) {

@@ -55,7 +55,7 @@ export class LinearizableReads {
     if (this.size >= pendingRequestsMax) {
       return read.answer({
         type: 'overloaded',
-        detail: `${pendingRequestsMax} reads already wait for this partition`,
+        detail: `${pendingRequestsMax} reads are already waiting for this partition`,
       });
     }
     if (!this.#isAskedTogether(read)) this.#addToGroup(read);

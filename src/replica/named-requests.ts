@@ -39,7 +39,7 @@ export class NamedRequests {
     if (this.#isFull(names)) {
       const { idempotencyEntriesMax } = this.#options.limits;
       return {
-        refused: `${idempotencyEntriesMax} results are kept for repeats; send it without Idempotency-Key, or later`,
+        refused: `idempotency record limit (${idempotencyEntriesMax}) reached; retry later or without Idempotency-Key`,
       };
     }
     const isRepeat = names.map((name) => this.#enter(text(name))).some((before) => before > 0);

@@ -56,7 +56,7 @@ export class ReadAnswers {
     }
     const { rangeReadsMax } = this.#options.limits;
     if (this.#rangeReads >= rangeReadsMax) {
-      const detail = `${rangeReadsMax} ranges of this partition are being read already`;
+      const detail = `${rangeReadsMax} range reads are already in flight on this partition`;
       return read.answer({ type: 'overloaded', detail });
     }
     this.#rangeReads += 1;

@@ -344,9 +344,10 @@ export class Replica implements Driven {
   /** Whether a snapshot up to `index` would be of use: it is offered before anything of it is sent. */
   wantsSnapshot({ to, term, index }: Pick<SnapshotId, 'to' | 'term' | 'index'>): SnapshotWanted {
     const { self } = this.#options;
-    if (to !== self.replicaId || this.#raft.removed) return { type: 'refused', reason: `replica ${to} is not here` };
+    if (to !== self.replicaId || this.#raft.removed)
+      return { type: 'refused', reason: `replica ${to} is not on this node` };
     const { term: current } = this.#leadership;
-    if (term < current) return { type: 'refused', reason: `term ${term} is over: this is term ${current}` };
+    if (term < current) return { type: 'refused', reason: `term ${term} is stale: the current term is ${current}` };
     return { type: index > this.#machineState.appliedIndex ? 'yes' : 'not_needed' };
   }
 
@@ -483,10 +484,10 @@ export class Replica implements Driven {
     const full = this.#fullDisk(body);
     if (full !== undefined) return { type: 'disk_full', detail: full };
     if (this.#proposals.length + this.#pending.size >= pendingRequestsMax) {
-      return { type: 'overloaded', detail: `${pendingRequestsMax} writes already wait for this partition` };
+      return { type: 'overloaded', detail: `${pendingRequestsMax} writes are already waiting for this partition` };
     }
     if (this.#storage.pendingBytes() <= pendingBytesMax) return undefined;
-    return { type: 'overloaded', detail: `more than ${pendingBytesMax} bytes wait for the disk` };
+    return { type: 'overloaded', detail: `more than ${pendingBytesMax} bytes are waiting for the disk` };
   }
 
   /** The response to a write that is not proposed: `refusal`, unless an earlier attempt is known here. */
@@ -780,7 +781,7 @@ export class Replica implements Driven {
           answer(notLeader);
           break;
         case 'overloaded':
-          answer({ type: 'overloaded', detail: 'too many bytes wait to be committed by this partition' });
+          answer({ type: 'overloaded', detail: 'this partition has too many uncommitted bytes' });
           break;
         default:
           unreachable(proposed);
@@ -883,7 +884,7 @@ export class Replica implements Driven {
     for (const waiting of this.#pending.takeUpTo(request.index)) {
       waiting.answer({
         type: 'unknown',
-        detail: 'A snapshot took the place of the log before the write was known to be committed.',
+        detail: 'A snapshot replaced the log before the write was known to be committed.',
       });
     }
     this.#writesWait = this.#pending.size > 0;

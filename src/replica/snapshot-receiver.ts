@@ -69,7 +69,7 @@ export class SnapshotReceiver {
 
   /** Answers whatever a peer sends; rejects only for a bug. */
   handle(from: NodeId, kind: string, payload: unknown): Promise<BeginAnswer | ChunkAnswer | EndAnswer> {
-    if (this.#stopped) return Promise.resolve(refused('the node stops'));
+    if (this.#stopped) return Promise.resolve(refused('the node is shutting down'));
     const { limits } = this.#options;
     switch (kind) {
       case 'snapshot.begin': {
@@ -111,7 +111,7 @@ export class SnapshotReceiver {
   async #begin(node: NodeId, begin: SnapshotBegin): Promise<BeginAnswer> {
     const { partition } = begin;
     const configuration = configurationOf(begin);
-    if (configuration === undefined) return refused('the configuration is of no version known to this node');
+    if (configuration === undefined) return refused('unsupported configuration version');
     for (;;) {
       const older = this.#receptions.get(partition);
       const settled = this.#judge(node, begin, older);
@@ -132,7 +132,7 @@ export class SnapshotReceiver {
 
   /** The answer, when nothing is to be staged. */
   #judge(node: NodeId, begin: SnapshotBegin, older: SnapshotReception | undefined): BeginAnswer | undefined {
-    if (this.#stopped) return refused('the node stops');
+    if (this.#stopped) return refused('the node is shutting down');
     if (older?.supersedes(node, begin)) return refused('a snapshot of a later term or index is being received');
     const wanted = this.#options.wants({ ...idOf(begin), node });
     switch (wanted.type) {
@@ -171,10 +171,11 @@ export class SnapshotReceiver {
     if (!reception?.is(node, chunk)) return Promise.resolve(noSuchTransfer());
     const known = reception.known(sequence, last);
     if (known !== undefined) return known;
-    if (this.#busy.has(partition)) return Promise.resolve(refused('the chunk before it is not staged yet'));
+    if (this.#busy.has(partition)) return Promise.resolve(refused('the previous chunk is not staged yet'));
     if (!reception.continuesAt(sequence, after))
-      return Promise.resolve(refused('the chunk is out of order: begin again'));
-    if (this.#full(partition)) return Promise.resolve(refused('other transfers took its place: begin again'));
+      return Promise.resolve(refused('the chunk is out of order: restart the transfer'));
+    if (this.#full(partition))
+      return Promise.resolve(refused('too many other snapshots are being received: restart the transfer'));
     const noRoom = this.#options.noRoom(0);
     if (noRoom !== undefined) return Promise.resolve(refused(noRoom));
     const staged = this.#stage(reception, chunk);
@@ -197,7 +198,7 @@ export class SnapshotReceiver {
     if (!reception?.is(node, end)) return noSuchTransfer();
     if (reception.ending !== undefined) return reception.ending;
     if (this.#busy.has(partition)) return refused('the last chunk is not staged yet');
-    if (!reception.isComplete(end)) return refused('chunks are missing: begin again');
+    if (!reception.isComplete(end)) return refused('chunks are missing: restart the transfer');
     reception.ending = this.#complete(reception);
     return reception.ending;
   }
@@ -220,7 +221,7 @@ export class SnapshotReceiver {
   /** What is staged may lack the chunk, or hold a part of it: the next begin starts over. */
   #fail(reception: SnapshotReception, reason: string): SnapshotRefused {
     this.#forget(reception);
-    return refused(`not staged: ${reason}`);
+    return refused(`staging failed: ${reason}`);
   }
 
   #forget(reception: SnapshotReception): void {
@@ -275,5 +276,5 @@ function malformed(kind: string): Promise<SnapshotRefused> {
 }
 
 function noSuchTransfer(): SnapshotRefused {
-  return refused('no such transfer is under way here: begin again');
+  return refused('no such transfer is in progress: restart the transfer');
 }

@@ -159,7 +159,7 @@ export function configurationOf({ configuration }: SnapshotBegin): Configuration
 }
 
 function otherContent(): Promise<ChunkAnswer> {
-  return Promise.resolve(refused('another chunk was staged under this sequence: begin again'));
+  return Promise.resolve(refused('another chunk was staged with this sequence number: restart the transfer'));
 }
 
 function sameKey(a: Uint8Array | null, b: Uint8Array | null): boolean {

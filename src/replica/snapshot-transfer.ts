@@ -205,7 +205,7 @@ export class SnapshotTransfer {
       return { type: 'failed', reason: `${kind}: ${reasonOf(failure)}` };
     }
     if (this.#isCancelled()) return { type: 'cancelled' };
-    return decode(answer) ?? { type: 'failed', reason: `${kind}: the answer makes no sense` };
+    return decode(answer) ?? { type: 'failed', reason: `${kind}: malformed response` };
   }
 }
 

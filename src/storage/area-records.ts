@@ -29,8 +29,8 @@ export function areaCounts(key: Buffer, value: Buffer): AreaCounts {
     default:
       throw damagedRecord(
         partitionOfKey(key),
-        'a record of the state',
-        `lies in space ${String(space satisfies undefined)}`,
+        'state record',
+        `is in unknown key space ${String(space satisfies undefined)}`,
       );
   }
 }
@@ -46,5 +46,5 @@ export function addCounts(one: AreaCounts, other: AreaCounts): AreaCounts {
 
 /** In words, for telling two apart. */
 export function describeCounts({ keys, bytes, expiring, remembered }: AreaCounts): string {
-  return `${keys} keys of ${bytes} bytes, ${expiring} that expire, ${remembered} results`;
+  return `${keys} keys of ${bytes} bytes, ${expiring} with a TTL, ${remembered} idempotency records`;
 }

@@ -123,7 +123,7 @@ export async function recoverSequence(
     if (record.sequence <= newest.firstSequence) break;
   }
   if (mark !== undefined && (newest?.sequence ?? 0) < mark.sequence) {
-    throw new StorageDamage(`${batches} end at ${newest?.sequence ?? 0}, and ${mark.sequence} was acknowledged`);
+    throw new StorageDamage(`${batches} end at ${newest?.sequence ?? 0}, but ${mark.sequence} was acknowledged`);
   }
   if (newest === undefined || oldest === undefined) {
     return { last: { sequence: 0, checksum: 0 }, firstSequence: 1, batchBytes: [] };
@@ -131,12 +131,12 @@ export async function recoverSequence(
   const { firstSequence } = newest;
   if (oldest.sequence !== firstSequence) {
     throw new StorageDamage(
-      `${batches} begin at ${oldest.sequence}, and batch ${newest.sequence} says at ${firstSequence}`,
+      `${batches} begin at ${oldest.sequence}, but batch ${newest.sequence} expects them to begin at ${firstSequence}`,
     );
   }
   if (newest.incarnation > incarnation) {
     throw new StorageDamage(
-      `${batches} were written by start ${newest.incarnation} of this node, and this is start ${incarnation}`,
+      `${batches} were written by start ${newest.incarnation} of this node, but this is start ${incarnation}`,
     );
   }
   return {
@@ -150,7 +150,7 @@ export async function recoverSequence(
       throw new StorageDamage(`${batches} ${record.sequence + 1} to ${next.sequence - 1} are missing`);
     }
     if (next.previousChecksum !== record.checksum || next.incarnation < record.incarnation) {
-      throw new StorageDamage(`${batch} ${next.sequence} does not follow the batch ${record.sequence} that is stored`);
+      throw new StorageDamage(`${batch} ${next.sequence} does not follow the stored batch ${record.sequence}`);
     }
   }
 }

@@ -9,8 +9,8 @@ export class DiskFullError extends Error {
 
   constructor({ directory, freeBytes, freeBytesStop }: Shortage) {
     super(
-      `the disk of data directory ${directory} has ${inMiB(freeBytes)} left, and a node needs ${inMiB(freeBytesStop)} ` +
-        'to run at all (storage.diskFreeBytesStop): free some space, then restart the node',
+      `the disk of data directory ${directory} has ${inMiB(freeBytes)} left, but a node needs at least ` +
+        `${inMiB(freeBytesStop)} (storage.diskFreeBytesStop): free some space, then restart the node`,
     );
   }
 }

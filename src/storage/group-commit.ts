@@ -502,7 +502,7 @@ function isFounded({ replicaId, dead }: StoredGroup): boolean {
 }
 
 function closed(): Error {
-  return new Error('the storage takes no more: it is closing');
+  return new Error('the storage is closing and accepts no more writes');
 }
 
 /** Reads and judges what is stored, then opens it for writing. Throws a StorageDamage; the caller closes the databases. */

@@ -240,7 +240,7 @@ export function checkChain(partition: PartitionId, previous: ChainedEntry, next:
     throw new StorageDamage(`partition ${partition}: ${missing}`, partition);
   }
   if (next.previousChecksum !== previous.checksum || next.entry.term < previous.entry.term) {
-    const broken = `log entry ${index} does not follow the entry ${index - 1} that is stored`;
+    const broken = `log entry ${index} does not follow the stored entry ${index - 1}`;
     throw new StorageDamage(`partition ${partition}: ${broken}`, partition);
   }
 }

@@ -193,9 +193,9 @@ export class GroupState implements StateReader {
     const found = value === undefined ? undefined : decodeValue(stored, value);
     const newest = known === 'absent' ? undefined : known;
     if (newest?.revision === found?.revision && newest?.expiresAt === found?.expiresAt) return found;
-    const [is, was] = [found, newest].map((one) => (one === undefined ? 'absent' : `of revision ${one.revision}`));
+    const [is, was] = [found, newest].map((one) => (one === undefined ? 'absent' : `at revision ${one.revision}`));
     throw new StorageDamage(
-      `partition ${this.partition}: a value read is ${is}, and the newest written is ${was}`,
+      `partition ${this.partition}: a read found the key ${is}, but its latest write left it ${was}`,
       this.partition,
     );
   }

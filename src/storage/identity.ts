@@ -207,7 +207,7 @@ function readIdentity(directory: string): IdentityContent | undefined {
     const holdsData = databases.some((database) => wasUsed || databaseFiles(database).length > 0);
     // A marker alone is left by an interrupted quarantine, which has to finish first.
     if (!holdsData && !exists(path.join(directory, markerName))) return undefined;
-    throw new StorageDamage(`${file} is missing, and ${directory} holds a node's data`);
+    throw new StorageDamage(`${file} is missing, but ${directory} holds a node's data`);
   }
   const stored = readChecked(file) as IdentityContent | undefined;
   if (stored === undefined) throw new StorageDamage(`${file} is corrupt`);
@@ -231,10 +231,13 @@ function check(stored: IdentityContent | undefined, options: IdentityOptions): v
   };
   if (stored.formatVersion < formatVersionMin || stored.formatVersion > formatVersion) {
     const known = `formats ${formatVersionMin} to ${formatVersion}`;
-    refuse('unsupported_format', `has format ${stored.formatVersion}, and this program reads ${known}`);
+    refuse('unsupported_format', `has format ${stored.formatVersion}, but this version supports ${known}`);
   }
   if (stored.featureLevel > featureLevel) {
-    refuse('unsupported_format', `is at feature level ${stored.featureLevel}, and this program knows ${featureLevel}`);
+    refuse(
+      'unsupported_format',
+      `is at feature level ${stored.featureLevel}, but this version supports up to ${featureLevel}`,
+    );
   }
   if (stored.nodeId !== nodeId) refuse('wrong_node', `belongs to node ${stored.nodeId}, not to ${nodeId}`);
   if (stored.clusterName !== clusterName) {

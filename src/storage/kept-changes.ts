@@ -61,10 +61,10 @@ export class KeptChanges {
     const key = indexKey(this.#partition, RecordKind.keptChanges, index);
     const value = this.#database.get(key);
     if (value === undefined) {
-      const what = `partition ${this.#partition}: what was kept of entry ${index} is not there any more`;
+      const what = `partition ${this.#partition}: the change record of entry ${index} is missing`;
       throw new StorageDamage(what, this.#partition);
     }
-    return decodeNumbersAndBody(key, value, 0, () => `changes of ${index}`).body;
+    return decodeNumbersAndBody(key, value, 0, () => `change record of entry ${index}`).body;
   }
 
   stage(index: LogIndex, kept: Uint8Array): void {

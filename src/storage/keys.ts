@@ -165,5 +165,5 @@ export function indexOfKey(key: Buffer): LogIndex {
 }
 
 function strangeKey(key: Buffer): StorageDamage {
-  return new StorageDamage(`there is a record under the key ${key.toString('hex')}, which is none`);
+  return new StorageDamage(`found a record with the invalid key ${key.toString('hex')}`);
 }

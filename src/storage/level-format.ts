@@ -52,7 +52,7 @@ export class FieldReader {
   }
 
   skip(length: number): void {
-    if (this.offset + length > this.#bytes.length) throw new RangeError('a field is cut short');
+    if (this.offset + length > this.#bytes.length) throw new RangeError('a field is truncated');
     this.offset += length;
   }
 

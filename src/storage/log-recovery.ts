@@ -49,7 +49,7 @@ export async function recoverLogEnd(
   const beforeFirst = (start.firstIndex - 1) as LogIndex;
   const lastIndex = await lastStored(database, partition, start);
   if (appliedIndex > lastIndex || appliedIndex < beforeFirst) {
-    throw damaged(partition, `applied up to ${appliedIndex}, and the log holds ${start.firstIndex} to ${lastIndex}`);
+    throw damaged(partition, `applied up to ${appliedIndex}, but the log holds ${start.firstIndex} to ${lastIndex}`);
   }
   checkAppliedTerm(beforeFirst, start.previousTerm);
   let last: ChainPosition = { index: beforeFirst, term: start.previousTerm, checksum: start.previousChecksum };
@@ -66,13 +66,13 @@ export async function recoverLogEnd(
     if (index <= appliedIndex && enough) return last;
   }
   if (next !== undefined && next.previousChecksum !== start.previousChecksum) {
-    throw damaged(partition, `log entry ${start.firstIndex} does not follow where the log starts`);
+    throw damaged(partition, `log entry ${start.firstIndex} does not follow the log start record`);
   }
   return last;
 
   function checkAppliedTerm(index: number, term: number): void {
     if (index !== appliedIndex || term === appliedTerm) return;
-    throw damaged(partition, `log entry ${index} is of term ${term}, and one of term ${appliedTerm} was applied`);
+    throw damaged(partition, `log entry ${index} has term ${term}, but the applied entry had term ${appliedTerm}`);
   }
 }
 

@@ -83,7 +83,7 @@ export class Manifest {
     const { size } = fs.fstatSync(this.#file);
     if (size === this.#sizeRead) return false;
     if (size < this.#sizeRead)
-      throw new StorageDamage(`${this.#name} is cut short: it had ${this.#sizeRead} bytes, and has ${size}`);
+      throw new StorageDamage(`${this.#name} is truncated: it had ${this.#sizeRead} bytes and now has ${size}`);
     const bytes = Buffer.allocUnsafe(size - this.#taken);
     const filled = fs.readSync(this.#file, bytes, 0, bytes.length, this.#taken);
     this.#sizeRead = this.#taken + filled;
@@ -180,6 +180,6 @@ export class Manifest {
 }
 
 function userKey(internal: Buffer): Buffer {
-  if (internal.length < internalSuffixBytes) throw new RangeError('a key of a table is cut short');
+  if (internal.length < internalSuffixBytes) throw new RangeError('a table key is truncated');
   return Buffer.from(internal.subarray(0, -internalSuffixBytes));
 }

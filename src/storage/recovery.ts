@@ -108,7 +108,7 @@ async function recoverHeads(state: Database, partitionsWithLog: readonly Partiti
   const withLog = new Set(partitionsWithLog);
   for (const partition of new Set([...partitions, ...heads.keys()])) {
     if (!withLog.has(partition)) {
-      throw new StorageDamage(`partition ${partition}: there is state and no log`, partition);
+      throw new StorageDamage(`partition ${partition}: found state but no log`, partition);
     }
     if (!heads.has(partition)) throw new StorageDamage(`partition ${partition}: machine state is missing`, partition);
     required(state, partition, RecordKind.machineState, decodeHeadMark, 'machine state');
@@ -161,9 +161,9 @@ async function recoverGroup(context: RecoveryContext, partition: PartitionId): P
   const { through, configuration, firstIndex, lastIndex } = tombstone;
   const replicaId = readReplica(log, partition);
   if (replicaId === undefined || replicaId <= through || firstIndex <= lastIndex) {
-    const whose = replicaId === undefined ? 'that the map names' : `${replicaId}`;
+    const whose = replicaId === undefined ? 'the initial replica' : `replica ${replicaId}`;
     throw new StorageDamage(
-      `partition ${partition}: replica ${through} is dead, and there is a log of the one ${whose}`,
+      `partition ${partition}: replica ${through} was removed, but a log exists for ${whose}`,
       partition,
     );
   }
@@ -207,7 +207,7 @@ async function recoverLiving(
   const last = await recoverLogEnd(log, partition, { start, applied: machineState, checked });
   // A vote or term that came back in an older version: no entry is stored before its term is (paper, figure 2).
   if (hardState.currentTerm < last.term) {
-    const older = `hard state is of term ${hardState.currentTerm}, and the last log entry of term ${last.term}`;
+    const older = `hard state has term ${hardState.currentTerm}, but the last log entry has term ${last.term}`;
     throw new StorageDamage(`partition ${partition}: ${older}`, partition);
   }
   return {
@@ -264,7 +264,9 @@ function durableStateOf(
     const what = 'configuration';
     configuration = required(state, partition, RecordKind.configuration, decodeConfigurationRecord, what);
     if (configuration.index !== configurationIndex) {
-      const problem = `configuration is of entry ${configuration.index}, and the machine state of ${configurationIndex}`;
+      const problem =
+        `configuration is from entry ${configuration.index}, ` +
+        `but the machine state expects entry ${configurationIndex}`;
       throw new StorageDamage(`partition ${partition}: ${problem}`, partition);
     }
   }

@@ -124,7 +124,7 @@ export function unseal(
 ): number {
   const partition = partitionOfKey(key);
   if (value.length < headerBytes + checksumBytes)
-    throw damagedRecord(partition, what(), `is cut short: ${value.length} bytes`);
+    throw damagedRecord(partition, what(), `is truncated: ${value.length} bytes`);
   const contentEnd = value.length - checksumBytes;
   const stored = readU32(value, contentEnd);
   const computed = crc32(viewOf(value, 0, contentEnd), crc32(key));
@@ -133,7 +133,7 @@ export function unseal(
   }
   const found = value[0] ?? 0;
   if (found === 0 || found > versionMax) {
-    throw damagedRecord(partition, what(), `has version ${found}, known is ${versionMax}`);
+    throw damagedRecord(partition, what(), `has version ${found}, but this node supports up to ${versionMax}`);
   }
   return stored;
 }

@@ -6,7 +6,7 @@ export function uncompressSnappy(input: Buffer): Buffer {
   let offset = 0;
   const byte = (): number => {
     const next = input[offset];
-    if (next === undefined) throw new RangeError('a compressed block is cut short');
+    if (next === undefined) throw new RangeError('a compressed block is truncated');
     offset += 1;
     return next;
   };
@@ -20,10 +20,10 @@ export function uncompressSnappy(input: Buffer): Buffer {
     const next = byte();
     length += (next & 0x7f) * scale;
     if (next < 0x80) break;
-    if (scale > 2 ** 28) throw new RangeError('a compressed block names an impossible length');
+    if (scale > 2 ** 28) throw new RangeError('a compressed block has an invalid length');
   }
   // No byte of input stands for more than 64 of output; a longer claim would only ask for memory.
-  if (length > 64 * input.length) throw new RangeError('a compressed block names an impossible length');
+  if (length > 64 * input.length) throw new RangeError('a compressed block has an invalid length');
 
   const output = Buffer.alloc(length);
   let written = 0;

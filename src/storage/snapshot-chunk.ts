@@ -99,11 +99,11 @@ const noName = Buffer.alloc(0);
 /** All records, verified, in ascending order of their keys. Throws a SnapshotDamage. Views into `chunk`. */
 export function decodeChunk(partition: PartitionId, chunk: Buffer): readonly ChunkRecord[] {
   const end = chunk.length - checksumBytes;
-  if (end < headerBytes) throw damaged(partition, `is cut short: ${chunk.length} bytes`);
+  if (end < headerBytes) throw damaged(partition, `is truncated: ${chunk.length} bytes`);
   if (crc32(chunk.subarray(0, end)) !== chunk.readUInt32BE(end)) throw damaged(partition, 'is corrupt');
-  if (chunk[0] !== version) throw damaged(partition, `has version ${chunk[0]}, known is ${version}`);
+  if (chunk[0] !== version) throw damaged(partition, `has version ${chunk[0]}, but this node supports ${version}`);
   const found = chunk.readUInt32BE(1);
-  if (found !== partition) throw damaged(partition, `is one of partition ${found}`);
+  if (found !== partition) throw damaged(partition, `belongs to partition ${found}`);
   const records: ChunkRecord[] = [];
   let at = headerBytes;
   for (let left = chunk.readUInt32BE(5); left > 0; left -= 1) {
@@ -115,7 +115,7 @@ export function decodeChunk(partition: PartitionId, chunk: Buffer): readonly Chu
     const record = verified(partition, chunk.subarray(keyAt, valueAt), chunk.subarray(valueAt, next));
     const previous = records.at(-1);
     if (previous !== undefined && previous.name.compare(record.name) >= 0) {
-      throw damaged(partition, 'is out of the order of its keys');
+      throw damaged(partition, 'has keys out of order');
     }
     records.push(record);
     at = next;
@@ -129,10 +129,10 @@ function verified(partition: PartitionId, name: Buffer, value: Buffer): ChunkRec
     return { name, value, counts: areaCounts(areaKey(partition, 0, name), value) };
   } catch (error) {
     if (!(error instanceof StorageDamage)) throw error;
-    throw new SnapshotDamage(`a snapshot's chunk holds what is no record: ${error.message}`, { cause: error });
+    throw new SnapshotDamage(`a snapshot chunk contains an invalid record: ${error.message}`, { cause: error });
   }
 }
 
 function damaged(partition: PartitionId, problem: string): SnapshotDamage {
-  return new SnapshotDamage(`partition ${partition}: a snapshot's chunk ${problem}`);
+  return new SnapshotDamage(`partition ${partition}: a snapshot chunk ${problem}`);
 }

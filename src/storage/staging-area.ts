@@ -127,7 +127,7 @@ export class StagingArea {
     const [staged, said] = [describeCounts(staging.counts), describeCounts(machineState)];
     if (staged !== said) {
       throw new SnapshotDamage(
-        `partition ${this.#partition}: staged are ${staged}, and the snapshot says ${said}: send it again`,
+        `partition ${this.#partition}: staged ${staged}, but the snapshot declares ${said}: send it again`,
       );
     }
     const snapshot = { machineState, configuration, area: otherArea(this.#state.area) };
@@ -278,7 +278,7 @@ export class StagingArea {
   }
 
   #notStaging(): Error {
-    return new Error(`partition ${this.#partition}: no snapshot is being staged: begin one`);
+    return new Error(`partition ${this.#partition}: no snapshot is being staged: restart the transfer`);
   }
 }
 

@@ -43,7 +43,7 @@ export function encodeRemembered(
 }
 
 export function decodeRemembered(key: Buffer, value: Buffer): RememberedResult {
-  const what = (): string => 'result kept for repeats';
+  const what = (): string => 'idempotency record';
   unseal(key, value, rememberedHeaderBytes, what);
   try {
     return {
@@ -53,7 +53,7 @@ export function decodeRemembered(key: Buffer, value: Buffer): RememberedResult {
     };
   } catch (error) {
     if (!(error instanceof CommandFormatError)) throw error;
-    throw damagedRecord(partitionOfKey(key), what(), `is not understood: ${error.message}`);
+    throw damagedRecord(partitionOfKey(key), what(), `cannot be decoded: ${error.message}`);
   }
 }
 
@@ -87,14 +87,14 @@ export function encodeDue(
 }
 
 export function decodeDue(key: Buffer, value: Buffer): DueKey {
-  const what = (): string => 'time at which a key is due';
+  const what = (): string => 'expiry index entry';
   unseal(key, value, dueBytes, what);
   const { at: expiresAt, name } = decodeTimed(key, what);
   return { key: name, expiresAt, revision: readU64(value, 1), incarnation: readU32(value, 9) };
 }
 
 export function decodeRememberedAt(key: Buffer, value: Buffer): RememberedAt {
-  const what = (): string => 'time at which a result was kept';
+  const what = (): string => 'idempotency index entry';
   unseal(key, value, 1, what);
   return decodeTimed(key, what);
 }
@@ -107,7 +107,7 @@ function writeTimed(bytes: Buffer, { partition, area }: Place, space: Space, at:
 
 function decodeTimed(key: Buffer, what: () => string): RememberedAt {
   if (key.length <= areaPrefixBytes + timeBytes) {
-    throw damagedRecord(partitionOfKey(key), what(), `has a key that is cut short: ${key.length} bytes`);
+    throw damagedRecord(partitionOfKey(key), what(), `has a truncated key: ${key.length} bytes`);
   }
   return { at: readU64(key, areaPrefixBytes), name: key.subarray(areaPrefixBytes + timeBytes) };
 }

@@ -35,7 +35,7 @@ export class DurableReading implements StateReading {
   }
 
   async read(bytesMax: number): Promise<ReadPart> {
-    if (this.#closed) throw new Error('the reading is closed: open another one');
+    if (this.#closed) throw new Error('the state reader is closed: open another one');
     assert(!this.#reading && !this.#done, 'one part is read after the other, up to the last');
     this.#reading = true;
     const before = this.#bytes;
@@ -67,7 +67,7 @@ export class DurableReading implements StateReading {
   /** False at the end. */
   async #readOne(): Promise<boolean> {
     const record = await this.#scan.peek();
-    if (this.#closed) throw new Error('the reading was closed before its end');
+    if (this.#closed) throw new Error('the state reader was closed before it finished');
     if (record === undefined) {
       this.#done = true;
       return false;
@@ -84,7 +84,7 @@ export class DurableReading implements StateReading {
   /** Only for people: counted wrongly alike by all replicas it would be no loss. */
   #miscounted(): string | undefined {
     const [stored, said] = [describeCounts(this.#counts), describeCounts(this.machineState)];
-    return stored === said ? undefined : `stored are ${stored}, and the machine state says ${said}`;
+    return stored === said ? undefined : `found ${stored}, but the machine state records ${said}`;
   }
 }
 

@@ -168,5 +168,5 @@ function machineStateOf(fields: readonly number[]): MachineState {
 /** An area, or whether there is something. */
 function checkedFlag(key: Buffer, what: () => string, found: number | undefined): Area {
   if (found === 0 || found === 1) return found;
-  throw damagedRecord(partitionOfKey(key), what(), `says ${found} where only 0 and 1 mean anything`);
+  throw damagedRecord(partitionOfKey(key), what(), `has the invalid flag ${found}: expected 0 or 1`);
 }

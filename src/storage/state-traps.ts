@@ -100,7 +100,7 @@ export class StateTraps {
     const { appliedIndex } = reading.machineState;
     if (appliedIndex === trap.index) return trap.resolve(reading);
     reading.close();
-    const found = `the state of ${appliedIndex} is stored where that of ${trap.index} was written last`;
+    const found = `the stored state is at index ${appliedIndex}, but the last write was at index ${trap.index}`;
     trap.reject(new StorageDamage(`partition ${partition}: ${found}`, partition));
   }
 }

@@ -126,7 +126,7 @@ async function expectSound(
         .catch((error: unknown) => {
           throw readFailure(`table file ${tableName(table.number)}`, error);
         });
-      if (bytesRead === 0) throw damaged(table, 'was cut while it was read');
+      if (bytesRead === 0) throw damaged(table, 'was truncated during a read');
       filled += bytesRead;
     }
     step = check.next(piece);
@@ -164,7 +164,7 @@ export class ReadBuffer {
 
 /** Verifies every block of a table of this size. The caller does the reading. */
 export function* checkTable(bytes: number): Check {
-  if (bytes < footerBytes) return 'its footer is damaged';
+  if (bytes < footerBytes) return 'its footer is invalid';
   const footer = yield { from: bytes - footerBytes, to: bytes };
   try {
     const ends = parseFooter(footer);

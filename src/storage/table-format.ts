@@ -24,17 +24,17 @@ export interface Extent {
 }
 
 export function parseFooter(footer: Buffer): readonly [metaIndex: BlockHandle, index: BlockHandle] {
-  if (!footer.subarray(-tableMagic.length).equals(tableMagic)) throw new RangeError('its footer is damaged');
+  if (!footer.subarray(-tableMagic.length).equals(tableMagic)) throw new RangeError('its footer is invalid');
   const fields = new FieldReader(footer.subarray(0, -tableMagic.length));
   const handles = [readHandle(fields), readHandle(fields)] as const;
-  if (fields.rest().some((padding) => padding !== 0)) throw new RangeError('its footer is damaged');
+  if (fields.rest().some((padding) => padding !== 0)) throw new RangeError('its footer is invalid');
   return handles;
 }
 
 /** The extent of a block and its trailer. */
 export function extentOf({ offset, size }: BlockHandle, tableBytes: number): Extent {
   const to = offset + size + blockTrailerBytes;
-  if (to > tableBytes - footerBytes) throw new RangeError(`block at ${offset} reaches beyond the end`);
+  if (to > tableBytes - footerBytes) throw new RangeError(`block at ${offset} extends past the end of the file`);
   return { from: offset, to };
 }
 
@@ -63,7 +63,7 @@ export function parseIndex(block: Buffer): IndexEntry[] {
     reader.skip(unshared);
     const end = reader.offset + valueBytes;
     entries.push({ offset: reader.varint(), size: reader.varint(), separator: key.slice(0, -tagBytes) });
-    if (reader.offset !== end) throw new RangeError('an index entry is not as long as it says');
+    if (reader.offset !== end) throw new RangeError('an index entry does not match its declared length');
   }
   return entries;
 }

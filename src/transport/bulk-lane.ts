@@ -69,7 +69,7 @@ export class BulkLane {
   #noRoom({ payload }: EncodedRequest): string | undefined {
     const { requestsMax, peerQueueBytesMax } = this.#context.config;
     const { nodeId } = this.#address;
-    if (this.#waiting.size >= requestsMax) return `${requestsMax} requests to ${nodeId} wait already`;
+    if (this.#waiting.size >= requestsMax) return `${requestsMax} requests to ${nodeId} are already pending`;
     if (this.#waitingBytes + payloadBytes(payload) > peerQueueBytesMax) return `not sent to ${nodeId}: queue_full`;
     return undefined;
   }

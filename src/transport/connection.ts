@@ -158,7 +158,7 @@ export class Connection {
     this.#silentBeats = this.#heard ? 0 : this.#silentBeats + 1;
     this.#heard = false;
     if (this.#silentBeats * this.#config.pingIntervalMs < this.#config.silenceTimeoutMs) return;
-    this.close(`silent for ${this.#config.silenceTimeoutMs} ms`);
+    this.close(`nothing received for ${this.#config.silenceTimeoutMs} ms`);
   }
 
   /** Reads no more; what still gets sent goes out before the connection ends with `endAfterWrites`. */
@@ -237,7 +237,7 @@ export class Connection {
       const body = this.#inbox.next();
       if (body === undefined) return undefined;
       if (this.#phase === 'handshake' && body[0] !== FrameType.hello && body[0] !== FrameType.refusal) {
-        throw new WireError('something other than a hello came first');
+        throw new WireError('the first frame was not a hello');
       }
       return { frame: decodeFrame(body, this.#decodeRequest), body };
     } catch (error) {

@@ -36,12 +36,13 @@ export function helloTo(self: TransportSelf, { to, lane }: { readonly to: NodeId
 export function refusalOf(hello: Hello, context: Pick<TransportContext, 'self' | 'verifyHello'>): string | undefined {
   const self = context.self();
   if (hello.to !== self.nodeId) return `this is node ${self.nodeId}, not ${hello.to}`;
-  if (hello.nodeId === self.nodeId) return `this is node ${self.nodeId} itself, or two nodes have that name`;
+  if (hello.nodeId === self.nodeId) return `node ${self.nodeId} connected to itself, or two nodes have that name`;
   if (self.clusterId !== undefined && hello.clusterId !== undefined && self.clusterId !== hello.clusterId) {
     return `this node belongs to cluster ${self.clusterId}, ${hello.nodeId} to cluster ${hello.clusterId}`;
   }
   // A snapshot is Raft's state: what is said below of Raft's messages holds for all that is bulk.
-  if (hello.lane === 'bulk' && !carriesRaft(self, hello)) return 'the bulk lane is for nodes of one formed cluster';
+  if (hello.lane === 'bulk' && !carriesRaft(self, hello))
+    return 'the bulk lane requires both nodes to be in the same formed cluster';
   return context.verifyHello(hello);
 }
 

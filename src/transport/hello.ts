@@ -50,7 +50,7 @@ export function encodeHello(page: Buffer, at: number, hello: Hello): number {
 
 /** Throws a WireError that says what is wrong. The authentication blob is passed over: no scheme is agreed yet. */
 export function decodeHello(reader: WireReader): Hello {
-  if (reader.u32() !== magic) throw new WireError('no Flotilla node: the magic number is missing');
+  if (reader.u32() !== magic) throw new WireError('not a Flotilla node: the magic number is missing');
   const version = reader.u16();
   if (version !== protocolVersion) {
     throw new WireError(`speaks protocol version ${version}, this node speaks ${protocolVersion}`);

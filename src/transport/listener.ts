@@ -140,7 +140,7 @@ export class Listener {
       connection.close(reason);
       return undefined;
     }
-    const refusal = hello === undefined ? 'a hello comes first' : refusalOf(hello, this.#context);
+    const refusal = hello === undefined ? 'the first frame must be a hello' : refusalOf(hello, this.#context);
     if (hello === undefined || refusal !== undefined) {
       const reason = refusal ?? '';
       this.#context.warnings.warn('handshake_failed', 'peer refused', { peer: hello?.nodeId, remote, reason });
@@ -211,7 +211,7 @@ export class Listener {
       case 'pong':
       case 'response':
       case 'failure':
-        return this.#hangUp(inbound, `a ${frame.type} frame where none belongs`);
+        return this.#hangUp(inbound, `unexpected ${frame.type} frame`);
     }
   }
 
@@ -223,7 +223,7 @@ export class Listener {
   #onRequest(inbound: Inbound, request: ReceivedRequest, body: Buffer): void {
     const { connection } = inbound;
     if (inbound.requestsRunning >= this.#context.config.requestsMax) {
-      connection.sendFailure(request.id, 'too many requests of this node are running');
+      connection.sendFailure(request.id, 'too many requests from this peer are in flight');
       connection.flush();
       return;
     }
@@ -244,8 +244,8 @@ export class Listener {
       const result = encodePayload(await this.#context.handlers.onRequest(peer, kind, payload, lane));
       const sent = connection.sendResponse(id, result);
       // Whoever asked would wait for it in vain, to the end of its time.
-      if (sent === 'too_large') connection.sendFailure(id, 'the answer exceeds frameBytesMax');
-      if (sent === 'queue_full') connection.sendFailure(id, 'too many answers wait for this node already');
+      if (sent === 'too_large') connection.sendFailure(id, 'the response exceeds frameBytesMax');
+      if (sent === 'queue_full') connection.sendFailure(id, 'too many responses are queued for this peer');
     } catch (error) {
       // A broken assertion is a bug: it goes on to stop the process.
       if (error instanceof AssertionError) throw error;

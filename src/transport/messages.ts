@@ -276,7 +276,7 @@ function decodeEntries(
     const entryTerm = reader.u64() as Term;
     // Terms never fall along a log, and a leader has no entry of a later term than its own (paper, 5.1 and 5.3).
     if (entryTerm === 0 || entryTerm < termBefore || entryTerm > term)
-      throw new WireError(`an entry of term ${entryTerm}`);
+      throw new WireError(`invalid entry term ${entryTerm}`);
     const kind = entryKind(reader);
     const body = reader.copy(reader.u32());
     if (kind === EntryKind.noop && body.length > 0) throw new WireError('a no-op has a body');
@@ -297,7 +297,7 @@ function logIndex(reader: WireReader): LogIndex {
 
 function replicaId(reader: WireReader): ReplicaId {
   const id = reader.u32();
-  if (id === 0) throw new WireError('replica id 0 names nobody');
+  if (id === 0) throw new WireError('replica id 0 is invalid');
   return id as ReplicaId;
 }
 

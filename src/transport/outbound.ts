@@ -97,7 +97,7 @@ export class Outbound {
     const { config } = this.#options.context;
     const { nodeId } = this.#options.address;
     if (this.#requests.size >= config.requestsMax) {
-      const reason = `${config.requestsMax} requests to ${nodeId} wait already`;
+      const reason = `${config.requestsMax} requests to ${nodeId} are already pending`;
       return Promise.reject(requestFailure({ sent: false, reason }));
     }
     const id = this.#requests.nextId();
@@ -151,7 +151,7 @@ export class Outbound {
           peer: this.#options.address.nodeId,
           frame: frame.type,
         });
-        return this.#connection.close(`a ${frame.type} frame where only answers belong`);
+        return this.#connection.close(`unexpected ${frame.type} frame: expected a response`);
     }
   }
 
@@ -169,8 +169,8 @@ export class Outbound {
 
   #wrongAnswer(hello: Hello): string | undefined {
     const { address, lane } = this.#options;
-    if (hello.nodeId !== address.nodeId) return `${hello.nodeId} answers at the address of ${address.nodeId}`;
-    if (hello.lane !== lane) return `${hello.nodeId} took the ${lane} connection for ${hello.lane}`;
+    if (hello.nodeId !== address.nodeId) return `${hello.nodeId} responded at the address of ${address.nodeId}`;
+    if (hello.lane !== lane) return `${hello.nodeId} accepted the ${lane} connection as ${hello.lane}`;
     return undefined;
   }
 

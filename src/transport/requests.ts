@@ -72,7 +72,7 @@ export class RequestTable {
       const cancelTimeout = this.#clock.after(timeoutMs, () => {
         // Safety: if it is still queued, it leaves with the next flush and may be acted upon, so it is not "not sent".
         request.sent = true;
-        this.fail(id, `no answer within ${timeoutMs} ms`);
+        this.fail(id, `no response within ${timeoutMs} ms`);
       });
       const request: WaitingRequest = { settlement: { resolve, reject, cancelTimeout }, sent: false };
       this.#waiting.set(id, request);

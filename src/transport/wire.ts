@@ -110,7 +110,7 @@ export class WireReader {
   }
 
   end(): void {
-    if (this.remaining() !== 0) throw new WireError(`${this.remaining()} bytes too many`);
+    if (this.remaining() !== 0) throw new WireError(`${this.remaining()} trailing bytes`);
   }
 
   #take(length: number): number {
@@ -121,6 +121,6 @@ export class WireReader {
   }
 
   #cutShort(length: number): WireError {
-    return new WireError(`cut short: ${length} bytes wanted, ${this.remaining()} left`);
+    return new WireError(`truncated: expected ${length} bytes, found ${this.remaining()}`);
   }
 }

@@ -72,6 +72,6 @@ describe('on the command line', () => {
 
   it('a directory without a node is refused', async () => {
     const ran = await run(['recover', '--data', directory, '--lost', 'n2', '--unsafe']);
-    expect(ran).toEqual({ code: 1, stdout: '', stderr: `flotilla: ${directory} holds no node's data\n` });
+    expect(ran).toEqual({ code: 1, stdout: '', stderr: `flotilla: ${directory} contains no Flotilla data\n` });
   });
 });

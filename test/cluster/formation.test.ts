@@ -43,9 +43,9 @@ describe('without faults', () => {
     await world.clock.advance(5000);
     expect(world.founders.map(({ disk }) => disk.phase)).toEqual(['unformed', 'unformed', 'unformed']);
     expect(world.waiting).toEqual([
-      'n1: waiting for the founding nodes n2, n3',
-      'n2: waiting for the founding nodes n3',
-      'n1: waiting for the founding nodes n3',
+      'n1: waiting for the initial members n2, n3',
+      'n2: waiting for the initial members n3',
+      'n1: waiting for the initial members n3',
     ]);
     world.start('n3');
     await world.clock.advance(300);
@@ -170,7 +170,7 @@ describe('a disk that was emptied after the cluster was formed', () => {
     coordinator.disk = { ...coordinator.disk, phase: 'prepared' };
     world.start('n1');
     await world.clock.advance(500);
-    expect(messageOf(world, 'n1')).toContain('its data directory is an older copy');
+    expect(messageOf(world, 'n1')).toContain('its data directory is a stale copy');
   });
 
   test('a coordinator that was emptied while the others are prepared does not draw again', async () => {
@@ -278,8 +278,8 @@ describe('founders’ lists that differ', () => {
     world.start('n2', { ...bootstrap(3), partitions: 24 });
     await world.clock.advance(500);
     expect(world.results()).toEqual(['refused', 'refused', undefined]);
-    expect(messageOf(world, 'n1')).toBe('n2 has another bootstrap section: partitions is 12 here and 24 there');
-    expect(messageOf(world, 'n2')).toBe('n1 has another bootstrap section: partitions is 24 here and 12 there');
+    expect(messageOf(world, 'n1')).toBe('n2 has a different bootstrap section: partitions is 12 here and 24 there');
+    expect(messageOf(world, 'n2')).toBe('n1 has a different bootstrap section: partitions is 24 here and 12 there');
     expect(world.founders.map(({ disk }) => disk.phase)).toEqual(['unformed', 'unformed', 'unformed']);
   });
 });

@@ -30,7 +30,7 @@ test('reading it back gives the same list; labels may be named like anything', (
 test.each([
   ['not json', 'it is not a JSON object'],
   ['[]', 'it is not a JSON object'],
-  ['{"version":2}', 'its version is 2, this node knows 1'],
+  ['{"version":2}', 'its version is 2, but this node supports 1'],
   ['{"version":1}', 'partitions, replicationFactor or nodes is missing'],
   ['{"version":1,"partitions":1,"replicationFactor":1,"nodes":[{}]}', 'a node in it is malformed'],
   [canonicalFounding(bootstrap(3)).replace('"partitions":12', '"partitions":0'), 'partitions is 0: expected'],
@@ -50,10 +50,10 @@ test('what is wrong with a list is said, all of it', () => {
   };
   expect(bootstrapProblems(wrong)).toEqual([
     'partitions is 4097: expected a whole number from 1 to 4096',
-    'replicationFactor is 3, but only 2 founding nodes are named',
+    'replicationFactor is 3, but only 2 initial members are listed',
     'node id "n 2": expected 1 to 64 of A-Z, a-z, 0-9, ".", "_", "-"',
-    'peer 127.0.0.1:7101 is given to several nodes: n1, n 2',
-    'http http://127.0.0.1:7001 is given to several nodes: n1, n 2',
+    'peer 127.0.0.1:7101 is used by several nodes: n1, n 2',
+    'http http://127.0.0.1:7001 is used by several nodes: n1, n 2',
   ]);
   expect(() => buildPartitionMap(wrong)).toThrow('partitions is 4097');
 });
@@ -67,7 +67,7 @@ test.each([0, 2, 4, 9, 1.5])('a replication factor of %d is refused with the rea
 test('a node id named twice is refused', () => {
   const list = bootstrap(3);
   const nodes = list.nodes.map((node, i) => (i === 2 ? { ...node, nodeId: 'n1' } : node));
-  expect(bootstrapProblems({ ...list, nodes })).toEqual(['nodeId n1 is named 2 times']);
+  expect(bootstrapProblems({ ...list, nodes })).toEqual(['nodeId n1 is listed 2 times']);
 });
 
 test('a difference between two lists is named', () => {
@@ -81,9 +81,9 @@ test('a difference between two lists is named', () => {
   expect(difference(ours)).toBeUndefined();
   expect(difference({ ...ours, partitions: 24 })).toBe('partitions is 12 here and 24 there');
   expect(difference({ ...ours, replicationFactor: 1 })).toBe('replicationFactor is 3 here and 1 there');
-  expect(difference(changed({ nodeId: 'n9' }))).toBe('founding node n2 is named here and not there');
-  expect(difference(bootstrap(4))).toBe('founding node n4 is named there and not here');
+  expect(difference(changed({ nodeId: 'n9' }))).toBe('initial member n2 is listed here but not there');
+  expect(difference(bootstrap(4))).toBe('initial member n4 is listed there but not here');
   expect(difference(changed({ peer: 'h:1' }))).toBe('peer of n2 is 127.0.0.1:7102 here and h:1 there');
   expect(difference(changed({ labels: { zone: 'b' } }))).toBe('labels of n2 are {} here and {"zone":"b"} there');
-  expect(foundingDifference(canonicalFounding(ours), 'junk')).toContain("the other's founders' list can't be read");
+  expect(foundingDifference(canonicalFounding(ours), 'junk')).toContain("the peer's bootstrap member list is invalid");
 });

@@ -78,7 +78,7 @@ test('a node cannot be drained while no other is free for what it has, and the p
     fraction: 0,
     ideal: 0,
     problems: [
-      'n3 cannot give up partitions 1, 2, 3, 4, 5 and 7 more: each of the 2 nodes that may be given replicas now has one already',
+      'cannot move partitions 1, 2, 3, 4, 5 and 7 more off n3: each of the 2 eligible nodes already has a replica',
     ],
   });
 });
@@ -89,8 +89,8 @@ test('of a drain as much is done as can be: one of two leaving nodes is replaced
   const plan = planMoves(asked);
   expect(plan.moves).toEqual([{ partition: 1, from: 'n3', to: 'n2', reason: 'drain' }]);
   expect(plan.problems).toEqual([
-    'n3 cannot give up partition 2: each of the 2 nodes that may be given replicas now has one already',
-    'n4 cannot give up partition 1: each of the 2 nodes that may be given replicas now has one already',
+    'cannot move partition 2 off n3: each of the 2 eligible nodes already has a replica',
+    'cannot move partition 1 off n4: each of the 2 eligible nodes already has a replica',
   ]);
 });
 
@@ -130,17 +130,17 @@ test('with too few nodes a partition stays short, and the plan says so', () => {
   const missing = planMoves(request(nodes(2), partitions('n1', 'n1 n2')));
   expect(missing.moves).toEqual([{ partition: 1, from: undefined, to: 'n2', reason: 'repair' }]);
   expect(missing.problems).toEqual([
-    'fewer than 3 replicas of partitions 1, 2: each of the 2 nodes that may be given replicas now has one already',
+    'fewer than 3 replicas of partitions 1, 2: each of the 2 eligible nodes already has a replica',
   ]);
   const nobody = planMoves(request(standing(nodes(2), { n1: 'keeps', n2: 'leaves' }), partitions('n1 n2')));
   expect(nobody).toMatchObject({ moves: [], fraction: 0, ideal: 0 });
   expect(nobody.problems).toEqual([
-    'n2 cannot give up partition 1: no node may be given replicas now',
-    'fewer than 3 replicas of partition 1: no node may be given replicas now',
+    'cannot move partition 1 off n2: no node is eligible for new replicas',
+    'fewer than 3 replicas of partition 1: no node is eligible for new replicas',
   ]);
   const alone = planMoves(request(nodes(1), partitions('n1')));
   expect(alone.problems).toEqual([
-    'fewer than 3 replicas of partition 1: the only node that may be given replicas now has one already',
+    'fewer than 3 replicas of partition 1: the only eligible node already has a replica',
   ]);
 });
 

@@ -45,7 +45,9 @@ describe('a stale read', () => {
     world.node('n2').replica.stale = has('n2', 300);
     const { outcome } = await world.run('n1', asks(299));
     expect(outcome).toMatchObject({ type: 'too_stale', partition });
-    expect(outcome.type === 'too_stale' && outcome.detail).toContain('on n2, is 300 ms old; at most 299 ms');
+    expect(outcome.type === 'too_stale' && outcome.detail).toContain(
+      'on n2, is 300 ms old; the requested maximum staleness is 299 ms',
+    );
   });
 
   test('of a replica that can only guess how old it is serves whoever does not ask', async () => {

@@ -207,8 +207,8 @@ test('a version, flag or operation from the future is refused by name', () => {
     body[offset] = value;
     return () => decodeCommand(body);
   };
-  expect(future(0, 2)).toThrow('command version 2: this node knows 1');
+  expect(future(0, 2)).toThrow('command version 2: this node supports 1');
   expect(future(1, 2)).toThrow('unknown command flags');
-  expect(future(20, 9)).toThrow('operation 9 is not known here');
+  expect(future(20, 9)).toThrow('unknown operation 9');
   expect(future(21, 8)).toThrow('unknown operation flags');
 });

@@ -37,6 +37,6 @@ test.each(golden)('%j cut short or padded is refused', (_result, hex) => {
 });
 
 test('a result from the future is refused by name', () => {
-  expect(() => decodeResult(Buffer.from([7]))).toThrow('result 7 is not known here');
-  expect(() => decodeResult(Buffer.from([0x10, 0, 1, 0x10, 0, 0]))).toThrow('result 16 is not known here');
+  expect(() => decodeResult(Buffer.from([7]))).toThrow('unknown result type 7');
+  expect(() => decodeResult(Buffer.from([0x10, 0, 1, 0x10, 0, 0]))).toThrow('unknown result type 16');
 });

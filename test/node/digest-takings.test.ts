@@ -108,7 +108,10 @@ test('one at a time: another partition has to wait, and the same question again 
 test('an index that lies behind is said to, one that is not reached in time is given up', async () => {
   expect(world.ask('begin', { index: 9 })).toEqual({ type: 'passed' });
   expect(world.ask('begin', { index: 11 })).toEqual({ type: 'begun' });
-  expect(await world.taken({ index: 11 })).toEqual({ type: 'refused', reason: 'it did not stop at index 11 in time' });
+  expect(await world.taken({ index: 11 })).toEqual({
+    type: 'refused',
+    reason: 'the state at index 11 was not captured in time',
+  });
   expect(world.ask('begin')).toEqual({ type: 'begun' });
 });
 
@@ -132,11 +135,11 @@ test('a round that its leader has ended, or that nobody asks for any more, makes
 });
 
 test.each<[string, object, NodeId, string]>([
-  ['of a replica that is not here', { to: third }, n1, 'replica 3 is not here'],
-  ['of a partition that is not here', { partition: 7 }, n1, 'replica 2 is not here'],
-  ['in the name of a replica that lives elsewhere', {}, n2, 'replica 1 does not live on n2'],
-  ['by a leader of an earlier term', { term: 4 }, n1, 'term 4 is over: this is term 5'],
-  ['without sense', { index: -1 }, n1, 'what was sent makes no sense'],
+  ['of a replica that is not on this node', { to: third }, n1, 'replica 3 is not on this node'],
+  ['of a partition that is not here', { partition: 7 }, n1, 'replica 2 is not on this node'],
+  ['in the name of a replica that lives elsewhere', {}, n2, 'replica 1 is not hosted on n2'],
+  ['by a leader of an earlier term', { term: 4 }, n1, 'term 4 is stale: the current term is 5'],
+  ['without sense', { index: -1 }, n1, 'malformed request'],
 ])('nothing is done when it is asked for one %s', (_what, more, from, reason) => {
   const rest = { compared: true, version: 1, sum: otherSum, holders: [leader, third] };
   for (const kind of ['begin', 'result', 'end', 'differs']) {
@@ -150,7 +153,7 @@ test('it believes that it differs from a majority', async () => {
   await world.taken();
   const differs = { version: 1, sum: otherSum, holders: [leader, third] };
   expect(world.ask('differs', differs)).toEqual({ type: 'believed' });
-  expect(world.told).toEqual(['1: its state of index 10 is not that which replicas 1, 3 hold, all the same']);
+  expect(world.told).toEqual(['1: its state at index 10 differs from that of replicas 1, 3, which agree']);
 });
 
 test('it believes nobody about a digest that it has not taken, or holds itself, nor a minority', async () => {
@@ -161,13 +164,13 @@ test('it believes nobody about a digest that it has not taken, or holds itself, 
   expect(refusedAs({})).toBe('this replica has no digest of index 10');
   const { sum } = await world.taken();
   expect(refusedAs({ index: 11 })).toBe('this replica has no digest of index 11');
-  expect(refusedAs({ sum })).toBe('this replica holds the very same');
-  expect(refusedAs({ version: 2 })).toBe('this node sums up by version 1');
-  expect(refusedAs({ holders: [leader] })).toContain('are no majority');
-  expect(refusedAs({ holders: [leader, here] })).toContain('are no majority');
-  expect(refusedAs({ holders: [leader, 9, 10] })).toContain('are no majority');
+  expect(refusedAs({ sum })).toBe('this replica has the same digest');
+  expect(refusedAs({ version: 2 })).toBe('this node uses digest version 1');
+  expect(refusedAs({ holders: [leader] })).toContain('are not a majority');
+  expect(refusedAs({ holders: [leader, here] })).toContain('are not a majority');
+  expect(refusedAs({ holders: [leader, 9, 10] })).toContain('are not a majority');
   world.voters = [leader, here, third, 4 as ReplicaId];
-  expect(refusedAs({})).toContain('are no majority');
+  expect(refusedAs({})).toContain('are not a majority');
   expect(world.told).toEqual([]);
 });
 
@@ -187,7 +190,7 @@ test('a record that can not be believed is a failure of the node', async () => {
 test('a node that stops begins nothing, and what it reads ends', async () => {
   world.ask('begin');
   await world.takings.stop();
-  expect(world.ask('begin')).toEqual({ type: 'refused', reason: 'the node stops' });
+  expect(world.ask('begin')).toEqual({ type: 'refused', reason: 'the node is shutting down' });
   await world.storage.close();
   expect(world.failures).toEqual([]);
 });
@@ -196,6 +199,6 @@ test('a replica that is no more is asked for nothing', async () => {
   world.ask('begin');
   world.takings.end(p1);
   await world.clock.advance(1);
-  expect(world.ask('result').reason).toBe('nothing is known here of a digest of index 10');
+  expect(world.ask('result').reason).toBe('no digest job for index 10 on this node');
   expect(world.ask('begin', { partition: p2, index: 1 })).toEqual({ type: 'begun' });
 });

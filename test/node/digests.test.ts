@@ -179,7 +179,7 @@ describe('a follower alone against a majority is told', () => {
     const [{ partition, reason, leaders } = { partition: 0, reason: '', leaders: '' }] = nodes.differing;
     expect([partition, leaders]).toEqual([1, leader]);
     expect(reason).toMatch(
-      /^partition 1: its state of index \d+ is not that which replicas \d, \d hold, all the same; stored are 39 keys of \d+ bytes, .* says 40 keys/,
+      /^partition 1: its state at index \d+ differs from that of replicas \d, \d, which agree; found 39 keys of \d+ bytes, .* records 40 keys/,
     );
   });
 

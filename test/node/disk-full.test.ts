@@ -88,7 +88,7 @@ describe('little room on one voter', () => {
 test('with hardly any room left a node says that it must stop', async () => {
   const nodes = await Nodes.start();
   nodes.node('n2').disk.setFreeBytes(diskFreeBytesStop - 1);
-  await expect(nodes.run(knownWithinMs)).rejects.toThrow('a node needs 256 MiB to run at all');
+  await expect(nodes.run(knownWithinMs)).rejects.toThrow('a node needs at least 256 MiB');
 });
 
 /** Asks `at` to let a node go. */

@@ -83,7 +83,9 @@ describe('its own disk', () => {
     const world = await World.start();
     await world.left(99);
     expect(world.low()).toEqual([n1]);
-    expect(world.watch.low.get(n1)).toMatch(/^n1 has 99 MiB left on its disk, so nothing is written/);
+    expect(world.watch.low.get(n1)).toMatch(
+      /^n1 has 99 MiB left on its disk, so writes that need space there are rejected/,
+    );
     await world.left(119);
     expect(world.low()).toEqual([n1]);
     expect(world.watch.low.get(n1)).toMatch(/^n1 has 119 MiB left/);
@@ -120,7 +122,9 @@ describe('its own disk', () => {
     await world.left(29);
     await world.left(28);
     expect(world.failures).toEqual([expect.any(DiskFullError)]);
-    expect(String(world.failures[0])).toMatch('data directory /data/n1 has 29 MiB left, and a node needs 30 MiB');
+    expect(String(world.failures[0])).toMatch(
+      'data directory /data/n1 has 29 MiB left, but a node needs at least 30 MiB',
+    );
     expect(world.told).toEqual(says(28));
   });
 
@@ -144,7 +148,7 @@ describe('its own disk', () => {
   test('takes in a state only if it is not low behind it, and none while it is low', async () => {
     const world = await World.start(150);
     expect(world.watch.refusal(50 * MiB)).toBeUndefined();
-    expect(world.watch.refusal(51 * MiB)).toMatch('n1 has 150 MiB left on its disk, too little to take in 51 MiB');
+    expect(world.watch.refusal(51 * MiB)).toMatch('n1 has 150 MiB left on its disk, too little to receive 51 MiB');
     await world.left(99);
     expect(world.watch.refusal(0)).toMatch(/^n1 has 99 MiB left/);
     await world.left(undefined);

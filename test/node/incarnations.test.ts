@@ -51,7 +51,7 @@ test('a later start is remembered before it is talked to, and leaders hear of it
 
 test('an older start is an old copy of the disk, and is refused', () => {
   const store = storeKnowing({ incarnation: 4, nonce: 'a' });
-  expect(verify(store, hello(3, 'a'))).toMatch('its data directory is an old copy');
+  expect(verify(store, hello(3, 'a'))).toMatch('its data directory is a stale copy');
   expect(store.saved).toEqual([]);
 });
 
@@ -64,7 +64,7 @@ test('an emptied founder may ask how far the founding is, and what is remembered
   const store = storeKnowing({ incarnation: 4, nonce: 'a' });
   expect(verify(store, hello(1, 'z', null))).toBeUndefined();
   expect(store.saved).toEqual([]);
-  expect(verify(store, hello(1, 'z'))).toMatch('old copy');
+  expect(verify(store, hello(1, 'z'))).toMatch('stale copy');
 });
 
 test('an emptied node has started anew: what its earlier start had said is over', () => {

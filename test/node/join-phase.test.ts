@@ -14,7 +14,7 @@ describe('while it waits', () => {
     expect(world.binding()?.self).toEqual({ nodeId: 'n4', incarnation: 1, nonce: 'first', clusterId: undefined });
     expect(await world.ask('join.state', null)).toEqual({ phase: 'joining', nonce: 'first', clusterName: 'demo' });
     for (const kind of ['forward', 'formation.state', 'group.view']) {
-      await expect(world.ask(kind, {})).rejects.toThrow('waits to be let into the cluster');
+      await expect(world.ask(kind, {})).rejects.toThrow('waiting to be added to the cluster');
     }
     expect([world.stored.formation.phase, world.ended]).toEqual(['unformed', ['listening']]);
   });
@@ -137,7 +137,7 @@ describe('what is not for it is refused, and it goes on to wait', () => {
     const world = await JoinWorld.start({ nonce: 'second' });
     expect(await refused(world, world.admit())).toEqual({
       type: 'refused',
-      reason: 'meant for an earlier start of this node',
+      reason: 'the request was sent before this node restarted',
     });
     expect(await world.admit({ nonce: 'second' })).toEqual({ type: 'admitted' });
   });
@@ -146,7 +146,7 @@ describe('what is not for it is refused, and it goes on to wait', () => {
     const world = await JoinWorld.start();
     expect(await refused(world, world.admit({ founding: '{}' }))).toEqual({
       type: 'refused',
-      reason: expect.stringMatching(/^the founders' list can't be used: .+/) as string,
+      reason: expect.stringMatching(/^invalid bootstrap member list: .+/) as string,
     });
   });
 

@@ -64,7 +64,7 @@ test('a request that fails is no longer under way either', async () => {
   const { requests } = new World();
   const unknown = requests.answer(n2, 'sing', null, 'main');
   const drained = requests.drain();
-  await expect(unknown).rejects.toThrow('no request of kind "sing"');
+  await expect(unknown).rejects.toThrow('unknown request kind "sing"');
   await drained;
 });
 
@@ -84,7 +84,10 @@ test.each(['snapshot.begin', 'snapshot.chunk', 'snapshot.end'])(
     const { requests, snapshots } = new World();
     expect(await requests.answer(n2, kind, null, 'main')).toBe('taken');
     void requests.drain();
-    expect(await requests.answer(n2, kind, null, 'main')).toEqual({ type: 'refused', reason: 'the node stops' });
+    expect(await requests.answer(n2, kind, null, 'main')).toEqual({
+      type: 'refused',
+      reason: 'the node is shutting down',
+    });
     expect(snapshots).toEqual([kind]);
   },
 );
@@ -95,7 +98,7 @@ test('nor is the state of a replica read for a comparison; one that is under way
   void requests.drain();
   expect(await requests.answer(n2, 'digest.begin', null, 'main')).toEqual({
     type: 'refused',
-    reason: 'the node stops',
+    reason: 'the node is shutting down',
   });
   for (const kind of ['digest.result', 'digest.end', 'digest.differs']) {
     expect(await requests.answer(n2, kind, null, 'main')).toBe('asked');

@@ -42,7 +42,7 @@ test.each(['n3', 'n1'])('%s differs from a majority: its node stays, and has a w
   expect(idOn(nodes, name)).toBeUndefined();
   expect(statusOf(nodes, name)).toMatchObject({
     ready: false,
-    reasons: expect.stringMatching(/partition 1: the replica here could not be believed .*is not that which/) as string,
+    reasons: expect.stringMatching(/partition 1: the local replica was quarantined .*differs from that of/) as string,
   });
   await nodes.until(() => isWhole(nodes, name), withinMs);
   expect(idOn(nodes, name)).toBeGreaterThan(before);
@@ -75,7 +75,7 @@ test('it stays silent over any number of starts, and is replaced once a majority
     nodes.node('n3').start();
     await nodes.run(3000);
     expect(idOn(nodes, 'n3')).toBeUndefined();
-    expect(statusOf(nodes, 'n3').reasons).toMatch(/a majority of it is missing/);
+    expect(statusOf(nodes, 'n3').reasons).toMatch(/a majority is unavailable/);
   }
   expect(await staleRead(nodes, 'n3', 'key-1')).toBe('n1');
   // n1 alone is no majority of three, and n3 is none.
@@ -130,7 +130,7 @@ test('a majority in doubt stops that partition, and says so; the metadata group 
   await nodes.run(5000);
   expect(nodes.leaders()).toEqual([]);
   expect(await put(nodes, 'n1', 'never')).toBe('no_leader');
-  for (const name of ['n2', 'n3']) expect(statusOf(nodes, name).reasons).toMatch(/a majority of it is missing/);
+  for (const name of ['n2', 'n3']) expect(statusOf(nodes, name).reasons).toMatch(/a majority is unavailable/);
   const operations = nodes
     .node('n1')
     .facade()

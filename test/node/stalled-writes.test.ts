@@ -6,7 +6,7 @@ const limits = { writeWaitMs: 120, writesUnderWayMin: 20, stallWaitMs: 1000, sta
 const deadlineMs = 5000;
 const slot = 128;
 /** As whoever is refused by the disk's pace is told. */
-const refusal = /^128 writes wait for the disk of this node, which takes [\d.]+ ms for each$/;
+const refusal = /^128 writes are waiting for this node's disk, which takes [\d.]+ ms per write$/;
 
 let at: number;
 let admission: WriteAdmission;
@@ -77,7 +77,7 @@ describe('while the disk stands still', () => {
     at += limits.stallWaitMs;
     durable();
     turn();
-    expect(fates).toEqual(['128 writes wait for the disk of this node, which stood still for a while']);
+    expect(fates).toEqual(["128 writes are waiting for this node's disk, which stalled"]);
   });
 
   test('who would not wait out a stall may join a line that is moving', () => {
@@ -116,7 +116,7 @@ describe('while the disk stands still', () => {
     stall(100);
     come(2);
     stalled.stop();
-    expect(fates).toEqual(Array(2).fill('the node stopped before the write was begun'));
+    expect(fates).toEqual(Array(2).fill('the node stopped before the write started'));
   });
 });
 
@@ -143,7 +143,7 @@ describe('a disk that is slow', () => {
     }
     turn();
     const refused = fates.filter((fate) =>
-      fate?.includes('writes wait for the disk of this node, which takes 0.78 ms'),
+      fate?.includes("writes are waiting for this node's disk, which takes 0.78 ms"),
     );
     expect(admission.underWay + stalled.size).toBe(153);
     expect(refused.length).toBeGreaterThan(0);

@@ -26,7 +26,7 @@ describe('while writes queue', () => {
     expect(admission.underWayMax).toBe(150);
     expect(admission.waitMs).toBe(100);
     take(50);
-    expect(admission.begin()).toBe('150 writes wait for the disk of this node, which takes 1.0 ms for each');
+    expect(admission.begin()).toBe("150 writes are waiting for this node's disk, which takes 1.0 ms per write");
     admission.end();
     expect(admission.begin()).toBeUndefined();
   });
@@ -94,7 +94,7 @@ describe('a flush that lasts', () => {
     lastOn(1000);
     expect(admission.underWayMax).toBe(128);
     take(28);
-    expect(admission.begin()).toMatch(/^128 writes wait/);
+    expect(admission.begin()).toMatch(/^128 writes are waiting/);
     durable();
     expect(admission.underWayMax).toBe(Infinity);
     expect(admission.begin()).toBeUndefined();

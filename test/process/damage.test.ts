@@ -57,7 +57,7 @@ test('a bit in the middle of the log is flipped', async () => {
   const { file, batches } = newestSegment();
   // Of its records: behind these a block is filled up with zeros that nobody reads.
   flipBit(file, Math.floor(batches / 2 / blockBytes) * blockBytes + 100);
-  await startsWellOrIsRebuilt(/missing|corrupt|checksum|does not follow|batches end at|damaged|can't open/);
+  await startsWellOrIsRebuilt(/missing|corrupt|checksum|does not follow|batches end at|can't open/);
 });
 
 test('the end of the log is missing', async () => {
@@ -65,7 +65,7 @@ test('the end of the log is missing', async () => {
   const { file, batches } = newestSegment();
   truncateSync(file, Math.floor(batches * 0.7));
   // Acknowledged batches are gone: this one must be noticed.
-  expect(await startsWellOrIsRebuilt(/batches end at \d+, and \d+ was acknowledged/)).toBe('rebuilt');
+  expect(await startsWellOrIsRebuilt(/batches end at \d+, but \d+ was acknowledged/)).toBe('rebuilt');
 });
 
 test('the identity is corrupt', async () => {

@@ -37,7 +37,7 @@ test('replicas that hold the same are compared, and what that came to is told', 
     () =>
       cluster.nodes
         .flatMap(notes)
-        .find(({ msg, records }) => msg.startsWith('replicas were compared: all') && records === keys.length),
+        .find(({ msg, records }) => msg.startsWith('consistency check passed') && records === keys.length),
     { timeout: foundWithinMs, interval: 50 },
   );
   const whole: unknown = expect.any(Number);
@@ -48,7 +48,7 @@ test('replicas that hold the same are compared, and what that came to is told', 
 test('a follower of whose state a value vanished is named, and no other, and is replaced', async () => {
   await tamper((state, stored) => state.del(stored));
   const { pid } = victim;
-  expect(await accused()).toMatch(/stored are 199 keys of \d+ bytes, .*, and the machine state says 200 keys/);
+  expect(await accused()).toMatch(/found 199 keys of \d+ bytes, .*, but the machine state records 200 keys/);
   await isReplaced(victim);
   expect(victim.pid).toBe(pid);
 });
@@ -80,7 +80,7 @@ test('a follower to whose state an older value came back is named, and no other'
     await state.put(stored, older[0] ?? Buffer.alloc(0));
   });
   // As many keys and bytes as are counted: nothing but the others shows it.
-  expect(await accused()).toMatch(/is not that which replicas \d, \d hold, all the same$/);
+  expect(await accused()).toMatch(/differs from that of replicas \d, \d, which agree$/);
 });
 
 /** So many at a time that a node takes them all on, however long one flush of its disk may take. */
@@ -147,7 +147,7 @@ async function accused(): Promise<string | undefined> {
 }
 
 function accusations(node: TestNode): Note[] {
-  return notes(node).filter(({ msg }) => msg === 'the replica here differs from a majority of its group');
+  return notes(node).filter(({ msg }) => msg === 'the local replica differs from a majority of its group');
 }
 
 function notes(node: TestNode): Note[] {

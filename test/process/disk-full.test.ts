@@ -128,8 +128,10 @@ test(
       for (const key of keys) expect((await get(cluster, key)).text()).toBe(key);
       expectAllRun(cluster);
       for (const node of cluster.nodes) {
-        expect(lines(node.stderr(), 'a disk has little room left'), node.nodeId).toHaveLength(1);
-        expect(lines(node.stderr(), 'nothing is refused for that disk any more'), node.nodeId).toHaveLength(1);
+        expect(lines(node.stderr(), 'low disk space: rejecting writes'), node.nodeId).toHaveLength(1);
+        expect(lines(node.stderr(), 'no longer rejecting writes for low space on this disk'), node.nodeId).toHaveLength(
+          1,
+        );
       }
       expect(n2?.state).toBe('running');
     });
@@ -202,8 +204,8 @@ test(
       if (n3 === undefined) throw new Error('there are three nodes');
       disks.set('n3', { freeBytes: 100 * MiB });
       expect(await n3.exited()).toEqual({ code: 74, signal: null });
-      const why = 'the disk of data directory .* has 1?\\d\\d MiB left, and a node needs 256 MiB to run at all';
-      expect(lines(n3.stderr(), 'the node stops: ')).toEqual([expect.stringMatching(new RegExp(why))]);
+      const why = 'the disk of data directory .* has 1?\\d\\d MiB left, but a node needs at least 256 MiB';
+      expect(lines(n3.stderr(), 'stopping the node: ')).toEqual([expect.stringMatching(new RegExp(why))]);
       for (let index = 0; index < 20; index += 1) await until(200, () => put(cluster, `key-${index}`, 'without n3'));
 
       const identity = (): Buffer => readFileSync(join(n3.dataDir, 'identity.json'));

@@ -109,12 +109,12 @@ test('who may not come in hears why', { timeout: 60_000 }, async () => {
     const nowhere = { http: 'http://127.0.0.1:1', peer: '127.0.0.1:1' };
     expect(await add({ nodeId: 'n9', ...nowhere })).toEqual([
       409,
-      expect.stringContaining('no node named n9 answers at 127.0.0.1:1'),
+      expect.stringContaining('no node named n9 responds at 127.0.0.1:1'),
       true,
     ]);
     expect(await add({ nodeId: taken.nodeId, ...nowhere })).toEqual([
       409,
-      expect.stringContaining(`the name ${taken.nodeId} is taken`),
+      expect.stringContaining(`the name ${taken.nodeId} is already used`),
       false,
     ]);
     const refusal = 'the address';

@@ -47,7 +47,7 @@ test('of nodes that merge at the same time the last one brings a merge forward',
         body: Buffer.alloc(100_000, 1),
       });
       expect([200, 201]).toContain(status);
-      expect(last.stderr()).toContain('the next merge is brought forward');
+      expect(last.stderr()).toContain('scheduling the next compaction early');
     };
     await vi.waitFor(puts, { timeout: 60_000, interval: 30 });
   } finally {

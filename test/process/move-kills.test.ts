@@ -120,7 +120,7 @@ function nodeOf(cluster: TestCluster, nodeId: string): TestNode {
 /** By what all nodes have logged until now. */
 function doneMoves(cluster: TestCluster): readonly number[] {
   const lines = cluster.nodes.flatMap((node) => node.stderr().split('\n'));
-  const done = lines.filter((line) => line.includes('"a move is done"'));
+  const done = lines.filter((line) => line.includes('"replica move finished"'));
   return done.map((line) => (JSON.parse(line) as { readonly partition: number }).partition);
 }
 

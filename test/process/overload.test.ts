@@ -55,12 +55,13 @@ test('writes that would wait too long for the disk are refused, and nothing else
   for (const { answer } of refused) {
     const problem = answer.json() as Problem;
     expect(problem).toMatchObject({ code: 'overloaded', outcome: 'not_applied' });
-    const told = /^(\d+) writes wait for the disk of this node, which takes ([\d.]+) ms for each$/.exec(problem.detail);
+    const told = /^(\d+) writes are waiting for this node's disk, which takes ([\d.]+) ms per write$/.exec(
+      problem.detail,
+    );
     const [, writes, ms] = told ?? [];
     // The first ones may have waited out what was taken for a stall.
     const seconds = told === null ? 1 : Math.ceil((Number(writes) * Number(ms)) / 1000);
-    if (told === null)
-      expect(problem.detail).toMatch(/^\d+ writes wait for the disk of this node, which stood still for a while$/);
+    if (told === null) expect(problem.detail).toMatch(/^\d+ writes are waiting for this node's disk, which stalled$/);
     expect(answer.headers['retry-after']).toBe(String(seconds));
   }
   expect(new Set(reads)).toEqual(new Set([200]));

@@ -52,7 +52,7 @@ test(
       expect(shown).toMatchObject({ code: 0, stderr: '' });
       expect(shown.stdout).toContain('5 of 5 partitions have lost their majority.');
       for (const [words, problem] of [
-        [['--lost', 'n2', '--unsafe'], 'n3 is a member, and neither named as lost nor surveyed'],
+        [['--lost', 'n2', '--unsafe'], 'n3 is a member, but is not named as lost and has no plan'],
         [['--lost', 'n2,n3', '--unsafe'], 'typed at a terminal'],
         [['--lost', 'n2,n3', '--unsafe', '--cluster-name-is', 'prod'], '"prod" is not the name of this cluster'],
       ] as const) {

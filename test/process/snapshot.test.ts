@@ -115,7 +115,7 @@ function installedPartitions(leaders: readonly TestNode[], node: TestNode): Set<
     .flatMap((leader) => leader.stderr().trimEnd().split('\n'))
     .map((line) => JSON.parse(line) as Note);
   const installed = notes.filter(
-    ({ msg, to, outcome }) => msg === 'the snapshot has ended' && to === node.nodeId && outcome === 'installed',
+    ({ msg, to, outcome }) => msg === 'snapshot transfer ended' && to === node.nodeId && outcome === 'installed',
   );
   return new Set(installed.map(({ partition }) => partition));
 }

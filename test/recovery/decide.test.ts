@@ -46,7 +46,7 @@ const others = names.filter((nodeId) => !twoOf.includes(nodeId));
 describe('who has to be heard', () => {
   test('every member is lost or surveyed: what nobody has looked at may be alive', () => {
     expect(problems(left('n1', 'n2'), ['n3', 'n4'])).toEqual([
-      'n5 is a member, and neither named as lost nor surveyed: name it with --lost, or survey it with --plan <file> and give that to --plans',
+      'n5 is a member, but is not named as lost and has no plan: add it to --lost, or run --plan <file> on it and pass that file to --plans',
     ]);
     expect(problems(left('n1', 'n2'), ['n3', 'n4', 'n5'])).toEqual([]);
   });
@@ -77,7 +77,7 @@ describe('who has to be heard', () => {
       'n2 is named as lost, but its data was supplied',
     ],
     ['nobody knows it', left('n1'), ['n2', 'n3', 'n4', 'n5', 'n9'], 'n9 is named as lost, but is not a member'],
-    ['one comes twice', left('n1', 'n1'), ['n2', 'n3', 'n4', 'n5'], 'there are two surveys of n1'],
+    ['one comes twice', left('n1', 'n1'), ['n2', 'n3', 'n4', 'n5'], 'there are two plans for n1'],
     [
       'another cluster',
       [...left('n1'), survey('n2', { clusterId: 'd'.repeat(32) })],

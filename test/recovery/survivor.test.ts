@@ -110,7 +110,7 @@ test('what is no data directory, belongs to no member yet, or is in use is refus
     const found = await openSurvivor(where);
     return found.type === 'refused' ? found.problem : 'opened';
   };
-  expect(await refused(path.join(directory, 'none'))).toBe(`${directory}/none holds no node's data`);
+  expect(await refused(path.join(directory, 'none'))).toBe(`${directory}/none contains no Flotilla data`);
   const fresh = path.join(path.dirname(directory), 'n9');
   await (await openIdentity({ directory: fresh, nodeId: 'n9' as NodeId, clusterName: 'dev' })).close();
   expect(await refused(fresh)).toBe(

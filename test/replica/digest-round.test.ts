@@ -137,7 +137,7 @@ test.each([{ type: 'busy' }, { type: 'passed' }])(
   async (answer) => {
     world.begins.set('n3', answer);
     const { outcome, tookMs } = await world.run();
-    expect([voided(outcome), tookMs]).toEqual(['a member is busy, or was beyond the index', 0]);
+    expect([voided(outcome), tookMs]).toEqual(['a member is busy or has already applied past the index', 0]);
     expect(world.ended).toHaveLength(3);
     expect(world.ended[0]).toMatchObject({ compared: false });
     expect(world.ownCancelled).toBe(true);
@@ -156,10 +156,10 @@ test('members that can not take part are left out, as long as a majority of the 
   const { outcome } = await world.run();
   expect([voided(outcome), leftOut(outcome)]).toEqual([
     'agree',
-    { 3: 'it could not be asked', 4: 'it did not stop there' },
+    { 3: 'the digest request failed', 4: 'it did not stop there' },
   ]);
   world.begins.delete('n2');
-  expect(voided((await world.run()).outcome)).toBe('too few members take part');
+  expect(voided((await world.run()).outcome)).toBe('too few members are participating');
 });
 
 test('a member that answers no more is left out after a while, one that misses an answer is not', async () => {
@@ -170,49 +170,49 @@ test('a member that answers no more is left out after a while, one that misses a
   expect(leftOut((await world.run()).outcome)).toEqual({});
   results.delete('n3');
   const { outcome, tookMs } = await world.run();
-  expect(leftOut(outcome)).toEqual({ 3: 'it does not answer any more' });
+  expect(leftOut(outcome)).toEqual({ 3: 'it stopped responding' });
   expect(tookMs).toBeLessThanOrEqual(limits.silenceMs + 2 * (limits.askEveryMs + limits.askTimeoutMs));
 });
 
 test('one that sums up in another way is not compared', async () => {
   world.takes('n3', 'other', { version: 2 });
   const { outcome } = await world.run();
-  expect([voided(outcome), leftOut(outcome)]).toEqual(['agree', { 3: 'it sums up by version 2' }]);
+  expect([voided(outcome), leftOut(outcome)]).toEqual(['agree', { 3: 'it uses digest version 2' }]);
 });
 
 test.each<[string, Partial<LedGroup> | undefined]>([
   ['it leads no more', undefined],
   ['it leads in another term', { term: 6 as Term }],
   ['its members are other ones', { configurationIndex: 78 as LogIndex }],
-  ['its members are being changed', { settled: false }],
+  ['a membership change is in progress', { settled: false }],
 ])('it comes to nothing when %s', async (_what, change) => {
   world.takes('n3', 'other');
   world.clock.after(50, () => (world.group = change && world.group && { ...world.group, ...change }));
-  expect(voided((await world.run()).outcome)).toBe('its leader or its members have changed');
+  expect(voided((await world.run()).outcome)).toBe('the leader or the membership changed');
   expect(world.ended[0]).toMatchObject({ compared: false });
 });
 
 test('it comes to nothing when a member knows of a newer term', async () => {
   world.takes('n3', 'other', { term: 6 });
-  expect(voided((await world.run()).outcome)).toBe('a member is in term 6 already');
+  expect(voided((await world.run()).outcome)).toBe('a member is already in term 6');
 });
 
 test('nobody is asked while the members are being changed, or where this node does not lead', async () => {
   world.group = world.group && { ...world.group, settled: false };
-  expect(voided((await world.run()).outcome)).toBe('its members are being changed');
+  expect(voided((await world.run()).outcome)).toBe('a membership change is in progress');
   world.group = undefined;
   expect((await world.run()).outcome.type).toBe('void');
   expect(world.asked).toEqual([]);
 });
 
 test('it ends when this node can not read its own, when it takes too long, and when it is broken off', async () => {
-  world.own = { type: 'failed', reason: 'it was broken off' };
-  expect(voided((await world.run()).outcome)).toBe('this node: it was broken off');
+  world.own = { type: 'failed', reason: 'cancelled' };
+  expect(voided((await world.run()).outcome)).toBe('this node: cancelled');
   world.own = { type: 'reading' };
   const late = await world.run();
-  expect(voided(late.outcome)).toBe('not all were done in 10000 ms');
+  expect(voided(late.outcome)).toBe('not all members finished within 10000 ms');
   const round = world.round();
   world.clock.after(500, () => round.cancel());
   const { outcome, tookMs } = await world.run(round);
-  expect([voided(outcome), tookMs]).toEqual(['it was broken off', 500]);
+  expect([voided(outcome), tookMs]).toEqual(['cancelled', 500]);
 });

@@ -218,7 +218,7 @@ describe('a transfer that breaks off', () => {
     world.node().staging.failsAtChunk = 3;
     world.send();
     await world.clock.advance(200);
-    expect(world.outcomes).toMatchObject([{ type: 'refused', reason: 'not staged: a record does not verify' }]);
+    expect(world.outcomes).toMatchObject([{ type: 'refused', reason: 'staging failed: a record does not verify' }]);
     world.send();
     await world.clock.advance(500);
     expect(world.outcomes[1]).toEqual(installed);

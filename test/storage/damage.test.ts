@@ -139,7 +139,7 @@ describe('the log', () => {
       const damaged = Buffer.from(present(files.get(name)));
       damaged.fill(0xff, 5 * blockBytes, 7 * blockBytes);
       expect(await judge(withFile(name, damaged))).toMatch(
-        /: batch \d+ of the log is missing or damaged, and batch \d+ is there$/,
+        /: batch \d+ of the log is missing or corrupt, but batch \d+ is present$/,
       );
     }
   });
@@ -149,7 +149,7 @@ describe('the log', () => {
     const cuts = placesIn(name).batches.filter((_, at) => at % 9 === 0);
     const verdicts = await judgeEach(cuts, (length) => withFile(name, present(files.get(name)).subarray(0, length)));
     expect(verdicts.length).toBeGreaterThan(10);
-    for (const verdict of verdicts) expect(verdict).toMatch(/^log batches end at \d+, and 36 was acknowledged$/);
+    for (const verdict of verdicts) expect(verdict).toMatch(/^log batches end at \d+, but 36 was acknowledged$/);
   });
 
   test('without one of its segments: what was acknowledged is missed', async () => {
@@ -167,7 +167,7 @@ describe('files', () => {
 
   test('with the database gone, no empty one takes its place', async () => {
     const mark = new Map([...files].filter(([name]) => name === 'HIGHWATER'));
-    expect(await judge(mark)).toMatch(/held a log and holds none now/);
+    expect(await judge(mark)).toMatch(/no longer contains a write-ahead log/);
     expect(await judge(new Map([...files].filter(([name]) => !name.startsWith('state'))))).toMatch(
       /held a database and holds none now/,
     );

@@ -254,13 +254,13 @@ describe('a tombstone is taken as seriously as a log', () => {
   test.each([RecordKind.hardState, RecordKind.logStart])('record %i of the dead replica is back', async (kind) => {
     const { storage, before } = await destroyed();
     storage.records.log.set(at(kind), present(before.get(at(kind))));
-    await expect(storage.crash()).rejects.toThrow('partition 1: replica 1 is dead, and there is a log');
+    await expect(storage.crash()).rejects.toThrow('partition 1: replica 1 was removed, but a log exists');
   });
 
   test('the tombstone is gone', async () => {
     const { storage } = await destroyed();
     storage.records.log.delete(at(RecordKind.dead));
-    await expect(storage.crash()).rejects.toThrow('partition 1: there is state and no log');
+    await expect(storage.crash()).rejects.toThrow('partition 1: found state but no log');
   });
 
   test('a later replica lost its id, or its log', async () => {
@@ -269,7 +269,7 @@ describe('a tombstone is taken as seriously as a log', () => {
       storage.foundGroup(p1, 5 as ReplicaId);
       await append(storage, logWrite(p1, { hardState: hardState(7), entries: entries(1, 2, 7) }));
       storage.records.log.delete(at(kind));
-      await expect(storage.crash()).rejects.toThrow(/replica 1 is dead|is missing/);
+      await expect(storage.crash()).rejects.toThrow(/replica 1 was removed|is missing/);
     }
   });
 });

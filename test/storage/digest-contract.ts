@@ -235,9 +235,9 @@ export function digestContract(name: string, makeHarness: () => StorageHarness):
       [
         'another time at which it is due',
         { ...put('k3', 'value 10', 10), expiresBefore: 10_010 } as StateWrite,
-        '3 that expire',
+        '3 with a TTL',
       ],
-      ['a result that was forgotten', { type: 'forget', name: bytes('request 9'), at: 5009 }, '4 results'],
+      ['a result that was forgotten', { type: 'forget', name: bytes('request 9'), at: 5009 }, '4 idempotency records'],
     ])('it tells %s, though every checksum is right', async (_what, write, miscounted) => {
       apply(storage, 1, 12);
       await settled(storage);

@@ -33,6 +33,6 @@ test('a node starts with what it needs at least, or where nobody knows', async (
   const refusal = roomToStart(disk(100 * MiB - 1), bound);
   await expect(refusal).rejects.toThrow(DiskFullError);
   await expect(refusal).rejects.toThrow(
-    'the disk of data directory /data/n1 has 99 MiB left, and a node needs 100 MiB to run at all (storage.diskFreeBytesStop)',
+    'the disk of data directory /data/n1 has 99 MiB left, but a node needs at least 100 MiB (storage.diskFreeBytesStop)',
   );
 });

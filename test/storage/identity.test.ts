@@ -95,13 +95,13 @@ describe('identity', () => {
         () => rewrite((content) => (content['formatVersion'] = 1)),
         {},
         'unsupported_format',
-        /has format 1, and this program reads formats 2 to 4$/,
+        /has format 1, but this version supports formats 2 to 4$/,
       ],
       [
         () => rewrite((content) => Object.assign(content, { formatVersion: 2, featureLevel: 9 })),
         {},
         'unsupported_format',
-        /is at feature level 9, and this program knows 1$/,
+        /is at feature level 9, but this version supports up to 1$/,
       ],
     ];
     for (const [prepare, options, code, message] of refusals) {

@@ -274,7 +274,7 @@ describe('a disk', () => {
   test('whose staged snapshot is missing has a log that begins too late', async () => {
     const disk = await betweenTheTwo();
     expect(disk.records.state.delete(stagedKey)).toBe(true);
-    await expect(disk.crash()).rejects.toThrow('partition 1: applied up to 6, and the log holds 11 to 12');
+    await expect(disk.crash()).rejects.toThrow('partition 1: applied up to 6, but the log holds 11 to 12');
   });
 
   test('whose staged snapshot has a bit turned', async () => {
@@ -290,7 +290,7 @@ describe('a disk', () => {
     const source = await other.crash(automatic);
     await stage(source, p1, { ...transfer, machineState: { ...transfer.machineState, appliedTerm: 1 } });
     disk.records.state.set(stagedKey, present(source.records.state.get(stagedKey)));
-    await expect(disk.crash()).rejects.toThrow('partition 1: applied up to 6, and the log holds 11 to 12');
+    await expect(disk.crash()).rejects.toThrow('partition 1: applied up to 6, but the log holds 11 to 12');
   });
 
   test('whose staged snapshot names the area that is live', async () => {
@@ -302,7 +302,7 @@ describe('a disk', () => {
     await settled(source);
     await stage(source, p1, transfer);
     disk.records.state.set(stagedKey, present(source.records.state.get(stagedKey)));
-    await expect(disk.crash()).rejects.toThrow('partition 1: applied up to 6, and the log holds 11 to 12');
+    await expect(disk.crash()).rejects.toThrow('partition 1: applied up to 6, but the log holds 11 to 12');
   });
 
   test('whose log was compacted beyond its state, as when the state lost its newest batches', async () => {
@@ -313,7 +313,7 @@ describe('a disk', () => {
     await append(storage, logWrite(p1, { compact: 8 }));
     const machineState = indexKey(nodePartition, RecordKind.heads, 0).toString('latin1');
     storage.records.state.set(machineState, present(older.records.state.get(machineState)));
-    await expect(storage.crash()).rejects.toThrow('partition 1: applied up to 6, and the log holds 9 to 8');
+    await expect(storage.crash()).rejects.toThrow('partition 1: applied up to 6, but the log holds 9 to 8');
   });
 
   test('whose state and log start disagree about the term of the last applied entry', async () => {
@@ -325,12 +325,12 @@ describe('a disk', () => {
     await settled(other);
     const machineState = indexKey(nodePartition, RecordKind.heads, 0).toString('latin1');
     storage.records.state.set(machineState, present(other.records.state.get(machineState)));
-    await expect(storage.crash()).rejects.toThrow('log entry 6 is of term 1, and one of term 2 was applied');
+    await expect(storage.crash()).rejects.toThrow('log entry 6 has term 1, but the applied entry had term 2');
   });
 
   test.each([
     ['missing', 'partition 1: configuration is missing'],
-    ['older', 'partition 1: configuration is of entry 1, and the machine state of 2'],
+    ['older', 'partition 1: configuration is from entry 1, but the machine state expects entry 2'],
   ])('whose configuration is %s', async (what, message) => {
     const storage = await (await targetWith(8)).crash(automatic);
     const key = groupKey(p1, RecordKind.configuration).toString('latin1');
@@ -411,6 +411,6 @@ test('install-state-before-index: the power goes before the log is written, and 
   plant('install-state-before-index');
   expect([without, await told()]).toEqual([
     '6 of 2: old old - old -, log 1-8 term 1',
-    'partition 1: applied up to 10, and the log holds 1 to 8',
+    'partition 1: applied up to 10, but the log holds 1 to 8',
   ]);
 });

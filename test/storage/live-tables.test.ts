@@ -173,7 +173,7 @@ test('a manifest that is cut short is found', async () => {
   get(keyOf(7));
   const manifest = present(fs.readdirSync(directory).find((name) => name.startsWith('MANIFEST')));
   fs.truncateSync(path.join(directory, manifest), 20);
-  expect(() => get(keyOf(7))).toThrow(/MANIFEST-\d+ is cut short/);
+  expect(() => get(keyOf(7))).toThrow(/MANIFEST-\d+ is truncated/);
 });
 
 test('what nobody reads is found as well, and told once', async () => {

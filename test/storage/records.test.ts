@@ -215,7 +215,7 @@ const written: Record<
     value: '01 00 0000000000000102 00000001',
     content: { ...value, value: bytes(''), contentType: '', expiresAt: 0 },
   },
-  'result kept for repeats': {
+  'idempotency record': {
     encode: () =>
       encodeRemembered(scratch, { partition, area: 0 }, bytes('name'), {
         at: 259,
@@ -228,7 +228,7 @@ const written: Record<
     value: '01 0000000000000103 000102030405060708090a0b0c0d0e0f 03',
     content: { at: 259, digest, result: { type: 'not_found' } },
   },
-  'time at which a result was kept': {
+  'idempotency index entry': {
     encode: () => encodeRememberedAt(scratch, { partition, area: 1 }, bytes('name'), 259),
     decode: decodeRememberedAt,
     //    log time, name
@@ -236,7 +236,7 @@ const written: Record<
     value: '01',
     content: { at: 259, name: bytes('name') },
   },
-  'time at which a key is due': {
+  'expiry index entry': {
     encode: () =>
       encodeDue(scratch, { partition, area: 0 }, { key: bytes('h'), expiresAt: 260, revision: 258, incarnation: 1 }),
     decode: decodeDue,
@@ -306,7 +306,7 @@ describe.each(Object.entries(written))('%s', (_name, golden) => {
 
   test('of a version from the future is refused by name', () => {
     const newer = sealed(key, Buffer.concat([Buffer.from([2]), fromHex(golden.value).subarray(1)]));
-    expect(() => golden.decode(key, newer)).toThrow('has version 2, known is 1');
+    expect(() => golden.decode(key, newer)).toThrow('has version 2, but this node supports up to 1');
   });
 });
 
@@ -326,17 +326,17 @@ test('the mark of a machine state, where it was itself', () => {
 test.each([
   ['value of key "h" has fields beyond its end', '01020304 05 03 68', '01 02 0000000000000102 00000001 ffff 61'],
   [
-    'machine state says 2 where only 0 and 1',
+    'machine state has the invalid flag 2: expected 0 or 1',
     '01020304 03',
     `01 ${'0000000000000000'.repeat(7)} 0000000000000002 ${'0000000000000000'.repeat(2)}`,
   ],
   [
-    'machine states says 2 where only 0 and 1',
+    'machine states has the invalid flag 2: expected 0 or 1',
     'ffffffff 0e 0000000000000000',
     `01 ${'0000000000000000'.repeat(8)} 0000000000000002 ${'0000000000000000'.repeat(2)}`,
   ],
   [
-    'staged snapshot says 3 where only 0 and 1',
+    'staged snapshot has the invalid flag 3: expected 0 or 1',
     '01020304 08',
     `01 ${'0000000000000000'.repeat(7)} 0000000000000003 ${'0000000000000000'.repeat(2)}`,
   ],

@@ -72,11 +72,11 @@ describe('the batch sequence', () => {
   test.each([
     ['one batch lost', 'log', [3], /^log batches 3 to 3 are missing$/],
     ['a run of batches lost', 'log', [3, 4, 5], /^log batches 3 to 5 are missing$/],
-    ['the first lost', 'log', [1], /^log batches begin at 2, and batch 6 says at 1$/],
-    ['the last lost', 'log', [6], /^log batches end at 5, and 6 was acknowledged$/],
-    ['all lost', 'log', [1, 2, 3, 4, 5, 6], /^log batches end at 0, and 6 was acknowledged$/],
+    ['the first lost', 'log', [1], /^log batches begin at 2, but batch 6 expects them to begin at 1$/],
+    ['the last lost', 'log', [6], /^log batches end at 5, but 6 was acknowledged$/],
+    ['all lost', 'log', [1, 2, 3, 4, 5, 6], /^log batches end at 0, but 6 was acknowledged$/],
     ["one of the state's lost", 'state', [2], /^state batches 2 to 2 are missing$/],
-    ["the state's first lost", 'state', [1], /^state batches begin at 2, and batch 3 says at 1$/],
+    ["the state's first lost", 'state', [1], /^state batches begin at 2, but batch 3 expects them to begin at 1$/],
   ] as const)('%s', async (_what, database, lost, message) => {
     drop(database, ...lost.map(sequenceKey));
     await expect(storage.crash()).rejects.toMatchObject({
@@ -89,7 +89,7 @@ describe('the batch sequence', () => {
     const other = await openMemoryStorage({ automatic: true });
     for (let round = 1; round <= 4; round += 1) await append(other, logWrite(p1, { hardState: hardState(7) }));
     putFrom(sequenceKey(4), other);
-    await expect(storage.crash()).rejects.toThrow('log batch 5 does not follow the batch 4 that is stored');
+    await expect(storage.crash()).rejects.toThrow('log batch 5 does not follow the stored batch 4');
   });
 
   test('a last batch that is not the acknowledged one', async () => {
@@ -112,7 +112,7 @@ describe('the batch sequence', () => {
     const later = await storage.crash({ incarnation: 5 });
     await append(later, logWrite(p1, { hardState: hardState(3) }));
     await expect(later.crash({ incarnation: 4 })).rejects.toThrow(
-      'log batches were written by start 5 of this node, and this is start 4',
+      'log batches were written by start 5 of this node, but this is start 4',
     );
   });
 
@@ -151,7 +151,7 @@ describe('a group', () => {
     await expect(storage.crash()).rejects.toMatchObject({ name: 'StorageDamage' });
     const unmarked = await openMemoryStorage(options);
     for (const [key, record] of storage.records.state) unmarked.records.state.set(key, record);
-    await expect(unmarked.crash()).rejects.toThrow('partition 1: there is state and no log');
+    await expect(unmarked.crash()).rejects.toThrow('partition 1: found state but no log');
   });
 
   test('whose state lost its newest batches, or all, applies them again from its log', async () => {
@@ -167,7 +167,7 @@ describe('a group', () => {
   test('with an older vote than its log speaks of', async () => {
     putFrom(name(groupKey(p1, RecordKind.hardState)), await storageAtTerm1());
     await expect(storage.crash()).rejects.toThrow(
-      'partition 1: hard state is of term 1, and the last log entry of term 2',
+      'partition 1: hard state has term 1, but the last log entry has term 2',
     );
   });
 
@@ -178,14 +178,12 @@ describe('a group', () => {
 
   test('with its log cut short of what was applied', async () => {
     drop('log', entryKey(8), entryKey(9), entryKey(10));
-    await expect(storage.crash()).rejects.toThrow('partition 1: applied up to 8, and the log holds 1 to 7');
+    await expect(storage.crash()).rejects.toThrow('partition 1: applied up to 8, but the log holds 1 to 7');
   });
 
   test('with a truncated entry back in place of its replacement: good by itself, wrong in its chain', async () => {
     putFrom(entryKey(9), await storageAtTerm1());
-    await expect(storage.crash()).rejects.toThrow(
-      'partition 1: log entry 10 does not follow the entry 9 that is stored',
-    );
+    await expect(storage.crash()).rejects.toThrow('partition 1: log entry 10 does not follow the stored entry 9');
   });
 
   test('with an entry lost while it runs, found when it is read', async () => {
@@ -196,9 +194,7 @@ describe('a group', () => {
 
   test('with an entry of its past while it runs, found when it is read', async () => {
     putFrom(entryKey(9), await storageAtTerm1());
-    expect(() => read(storage, p1, 8, 10)).toThrow(
-      'partition 1: log entry 10 does not follow the entry 9 that is stored',
-    );
+    expect(() => read(storage, p1, 8, 10)).toThrow('partition 1: log entry 10 does not follow the stored entry 9');
   });
 
   test('with a value turned by a bit: the key is named, the others are served', async () => {

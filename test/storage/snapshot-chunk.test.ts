@@ -87,7 +87,7 @@ test('a value carried to the other area is what would have been written there', 
 
 describe('is refused', () => {
   const chunk = chunkOf(['a', 'bc']);
-  const refused = (wrong: Buffer, message: RegExp | string = /snapshot's chunk/): void => {
+  const refused = (wrong: Buffer, message: RegExp | string = /snapshot chunk/): void => {
     expect(() => decodeChunk(partition, wrong)).toThrow(expect.objectContaining({ name: 'SnapshotDamage' }));
     expect(() => decodeChunk(partition, wrong)).toThrow(message);
   };
@@ -115,11 +115,11 @@ describe('is refused', () => {
   });
 
   test.each([
-    ['of another partition', changed(chunk, (good) => (good.writeUInt32BE(9, 1), good)), 'is one of partition 9'],
+    ['of another partition', changed(chunk, (good) => (good.writeUInt32BE(9, 1), good)), 'belongs to partition 9'],
     [
       'of a version from the future',
       changed(chunk, (good) => (good.writeUInt8(2, 0), good)),
-      'has version 2, known is 1',
+      'has version 2, but this node supports 1',
     ],
     [
       'with more records than bytes',
@@ -136,8 +136,8 @@ describe('is refused', () => {
       changed(chunk, (good) => (good.writeUInt32BE(1, 5), good)),
       'bytes after its records',
     ],
-    ['out of order', chunkOf(['bc', 'a']), 'out of the order of its keys'],
-    ['with a key twice', chunkOf(['a', 'a']), 'out of the order of its keys'],
-    ["with another group's record", chunkOf(['a'], 7 as PartitionId), 'holds what is no record'],
+    ['out of order', chunkOf(['bc', 'a']), 'has keys out of order'],
+    ['with a key twice', chunkOf(['a', 'a']), 'has keys out of order'],
+    ["with another group's record", chunkOf(['a'], 7 as PartitionId), 'contains an invalid record'],
   ])('%s', (_what, wrong, message) => refused(wrong, message));
 });

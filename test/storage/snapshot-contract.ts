@@ -311,7 +311,7 @@ export function snapshotContract(name: string, makeHarness: () => StorageHarness
       turned[30] = (turned[30] ?? 0) ^ 1;
       await expect(target.stageSnapshotChunk(p1, turned)).rejects.toMatchObject({ name: 'SnapshotDamage' });
       await expect(target.stageSnapshotChunk(p2, transfer.chunks[0] ?? turned)).rejects.toThrow(
-        'is one of partition 1',
+        'belongs to partition 1',
       );
       await expect(target.completeSnapshot(p1, transfer.machineState, undefined)).rejects.toThrow('0 keys of 0 bytes');
       await target.stageSnapshotChunk(p1, transfer.chunks[0] ?? turned);
@@ -321,7 +321,9 @@ export function snapshotContract(name: string, makeHarness: () => StorageHarness
     test('only what was staged, completely and for this very point, is installed', async () => {
       const transfer = await transferOf(2);
       const target = await harness.open({ stateFlushDelayMs: 5 });
-      await expect(target.stageSnapshotChunk(p1, transfer.chunks[0] ?? Buffer.alloc(0))).rejects.toThrow('begin one');
+      await expect(target.stageSnapshotChunk(p1, transfer.chunks[0] ?? Buffer.alloc(0))).rejects.toThrow(
+        'restart the transfer',
+      );
       expect(() => target.appendLog(installOf(p1, transfer), nothing)).toThrow('no complete snapshot is staged');
       const other = await harness.open({ stateFlushDelayMs: 5 });
       await stage(other, p1, transfer);

@@ -41,7 +41,7 @@ test('a value that is not there any more is missed', async () => {
   const { storage } = await written();
   storage.records.state.delete(stored);
   expect(() => value(storage, p1, 'key')).toThrow(
-    /partition 1: a value read is absent, and the newest written is of revision 2/,
+    /partition 1: a read found the key absent, but its latest write left it at revision 2/,
   );
 });
 
@@ -49,7 +49,7 @@ test('an older one in its place is not taken for it', async () => {
   const { storage, older } = await written();
   storage.records.state.set(stored, older);
   expect(() => value(storage, p1, 'key')).toThrow(
-    /a value read is of revision 1, and the newest written is of revision 2/,
+    /a read found the key at revision 1, but its latest write left it at revision 2/,
   );
 });
 

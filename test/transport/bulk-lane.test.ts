@@ -83,7 +83,7 @@ describe('a bulk connection', () => {
   it('that is answered for another lane is given up', async () => {
     const [a] = await startTowards({}, { bulk: 'as main' });
     const failure = await failureOf(a.request(nodeB, 'x', 1, 1000, 'bulk'));
-    expect(failure).toEqual({ sent: false, reason: 'no bulk connection to b: b took the bulk connection for main' });
+    expect(failure).toEqual({ sent: false, reason: 'no bulk connection to b: b accepted the bulk connection as main' });
   });
 
   it('has a bounded queue of its own, before it is up and after', async () => {
@@ -172,7 +172,7 @@ describe('the loss of', () => {
   it('a silent bulk connection is noticed like any other', async () => {
     const [a] = await startTowards({}, { main: 'answering' });
     const failure = await failureOf(a.request(nodeB, 'x', 1, 60_000, 'bulk'));
-    expect(failure).toEqual({ sent: true, reason: 'bulk connection to b lost: silent for 200 ms' });
+    expect(failure).toEqual({ sent: true, reason: 'bulk connection to b lost: nothing received for 200 ms' });
     expect(bed.witnessA.peerEvents).toEqual(['b up']);
   });
 

@@ -122,7 +122,7 @@ export function transportContract(name: string, makeNetwork: () => ContractNetwo
       let answerLate: (value: unknown) => void = () => undefined;
       witnessB.answer = () => new Promise((resolve) => (answerLate = resolve));
       const failure = await failureOf(a.request(nodeB, 'slow', 1, 30));
-      expect(failure).toEqual({ sent: true, reason: 'no answer within 30 ms' });
+      expect(failure).toEqual({ sent: true, reason: 'no response within 30 ms' });
       answerLate('too late');
       witnessB.answer = () => Promise.resolve('in time');
       expect(await a.request(nodeB, 'quick', 1, 1000)).toBe('in time');
@@ -183,7 +183,7 @@ export function transportContract(name: string, makeNetwork: () => ContractNetwo
       witnessB.answer = () => Promise.reject(new Error('no such thing'));
       expect(await failure(nodeB, 1, 1000)).toEqual({ sent: true, reason: 'no such thing' });
       witnessB.answer = () => new Promise(() => undefined);
-      expect(await failure(nodeB, 1, 30)).toEqual({ sent: true, reason: 'no answer within 30 ms' });
+      expect(await failure(nodeB, 1, 30)).toEqual({ sent: true, reason: 'no response within 30 ms' });
       const waiting = failure(nodeB, 'the last', 60_000);
       await until('it arrived', () => witnessB.requests.at(-1)?.payload === 'the last');
       await network.kill(nodeB);

@@ -191,8 +191,8 @@ describe('the receiver refuses', () => {
     expect(() => received(changed(26, 0x20))).toThrow('node id');
     expect(() => received(changed(25, 0))).toThrow('node id');
     expect(() => received(changed(29, 0x20))).toThrow('2^53');
-    expect(() => received(changed(payload.length - 1, 1))).toThrow('cut short');
-    expect(() => received(plainFrame(FrameType.hello, payload, Buffer.from([0])))).toThrow('too many');
+    expect(() => received(changed(payload.length - 1, 1))).toThrow('truncated');
+    expect(() => received(plainFrame(FrameType.hello, payload, Buffer.from([0])))).toThrow('trailing bytes');
     expect(received(changed(7, 9))).toHaveLength(1);
   });
 

@@ -148,7 +148,7 @@ describe('a handshake is refused, with the reason to the peer and to the log,', 
     cleanUps.push(() => listener.close());
     node.setPeers([addressOf(nodeB, listener)]);
     await until('a warning', () => warnings.length > 0);
-    expect(warnings).toMatchObject([{ reason: 'c answers at the address of b' }]);
+    expect(warnings).toMatchObject([{ reason: 'c responded at the address of b' }]);
   });
 
   function verifyHello(hello: Hello): string | undefined {
@@ -243,7 +243,7 @@ describe('on the bulk lane', () => {
     await startA();
     const peer = await RawPeer.shakeHands(node.port, { ...bulkHello, clusterId: undefined });
     expect(peer.frames).toMatchObject([
-      { type: 'refusal', reason: 'the bulk lane is for nodes of one formed cluster' },
+      { type: 'refusal', reason: 'the bulk lane requires both nodes to be in the same formed cluster' },
     ]);
     await until('it is closed', () => peer.closed);
   });

@@ -116,7 +116,7 @@ describe('a link', () => {
     sendRound(1);
     const waiting = failureOf(a.request(nodeB, 'x', 1, 50));
     await clock.advance(50);
-    expect(await waiting).toEqual({ sent: true, reason: 'no answer within 50 ms' });
+    expect(await waiting).toEqual({ sent: true, reason: 'no response within 50 ms' });
     expect(witnessB.messages).toEqual([]);
     expect(a.connected(nodeB)).toBe(true);
     network.heal();

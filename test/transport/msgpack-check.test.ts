@@ -57,15 +57,15 @@ describe('refuses', () => {
   });
 
   it('lengths beyond the end', () => {
-    for (const head of [0xc4, 0xc7, 0xd9]) expect(() => check(head, 0xff, 1)).toThrow('cut short');
-    for (const head of [0xc6, 0xc9, 0xdb]) expect(() => check(head, 0xff, 0xff, 0xff, 0xff, 1)).toThrow('cut short');
-    expect(() => check(0xd8, 0)).toThrow('cut short');
-    expect(() => check(0xa5, 0x61)).toThrow('cut short');
+    for (const head of [0xc4, 0xc7, 0xd9]) expect(() => check(head, 0xff, 1)).toThrow('truncated');
+    for (const head of [0xc6, 0xc9, 0xdb]) expect(() => check(head, 0xff, 0xff, 0xff, 0xff, 1)).toThrow('truncated');
+    expect(() => check(0xd8, 0)).toThrow('truncated');
+    expect(() => check(0xa5, 0x61)).toThrow('truncated');
   });
 
   it('nothing, more than one value, and the byte that is never used', () => {
     expect(() => check()).toThrow(WireError);
-    expect(() => check(0xc0, 0xc0)).toThrow('1 bytes too many');
+    expect(() => check(0xc0, 0xc0)).toThrow('1 trailing bytes');
     expect(() => check(0xc1)).toThrow('never used');
   });
 

@@ -100,7 +100,7 @@ describe('a peer that asks for more than it reads', () => {
     const failures = answers(peer).filter((frame) => frame.type === 'failure');
     expect(failures.length).toBeGreaterThan(0);
     expect(new Set(failures.map(({ reason }) => reason))).toEqual(
-      new Set(['too many answers wait for this node already']),
+      new Set(['too many responses are queued for this peer']),
     );
     expect(answers(peer).at(-1)).toMatchObject({ type: 'response', id: 101, payload: small });
   });
@@ -135,7 +135,7 @@ describe('sending', () => {
     expect(a.statistics()[0]?.droppedMessages).toBe(1);
     expect(await failureOf(a.request(nodeB, 'x', Buffer.alloc(1000), 1000))).toMatchObject({ sent: false });
     bed.witnessB.answer = () => Promise.resolve(Buffer.alloc(1000));
-    expect((await failureOf(a.request(nodeB, 'x', 1, 1000))).reason).toBe('the answer exceeds frameBytesMax');
+    expect((await failureOf(a.request(nodeB, 'x', 1, 1000))).reason).toBe('the response exceeds frameBytesMax');
   });
 
   it('writes requests in their final bytes', async () => {
@@ -178,7 +178,7 @@ describe('requests', () => {
     const waiting = [1, 2, 3].map((n) => failureOf(a.request(nodeB, 'x', n, 50)));
     expect(await failureOf(a.request(nodeB, 'x', 4, 50))).toEqual({
       sent: false,
-      reason: '3 requests to b wait already',
+      reason: '3 requests to b are already pending',
     });
     await Promise.all(waiting);
     bed.witnessB.answer = () => Promise.resolve('room again');
@@ -191,7 +191,7 @@ describe('requests', () => {
     bed.witnessB.answer = () => new Promise((resolve) => ends.push(resolve));
     await Promise.all([1, 2, 3].map((n) => failureOf(a.request(nodeB, 'x', n, 30))));
     const refused = await failureOf(a.request(nodeB, 'x', 4, 1000));
-    expect(refused).toEqual({ sent: true, reason: 'too many requests of this node are running' });
+    expect(refused).toEqual({ sent: true, reason: 'too many requests from this peer are in flight' });
     ends[0]?.('done');
     bed.witnessB.answer = () => Promise.resolve('room again');
     expect(await a.request(nodeB, 'x', 5, 1000)).toBe('room again');

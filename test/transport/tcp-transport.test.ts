@@ -116,7 +116,7 @@ describe('a peer that is there and does nothing', () => {
     const [a] = await bed.startTowards(welcomes(nodeB, nodeA));
     await until('up', () => a.connected(nodeB));
     const failure = await failureOf(a.request(nodeB, 'x', 1, 60_000));
-    expect(failure).toEqual({ sent: true, reason: 'connection to b lost: silent for 200 ms' });
+    expect(failure).toEqual({ sent: true, reason: 'connection to b lost: nothing received for 200 ms' });
     await until('up again', () => a.connected(nodeB));
     expect(bed.witnessA.peerEvents).toEqual(['b up', 'b down', 'b up']);
   });

@@ -59,7 +59,7 @@ export interface Found {
 }
 
 function taken(nodeId: NodeId): string {
-  return `the name ${nodeId} is taken by a node that is a member already`;
+  return `the name ${nodeId} is already used by a member`;
 }
 
 /** Group views are asked for so many at a time. */
@@ -80,7 +80,7 @@ export class Admission {
     const others = memberNodes(map).filter((other) => other.nodeId !== nodeId);
     const clash = others.find((other) => other.peer === peer || other.http === http);
     if (clash !== undefined) {
-      return { refused: `${clash.nodeId} has the address ${clash.peer === peer ? peer : http} already` };
+      return { refused: `${clash.nodeId} already has the address ${clash.peer === peer ? peer : http}` };
     }
     if (nodeId === self) return { refused: taken(nodeId) };
     // Never away from a member that is there: whoever asks may have mistaken the name.
@@ -90,7 +90,7 @@ export class Admission {
       const state = await this.#stateOf(nodeId, deadlineAt);
       if (state === undefined) {
         const advice = 'start it with --join first, and check its peer address';
-        return { refused: `no node named ${nodeId} answers at ${peer}: ${advice}`, mayPass: true };
+        return { refused: `no node named ${nodeId} responds at ${peer}: ${advice}`, mayPass: true };
       }
       const refused = this.#refusal(node, state);
       return refused === undefined ? { state, revision } : { refused };
@@ -104,14 +104,14 @@ export class Admission {
     const { map, cluster } = this.#ports;
     if (state.phase === 'joining') {
       if (state.clusterName === cluster.clusterName) return undefined;
-      return `${nodeId} was started for the cluster ${state.clusterName}, and this one is ${cluster.clusterName}`;
+      return `${nodeId} is configured for cluster ${state.clusterName}, but this cluster is ${cluster.clusterName}`;
     }
     if (state.clusterId !== cluster.clusterId()) {
       return `${nodeId} at ${peer} belongs to another cluster, ${state.clusterId}`;
     }
     const standing = map.node(nodeId)?.standing;
     if (standing === 'joining') return undefined;
-    if (standing === 'removed') return `${nodeId} was removed: it comes in again only with an empty data directory`;
+    if (standing === 'removed') return `${nodeId} was removed: it can rejoin only with an empty data directory`;
     return taken(nodeId);
   }
 

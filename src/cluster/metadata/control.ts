@@ -69,16 +69,15 @@ export class Control {
       deadlineAt,
     });
     if (!isUnanswered(answer)) return answer;
-    if (answer.asked && !dryRun)
-      return { type: 'unknown', detail: 'who leads the metadata group did not answer in time' };
-    return { type: 'no_leader', detail: 'the metadata group has no leader that answers in time' };
+    if (answer.asked && !dryRun) return { type: 'unknown', detail: 'the metadata leader did not respond in time' };
+    return { type: 'no_leader', detail: 'no leader of the metadata group responded in time' };
   }
 
   async operations(deadlineAt: number): Promise<OperationsOutcome> {
     const asking = { partition: metadataPartition, payload: {}, deadlineAt };
     const answer = await this.#questions.ask(this.#operations, asking);
     if (!isUnanswered(answer)) return { type: 'operations', operations: answer.operations };
-    return { type: 'no_leader', detail: 'the metadata group has no leader that answers in time' };
+    return { type: 'no_leader', detail: 'no leader of the metadata group responded in time' };
   }
 
   /** For a replica of this node that must never speak again. Asked until it is left out. */
@@ -86,7 +85,7 @@ export class Control {
     const asking = { partition: metadataPartition, payload: { ...request }, deadlineAt };
     const answer = await this.#questions.ask(this.#leave, asking);
     if (!isUnanswered(answer)) return answer;
-    return { type: 'not_yet', detail: 'the metadata group has no leader that answers in time' };
+    return { type: 'not_yet', detail: 'no leader of the metadata group responded in time' };
   }
 
   /** Serves a peer's request; undefined for a kind that is not one of these. */

@@ -199,7 +199,7 @@ export class Controller {
   #notWritten(): ClusterChangeOutcome {
     return {
       type: 'unknown',
-      detail: 'the change was not seen to be written: look at the nodes and operations, then ask again',
+      detail: 'the change was not confirmed: check the nodes and operations before retrying',
     };
   }
 
@@ -333,7 +333,7 @@ export class Controller {
     const { state, writer, logger } = this.#ports;
     const record: MoveRecord = { partition, target, reason, sinceMs: this.#now() };
     const revision = state.moves.get(partition)?.revision ?? 0;
-    logger.info({ partition, target, reason }, 'a move begins');
+    logger.info({ partition, target, reason }, 'starting a replica move');
     await writer.write([{ type: 'put', record: { type: 'move', record }, revision }], deadlineAt);
   }
 

@@ -48,10 +48,10 @@ export async function leaveOut(
   // Half of the time: that a group does not answer has to be said while somebody still listens.
   const now = clock.monotonicMs();
   const view = await members.view(partition, now + (deadlineAt - now) / 2);
-  if (isUnanswered(view)) return notYet('the group has no leader that answers: a majority of it is missing');
+  if (isUnanswered(view)) return notYet('no leader of the group responds: a majority is unavailable');
   const { configuration, committed } = view;
   if (configuration.hosts.get(replicaId) !== nodeId) {
-    return committed ? { type: 'left_out', configuration } : notYet('the group is about to go on without it');
+    return committed ? { type: 'left_out', configuration } : notYet('waiting for its removal from the group to commit');
   }
   const move = state.moves.get(partition);
   const placement = placementOf({ map, moves: state.moves }, partition);
@@ -62,10 +62,10 @@ export async function leaveOut(
   // Whom another move leaves out because of what it has lost must not come back for this one's sake.
   const present = move?.record.reason === 'purge' ? undefined : configuration;
   const target = placementWithout(nodeId, placement, present);
-  if (target.length === 0) return notYet('nobody else holds the partition');
+  if (target.length === 0) return notYet('no other node has a replica of the partition');
   const record: MoveRecord = { partition, target, reason: 'purge', sinceMs: Math.floor(clock.wallMs()) };
   await writer.write([{ type: 'put', record: { type: 'move', record }, revision: move?.revision ?? 0 }], deadlineAt);
-  return notYet('a move without it begins');
+  return notYet('starting its removal from the group');
 }
 
 function notYet(detail: string): LeaveAnswer {

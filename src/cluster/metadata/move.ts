@@ -44,7 +44,7 @@ export function nextStep(view: GroupView, target: readonly NodeId[], context: St
   const learners = hostsOf(configuration, configuration.learners);
   // Without learners it is one that left members out.
   if (!committed)
-    return waits(learners.size > 0 ? 'learner' : 'leave', 'the last change of the members is being committed');
+    return waits(learners.size > 0 ? 'learner' : 'leave', 'the last membership change is being committed');
   const stray = [...learners].find(([, host]) => !target.includes(host) || context.isLow(host));
   if (stray !== undefined) return changes('leave', { type: 'removeLearner', replicaId: stray[0] });
   const present = new Set([...voters.values(), ...learners.values()]);
@@ -53,7 +53,7 @@ export function nextStep(view: GroupView, target: readonly NodeId[], context: St
   const next = missing.find((nodeId) => !context.isLow(nodeId)) ?? missing[0];
   const isFirst = staying.length === voters.size || !planted('source-leaves-first');
   if (next !== undefined && isFirst) {
-    if (context.isLow(next)) return waits('learner', `${next} has too little room left on its disk`);
+    if (context.isLow(next)) return waits('learner', `${next} is low on disk space`);
     return changes('learner', { type: 'addLearner', host: next });
   }
   const behind = furthestBehind(view, [...learners.keys()], context);
@@ -97,8 +97,8 @@ function furthestBehind(
     worstLag = lag;
     const why =
       known?.recentlyActive === true
-        ? `the newcomer ${known.state === 'snapshot' ? 'is being sent the state' : `lacks ${lag} entries`}`
-        : 'the newcomer does not answer';
+        ? `the new replica ${known.state === 'snapshot' ? 'is receiving a snapshot' : `is ${lag} entries behind`}`
+        : 'the new replica is not responding';
     worst = { type: 'wait', step: 'catch_up', why, lag, progress: lastIndex === 0 ? 1 : matchIndex / lastIndex };
   }
   return worst;

@@ -81,7 +81,7 @@ export class Moves {
     const { target } = move.record;
     const deadlineAt = clock.monotonicMs() + limits.stepTimeoutMs;
     const view = await members.view(id, deadlineAt);
-    if (isUnanswered(view)) return this.#note(id, waiting('waiting', 'the partition has no leader that answers'));
+    if (isUnanswered(view)) return this.#note(id, waiting('waiting', 'no leader of the partition responds'));
     const next = nextStep(view, target, { ...limits, isLow });
     if (next.type === 'wait') return this.#note(id, next);
     if (next.type === 'done') {
@@ -108,13 +108,13 @@ export class Moves {
       const moved = await transfers.transfer({ partition: id, to: heir, deadlineAt });
       return this.#note(
         id,
-        waiting(step, moved.type === 'done' ? undefined : `${heir} does not take over the leadership`),
+        waiting(step, moved.type === 'done' ? undefined : `the leadership transfer to ${heir} has not succeeded`),
       );
     }
     const changed = await members.change(id, { ifIndex: view.index, change, deadlineAt });
-    if (isUnanswered(changed)) return this.#note(id, waiting(step, 'the partition has no leader that answers'));
+    if (isUnanswered(changed)) return this.#note(id, waiting(step, 'no leader of the partition responds'));
     const blockedBy = changed.type === 'refused' ? changed.detail : undefined;
-    logger.info({ partition: id, change: change.type, blockedBy }, 'a move takes a step');
+    logger.info({ partition: id, change: change.type, blockedBy }, 'replica move requested a membership change');
     this.#note(id, waiting(step, blockedBy));
   }
 
@@ -139,7 +139,7 @@ export class Moves {
     // Whatever was moved because it had to be leaves loads, or leaderships, less even than they could be.
     if (move.record.reason !== 'balance' && state.balance === undefined) changes.push(this.#wantBalance());
     const written = await writer.write(changes, deadlineAt);
-    if (written === 'written') logger.info({ partition: id, nodes: move.record.target }, 'a move is done');
+    if (written === 'written') logger.info({ partition: id, nodes: move.record.target }, 'replica move finished');
   }
 
   #wantBalance(): RecordChange {

@@ -138,7 +138,7 @@ function risksOf(cluster: Cluster): readonly string[] {
   const down = members(cluster).filter(({ nodeId }) => !cluster.isUp(nodeId));
   if (down.length === 0) return [];
   const names = down.map(({ nodeId }) => nodeId).join(', ');
-  return [`${names} can't be reached: partitions with a replica there bear the loss of one node less until it is back`];
+  return [`${names} can't be reached: partitions with a replica there tolerate fewer node failures in the meantime`];
 }
 
 function members({ map }: Cluster): readonly MapNode[] {
@@ -152,7 +152,7 @@ export function refusalToRemove(cluster: Cluster, nodeId: NodeId): string | unde
     (node) => node.nodeId !== nodeId && node.standing === 'up' && !cluster.isLost(node.nodeId),
   );
   if (left.length < replicationFactor) {
-    return `${left.length} nodes would be left, and each partition is held by ${replicationFactor}: add a node first`;
+    return `${left.length} nodes would be left, but the replication factor is ${replicationFactor}: add a node first`;
   }
   for (const id of allPartitions(cluster)) {
     const holders = placementOf(cluster, id);

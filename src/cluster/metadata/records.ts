@@ -133,7 +133,7 @@ export function decodeRecord(key: Uint8Array, value: Uint8Array): MetadataRecord
   if (decode === undefined) return undefined;
   const record = decode(parse(value));
   if (record === undefined || keyOfRecord(record).compare(key) !== 0) {
-    throw new MetadataFormatError(`the cluster's record ${JSON.stringify(name)} is not understood by this version`);
+    throw new MetadataFormatError(`this version cannot decode the metadata record ${JSON.stringify(name)}`);
   }
   return record;
 }

@@ -86,7 +86,7 @@ export class WatchHub {
     const { watchersMax } = this.#options.limits;
     if (this.#stopped) return { type: 'failed', outcome: { type: 'shutting_down' } };
     if (this.#admitted >= watchersMax)
-      return { type: 'too_many', detail: `${watchersMax} watches are open at this node` };
+      return { type: 'too_many', detail: `this node has reached its limit of ${watchersMax} open watches` };
     this.#admitted += 1;
     let watching = false;
     try {

@@ -23,7 +23,7 @@ export function takeMemory(bytes: number): Buffer {
   try {
     return Buffer.from(new WebAssembly.Memory({ initial: units, maximum: units }).buffer);
   } catch (error) {
-    throw new Error('a node needs more address space than it may take: raise its limit (ulimit -v, LimitAS)', {
+    throw new Error('cannot allocate a log buffer: raise the address space limit (ulimit -v, LimitAS)', {
       cause: error,
     });
   }

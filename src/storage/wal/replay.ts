@@ -108,7 +108,7 @@ function applyFrames(
     expected += 1;
     end = frame.end;
   }
-  if (expected === undefined) throw new StorageDamage(`${segment.path} is damaged where it begins`);
+  if (expected === undefined) throw new StorageDamage(`${segment.path} is corrupt at its start`);
   expectNoneAfter(bytes, segment, { at: end, expected });
   return expected;
 }
@@ -124,5 +124,7 @@ function expectNoneAfter(
 }
 
 function missing({ path: file }: Segment, expected: number, found: number): StorageDamage {
-  return new StorageDamage(`${file}: batch ${expected} of the log is missing or damaged, and batch ${found} is there`);
+  return new StorageDamage(
+    `${file}: batch ${expected} of the log is missing or corrupt, but batch ${found} is present`,
+  );
 }

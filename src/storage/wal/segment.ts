@@ -61,7 +61,7 @@ export class Segment implements SegmentName {
     }
     this.#file ??= this.#open();
     const read = fs.readSync(this.#file, bytes, 0, length, at);
-    if (read < length) throw new StorageDamage(`${this.path} ends at ${at + read}, and there was more`);
+    if (read < length) throw new StorageDamage(`${this.path} is truncated at byte ${at + read}`);
     return bytes;
   }
 

@@ -96,7 +96,8 @@ export class WriteAheadLog implements Database {
   async open(): Promise<void> {
     const { directory, config, mayCreate } = this.#options;
     const found = await replay(directory, this.#index, (segment) => this.#add(segment));
-    if (found.lastNumber === 0 && !mayCreate) throw new StorageDamage(`${directory} held a log and holds none now`);
+    if (found.lastNumber === 0 && !mayCreate)
+      throw new StorageDamage(`${directory} no longer contains a write-ahead log`);
     // Where writes are synced in a second step, a process that was killed between the two has left its last batch in the system's cache alone. What follows relies on it.
     const newest = found.segments.at(-1);
     if (config.sync && newest !== undefined) await sync(newest.path);
@@ -321,7 +322,7 @@ export class WriteAheadLog implements Database {
       }
       this.#bringUpIndex();
       if (records.isDone && oldest.aliveBytes > 0) {
-        throw new StorageDamage(`${oldest.path} has lost ${oldest.aliveBytes} bytes of records that are needed`);
+        throw new StorageDamage(`${oldest.path} has lost ${oldest.aliveBytes} bytes of live records`);
       }
     }
     // Says that they are not needed.

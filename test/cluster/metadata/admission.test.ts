@@ -26,7 +26,7 @@ describe('a node is looked at before anything is changed', () => {
 
   test('one that does not answer is refused, and let go of', async () => {
     expect(await world.check(addition('n4'))).toBe(
-      'no node named n4 answers at 127.0.0.1:7104: start it with --join first, and check its peer address',
+      'no node named n4 responds at 127.0.0.1:7104: start it with --join first, and check its peer address',
     );
     expect(world.contacts).toEqual(['n4 127.0.0.1:7104', 'n4']);
   });
@@ -34,8 +34,8 @@ describe('a node is looked at before anything is changed', () => {
   test('an address that another node has is refused before anybody is spoken to', async () => {
     world.join('n4');
     const { http, peer } = nodeRecord('n2');
-    expect(await world.check(addition('n4', { peer }))).toBe(`n2 has the address ${peer} already`);
-    expect(await world.check(addition('n4', { http }))).toBe(`n2 has the address ${http} already`);
+    expect(await world.check(addition('n4', { peer }))).toBe(`n2 already has the address ${peer}`);
+    expect(await world.check(addition('n4', { http }))).toBe(`n2 already has the address ${http}`);
     expect(world.contacts).toEqual([]);
   });
 
@@ -49,9 +49,7 @@ describe('a node is looked at before anything is changed', () => {
 
   test('the name of a member that is there is taken, and its connection left alone', async () => {
     world.join('n2').state = { phase: 'member', clusterId, incarnation: 1 };
-    expect(await world.check(addition('n2', { peer: 'elsewhere:1' }))).toBe(
-      'the name n2 is taken by a node that is a member already',
-    );
+    expect(await world.check(addition('n2', { peer: 'elsewhere:1' }))).toBe('the name n2 is already used by a member');
     expect(world.contacts).toEqual([]);
   });
 
@@ -64,7 +62,7 @@ describe('a node is looked at before anything is changed', () => {
 
   test('one that was started for a cluster of another name is refused', async () => {
     world.join('n4', new Joiner('x', 'shop'));
-    expect(await world.check(addition('n4'))).toBe('n4 was started for the cluster shop, and this one is demo');
+    expect(await world.check(addition('n4'))).toBe('n4 is configured for cluster shop, but this cluster is demo');
   });
 
   test('one that was let in and is not written down as a member yet may be asked for again', async () => {

@@ -51,7 +51,7 @@ describe('a node is added', () => {
     world.join('n4', new Joiner('x', 'shop'));
     expect(await world.add('n4')).toEqual({
       type: 'refused',
-      detail: 'n4 was started for the cluster shop, and this one is demo',
+      detail: 'n4 is configured for cluster shop, but this cluster is demo',
     });
     expect(world.written).toEqual([]);
   });
@@ -278,6 +278,6 @@ test('moves under way are told of', async () => {
   await world.record({ type: 'move', record: moveRecord(1, ['n1', 'n2']) });
   await world.rest(3000);
   expect(world.controller.operations()).toMatchObject([
-    { partition: 1, step: 'waiting', blockedBy: 'the partition has no leader that answers' },
+    { partition: 1, step: 'waiting', blockedBy: 'no leader of the partition responds' },
   ]);
 });

@@ -46,7 +46,7 @@ export class Joiner {
     if (kind !== 'join.admit' || admission === undefined) throw new Error(`unexpected request ${kind}`);
     this.admissions.push(admission);
     if (this.state.phase !== 'joining' || admission.nonce !== this.state.nonce) {
-      return { type: 'refused', reason: 'meant for an earlier start of this node' };
+      return { type: 'refused', reason: 'the request was sent before this node restarted' };
     }
     this.state = { phase: 'member', clusterId: admission.clusterId, incarnation: incarnationOf(admission.stay) + 1 };
     if (this.answersLost) throw failure(true);

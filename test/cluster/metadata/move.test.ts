@@ -73,7 +73,7 @@ describe('the way of a move', () => {
 describe('a node whose disk has little room left', () => {
   test('is given nothing: others come first, and then it is waited for', () => {
     low.add('n4');
-    const waiting = { type: 'wait', step: 'learner', why: 'n4 has too little room left on its disk' };
+    const waiting = { type: 'wait', step: 'learner', why: 'n4 is low on disk space' };
     expect(step({ voters: three }, 'n1', 'n4', 'n5')).toEqual(adds('n5'));
     expect(step({ voters: three, learners: { 4: 'n5' } }, 'n1', 'n4', 'n5')).toMatchObject(waiting);
     low.clear();
@@ -138,44 +138,44 @@ describe('a newcomer is waited for', () => {
 
   test('up to the lag at which it may vote, and no further', () => {
     expect(step({ ...newcomer, progress: { 4: match(989) } }, ...target)).toEqual(
-      waits('the newcomer lacks 11 entries', 11, 0.989),
+      waits('the new replica is 11 entries behind', 11, 0.989),
     );
     expect(step({ ...newcomer, progress: { 4: match(990) } }, ...target)).toEqual(votes(1, 2, 4));
   });
 
   test.each([
-    ['is silent', { recentlyActive: false }, waits('the newcomer does not answer', 0, 1)],
+    ['is silent', { recentlyActive: false }, waits('the new replica is not responding', 0, 1)],
     [
       'is sent the state',
       { ...match(0), state: 'snapshot' as const },
-      waits('the newcomer is being sent the state', 1000, 0),
+      waits('the new replica is receiving a snapshot', 1000, 0),
     ],
-    ['is being probed', { state: 'probe' as const }, waits('the newcomer lacks 0 entries', 0, 1)],
+    ['is being probed', { state: 'probe' as const }, waits('the new replica is 0 entries behind', 0, 1)],
     [
       'is sent the state and silent',
       { ...match(400), state: 'snapshot' as const, recentlyActive: false },
-      waits('the newcomer does not answer', 600, 0.4),
+      waits('the new replica is not responding', 600, 0.4),
     ],
   ])('as long as it %s', (_, progress, expected) => {
     expect(step({ ...newcomer, progress: { 4: progress } }, ...target)).toEqual(expected);
   });
 
   test('as long as the leader knows nothing of it', () => {
-    expect(step({ ...newcomer, unknown: [4] }, ...target)).toEqual(waits('the newcomer does not answer', 1000, 0));
+    expect(step({ ...newcomer, unknown: [4] }, ...target)).toEqual(waits('the new replica is not responding', 1000, 0));
   });
 
   test('in an empty log there is nothing to wait for but its answer', () => {
     expect(step({ ...newcomer, lastIndex: 0, unknown: [4] }, ...target)).toEqual(
-      waits('the newcomer does not answer', 0, 1),
+      waits('the new replica is not responding', 0, 1),
     );
   });
 
   test('of several the one that lacks most is told of, and one that is not fit keeps all from voting', () => {
     const two = { voters: three, learners: { 4: 'n4', 5: 'n5' } };
     const both = { ...two, progress: { 4: match(500), 5: match(200) } };
-    expect(step(both, 'n1', 'n4', 'n5')).toEqual(waits('the newcomer lacks 800 entries', 800, 0.2));
+    expect(step(both, 'n1', 'n4', 'n5')).toEqual(waits('the new replica is 800 entries behind', 800, 0.2));
     expect(step({ ...two, progress: { 4: match(500) } }, 'n1', 'n4', 'n5')).toEqual(
-      waits('the newcomer lacks 500 entries', 500, 0.5),
+      waits('the new replica is 500 entries behind', 500, 0.5),
     );
   });
 

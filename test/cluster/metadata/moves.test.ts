@@ -59,7 +59,7 @@ describe('a move goes its way', () => {
       step: 'catch_up',
       progress: 0,
       lag: 1000,
-      blockedBy: 'the newcomer lacks 1000 entries',
+      blockedBy: 'the new replica is 1000 entries behind',
     });
     world.group(1).caughtUp.add(4);
     for (let steps = 0; world.group(1).learners.size > 0; steps++) {
@@ -102,7 +102,7 @@ describe('a move goes its way', () => {
     await world.step();
     await world.step();
     expect([group.voters.size, world.transferred.length]).toEqual([3, 2]);
-    expect(world.status()).toMatchObject({ blockedBy: `${staying[0]} does not take over the leadership` });
+    expect(world.status()).toMatchObject({ blockedBy: `the leadership transfer to ${staying[0]} has not succeeded` });
   });
 
   test('all moves go on at once, and one that is stuck holds up no other', async () => {
@@ -114,7 +114,7 @@ describe('a move goes its way', () => {
     expect([...world.group(2).learners.values()]).toEqual(['n4']);
     expect(world.moves.status()[0]).toMatchObject({
       step: 'waiting',
-      blockedBy: 'the partition has no leader that answers',
+      blockedBy: 'no leader of the partition responds',
     });
   });
 });

@@ -177,7 +177,7 @@ describe('for people', () => {
       bytes: 300,
       fraction: 0.25,
       ideal: 0.25,
-      risks: ["n5 can't be reached: partitions with a replica there bear the loss of one node less until it is back"],
+      risks: ["n5 can't be reached: partitions with a replica there tolerate fewer node failures in the meantime"],
     });
   });
 
@@ -215,7 +215,7 @@ describe('a node may be let go', () => {
     [{ n5: 'draining' }, ['n4']],
   ] as const)('not where too few are left: %j, lost %j', (standings, lost) => {
     expect(refusal(cluster({}, { standings, lost }))).toBe(
-      '2 nodes would be left, and each partition is held by 3: add a node first',
+      '2 nodes would be left, but the replication factor is 3: add a node first',
     );
   });
 

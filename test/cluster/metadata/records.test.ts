@@ -99,7 +99,7 @@ describe('stored records', () => {
   ];
   test.each(wrong)('%s: %j is not understood, and the error names the key', (key, value) => {
     expect(() => decode(key, value)).toThrow(
-      new MetadataFormatError(`the cluster's record "${key}" is not understood by this version`),
+      new MetadataFormatError(`this version cannot decode the metadata record "${key}"`),
     );
   });
 

@@ -157,7 +157,7 @@ test('a batch that is larger than a segment has one of its own', async () => {
 });
 
 test('where there was a log, none is made', async () => {
-  await expect(open(path.join(root, 'gone'), false)).rejects.toThrow(/held a log and holds none now/);
+  await expect(open(path.join(root, 'gone'), false)).rejects.toThrow(/no longer contains a write-ahead log/);
 });
 
 test('on a full disk what is not needed goes at once', async () => {
@@ -352,7 +352,7 @@ describe('after a crash', () => {
           return content;
         });
         expect(await found(damaged)).toMatch(
-          batch === 0 ? /damaged where it begins|missing or damaged/ : /batch \d+ of the log is missing or damaged/,
+          batch === 0 ? /corrupt at its start|missing or corrupt/ : /batch \d+ of the log is missing or corrupt/,
         );
       }
     }
