@@ -1,0 +1,86 @@
+/** The manual's links resolve and its reference tables match the code. `process/docs-*.test.ts` run its examples. */
+import { existsSync, readdirSync, readFileSync } from 'node:fs';
+import { dirname, join } from 'node:path';
+import { fileURLToPath } from 'node:url';
+import { Command } from 'commander';
+import { describe, expect, onTestFinished, test, vi } from 'vitest';
+import { errorTable } from '../src/api/errors.ts';
+import { runCommandLine } from '../src/cli/program.ts';
+import { defaults } from '../src/config.ts';
+import { Metrics } from '../src/metrics/metrics.ts';
+
+const root = fileURLToPath(new URL('..', import.meta.url));
+const pages = [
+  ...readdirSync(root),
+  ...['bench', 'config', 'docs', 'src', 'test'].flatMap((directory) =>
+    readdirSync(join(root, directory), { recursive: true, encoding: 'utf8' }).map((name) => join(directory, name)),
+  ),
+].filter((path) => path.endsWith('.md'));
+
+const read = (path: string) => readFileSync(join(root, path), 'utf8');
+const prose = (page: string) => read(page).replaceAll(/^ *```.*?^ *```/gms, '');
+const captures = (text: string, pattern: RegExp) => [...text.matchAll(pattern)].map((match) => match[1]!);
+
+describe.each(pages)('%s', (page) => {
+  test('every relative link and anchor resolves', () => {
+    const text = prose(page).replaceAll(/`[^`]*`/g, '');
+    const links = captures(text, /(?:\]\(|^\[[^\]]+\]: +)([^\s)]+)/gm).filter((link) => !/^[a-z]+:/.test(link));
+    expect(links.filter((link) => !resolves(page, link))).toEqual([]);
+  });
+
+  test('has no dated entries', () => {
+    expect(captures(prose(page), /\b(20\d\d-\d\d-\d\d)/g)).toEqual([]);
+  });
+});
+
+test('the README links to every page', () => {
+  expect(pages.filter((page) => page.startsWith('docs/') && !read('README.md').includes(`(${page})`))).toEqual([]);
+});
+
+test('errors.md lists every server code with its status, outcome and retryability', () => {
+  const rows = Object.entries(errorTable).map(
+    ([code, { status, outcome, retryable }]) =>
+      `\`${code}\` | ${status} | \`${outcome}\` | ${retryable ? 'yes' : 'no'}`,
+  );
+  expect(captures(read('docs/errors.md'), /^\| (\S+ \| \d+ \| \S+ \| \w+)/gm).sort()).toEqual(rows.sort());
+});
+
+test('errors.md lists every client code', () => {
+  const [, section] = read('docs/errors.md').split('## Client codes');
+  const codes = captures(read('src/client/flotilla-error.ts'), /^ +\| '(\w+)'/gm);
+  expect(captures(section!, /^\| `(\w+)`/gm).sort()).toEqual(codes.sort());
+});
+
+test('monitoring.md lists every metric', async () => {
+  const metrics = new Metrics(defaults.metrics);
+  onTestFinished(() => metrics.close());
+  const names = captures((await metrics.scrape()).text, /^# TYPE (\w+)/gm);
+  expect(captures(read('docs/monitoring.md'), /^\| `(\w+)`/gm).sort()).toEqual(names.sort());
+});
+
+test('command-line.md lists every command', async () => {
+  // Captures the assembled program instead of running it.
+  const parse = vi.spyOn(Command.prototype, 'parseAsync').mockResolvedValue(new Command());
+  onTestFinished(() => parse.mockRestore());
+  await runCommandLine([], () => Promise.resolve());
+  const names = commandNames(parse.mock.contexts[0] as Command);
+  expect(captures(read('docs/command-line.md'), /^\| `(flotilla(?: [a-z-]+)+)/gm).sort()).toEqual(names.sort());
+});
+
+function commandNames(command: Command): string[] {
+  if (command.commands.length === 0) return [command.name()];
+  return command.commands.flatMap(commandNames).map((name) => `${command.name()} ${name}`);
+}
+
+function resolves(page: string, link: string): boolean {
+  const [path = '', anchor] = link.split('#');
+  const target = path === '' ? page : join(dirname(page), decodeURIComponent(path));
+  return existsSync(join(root, target)) && (anchor === undefined || anchors(target).includes(anchor));
+}
+
+/** The anchors that GitHub derives from a page's headings. */
+function anchors(page: string): string[] {
+  return captures(prose(page).toLowerCase(), /^#+ (.*)$/gm).map((heading) =>
+    heading.replaceAll(/[^\p{L}\p{N}_ -]/gu, '').replaceAll(' ', '-'),
+  );
+}

@@ -1,0 +1,22 @@
+/** The curl, command-line and client examples of the manual print what it shows. The pages share one cluster. */
+import { readFileSync } from 'node:fs';
+import { afterAll, beforeAll, expect, test } from 'vitest';
+import { ManualTerminal } from './support/manual-terminal.ts';
+
+let terminal: ManualTerminal;
+beforeAll(async () => {
+  terminal = await ManualTerminal.open();
+});
+afterAll(() => terminal.close());
+
+test.each([
+  ['README.md', 4],
+  ['docs/http-api.md', 36],
+  ['docs/errors.md', 1],
+  ['docs/command-line.md', 12],
+  ['docs/monitoring.md', 3],
+  ['docs/client.md', 7],
+])('the examples in %s work', async (page, examplesMin) => {
+  const markdown = readFileSync(new URL(`../../${page}`, import.meta.url), 'utf8');
+  expect(await terminal.runExamples(markdown)).toBeGreaterThanOrEqual(examplesMin);
+});
