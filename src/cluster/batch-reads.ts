@@ -1,12 +1,15 @@
 /**
  * Limits the reads that all batches of a node have in flight. The size of a value is unknown until it has been read,
- * so only their number can bound their memory.
+ * so only their number can bound their memory. The sizes seen so far keep a batch from fetching values that it would
+ * have to discard.
  */
 
 /** Shared by all batches of a node. */
 export interface ReadSlots {
   readonly max: number;
   used: number;
+  /** The size of the last value that any batch read: the estimate for a batch that has read nothing yet. */
+  lastValueBytes?: number;
 }
 
 /**
@@ -16,10 +19,26 @@ export interface ReadSlots {
 export class ReadQueue {
   readonly #slots: ReadSlots;
   readonly #waiting: (() => void)[] = [];
+  readonly #bytesMax: number;
   #inFlight = 0;
+  #values = 0;
+  #bytes = 0;
 
-  constructor(slots: ReadSlots) {
+  /** `bytesMax` limits the total size of the values that the batch returns. */
+  constructor(slots: ReadSlots, bytesMax = Infinity) {
     this.#slots = slots;
+    this.#bytesMax = bytesMax;
+  }
+
+  get exceedsLimit(): boolean {
+    return this.#bytes > this.#bytesMax;
+  }
+
+  /** Counts a completed read. An absent key has 0 bytes. */
+  count(bytes: number): void {
+    this.#values += 1;
+    this.#bytes += bytes;
+    this.#slots.lastValueBytes = bytes;
   }
 
   async run(read: () => Promise<void>): Promise<void> {
@@ -37,6 +56,10 @@ export class ReadQueue {
     const slots = this.#slots;
     if (this.#inFlight > 0) {
       if (this.#inFlight >= slots.max || slots.used >= slots.max) return false;
+      const expectedBytes = this.#values > 0 ? this.#bytes / this.#values : (slots.lastValueBytes ?? 0);
+      if (this.#bytes + this.#inFlight * expectedBytes > this.#bytesMax) return false;
+      // All batches together stay within the same limit, or their responses would overflow a leader's send queue.
+      if (slots.used * expectedBytes > this.#bytesMax) return false;
       slots.used += 1;
     }
     this.#inFlight += 1;

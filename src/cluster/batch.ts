@@ -78,12 +78,11 @@ class Batch {
   readonly #blocked = new Map<string, BatchFailure>();
   /** Partitions that had no leader in their current step. Queued reads fail at once instead of waiting in turn. */
   readonly #leaderless = new Map<PartitionId, KvOutcome>();
-  #readBytes = 0;
   #readRefusal: ReadRefusal | undefined;
 
   constructor(ports: BatchPorts) {
     this.#ports = ports;
-    this.#reads = new ReadQueue(ports.readSlots);
+    this.#reads = new ReadQueue(ports.readSlots, ports.readBytesMax);
   }
 
   async run(partition: PartitionId, part: readonly PlannedOperation[]): Promise<void> {
@@ -136,6 +135,7 @@ class Batch {
     }
     const result = readResult(outcome);
     if (result.type === 'condition_failed') return this.#fail(partition, get, { type: 'not_retained' });
+    this.#reads.count(result.type === 'value' ? result.record.value.length : 0);
     const refusal = result.type === 'value' ? this.#admit(result.record.value) : undefined;
     if (refusal !== undefined) return this.#fail(partition, get, refusal);
     this.results[get.position] = { type: 'result', partition, result, logTime: outcome.logTime };
@@ -169,8 +169,7 @@ class Batch {
 
   #admit(value: Uint8Array): ReadRefusal | undefined {
     if (this.#readRefusal !== undefined) return this.#readRefusal;
-    this.#readBytes += value.length;
-    if (this.#readBytes > this.#ports.readBytesMax) this.#readRefusal = { type: 'reads_too_large' };
+    if (this.#reads.exceedsLimit) this.#readRefusal = { type: 'reads_too_large' };
     else if (!this.#ports.maybeReserve(value)) this.#readRefusal = { type: 'out_of_memory' };
     return this.#readRefusal;
   }
