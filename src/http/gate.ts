@@ -20,24 +20,28 @@ export interface Load {
   readonly loopLagMs: number;
 }
 
-/**
- * Whether there is room for it, asked on arrival. Health and metrics are told even when everything else is refused: a loaded or
- * leaving node is not a dead one, and what it is loaded with is to be seen.
- */
+const monitoringUrl = /^\/(?:livez|readyz|metrics)\/?(?:\?|$)/;
+
+/** Sheds load on arrival. Health checks and metrics are exempt, so that a busy or draining node does not look dead. */
 export function checkAdmission(limits: Config['limits'], exchange: Exchange, load: Load): Failure | undefined {
-  const { url } = exchange.request;
-  if (url === '/livez' || url === '/readyz' || url === '/metrics') return undefined;
+  const refusal = checkLoad(limits, exchange, load);
+  return refusal === undefined || monitoringUrl.test(exchange.request.url ?? '') ? undefined : refusal;
+}
+
+function checkLoad(limits: Config['limits'], exchange: Exchange, load: Load): Failure | undefined {
   if (load.draining) {
-    return failure('shutting_down', 'This node is shutting down; ask another one.', { headers: ['Retry-After', '1'] });
+    return failure('shutting_down', 'This node is shutting down. Try another node.', { headers: ['Retry-After', '1'] });
   }
   if (load.requests > limits.requestsMax) {
-    return overloaded(`More than ${limits.requestsMax} requests are under way in this node.`);
+    return overloaded(`More than ${limits.requestsMax} requests are in flight on this node. Retry later.`);
   }
   if (load.loopLagMs > limits.loopLagMsMax) {
-    return overloaded(`This node is behind by ${Math.round(load.loopLagMs)} ms with all that it has to do.`);
+    return overloaded(`This node's event loop is lagging by ${Math.round(load.loopLagMs)} ms. Retry later.`);
   }
   if (exchange.connection.unanswered >= limits.pipelinedRequestsMax) {
-    return overloaded(`More than ${limits.pipelinedRequestsMax} requests of this connection wait for an answer.`);
+    return overloaded(
+      `More than ${limits.pipelinedRequestsMax} requests are pipelined on this connection. Send fewer at once.`,
+    );
   }
   return undefined;
 }
@@ -60,7 +64,7 @@ export function checkRequest(limits: Config['limits'], authorize: Authorize, exc
   const { request } = exchange;
   const { headers, url = '' } = request;
   if (url.length > limits.urlBytesMax && url.length - cursorInUrl(url).length > limits.urlBytesMax) {
-    return failure('uri_too_long', `The request target may have at most ${limits.urlBytesMax} bytes.`);
+    return failure('uri_too_long', `The URL is too long. Use at most ${limits.urlBytesMax} bytes.`);
   }
   if (!hasValidHost(request)) {
     return failure('invalid_request', 'Send exactly one Host header, with a host name and an optional port.');
