@@ -1,5 +1,5 @@
 /**
- * A node-wide limit on the memory held by JSON request bodies and by responses that are being built or sent. The
+ * A node-wide limit on the memory held by request bodies and by responses that are being built or sent. The
  * per-request limits alone would multiply by the number of requests in flight.
  */
 import { isUtf8 } from 'node:buffer';

@@ -6,6 +6,7 @@ import type { DeleteOperation, PutOperation } from '../kv/types.ts';
 import { checkDeclaredBody, readBody, type BodyResult } from './body.ts';
 import { storedContentType } from './content-type.ts';
 import { dedupOf } from './dedup.ts';
+import type { Exchange } from './exchange.ts';
 import { failure } from './failure.ts';
 import {
   execute,
@@ -19,6 +20,7 @@ import {
   type KeyCall,
 } from './key-call.ts';
 import { keyInJson } from './key.ts';
+import { freeBytesPerRequest, memoryBudgetOf, RequestMemory } from './memory-budget.ts';
 
 type WriteOutcome = Extract<KvOutcome, { type: 'done' }>;
 
@@ -30,7 +32,7 @@ export function putKey(call: KeyCall): void {
   if (typeof contentType !== 'string') return exchange.problem(contentType);
   const encoding = exchange.request.headers['content-encoding'];
   if (encoding !== undefined && encoding.toLowerCase() !== 'identity') {
-    const detail = 'Values are stored as sent: send no Content-Encoding, or name the encoding in the Content-Type.';
+    const detail = 'Content-Encoding is not supported. Omit it, or name the encoding in Content-Type.';
     return exchange.problem(failure('unsupported_media_type', detail));
   }
   // Before its body is read: what is refused by the thousand has to cost little.
@@ -40,19 +42,45 @@ export function putKey(call: KeyCall): void {
     const never = checkDeclaredBody(exchange, limits.valueBytesMax);
     return never === undefined ? refuse(call, refusal) : exchange.problem(never);
   }
+  if (mayBeLarge(exchange)) {
+    putLarge(call, contentType).catch((error: unknown) => failed(call, error));
+    return;
+  }
   // A body that is still on its way is waited for.
   const reading = readBody(exchange, limits.valueBytesMax);
   if (!(reading instanceof Promise)) return putBody(call, contentType, reading);
   reading.then((body) => putBody(call, contentType, body)).catch((error: unknown) => failed(call, error));
 }
 
+function mayBeLarge({ body, request: { headers } }: Exchange): boolean {
+  // The fast path takes only bodies that arrived in one read with their headers.
+  if (body !== undefined) return false;
+  return headers['transfer-encoding'] !== undefined || Number(headers['content-length']) > freeBytesPerRequest;
+}
+
+/** Counts the body against the node's memory budget until the write has finished. */
+async function putLarge(call: KeyCall, contentType: string): Promise<void> {
+  const { exchange, context } = call;
+  const memory = new RequestMemory(memoryBudgetOf(context));
+  try {
+    const body = await readBody(exchange, context.config.limits.valueBytesMax, memory, 1);
+    if (body.type === 'aborted') return exchange.abandon();
+    if (body.type === 'failure') return exchange.problem(body);
+    answerPut(call, await execute(call, putRequest(call, contentType, body.bytes)));
+  } finally {
+    memory.finish(exchange);
+  }
+}
+
 function putBody(call: KeyCall, contentType: string, body: BodyResult): void {
-  const { exchange, key, options } = call;
-  if (body.type === 'aborted') return exchange.abandon();
-  if (body.type === 'failure') return exchange.problem(body);
-  const { ttlMs, conditions } = options;
-  const operation = { type: 'put', key, value: body.bytes, contentType, ttlMs, conditions } as const;
-  perform(call, writeRequest(call, operation), answerPut);
+  if (body.type === 'aborted') return call.exchange.abandon();
+  if (body.type === 'failure') return call.exchange.problem(body);
+  perform(call, putRequest(call, contentType, body.bytes), answerPut);
+}
+
+function putRequest(call: KeyCall, contentType: string, value: Buffer): KvRequest {
+  const { ttlMs, conditions } = call.options;
+  return writeRequest(call, { type: 'put', key: call.key, value, contentType, ttlMs, conditions });
 }
 
 function answerPut(call: KeyCall, outcome: KvOutcome): void {
@@ -101,8 +129,7 @@ export function refuseWrite(call: KeyCall, outcome: KvOutcome): void {
     case 'condition_failed':
       return refuseCondition(call, origin, { current: result.current, headers: replayedHeader(outcome) });
     case 'key_reused': {
-      const detail =
-        'This Idempotency-Key was used for another request of this partition: use a new one for every new request.';
+      const detail = 'This Idempotency-Key was already used for a different request. Use a new key for each request.';
       const { partition } = origin;
       const headers = originHeaders(call, origin);
       return call.exchange.problem(failure('idempotency_key_reused', detail, { partition, headers }));
