@@ -1,11 +1,11 @@
 /** How a request looks for a partition's leader from node to node. Shared by all that go to a leader. */
-import type { Clock, LeaderHint, NodeId } from '../replica/ports.ts';
+import type { Clock, LeaderHint, NodeId, PartitionId } from '../replica/ports.ts';
 import type { LimitsConfig } from '../config.ts';
 import { askingOrder, noTerm, type Knowledge } from './best-leader.ts';
 import type { LeaderHints } from './hints.ts';
 import { memberNodes } from './partition-map.ts';
 import { isFields } from './shapes.ts';
-import type { PartitionDescriptor } from './types.ts';
+import type { KvOutcome, PartitionDescriptor } from './types.ts';
 
 export interface LeaderSearch {
   readonly partition: PartitionDescriptor;
@@ -94,6 +94,19 @@ export function afterFailure(asked: LeaderHint): Next {
 /** Only an explicit `sent: false` says that nothing left this node; anything else may have been acted upon. */
 export function neverSent(failure: unknown): boolean {
   return isFields(failure) && failure['type'] === 'request_failure' && failure['sent'] === false;
+}
+
+/**
+ * Whether a peer request failed because a queue was full at either end of a working connection. The peer protocol
+ * carries a failure only as text, so this matches the transport's reasons, including those of older nodes.
+ */
+export function isCongestion(failure: unknown): boolean {
+  return isFields(failure) && /^too many |^\d+ requests to |: queue_full$/.test(String(failure['reason']));
+}
+
+export function congested(partition: PartitionId, peer: NodeId): KvOutcome {
+  const detail = `The connection to node ${peer} is congested. Retry later, or send fewer large requests at once.`;
+  return { type: 'overloaded', partition, detail, retryAfterMs: 1000, congested: true };
 }
 
 export function patienceIsOver(

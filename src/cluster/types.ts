@@ -97,6 +97,8 @@ export type KvOutcome =
       readonly partition: PartitionId;
       readonly detail: string;
       readonly retryAfterMs: number;
+      /** Set if the connection to the leader is overloaded, not the leader itself. Peers ignore it. */
+      readonly congested?: true;
     }
   /** A disk of the partition has too little room for what would take more. */
   | { readonly type: 'disk_full'; readonly partition: PartitionId; readonly detail: string }

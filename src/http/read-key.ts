@@ -80,10 +80,14 @@ async function readOrFallBack(call: KeyCall): Promise<KvOutcome> {
     { type: 'read', key },
     { route: 'forward', hops, deadlineAt: endsAt - keptMs },
   );
-  if (outcome.type !== 'no_leader' && outcome.type !== 'partition_stopped' && outcome.type !== 'shutting_down')
-    return outcome;
+  if (!isLeaderUnavailable(outcome)) return outcome;
   const stale = await readStale(call, Math.max(1, endsAt - context.node.nowMs()));
   return stale.type === 'stale_value' || stale.type === 'too_stale' ? stale : outcome;
+}
+
+function isLeaderUnavailable(outcome: KvOutcome): boolean {
+  if (outcome.type === 'overloaded') return outcome.congested === true;
+  return outcome.type === 'no_leader' || outcome.type === 'partition_stopped' || outcome.type === 'shutting_down';
 }
 
 /** Whose state is stale is not said to lead. */
