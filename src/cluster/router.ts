@@ -16,7 +16,16 @@ import { Deadlines } from './deadlines.ts';
 import { decodeForward, decodeOutcome, encodeForward, encodeOutcome, malformedForward } from './forwarding.ts';
 import { keyHash } from './hash.ts';
 import { beginJourney, giveUp, type Journey } from './journey.ts';
-import { afterFailure, neverSent, patienceIsOver, peerToAsk, refute, type Next } from './leader-search.ts';
+import {
+  afterFailure,
+  congested,
+  isCongestion,
+  neverSent,
+  patienceIsOver,
+  peerToAsk,
+  refute,
+  type Next,
+} from './leader-search.ts';
 import { LeaderWatch } from './leader-watch.ts';
 import { StaleReads } from './stale-reads.ts';
 import type { PartitionMap } from './partition-map.ts';
@@ -194,6 +203,8 @@ export class Router {
       const payload = encodeForward({ request, hops: options.hops + 1, remainingMs });
       answer = await transport.request(hint.nodeId, 'forward', payload, leftMs);
     } catch (failure) {
+      // Safety: `refusal` is reported only for a request that cannot have been applied (see `giveUp`).
+      if (isCongestion(failure)) journey.refusal = congested(journey.partition.id, hint.nodeId);
       return this.#forwardFailed(journey, hint, failure);
     }
     const outcome = decodeOutcome(answer, request.type);

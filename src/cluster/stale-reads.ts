@@ -6,6 +6,7 @@ import type { LimitsConfig } from '../config.ts';
 import type { Clock, NodeId, PartitionId, Transport } from '../replica/ports.ts';
 import { askingOrder, type Knowledge } from './best-leader.ts';
 import { decodeOutcome, encodeForward } from './forwarding.ts';
+import { congested, isCongestion } from './leader-search.ts';
 import type { KvOutcome, KvRequest, PartitionDescriptor, RequestOptions, StaleValue } from './types.ts';
 
 export interface StaleReadsPorts extends Knowledge {
@@ -29,17 +30,19 @@ export class StaleReads {
     const local = replicas.staleRead(partition.id, request.key);
     if (local !== undefined && isFreshEnough(local, request)) return local;
     let freshest = local;
+    let refusal: KvOutcome | undefined;
     if (options.hops < limits.hopsMax) {
       for (const nodeId of this.#others(partition)) {
         const leftMs = Math.ceil(options.deadlineAt - clock.monotonicMs());
         if (leftMs <= 0) break;
         const found = await this.#ask(nodeId, request, { ...options, leftMs });
-        if (found === undefined) continue;
+        if (found === 'congested') refusal = congested(partition.id, nodeId);
+        if (found === undefined || found === 'congested') continue;
         if (isFreshEnough(found, request)) return found;
         if (freshest === undefined || stalenessOf(found) < stalenessOf(freshest)) freshest = found;
       }
     }
-    return freshest === undefined ? nobody(partition.id) : tooStale(freshest, request);
+    return freshest === undefined ? (refusal ?? nobody(partition.id)) : tooStale(freshest, request);
   }
 
   /** Whoever is out of reach would only take time. */
@@ -51,7 +54,7 @@ export class StaleReads {
     nodeId: NodeId,
     request: StaleRequest,
     { hops, leftMs }: { readonly hops: number; readonly leftMs: number },
-  ): Promise<StaleValue | undefined> {
+  ): Promise<StaleValue | 'congested' | undefined> {
     const { transport, limits } = this.#ports;
     const timeoutMs = Math.min(leftMs, limits.staleReadTimeoutMs);
     // Whatever it has: too stale for the caller may still be the freshest there is.
@@ -63,9 +66,9 @@ export class StaleReads {
     try {
       const outcome = decodeOutcome(await transport.request(nodeId, 'forward', payload, timeoutMs), 'stale');
       return outcome?.type === 'stale_value' ? outcome : undefined;
-    } catch {
+    } catch (failure) {
       // It is gone, or does not answer: the next one may.
-      return undefined;
+      return isCongestion(failure) ? 'congested' : undefined;
     }
   }
 }
