@@ -76,7 +76,7 @@ export function decodeConfiguration(bytes: Uint8Array): Configuration {
   try {
     return decode(view);
   } catch (error) {
-    if (error instanceof RangeError) throw new ConfigurationFormatError('a configuration is cut short');
+    if (error instanceof RangeError) throw new ConfigurationFormatError('a configuration is truncated');
     throw error;
   }
 }
@@ -84,7 +84,7 @@ export function decodeConfiguration(bytes: Uint8Array): Configuration {
 function decode(view: DataView): Configuration {
   const version = view.getUint8(0);
   if (version !== versions.founded && version !== versions.anew) {
-    throw new ConfigurationFormatError(`configuration version ${version}: this node knows 1 and 2`);
+    throw new ConfigurationFormatError(`configuration version ${version}: this node supports 1 and 2`);
   }
   const replicaIdMax = view.getUint32(1) as ReplicaId;
   const voters: ReplicaId[] = [];

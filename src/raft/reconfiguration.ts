@@ -17,11 +17,11 @@ type Refused = Extract<ChangeResult, { readonly type: 'refused' }>;
 /** What `change` makes of the configuration in force, or why it can't be made now. */
 export function planChange(member: Member, role: Leader, change: ConfigurationChange): Planned | Refused {
   const { index, configuration } = member.configurations.newest;
-  if (role.transfer !== undefined) return refused('leadership is being handed over');
+  if (role.transfer !== undefined) return refused('a leadership transfer is in progress');
   if (member.commitIndex < role.termStartIndex && !planted('change-before-noop')) {
     return refused('no entry of this term is committed yet');
   }
-  if (configuration.votersOutgoing.length > 0) return refused('a change of voters is under way');
+  if (configuration.votersOutgoing.length > 0) return refused('a voter change is in progress');
   if (index > member.commitIndex) return refused('the last change is not committed yet');
   switch (change.type) {
     case 'addLearner':
@@ -45,15 +45,15 @@ function addLearner(configuration: Configuration, host: string): Planned | Refus
 }
 
 function removeLearner(configuration: Configuration, id: ReplicaId): Planned | Refused {
-  if (!configuration.learners.includes(id)) return refused(`replica ${id} is no learner`);
+  if (!configuration.learners.includes(id)) return refused(`replica ${id} is not a learner`);
   return planned(withOwnHosts({ ...configuration, learners: configuration.learners.filter((other) => other !== id) }));
 }
 
 function changeVoters(member: Member, role: Leader, voters: readonly ReplicaId[]): Planned | Refused {
   const { configuration } = member.membership;
-  if (voters.length === 0) return refused('a group has voters');
+  if (voters.length === 0) return refused('a group needs at least one voter');
   const added = voters.filter((id) => !configuration.voters.includes(id));
-  if (added.length === 0 && voters.length === configuration.voters.length) return refused('these are the voters');
+  if (added.length === 0 && voters.length === configuration.voters.length) return refused('the voters are unchanged');
   for (const id of added) {
     const problem = whyNoVoter(member, role, id);
     if (problem !== undefined) return refused(problem);
@@ -70,13 +70,13 @@ function changeVoters(member: Member, role: Leader, voters: readonly ReplicaId[]
 function whyNoVoter(member: Member, role: Leader, id: ReplicaId): string | undefined {
   const progress = findProgress(role, id);
   if (progress === undefined || !member.membership.configuration.learners.includes(id)) {
-    return `replica ${id} is no learner`;
+    return `replica ${id} is not a learner`;
   }
   const lag = member.log.lastIndex - progress.matchIndex;
   if (progress.state !== 'replicate' || lag > member.limits.promotionLagMax) {
     return `replica ${id} lacks ${lag} entries`;
   }
-  return progress.recentlyActive ? undefined : `replica ${id} has not answered lately`;
+  return progress.recentlyActive ? undefined : `replica ${id} has not responded recently`;
 }
 
 /** Out of the joint configuration, once it is committed: the outgoing voters that stay nothing else are gone. */

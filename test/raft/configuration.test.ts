@@ -112,13 +112,17 @@ describe('refused are', () => {
     const bytes = encodeConfiguration(joint);
     for (let length = 0; length < bytes.length; length++) {
       expect(() => decodeConfiguration(bytes.subarray(0, length))).toThrow(
-        new ConfigurationFormatError('a configuration is cut short'),
+        new ConfigurationFormatError('a configuration is truncated'),
       );
     }
   });
 
   test.each([
-    { what: 'another version', hex: '03 00000001 0000', message: 'configuration version 3: this node knows 1 and 2' },
+    {
+      what: 'another version',
+      hex: '03 00000001 0000',
+      message: 'configuration version 3: this node supports 1 and 2',
+    },
     { what: 'bytes after it', hex: '01 00000000 0000 00', message: 'bytes after a configuration' },
     { what: 'replica 0', hex: '01 00000001 0001 00000000 01 00', message: 'names replica 0 with roles 1' },
     { what: 'an id above the highest', hex: '01 00000001 0001 00000002 01 00', message: 'replica 2 with roles 1' },

@@ -295,8 +295,8 @@ export class History {
     const [leader, ...others] = network.leaders();
     if (leader === undefined || others.length > 0) return `leaders: ${network.leaders().join()}`;
     const { lastIndex, configuration, transferee } = network.member(leader).raft.status();
-    if (transferee !== 0) return 'leadership is being handed over';
-    if (configuration.votersOutgoing.length > 0) return 'a change of voters is under way';
+    if (transferee !== 0) return 'a leadership transfer is in progress';
+    if (configuration.votersOutgoing.length > 0) return 'a voter change is in progress';
     const members: readonly number[] = membersOf(configuration);
     for (const id of members) {
       if (!network.ids.includes(id)) return `replica ${id} has heard nothing`;

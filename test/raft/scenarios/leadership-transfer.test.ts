@@ -161,7 +161,7 @@ test('given up after an election timeout, in which nothing was appended, and pro
   expect(network.member(1).raft.propose(EntryKind.command, bytesOf('a'))).toEqual({ type: 'transferring' });
   expect(network.member(1).raft.changeConfiguration({ type: 'addLearner', host: 'n4' })).toEqual({
     type: 'refused',
-    reason: 'leadership is being handed over',
+    reason: 'a leadership transfer is in progress',
   });
   expect(statusOf(network, 1).lastIndex).toBe(1);
   network.pass(1);

@@ -168,7 +168,7 @@ describe('a change is refused', () => {
     expect(reasonFor(leader, voters(1, 2, 3, 4))).toBe('the last change is not committed yet');
     for (const from of [2, 4]) leader.receive(appended({ from, term: 1, index: 2 }));
     expect(reasonFor(leader, voters(1, 2, 3, 4))).toBe('appended');
-    expect(reasonFor(leader, addLearner('n6'))).toBe('a change of voters is under way');
+    expect(reasonFor(leader, addLearner('n6'))).toBe('a voter change is in progress');
     for (const from of [2, 3]) leader.receive(appended({ from, term: 1, index: 3 }));
     expect(leader.raft.status().configuration.votersOutgoing).toEqual([]);
     expect(reasonFor(leader, addLearner('n6'))).toBe('the last change is not committed yet');
@@ -176,7 +176,7 @@ describe('a change is refused', () => {
 
   test('when a newcomer is no learner, lags, or has not answered', () => {
     const leader = settledLeader(withLearner);
-    expect(reasonFor(leader, voters(1, 2, 9))).toBe('replica 9 is no learner');
+    expect(reasonFor(leader, voters(1, 2, 9))).toBe('replica 9 is not a learner');
     for (let count = 0; count <= limits.promotionLagMax; count++) {
       leader.raft.propose(EntryKind.command, bytesOf('a'));
     }
@@ -184,17 +184,17 @@ describe('a change is refused', () => {
     leader.receive(appended({ from: 2, term: 1, index: 12 }));
     leader.receive(appended({ from: 4, term: 1, index: 3 }));
     leader.tick(limits.electionTicksMin);
-    expect(reasonFor(leader, voters(1, 2, 4))).toBe('replica 4 has not answered lately');
+    expect(reasonFor(leader, voters(1, 2, 4))).toBe('replica 4 has not responded recently');
     leader.receive(heartbeatAnswered({ from: 4, term: 1 }));
     expect(reasonFor(leader, voters(1, 2, 4))).toBe('appended');
   });
 
   test('when it changes nothing, leaves nobody, or doubles a host', () => {
     const leader = settledLeader(withLearner);
-    expect(reasonFor(leader, voters(3, 2, 1, 1))).toBe('these are the voters');
-    expect(reasonFor(leader, voters())).toBe('a group has voters');
+    expect(reasonFor(leader, voters(3, 2, 1, 1))).toBe('the voters are unchanged');
+    expect(reasonFor(leader, voters())).toBe('a group needs at least one voter');
     expect(reasonFor(leader, addLearner('n4'))).toBe('n4 has a replica already');
-    expect(reasonFor(leader, { type: 'removeLearner', replicaId: replica(3) })).toBe('replica 3 is no learner');
+    expect(reasonFor(leader, { type: 'removeLearner', replicaId: replica(3) })).toBe('replica 3 is not a learner');
     expect(leader.raft.status().lastIndex).toBe(1);
   });
 });
