@@ -137,7 +137,9 @@ async function commands(build, words = []) {
 
 async function settings(build) {
   const { configKeys, environmentName } = await load(build, 'cli/config-schema.js');
-  return [...configKeys].map(([path, { reads }]) => `${path} ${environmentName(path)} ${reads}`);
+  return [...configKeys].flatMap(([path, { check }]) =>
+    (check.enum ?? [check.type]).map((accepted) => `${path} ${environmentName(path)} ${accepted}`),
+  );
 }
 
 /** Names, types and label names, scraped from every node of a running cluster. */
