@@ -144,7 +144,7 @@ describe('wrong usage', () => {
     [['put', 'only-a-key'], "flotilla: missing required argument 'value'"],
     [['get'], "flotilla: missing required argument 'key'"],
     [['get', ''], 'flotilla: The key is empty. Pass a key of at least one byte.'],
-    [['put', 'k', 'v', '--ttl', 'soon'], 'flotilla: "soon" is no time to live.'],
+    [['put', 'k', 'v', '--ttl', 'soon'], 'flotilla: Invalid ttl "soon".'],
     [['get', 'k', '--timeout', 'soon'], "flotilla: option '--timeout <time>' argument 'soon' is invalid."],
     [['get', 'k', '--server', 'https://x'], 'flotilla: The server "https://x" must use plain HTTP'],
     [['scan', '--values', '--keys-only'], 'flotilla: use either --values or --keys-only, not both'],

@@ -60,6 +60,9 @@ it('reads a long log with few open segments', () => {
     fs.rmSync(directory, { recursive: true });
   });
   for (const { path, number } of segments) fs.writeFileSync(path, Buffer.of(number));
+  // The limit is per process: displace the segments that other test files left open.
+  for (const segment of segments) segment.read(0, 1);
+  for (const segment of segments) segment.close();
   const [opened, closed] = [vi.spyOn(fs, 'openSync'), vi.spyOn(fs, 'closeSync')];
   for (const segment of [...segments, ...segments]) expect(segment.read(0, 1)[0]).toBe(segment.number);
   expect(opened.mock.calls.length - closed.mock.calls.length).toBe(16);

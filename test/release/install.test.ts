@@ -93,10 +93,7 @@ describe.each([
 describe('installed globally', () => {
   const prefix = join(root, 'global');
   const flotilla = join(prefix, 'bin/flotilla');
-  beforeAll(
-    async () => void (await run(root, 'npm', 'install', '--global', '--prefix', prefix, tarball)),
-    installTimeoutMs,
-  );
+  beforeAll(() => run(root, 'npm', 'install', '--global', '--prefix', prefix, tarball), installTimeoutMs);
 
   test('flotilla dev serves writes and reads', () => expectDevClusterServes(flotilla));
 

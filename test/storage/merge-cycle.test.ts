@@ -133,8 +133,10 @@ describe('LevelDB', () => {
   test('merges all tables that wait, whichever groups were written to', async () => {
     while (cycle.position() === undefined) await write();
     while (database.tablesWaiting() > 0) await write();
+    // The measured length of a cycle depends on LevelDB's background thread, so count tables instead.
+    while (database.tablesWaiting() < 2) await write();
     const before = waiting.length;
-    cycle.mergeEarlyAt(0.6);
+    cycle.mergeEarlyAt(cycle.position()!);
     while (waiting.length === before) await write();
     expect(waiting.at(-1)).toBeGreaterThan(0);
     expect(waiting.at(-1)).toBeLessThan(4);
