@@ -1,56 +1,76 @@
+import { readdirSync } from 'node:fs';
+import { fileURLToPath } from 'node:url';
 import { BaseSequencer, type TestSpecification } from 'vitest/node';
-import { defineConfig } from 'vitest/config';
+import { defineConfig, type TestProjectInlineConfiguration } from 'vitest/config';
 import StuckReporter from './stuck-reporter.ts';
 import SummaryReporter from './summary-reporter.ts';
 
-/**
- * They need the processors for themselves, and so run one after the other when all else is done: a cluster that works under hundreds of writes a
- * second, clients that get half a second to say something, a plan that is timed. Beside another file they starve.
- */
-const undisturbed = ['test/process/{crash,bad-input}.test.ts', 'test/cluster/planner-scale.test.ts'];
+const root = fileURLToPath(new URL('..', import.meta.url));
 
-/**
- * What a file may leave behind in its process, or take from it: nodes and children, environment variables, planted bugs,
- * a compiler's memory. All others share the workers, which spares each half a second of loading what the one before had loaded.
- */
-const alone = [
-  'test/*.test.ts',
-  'test/{cli,process,release}/*.test.ts',
-  'test/history/cli.test.ts',
-  'test/sim/simulation.test.ts',
-  'test/storage/install.test.ts',
+/** Paths below `test/` without `.test.ts`. The patterns below put each of them into exactly one project. */
+const files = readdirSync(`${root}/test`, { recursive: true, encoding: 'utf8' }).flatMap(
+  (path) => /^.*(?=\.test\.ts$)/.exec(path) ?? [],
+);
+
+/** `npm run test:faults` runs these, and `npm test` runs all others. */
+const long = [
+  /^process\/(?!(smoke|takeover|minority)$)/,
+  /^release\/(install|rolling-upgrade)$/,
+  /^(rooms$|seeded-)/,
+  /^cli\/(installed|launcher)$/,
+  /^sim\/(simulation|raft-judge-walk|disk)$/,
+  /^storage\/(damage|damage-campaign|power-cut)$/,
+  /^(node\/move-kills|raft\/random-faults|recovery\/unquarantine|cluster\/planner-scale)$/,
 ];
 
-/** Those that wait for other processes come first, the short ones fill up behind them. */
+/** These starve next to another file, so they run last and one at a time. */
+const serial = /^(process\/(crash|bad-input)|cluster\/planner-scale)$/;
+
+/**
+ * These leave child processes, environment variables or seeded bugs behind, so each gets a process of its own. The
+ * others share workers, which saves half a second of module loading per file.
+ */
+const isolated = /^([^/]+|(cli|process|release)\/[^/]+|history\/cli|sim\/(simulation|short-run)|storage\/install)$/;
+
+const modes = {
+  isolated: { expect: { poll: { timeout: 10_000 } } },
+  shared: { isolate: false },
+  // Vitest starts a project with one worker after all others.
+  serial: { maxWorkers: 1 },
+};
+
+function projectOf(file: string): string {
+  const suite = long.some((pattern) => pattern.test(file)) ? 'faults' : 'short';
+  if (serial.test(file)) return `${suite}-serial`;
+  return `${suite}-${isolated.test(file) ? 'isolated' : 'shared'}`;
+}
+
+function projectsOf(suite: string): TestProjectInlineConfiguration[] {
+  return Object.entries(modes).flatMap(([mode, options]) => {
+    const name = `${suite}-${mode}`;
+    const include = files.filter((file) => projectOf(file) === name).map((file) => `test/${file}.test.ts`);
+    return include.length === 0 ? [] : { extends: true, test: { name, include, ...options } };
+  });
+}
+
+/** Files that wait for other processes start first, and the quick ones fill the remaining time. */
 class Sequencer extends BaseSequencer {
-  override async sort(files: TestSpecification[]): Promise<TestSpecification[]> {
-    const place = ({ project }: TestSpecification): number => (project.name === 'alone' ? 0 : 1);
-    return (await super.sort(files)).toSorted((one, other) => place(one) - place(other));
+  override async sort(specifications: TestSpecification[]): Promise<TestSpecification[]> {
+    const rank = ({ project }: TestSpecification): number => (project.name.endsWith('isolated') ? 0 : 1);
+    return (await super.sort(specifications)).toSorted((one, other) => rank(one) - rank(other));
   }
 }
 
 export default defineConfig({
-  root: new URL('..', import.meta.url).pathname,
+  root,
   test: {
-    // Catches what hangs, and judges no speed: machines differ by three times and more from one day to the next.
+    // These catch hangs. They do not judge speed, which varies threefold between machines.
     testTimeout: 120_000,
     hookTimeout: 120_000,
     pool: 'forks',
     maxWorkers: 2,
     sequence: { sequencer: Sequencer },
     reporters: ['default', new StuckReporter(), new SummaryReporter()],
-    projects: [
-      {
-        extends: true,
-        // Other processes and a browser get to what is awaited when a busy machine lets them.
-        test: { name: 'alone', include: alone, exclude: undisturbed, expect: { poll: { timeout: 10_000 } } },
-      },
-      {
-        extends: true,
-        test: { name: 'together', include: ['test/**/*.test.ts'], exclude: [...alone, ...undisturbed], isolate: false },
-      },
-      // With one worker and no order of its own, Vitest starts it behind all others.
-      { extends: true, test: { name: 'undisturbed', include: undisturbed, maxWorkers: 1 } },
-    ],
+    projects: ['short', 'faults'].flatMap(projectsOf),
   },
 });
