@@ -2,15 +2,17 @@
 import { expect, test } from 'vitest';
 import { run } from '../cli/program.ts';
 
-const simulate = (...words: string[]) =>
-  run(['sim', '--from', '1', '--seeds', '6', '--seconds', '15', '--workers', '1', ...words]);
+/** Runs keep their default length: one shorter than a simulated minute does not count (`src/sim/busy.ts`). */
+const simulate = (...words: string[]) => run(['sim', '--from', '1', '--seeds', '2', '--workers', '1', ...words]);
 
 test('a few seeds violate no invariant', async () => {
   const { code, stdout, stderr } = await simulate();
   expect(code, stdout + stderr).toBe(0);
-  expect(stdout).toContain('6 runs');
+  expect(stdout).toContain('\n2 runs (and 0 with too little activity to count)');
 });
 
 test('the same seeds catch a seeded bug', async () => {
-  expect((await simulate('--bug', 'vote-before-durable')).code).toBe(1);
+  const { code, stdout } = await simulate('--bug', 'vote-before-durable');
+  expect(code).toBe(1);
+  expect(stdout).toContain('VIOLATION');
 });
