@@ -9,7 +9,7 @@
  * of every partition. The page cache is usually warm.
  */
 import { join } from 'node:path';
-import { defaults } from '../dist/config.js';
+import { defaults } from '../dist/config/config.js';
 import { loadKeys } from './lib/loader.js';
 import { LeaderMap, keysIn, partitionsWithLeaders } from './lib/partitions.js';
 import { directoryBytes } from './lib/processes.js';

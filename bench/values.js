@@ -9,7 +9,7 @@
  */
 import { mkdirSync } from 'node:fs';
 import { join } from 'node:path';
-import { defaults } from '../dist/config.js';
+import { defaults } from '../dist/config/config.js';
 import { barChart, readable } from './lib/charts.js';
 import { Helper } from './lib/helper.js';
 import { cpuSeconds, makeDirectory, removeDirectory, waitAtRest } from './lib/processes.js';

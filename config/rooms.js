@@ -2,81 +2,93 @@
  * The rooms: who may import whom. One table, and the lint rule that enforces it. `docs/contributing.md` says why.
  *
  * @typedef {object} Room
- * @property {string[]} values   rooms, or single files of one, that it may use; it may always use itself
+ * @property {string[]} values   modules, folders or single files that it may use; it may always use itself
  * @property {string[]} [types]  the same, of which it may import types only
  * @property {string[]} [packages]  packages it may use, `node:` for all of Node's own modules
  */
 
-/** Files directly in `src/`, open to every room; the pure rooms name theirs themselves. */
-const shared = ['assert', 'bytes', 'config', 'interned', 'lists', 'logger', 'read-in-place'];
+/** What the pure modules may use of `base/`. */
+const pure = ['base/assert', 'base/bytes', 'base/lists', 'planted'];
+/** Open to every module that is not pure. */
+const shared = ['base', 'config/config', 'ports', 'interned'];
+const core = ['raft', 'kv', 'replica', 'rpc', 'planted', ...shared];
 
 /** @type {Record<string, Room>} */
 export const rooms = {
-  raft: { values: ['assert', 'bytes', 'interned', 'lists', 'planted'] },
-  kv: { values: ['assert', 'bytes', 'lists', 'planted'] },
-  replica: { values: ['raft', 'kv', 'planted', ...shared], packages: ['node:'] },
+  base: { values: [], packages: ['node:', 'pino'] },
+  ports: { values: [], types: ['base', 'raft/types', 'kv/types'] },
+  config: { values: ['base', 'api/member-fields'], packages: ['node:', 'ajv', 'jsonc-parser'] },
+  net: { values: shared, packages: ['node:'] },
+  rpc: { values: ['raft/types', 'kv/types', ...shared] },
+  raft: { values: [...pure, 'interned'] },
+  kv: { values: pure },
+  replica: { values: core, types: ['snapshot'], packages: ['node:'] },
   storage: {
     values: ['raft/types', 'kv', 'planted', ...shared],
     types: ['replica/ports', 'metrics/ports'],
     packages: ['node:', 'classic-level', '@node-rs/crc32'],
   },
   transport: {
-    values: ['raft/types', 'kv/types', ...shared],
+    values: ['raft/types', 'kv/types', 'net', ...shared],
     types: ['replica/ports'],
     packages: ['node:', '@msgpack/msgpack'],
   },
-  cluster: { values: ['raft', 'kv', 'replica', 'planted', ...shared], packages: ['node:'] },
+  cluster: { values: core, types: ['service/watch/hub'], packages: ['node:'] },
+  snapshot: { values: core, types: ['cluster/map', 'node/admission/disk-watch'], packages: ['node:'] },
+  scrub: { values: core, types: ['cluster'], packages: ['node:'] },
+  service: { values: ['cluster', ...core], packages: ['node:'] },
   node: {
-    values: ['raft', 'kv', 'replica', 'storage', 'transport', 'cluster', 'planted', ...shared],
+    values: ['storage', 'transport', 'net', 'cluster', 'snapshot', 'scrub', 'service', ...core],
     types: ['metrics/ports'],
     packages: ['node:'],
   },
-  /** What a stopped node's directory holds, and how partitions begin anew from it: it reads all, and runs nothing. */
-  recovery: {
-    values: ['raft', 'kv', 'replica', 'storage', 'cluster', ...shared],
-    packages: ['node:'],
-  },
+  /** Works on the directory of a stopped node, and runs no replica. */
+  recovery: { values: ['raft', 'kv', 'replica', 'rpc', 'storage', 'cluster', ...shared], packages: ['node:'] },
   http: {
-    values: ['api', 'cluster', 'kv', 'dashboard', ...shared],
+    values: ['api', 'service', 'cluster', 'kv', 'net', 'dashboard', ...shared],
     types: ['replica/ports', 'metrics/ports'],
     packages: ['node:', 'express', 'ajv'],
   },
-  /** What is counted reaches it through `ports`; it alone knows in which format that is told. */
+  /** Other modules count through `metrics/ports`. Only this one knows the exposition format. */
   metrics: {
     values: ['api/errors', ...shared],
-    types: ['cluster/types', 'replica/options'],
+    types: ['cluster', 'replica/options'],
     packages: ['node:', 'prom-client'],
   },
   api: { values: shared, types: ['kv/types'], packages: ['node:', 'ajv'] },
-  /** The key hash is frozen for good and imports nothing: by it a client finds the leader without asking. */
-  client: { values: ['api', 'cluster/hash', ...shared], packages: ['node:'] },
+  /** The key hash is frozen and imports nothing. With it a client finds a key's leader by itself. */
+  client: { values: ['api', 'cluster/map/hash', ...shared], packages: ['node:'] },
   dashboard: { values: ['api'], packages: ['node:'] },
   history: { values: shared },
   testing: { values: ['client', 'api', 'history', ...shared], packages: ['node:'] },
-  /** Chance is drawn as in the simulator; of the wire it reads who dials. */
+  /** Uses the simulator's random numbers, and reads the peer handshake to learn who dials. */
   chaos: { values: ['testing', 'history', 'sim/random', 'transport', ...shared], packages: ['node:'] },
   cli: {
-    values: ['client', 'api', 'testing', 'history', 'sim', 'chaos', 'recovery', ...shared],
-    packages: ['node:', 'commander', 'ajv', 'jsonc-parser'],
+    values: ['client', 'api', 'config', 'testing', 'history', 'sim', 'chaos', 'recovery', ...shared],
+    packages: ['node:', 'commander'],
   },
-  /** The one room that may plant a bug. */
   sim: {
-    values: ['raft', 'kv', 'replica', 'storage', 'transport', 'cluster', 'node', 'history', 'seeded-bugs', ...shared],
+    values: [
+      'storage',
+      'transport',
+      'cluster',
+      'snapshot',
+      'scrub',
+      'service',
+      'node',
+      'history',
+      'seeded-bugs',
+      ...core,
+    ],
     packages: ['node:'],
   },
-  /** `main.ts` composes: what runs a node is given to the command line, not imported by it. */
+  /** Passes the code that runs a node to the command line, which does not import it. */
   main: { values: ['cli', 'node', 'http', 'metrics', ...shared], packages: ['node:'] },
-  /** The launcher: runs before anything is built. */
+  /** The launcher runs before anything is built. */
   flotilla: { values: [], packages: ['node:'] },
-  assert: { values: [], packages: [] },
-  bytes: { values: ['assert'], packages: [] },
   interned: { values: [], packages: [] },
-  lists: { values: [], packages: [] },
-  config: { values: [], packages: [] },
   planted: { values: ['seeded-bugs'], packages: [] },
   'seeded-bugs': { values: [], packages: [] },
-  logger: { values: [], packages: ['node:', 'pino'] },
-  'read-in-place': { values: [], packages: ['node:'] },
 };
 
 /** Rooms without I/O, clock, chance or waiting: the simulator relies on it, and so does every replica agreeing. */
@@ -135,8 +147,9 @@ function judge(from, room, filename, source, typesOnly) {
   const to = place(new URL(source, `file://${filename}`).pathname);
   const data = { from: from.room, to: to === undefined ? source : to.path };
   if (to === undefined) return { messageId: 'room', data };
-  if (to.room === from.room || room.values.includes(to.room) || room.values.includes(to.path)) return undefined;
-  if (!(room.types?.includes(to.room) || room.types?.includes(to.path))) return { messageId: 'room', data };
+  const covers = (/** @type {string} */ entry) => `${to.path}/`.startsWith(`${entry}/`);
+  if (to.room === from.room || room.values.some(covers)) return undefined;
+  if (!room.types?.some(covers)) return { messageId: 'room', data };
   return typesOnly ? undefined : { messageId: 'typesOnly', data };
 }
 

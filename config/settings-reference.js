@@ -1,14 +1,14 @@
 /**
- * Regenerates the tables in docs/configuration.md (`npm run docs`). Descriptions and defaults come from src/config.ts,
- * ranges from src/cli/config-schema.ts. The text above the marker is edited in the page itself.
+ * Regenerates the tables in docs/configuration.md (`npm run docs`). Descriptions and defaults come from src/config/config.ts,
+ * ranges from src/config/config-schema.ts. The text above the marker is edited in the page itself.
  */
 import { readFileSync, writeFileSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
 import ts from 'typescript';
 
 export const pageFile = new URL('../docs/configuration.md', import.meta.url);
-export const sourceFile = new URL('../src/config.ts', import.meta.url);
-const marker = '<!-- The rest of this page is generated from src/config.ts by `npm run docs`. -->';
+export const sourceFile = new URL('../src/config/config.ts', import.meta.url);
+const marker = '<!-- The rest of this page is generated from src/config/config.ts by `npm run docs`. -->';
 
 const essential = /^(\w+$|http\.|peer\.|bootstrap\.)/;
 const commonlyTuned = [
@@ -47,14 +47,14 @@ export function renderPage({ page, source, defaults, configKeys }) {
   if (!page.includes(marker)) throw new Error(`docs/configuration.md must contain the line ${marker}`);
   const comments = readComments(source);
   const commentOn = (path) => {
-    if (!comments.get(path)?.text) throw new Error(`${path} has no description: add a comment in src/config.ts`);
+    if (!comments.get(path)?.text) throw new Error(`${path} has no description: add a comment in src/config/config.ts`);
     return comments.get(path);
   };
   const row = (path) => {
     const { text, defaultTag } = commentOn(path);
     const leaf = configKeys.get(path);
     const value = path.split('.').reduce((parent, name) => parent?.[name], defaults);
-    if ((value ?? defaultTag) === undefined) throw new Error(`${path} has no default: add one in src/config.ts`);
+    if ((value ?? defaultTag) === undefined) throw new Error(`${path} has no default: add one in src/config/config.ts`);
     const cells = [`\`${path}\``, defaultTag ?? formatDefault(value, leaf), formatRange(leaf), text];
     return `| ${cells.map((cell) => cell.replaceAll('|', '\\|')).join(' | ')} |`;
   };
@@ -124,8 +124,8 @@ function withUnit(value, { expected }) {
 
 if (process.argv[1] === fileURLToPath(import.meta.url)) {
   const importBuilt = (file) => import(new URL(`../dist/${file}`, import.meta.url).href);
-  const { defaults } = await importBuilt('config.js');
-  const { configKeys } = await importBuilt('cli/config-schema.js');
+  const { defaults } = await importBuilt('config/config.js');
+  const { configKeys } = await importBuilt('config/config-schema.js');
   const [page, source] = [pageFile, sourceFile].map((file) => readFileSync(file, 'utf8'));
   writeFileSync(pageFile, renderPage({ page, source, defaults, configKeys }));
 }

@@ -6,9 +6,9 @@
 import { askToJoin } from './cli/join.ts';
 import { runCommandLine, type NodeStart } from './cli/program.ts';
 import { onStopRequest } from './cli/stop-signals.ts';
-import { AssertionError } from './assert.ts';
-import type { WaitingServer } from './http/waiting-server.ts';
-import type { Logger } from './logger.ts';
+import { AssertionError } from './base/assert.ts';
+import type { WaitingServer } from './http/server/waiting-server.ts';
+import type { Logger } from './base/logger.ts';
 import type { Metrics } from './metrics/metrics.ts';
 import type { StorageMeter } from './metrics/ports.ts';
 import { fitToDescriptors } from './node/descriptor-budget.ts';
@@ -34,7 +34,7 @@ async function runNode({ config, notices }: NodeStart): Promise<void> {
     reportingWaits({ config, logger }, async (onWaiting) =>
       (await nodePart).startNode({ config, logger, joinAt, askToJoin: ask, onWaiting, meter }),
     );
-  const { createLogger } = await import('./logger.ts');
+  const { createLogger } = await import('./base/logger.ts');
   const logger = createLogger({ nodeId: config.nodeId, level: config.logLevel, pretty: process.stderr.isTTY });
   stopOnBugs(logger);
   // What it is made of is loaded while the node reads its disk; nothing that is written before is worth a later start.
@@ -64,7 +64,7 @@ async function runNode({ config, notices }: NodeStart): Promise<void> {
     // Loaded while the node reads its disk. A failed start is heard below.
     starting.catch(() => undefined);
     const [{ startHttp }, { Metrics }] = await Promise.all([
-      import('./http/server.ts'),
+      import('./http/server/server.ts'),
       import('./metrics/metrics.ts'),
     ]);
     const counted = (metrics ??= new Metrics(config.metrics));
@@ -111,7 +111,7 @@ async function reportingWaits(
   const node = await start((reason) => {
     logger.warn(reason);
     waiting.reason = reason;
-    waiting.server ??= import('./http/waiting-server.ts').then(({ startWaitingServer }) =>
+    waiting.server ??= import('./http/server/waiting-server.ts').then(({ startWaitingServer }) =>
       startWaitingServer({ config, logger, reason: () => waiting.reason }),
     );
   });

@@ -6,7 +6,7 @@ import { Command } from 'commander';
 import { describe, expect, onTestFinished, test, vi } from 'vitest';
 import { errorTable } from '../src/api/errors.ts';
 import { runCommandLine } from '../src/cli/program.ts';
-import { defaults } from '../src/config.ts';
+import { defaults } from '../src/config/config.ts';
 import { Metrics } from '../src/metrics/metrics.ts';
 
 const root = fileURLToPath(new URL('..', import.meta.url));

@@ -28,8 +28,8 @@ describe('the rooms', () => {
   it.each([
     ['raft/quorum.ts', 'node:fs'],
     ['raft/quorum.ts', '../kv/machine.ts'],
-    ['raft/quorum.ts', '../config.ts'],
-    ['raft/quorum.ts', '../logger.ts'],
+    ['raft/quorum.ts', '../config/config.ts'],
+    ['raft/quorum.ts', '../base/logger.ts'],
     ['kv/machine.ts', '../raft/types.ts'],
     ['kv/machine.ts', 'classic-level'],
     ['replica/replica.ts', '../storage/database.ts'],
@@ -37,10 +37,10 @@ describe('the rooms', () => {
     ['storage/database.ts', '../raft/log.ts'],
     ['storage/database.ts', 'express'],
     ['transport/wire.ts', '../storage/keys.ts'],
-    ['cluster/ring.ts', '../http/server.ts'],
+    ['cluster/placement/ring.ts', '../../http/server.ts'],
     ['node/node.ts', '../http/server.ts'],
-    ['http/server.ts', '../node/node.ts'],
-    ['http/server.ts', '../raft/log.ts'],
+    ['http/server/server.ts', '../../node/node.ts'],
+    ['http/server/server.ts', '../../raft/log.ts'],
     ['http/routes/keys.ts', '../../storage/keys.ts'],
     ['api/errors.ts', '../http/server.ts'],
     ['dashboard/page.ts', '../cluster/ring.ts'],
@@ -49,17 +49,17 @@ describe('the rooms', () => {
     ['testing/cluster.ts', '../node/node.ts'],
     ['cli/program.ts', '../node/node.ts'],
     ['main.ts', './storage/database.ts'],
-    ['attic/old.ts', '../assert.ts'],
+    ['attic/old.ts', '../base/assert.ts'],
     ['raft/quorum.ts', '../../test/raft/cluster.ts'],
     ['raft/leader.ts', '../seeded-bugs.ts'],
     ['storage/commit-queue.ts', '../seeded-bugs.ts'],
     ['node/node.ts', '../seeded-bugs.ts'],
     ['cli/program.ts', '../seeded-bugs.ts'],
-    ['http/server.ts', '../planted.ts'],
+    ['http/server/server.ts', '../../planted.ts'],
     ['raft/quorum.ts', 'prom-client'],
     ['storage/commit-queue.ts', 'prom-client'],
-    ['http/server.ts', 'prom-client'],
-    ['http/server.ts', '../metrics/metrics.ts'],
+    ['http/server/server.ts', 'prom-client'],
+    ['http/server/server.ts', '../../metrics/metrics.ts'],
     ['storage/group-commit.ts', '../metrics/ports.ts'],
     ['metrics/metrics.ts', '../http/server.ts'],
   ])('refuse src/%s the import of %s', async (path, source) => {
@@ -78,19 +78,19 @@ describe('the rooms', () => {
 
   it.each([
     ['raft/quorum.ts', './types.ts'],
-    ['raft/quorum.ts', '../assert.ts'],
-    ['kv/machine.ts', '../bytes.ts'],
+    ['raft/quorum.ts', '../base/assert.ts'],
+    ['kv/machine.ts', '../base/bytes.ts'],
     ['replica/replica.ts', '../kv/machine.ts'],
     ['replica/replica.ts', 'node:perf_hooks'],
     ['storage/database.ts', '../raft/types.ts'],
     ['storage/database.ts', 'classic-level'],
-    ['transport/wire.ts', '../config.ts'],
-    ['cluster/ring.ts', '../replica/replica.ts'],
+    ['transport/wire.ts', '../config/config.ts'],
+    ['cluster/placement/ring.ts', '../../replica/replica.ts'],
     ['node/node.ts', '../transport/wire.ts'],
     ['http/routes/keys.ts', '../../api/errors.ts'],
     ['http/application.ts', 'express'],
     ['cli/program.ts', '../testing/cluster.ts'],
-    ['client/leaders.ts', '../cluster/hash.ts'],
+    ['client/leaders.ts', '../cluster/map/hash.ts'],
     ['main.ts', './node/node.ts'],
     ['raft/leader.ts', '../planted.ts'],
     ['storage/commit-queue.ts', '../planted.ts'],
@@ -102,7 +102,7 @@ describe('the rooms', () => {
   });
 
   it('let storage, node and http have the types of what is counted', async () => {
-    for (const path of ['src/storage/group-commit.ts', 'src/node/group-host.ts', 'src/http/server.ts']) {
+    for (const path of ['src/storage/group-commit.ts', 'src/node/node.ts', 'src/http/application.ts']) {
       expect(await broken(untyped, path, usesType('../metrics/ports.ts'))).toEqual([]);
     }
   });

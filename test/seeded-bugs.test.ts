@@ -3,7 +3,7 @@
  * must not happen: two leaders of a term, an acknowledged write that is gone, a stale read, a group without a leader.
  */
 import { afterEach, describe, expect, test } from 'vitest';
-import { defaults } from '../src/config.ts';
+import { defaults } from '../src/config/config.ts';
 import { encodeConfiguration } from '../src/raft/configuration.ts';
 import { EntryKind } from '../src/raft/types.ts';
 import type { NodeId } from '../src/replica/ports.ts';

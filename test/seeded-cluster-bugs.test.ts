@@ -11,7 +11,7 @@ import { AdmissionWorld } from './cluster/metadata/admission-world.ts';
 import { fourNodes } from './cluster/metadata/controller-world.ts';
 import { FakeGroup, promotionLagMax, viewOf } from './cluster/metadata/move-world.ts';
 import { names } from './cluster/metadata/samples.ts';
-import { JoinWorld, p1 as joined } from './node/join-world.ts';
+import { JoinWorld, p1 as joined } from './node/lifecycle/join-world.ts';
 import { append, bytes, hardState, logWrite, p1 } from './storage/building.ts';
 import { staleRead, startDamageable, turnBit } from './node/damaged-replicas.ts';
 import { told } from './told.ts';

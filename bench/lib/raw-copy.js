@@ -5,7 +5,7 @@
  */
 import { join } from 'node:path';
 import { ClassicLevel } from 'classic-level';
-import { defaults } from '../../dist/config.js';
+import { defaults } from '../../dist/config/config.js';
 
 const [directory, storageText] = process.argv.slice(2);
 const storage = JSON.parse(storageText);

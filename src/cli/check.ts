@@ -5,7 +5,7 @@ import { checkHistory, type CheckResult } from '../history/check.ts';
 import { describeViolation } from '../history/describe.ts';
 import { readHistory } from '../history/jsonl.ts';
 import { shortPath, usageExitCode } from './report.ts';
-import { decodeStream } from './text-encoding.ts';
+import { decodeStream } from '../base/text-encoding.ts';
 import { escapeField } from './terminal-text.ts';
 
 export interface CheckOptions {

@@ -2,7 +2,7 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { connect } from '../client/connect.ts';
 import { FlotillaError } from '../client/flotilla-error.ts';
-import type { Config } from '../config.ts';
+import type { Config } from '../config/config.ts';
 
 export interface JoinOptions {
   readonly config: Pick<Config, 'nodeId' | 'http' | 'peer' | 'labels' | 'placement'>;

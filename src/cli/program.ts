@@ -1,10 +1,10 @@
 /** The commands. Wrong usage and a wrong configuration end in exit code 2, one line for each mistake, never a stack trace. */
 import { Command, CommanderError, InvalidArgumentError, Option } from 'commander';
-import type { Config } from '../config.ts';
+import type { Config } from '../config/config.ts';
 import { addClientCommands, commandFirst } from './client-commands.ts';
 import { addClusterCommands } from './cluster-commands.ts';
 import { addRecover } from './recover.ts';
-import { loadConfiguration, type ConfigurationResult, type Flag } from './configuration.ts';
+import { loadConfiguration, type ConfigurationResult, type Flag } from '../config/configuration.ts';
 import { reportProblems, usageExitCode } from './report.ts';
 import { version } from './version.ts';
 

@@ -3,7 +3,7 @@ import type { CommandResult, KeyRange, RangePage, ValueRecord } from '../kv/type
 import type { ChangePoint } from '../replica/change-log.ts';
 import type { TransferStanding } from '../replica/options.ts';
 import type { LeaderHint, NodeId, PartitionId, ReplicaDescriptor } from '../replica/ports.ts';
-import type { WatchCall, WatchOutcome } from './watch/hub.ts';
+import type { WatchCall, WatchOutcome } from '../service/watch/hub.ts';
 import type { Term } from '../raft/types.ts';
 
 /** A partition owns the hashes in [from, to], both included. All partitions together cover 0 to 2^32 - 1 without a gap. */

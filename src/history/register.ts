@@ -2,7 +2,7 @@
  * The operations on one key, brought into the form that the search works on: numbers in arrays, in the order of their calls.
  * What no order of the operations could explain is found here already, without a search.
  */
-import { assert } from '../assert.ts';
+import { assert } from '../base/assert.ts';
 import { contradiction, type Contradiction } from './contradictions.ts';
 import { dueTimes } from './due-times.ts';
 import type { DeleteOutput, GetOutput, Operation, PutOutput, RefusedOutput } from './types.ts';

@@ -1,11 +1,11 @@
 /** The Express application: every route of the node, and one place where all errors become problems. Never HTML. */
 import type { IncomingMessage } from 'node:http';
 import express, { type Request, type Response } from 'express';
-import { assert, AssertionError } from '../assert.ts';
-import type { Exchange } from './exchange.ts';
+import { assert, AssertionError } from '../base/assert.ts';
+import type { Exchange } from './server/exchange.ts';
 import { failure } from './failure.ts';
 import type { FrontContext } from './front-context.ts';
-import { base64KeyPrefix, handleKey, keyPrefix, methodNotAllowed } from './handlers.ts';
+import { base64KeyPrefix, handleKey, keyPrefix, methodNotAllowed } from './routes/handlers.ts';
 import { memoryBudgetOf, RequestMemory } from './memory-budget.ts';
 import { routeNotFound, setSlashHint } from './route-hints.ts';
 import { batchRoute } from './routes/batch.ts';
@@ -21,7 +21,7 @@ import { simpleRoutes } from './routes/simple.ts';
 import { routePattern, variableOf, type Route } from './routes/route.ts';
 import { transactionRoute } from './routes/transaction.ts';
 import { watchCursorRoute, watchRoute } from './routes/watch.ts';
-import { splitTarget } from './target.ts';
+import { splitTarget } from './parse/target.ts';
 
 /** All routes but those of single keys. */
 export const routes: readonly Route[] = [

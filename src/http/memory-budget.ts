@@ -4,8 +4,8 @@
  */
 import { isUtf8 } from 'node:buffer';
 import type { Writable } from 'node:stream';
-import type { LimitsConfig } from '../config.ts';
-import type { Exchange } from './exchange.ts';
+import type { LimitsConfig } from '../config/config.ts';
+import type { Exchange } from './server/exchange.ts';
 import { failure, type Failure } from './failure.ts';
 import { perServer } from './front-context.ts';
 

@@ -1,5 +1,5 @@
 /** What a request came to, where it is no success, as a problem. */
-import { assert, unreachable } from '../assert.ts';
+import { assert, unreachable } from '../base/assert.ts';
 import type { KvOutcome } from '../cluster/types.ts';
 import { failure, type Failure } from './failure.ts';
 

@@ -8,14 +8,14 @@ import type { KvOutcome, KvRequest } from '../cluster/types.ts';
 import { encodeCommand } from '../kv/command.ts';
 import { unconditional, type KeyRange } from '../kv/types.ts';
 import type { PartitionId } from '../replica/ports.ts';
-import type { Exchange } from './exchange.ts';
+import type { Exchange } from './server/exchange.ts';
 import { failure, type Failure } from './failure.ts';
 import type { FrontContext } from './front-context.ts';
-import { parseQuery, parseTimeout } from './key-options.ts';
+import { parseQuery, parseTimeout } from './parse/key-options.ts';
 import { outcomeFailure } from './outcome-failure.ts';
-import { successor } from '../cluster/scan.ts';
-import { parseBounds } from './scan-query.ts';
-import { splitTarget } from './target.ts';
+import { successor } from '../service/scan.ts';
+import { parseBounds } from './parse/scan-query.ts';
+import { splitTarget } from './parse/target.ts';
 
 /** Keys deleted by one log entry. Other writes interleave between entries. */
 const keysAtOnce = 500;

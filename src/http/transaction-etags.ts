@@ -2,9 +2,9 @@
  * A transaction is one log entry, so all its writes share a revision. If it puts a key twice, only the last value may
  * carry that revision's ETag: otherwise `If-Match` with the ETag of the first value would overwrite the second.
  */
-import { asBuffer } from '../bytes.ts';
+import { asBuffer } from '../base/bytes.ts';
 import type { Operation } from '../kv/types.ts';
-import type { JsonResult } from './json-operations.ts';
+import type { JsonResult } from './parse/json-operations.ts';
 
 /** Gives each overwritten value an ETag that matches no stored version: `"1-42.3"` for the put at position 3. */
 export function retagOverwritten(operations: readonly Operation[], results: readonly JsonResult[]): JsonResult[] {

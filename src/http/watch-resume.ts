@@ -1,8 +1,8 @@
 /** The exceptions to general HTTP handling that let a watch resume. */
 import { problem, type Problem } from '../api/errors.ts';
-import { cursorLengthMax } from '../cluster/watch/cursor.ts';
-import type { RequestHead } from './carrier.ts';
-import type { Exchange } from './exchange.ts';
+import { cursorLengthMax } from '../service/watch/cursor.ts';
+import type { RequestHead } from './server/carrier.ts';
+import type { Exchange } from './server/exchange.ts';
 import type { Failure } from './failure.ts';
 import type { FrontContext } from './front-context.ts';
 

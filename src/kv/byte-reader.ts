@@ -1,5 +1,5 @@
 /** Reads the parts of a command one after the other, never beyond its end. */
-import { readU16, readU32, readU64, viewOf } from '../bytes.ts';
+import { readU16, readU32, readU64, viewOf } from '../base/bytes.ts';
 
 /** The bytes are no command of a version known here. Stored entries are checksummed: this means a newer writer, and the replica stops. */
 export class CommandFormatError extends Error {

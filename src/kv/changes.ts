@@ -12,7 +12,7 @@
  *
  * Operations are counted over the whole command; in a transaction those of `then` come before those of `otherwise`.
  */
-import { asBuffer } from '../bytes.ts';
+import { asBuffer } from '../base/bytes.ts';
 import { ByteReader, CommandFormatError } from './byte-reader.ts';
 import { decodeCommand } from './command.ts';
 import { revisionOf } from './revision.ts';

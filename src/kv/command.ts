@@ -19,7 +19,7 @@
  *     sweep: u16 due | each: version, u16 key length, key; u16 remembered | each: u64 at, u8 name length, name
  * ```
  */
-import { asBuffer, readU64, writeBytes, writeU16, writeU32, writeU64 } from '../bytes.ts';
+import { asBuffer, readU64, writeBytes, writeU16, writeU32, writeU64 } from '../base/bytes.ts';
 import { ByteReader, CommandFormatError } from './byte-reader.ts';
 import {
   operationBytes,

@@ -1,6 +1,6 @@
 /** What one entry has done to its partition so far: its later operations see what the earlier ones did. */
-import { asBuffer } from '../bytes.ts';
-import { appended, emptyList } from '../lists.ts';
+import { asBuffer } from '../base/bytes.ts';
+import { appended, emptyList } from '../base/lists.ts';
 import {
   isDue,
   type MachineState,

@@ -6,7 +6,7 @@
  * In this order: a repeat is answered with the first answer, a command for another range changes nothing, keys that the
  * command touches and that are due are taken out, conditions are checked, and then there is an effect.
  */
-import { asBuffer } from '../bytes.ts';
+import { asBuffer } from '../base/bytes.ts';
 import { planted } from '../planted.ts';
 import { changesToKeep } from './changes.ts';
 import { decodeCommand } from './command.ts';

@@ -11,7 +11,7 @@
  * put: u16 content type length | content type, UTF-8 | value to the end
  * ```
  */
-import { readU32, readU64, writeBytes, writeU16, writeU32, writeU64 } from '../bytes.ts';
+import { readU32, readU64, writeBytes, writeU16, writeU32, writeU64 } from '../base/bytes.ts';
 import type { ByteReader } from './byte-reader.ts';
 import { CommandFormatError } from './byte-reader.ts';
 import { unconditional, type Conditions, type Operation, type Version } from './types.ts';

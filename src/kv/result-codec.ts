@@ -2,7 +2,7 @@
  * The bytes of a command's result: kept for its repeats, and sent between nodes. Integers are big-endian; the layouts stand
  * beside the codes. Golden bytes in `test/kv/result-codec.test.ts` hold them still.
  */
-import { writeU64 } from '../bytes.ts';
+import { writeU64 } from '../base/bytes.ts';
 import { ByteReader, CommandFormatError } from './byte-reader.ts';
 import { readVersion, versionBytes, writeVersion } from './operation.ts';
 import type { CommandResult, OperationResult, ValueRecord } from './types.ts';

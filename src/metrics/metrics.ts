@@ -3,7 +3,7 @@
  * else is asked and nothing is waited for, so that it tells of an overload while that lasts.
  */
 import { Registry } from 'prom-client';
-import type { MetricsConfig } from '../config.ts';
+import type { MetricsConfig } from '../config/config.ts';
 import { NodeGauges } from './node-gauges.ts';
 import type { Exposition, FrontMetrics, FrontReadings, NodeReadings, StorageMeter } from './ports.ts';
 import { ProcessMetrics } from './process-metrics.ts';

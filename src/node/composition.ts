@@ -3,23 +3,23 @@
  * partition map gives it. Everything below the HTTP front is joined here and nowhere else, for real nodes
  * (`node.ts`) and for those of the simulator alike.
  */
-import { assert } from '../assert.ts';
-import type { BootstrapConfig, Config } from '../config.ts';
-import type { Logger } from '../logger.ts';
-import { Formation, type FormationResult } from '../cluster/formation.ts';
-import { canonicalFounding, parseFounding } from '../cluster/founding.ts';
-import { LeaderHints } from '../cluster/hints.ts';
-import { LeaderTransfers } from '../cluster/leader-transfer.ts';
-import { LiveMap } from '../cluster/live-map.ts';
-import { decodeMapChange } from '../cluster/metadata/records.ts';
+import { assert } from '../base/assert.ts';
+import type { BootstrapConfig, Config } from '../config/config.ts';
+import type { Logger } from '../base/logger.ts';
+import { Formation, type FormationResult } from '../cluster/bootstrap/formation.ts';
+import { canonicalFounding, parseFounding } from '../cluster/bootstrap/founding.ts';
+import { LeaderHints } from '../cluster/routing/hints.ts';
+import { LeaderTransfers } from '../cluster/admin/leader-transfer.ts';
+import { LiveMap } from '../cluster/map/live-map.ts';
+import { decodeMapChange } from '../cluster/map/records.ts';
 import { MetadataState } from '../cluster/metadata/state.ts';
-import { buildPartitionMap, memberNodes } from '../cluster/partition-map.ts';
-import { ChangeSource } from '../cluster/watch/change-source.ts';
-import { clusterTag } from '../cluster/watch/cursor.ts';
-import { HistoryLeases } from '../cluster/watch/history-leases.ts';
-import { WatchHub } from '../cluster/watch/hub.ts';
-import { Router } from '../cluster/router.ts';
-import { collectStatus, type StatusReports } from '../cluster/status.ts';
+import { buildPartitionMap, memberNodes } from '../cluster/map/partition-map.ts';
+import { ChangeSource } from '../service/watch/change-source.ts';
+import { clusterTag } from '../service/watch/cursor.ts';
+import { HistoryLeases } from '../service/watch/history-leases.ts';
+import { WatchHub } from '../service/watch/hub.ts';
+import { Router } from '../cluster/routing/router.ts';
+import { collectStatus, type StatusReports } from '../cluster/admin/status.ts';
 import type { NodeFacade } from '../cluster/types.ts';
 import type { NodeReadings } from '../metrics/ports.ts';
 import type { PeerStatistics } from '../transport/tcp-transport.ts';
@@ -37,17 +37,17 @@ import type {
   TransportHandlers,
 } from '../replica/ports.ts';
 import type { Replica } from '../replica/replica.ts';
-import { DiskWatch } from './disk-watch.ts';
+import { DiskWatch } from './admission/disk-watch.ts';
 import { Facade } from './facade.ts';
-import { GroupHost } from './group-host.ts';
+import { GroupHost } from './groups/group-host.ts';
 import { MergeSpacing } from './merge-spacing.ts';
 import { MetadataHost } from './metadata-host.ts';
-import { verifyIncarnation } from './incarnations.ts';
+import { verifyIncarnation } from './lifecycle/incarnations.ts';
 import { PeerRequests } from './peer-requests.ts';
-import type { MergeCycle } from '../storage/merge-cycle.ts';
-import type { RebuildNote } from '../storage/set-aside.ts';
-import { isSuperseded, Rebuilding } from './rebuilding.ts';
-import type { WriteAdmission } from './write-admission.ts';
+import type { MergeCycle } from '../storage/leveldb/merge-cycle.ts';
+import type { RebuildNote } from '../storage/directory/set-aside.ts';
+import { isSuperseded, Rebuilding } from './quarantine/rebuilding.ts';
+import type { WriteAdmission } from './admission/write-admission.ts';
 
 /** A transport that learns whom to connect to, and as whom. */
 export interface NodeTransport extends Transport {

@@ -1,11 +1,17 @@
 /** What the HTTP front may know of a node and ask of it. */
 import type { Clock, IdentityStore, NodeId, PartitionId } from '../replica/ports.ts';
-import { keyHash } from '../cluster/hash.ts';
-import type { LeaderHints } from '../cluster/hints.ts';
-import type { LeaderTransfers } from '../cluster/leader-transfer.ts';
-import type { LiveMap } from '../cluster/live-map.ts';
-import type { Router } from '../cluster/router.ts';
-import { clusterStatus, locateKey, metadataStatus, partitionStatuses, type StatusReports } from '../cluster/status.ts';
+import { keyHash } from '../cluster/map/hash.ts';
+import type { LeaderHints } from '../cluster/routing/hints.ts';
+import type { LeaderTransfers } from '../cluster/admin/leader-transfer.ts';
+import type { LiveMap } from '../cluster/map/live-map.ts';
+import type { Router } from '../cluster/routing/router.ts';
+import {
+  clusterStatus,
+  locateKey,
+  metadataStatus,
+  partitionStatuses,
+  type StatusReports,
+} from '../cluster/admin/status.ts';
 import type {
   Asker,
   ChangeOptions,
@@ -22,11 +28,11 @@ import type {
   RequestOptions,
   TransferOutcome,
 } from '../cluster/types.ts';
-import type { WatchCall, WatchHub, WatchOutcome } from '../cluster/watch/hub.ts';
-import type { DiskWatch } from './disk-watch.ts';
-import type { GroupHost } from './group-host.ts';
+import type { WatchCall, WatchHub, WatchOutcome } from '../service/watch/hub.ts';
+import type { DiskWatch } from './admission/disk-watch.ts';
+import type { GroupHost } from './groups/group-host.ts';
 import type { MetadataHost } from './metadata-host.ts';
-import type { WriteAdmission } from './write-admission.ts';
+import type { WriteAdmission } from './admission/write-admission.ts';
 
 export interface FacadeOptions {
   readonly map: LiveMap;

@@ -8,9 +8,9 @@
  *
  * Nothing but speed depends on it: a word that is lost or late costs a cycle.
  */
-import type { Logger } from '../logger.ts';
+import type { Logger } from '../base/logger.ts';
 import type { NodeId, Transport } from '../replica/ports.ts';
-import type { MergeCycle } from '../storage/merge-cycle.ts';
+import type { MergeCycle } from '../storage/leveldb/merge-cycle.ts';
 
 export interface MergeSpacingOptions {
   readonly nodeId: NodeId;

@@ -1,20 +1,20 @@
 /** What this node has to do with the cluster's map: its copy of it, what it is told and tells of it, and the controller, where it leads. */
-import type { Config } from '../config.ts';
-import type { Logger } from '../logger.ts';
-import { GroupMembers, type LocalGroups } from '../cluster/group-members.ts';
-import type { Knowledge } from '../cluster/best-leader.ts';
-import { LeaderQuestions } from '../cluster/leader-questions.ts';
-import type { LeaderTransfers } from '../cluster/leader-transfer.ts';
-import type { LiveMap } from '../cluster/live-map.ts';
-import { MapExchange } from '../cluster/map-exchange.ts';
+import type { Config } from '../config/config.ts';
+import type { Logger } from '../base/logger.ts';
+import { GroupMembers, type LocalGroups } from '../cluster/admin/group-members.ts';
+import type { Knowledge } from '../cluster/routing/best-leader.ts';
+import { LeaderQuestions } from '../cluster/routing/leader-questions.ts';
+import type { LeaderTransfers } from '../cluster/admin/leader-transfer.ts';
+import type { LiveMap } from '../cluster/map/live-map.ts';
+import { MapExchange } from '../cluster/map/map-exchange.ts';
 import { Control } from '../cluster/metadata/control.ts';
 import { Controller } from '../cluster/metadata/controller.ts';
-import { metadataPartition } from '../cluster/metadata/records.ts';
+import { metadataPartition } from '../cluster/map/records.ts';
 import type { MetadataState } from '../cluster/metadata/state.ts';
 import { MetadataWriter } from '../cluster/metadata/writer.ts';
-import type { StatusReports } from '../cluster/status.ts';
+import type { StatusReports } from '../cluster/admin/status.ts';
 import type { Clock, IdentityStore, NodeId, PartitionId, Transport } from '../replica/ports.ts';
-import { seenAnswer, seenRequest } from './incarnations.ts';
+import { seenAnswer, seenRequest } from './lifecycle/incarnations.ts';
 
 export interface MetadataHostOptions {
   readonly config: Config;

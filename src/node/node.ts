@@ -1,17 +1,17 @@
 /** One node on a real machine: its data directory, LevelDB, TCP and the machine's clocks. */
 import { randomBytes } from 'node:crypto';
-import type { Config } from '../config.ts';
-import type { Logger } from '../logger.ts';
+import type { Config } from '../config/config.ts';
+import type { Logger } from '../base/logger.ts';
 import type { NodeFacade } from '../cluster/types.ts';
 import type { NodeReadings, StorageMeter } from '../metrics/ports.ts';
 import { LogDivergence } from '../raft/divergence.ts';
 import type { NodeId, Storage } from '../replica/ports.ts';
 import { StorageDamage } from '../storage/damage.ts';
-import { diskSpaceOf, roomToStart } from '../storage/disk-space.ts';
-import { isLiveCopy, openIdentity, type OpenIdentity } from '../storage/identity.ts';
-import { checkStateLogs, expectDatabases } from '../storage/layout.ts';
+import { diskSpaceOf, roomToStart } from '../storage/directory/disk-space.ts';
+import { isLiveCopy, openIdentity, type OpenIdentity } from '../storage/directory/identity.ts';
+import { checkStateLogs, expectDatabases } from '../storage/directory/layout.ts';
 import { openLevelStorage } from '../storage/level-storage.ts';
-import { openReplicaDoubts } from '../storage/replica-doubts.ts';
+import { openReplicaDoubts } from '../storage/directory/replica-doubts.ts';
 import {
   forgetRebuild,
   markedDoubt,
@@ -20,14 +20,14 @@ import {
   rebuildNote,
   setAside,
   type Doubt,
-} from '../storage/set-aside.ts';
+} from '../storage/directory/set-aside.ts';
 import { systemClock } from './clock.ts';
 import type { NodeTransport, TransportBinding } from './composition.ts';
-import { addressesOfOthers, DirectoryInDoubt, irreplaceable } from './doubt.ts';
-import { canRebuild, findOldCopy, otherMembers } from './old-copy.ts';
-import { tellOfRecoveries } from './recoveries.ts';
-import { planJoin, reviewQuarantined, unquarantineCommand } from './rejoin.ts';
-import { WriteAdmission } from './write-admission.ts';
+import { addressesOfOthers, DirectoryInDoubt, irreplaceable } from './quarantine/doubt.ts';
+import { canRebuild, findOldCopy, otherMembers } from './lifecycle/old-copy.ts';
+import { tellOfRecoveries } from './lifecycle/recoveries.ts';
+import { planJoin, reviewQuarantined, unquarantineCommand } from './lifecycle/rejoin.ts';
+import { WriteAdmission } from './admission/write-admission.ts';
 
 export interface NodeOptions {
   readonly config: Config;
@@ -228,7 +228,7 @@ async function joinIfNeeded(options: NodeOptions, { identity, storage, listen }:
   const { addresses, advice } = plan;
   noteEmpty(config.dataDir, systemClock.wallMs(), advice === undefined ? undefined : addresses);
   if (advice !== undefined) options.onWaiting(advice);
-  const { awaitAdmission } = await import('./join-phase.ts');
+  const { awaitAdmission } = await import('./lifecycle/join-phase.ts');
   const onListening = (): Promise<void> => options.askToJoin(addresses);
   await awaitAdmission({ config, identity, storage, startTransport: listen, clock: systemClock, logger, onListening });
 }

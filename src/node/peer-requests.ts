@@ -1,19 +1,19 @@
 /** What other nodes ask of this one over the peer connection, besides Raft. */
-import { encodeOutcome } from '../cluster/forwarding.ts';
-import type { Formation } from '../cluster/formation.ts';
-import type { LeaderTransfers } from '../cluster/leader-transfer.ts';
-import type { Router } from '../cluster/router.ts';
-import { isFields } from '../cluster/shapes.ts';
-import { encodeStatus } from '../cluster/status.ts';
-import { changesRequest, encodeChanges } from '../cluster/watch/changes-messages.ts';
-import type { ChangeSource } from '../cluster/watch/change-source.ts';
-import { historyLeaseRequest, type HistoryLeases } from '../cluster/watch/history-leases.ts';
-import { refuseTransfer } from '../cluster/transfer-messages.ts';
+import { encodeOutcome } from '../cluster/routing/forwarding.ts';
+import type { Formation } from '../cluster/bootstrap/formation.ts';
+import type { LeaderTransfers } from '../cluster/admin/leader-transfer.ts';
+import type { Router } from '../cluster/routing/router.ts';
+import { isFields } from '../rpc/shapes.ts';
+import { encodeStatus } from '../cluster/admin/status.ts';
+import { changesRequest, encodeChanges } from '../service/watch/changes-messages.ts';
+import type { ChangeSource } from '../service/watch/change-source.ts';
+import { historyLeaseRequest, type HistoryLeases } from '../service/watch/history-leases.ts';
+import { refuseTransfer } from '../cluster/admin/transfer-messages.ts';
 import type { Lane, NodeId } from '../replica/ports.ts';
-import { refusedDigest } from '../replica/digest-messages.ts';
-import { refused, type SnapshotRequest } from '../replica/snapshot-messages.ts';
-import { diskRequest, type DiskWatch } from './disk-watch.ts';
-import type { GroupHost } from './group-host.ts';
+import { refusedDigest } from '../scrub/digest-messages.ts';
+import { refused, type SnapshotRequest } from '../snapshot/snapshot-messages.ts';
+import { diskRequest, type DiskWatch } from './admission/disk-watch.ts';
+import type { GroupHost } from './groups/group-host.ts';
 import { mergeRequest, type MergeSpacing } from './merge-spacing.ts';
 import type { MetadataHost } from './metadata-host.ts';
 

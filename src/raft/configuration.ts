@@ -10,7 +10,7 @@
  *     each: u32 replicaId | u8 roles: 1 voter, 2 outgoing voter, 4 learner | u8 length | host, latin1
  * ```
  */
-import { assert } from '../assert.ts';
+import { assert } from '../base/assert.ts';
 import { noReplica, type Configuration, type ReplicaId } from './types.ts';
 
 const versions = { founded: 1, anew: 2 } as const;

@@ -10,8 +10,8 @@
  * an entry that was since replaced, even by one that looks the same, counts for nothing; and it silences the replies
  * that ride with them. What lies below the truncation is untouched on disk and goes on counting.
  */
-import { assert } from '../assert.ts';
-import { appended, emptyList } from '../lists.ts';
+import { assert } from '../base/assert.ts';
+import { appended, emptyList } from '../base/lists.ts';
 import type { Completion, Entry, HardState, LogIndex, Message, Persist, SnapshotPoint, Term } from './types.ts';
 
 interface HandOut {

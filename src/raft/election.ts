@@ -1,5 +1,5 @@
 /** Elections (paper 5.2, 5.4.1) with pre-vote (thesis 9.6) and leader stickiness (thesis 4.2.3). */
-import { assert } from '../assert.ts';
+import { assert } from '../base/assert.ts';
 import { planted } from '../planted.ts';
 import {
   becomeCandidate,

@@ -1,5 +1,5 @@
 /** A follower's side of replication (paper 5.3). All messages here are of the current term. */
-import { assert } from '../assert.ts';
+import { assert } from '../base/assert.ts';
 import { planted } from '../planted.ts';
 import { expectCommittedPrefix } from './divergence.ts';
 import { adoptConfiguration, becomeFollower, commitTo, type Follower, type Member, sendWhenDurable } from './member.ts';

@@ -6,7 +6,7 @@
  * or below the commit index is in the snapshot as well, as both are committed; what lies above it conflicts with it or
  * does not reach it, and the leader, whose log is longer, has all of it that was ever acknowledged.
  */
-import { assert } from '../assert.ts';
+import { assert } from '../base/assert.ts';
 import { expectCommittedTerm } from './divergence.ts';
 import { answerSuccess, follow } from './follower.ts';
 import { adoptConfiguration, becomeFollower, commitTo, type Member } from './member.ts';

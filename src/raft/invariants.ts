@@ -2,7 +2,7 @@
  * What must hold of one member after every input, and between one and the next. O(1) each, always on: a member that
  * breaks one of these must stop before it speaks again. What spans members is checked by the tests and the simulator.
  */
-import { assert } from '../assert.ts';
+import { assert } from '../base/assert.ts';
 import { leaderOf, type Member } from './member.ts';
 import { type LogIndex, noReplica, type ReplicaId, type RoleName, type Term } from './types.ts';
 

@@ -1,5 +1,5 @@
 /** A leader's side: replication and commit (paper 5.3, 5.4), ReadIndex (thesis 6.4), check-quorum (thesis 6.2). */
-import { assert } from '../assert.ts';
+import { assert } from '../base/assert.ts';
 import { planted } from '../planted.ts';
 import { encodeConfiguration } from './configuration.ts';
 import {

@@ -4,8 +4,8 @@
  * In memory is at least everything not yet durable (nobody else has it) and everything not yet handed out to apply
  * (it is about to be read, unless that is held up). What is older stays until `cacheBytesMax` is exceeded, for followers that lag a little.
  */
-import { assert } from '../assert.ts';
-import { appended, emptyList } from '../lists.ts';
+import { assert } from '../base/assert.ts';
+import { appended, emptyList } from '../base/lists.ts';
 import type { Entry, LogIndex, LogReader, SnapshotPoint, Term } from './types.ts';
 
 /** What an entry costs in memory besides its body, roughly: small commands must not make the cache a large one. */

@@ -2,9 +2,9 @@
  * The state of one member of a group and its changes of role. `raft.ts` gives it its inputs; `election.ts`,
  * `follower.ts` and `leader.ts` hold the rules of the roles; all other files of this folder only compute.
  */
-import { assert } from '../assert.ts';
+import { assert } from '../base/assert.ts';
 import { Interned } from '../interned.ts';
-import { appended } from '../lists.ts';
+import { appended } from '../base/lists.ts';
 import { planted } from '../planted.ts';
 import type { Durability } from './durability.ts';
 import type { RaftLog } from './log.ts';

@@ -1,5 +1,5 @@
 /** Who is in the group: the configurations of the log, newest last, and the newest as one member sees it. */
-import { assert } from '../assert.ts';
+import { assert } from '../base/assert.ts';
 import { Interned } from '../interned.ts';
 import { decodeConfiguration, membersOf } from './configuration.ts';
 import {

@@ -6,7 +6,7 @@
  *   window bounds what is under way.
  * - `snapshot`: what it needs is no longer in the leader's log. It is sent a snapshot, and no entries until that has ended.
  */
-import { assert } from '../assert.ts';
+import { assert } from '../base/assert.ts';
 import type { LogIndex, ProgressStatus, RaftLimits, ReplicaId } from './types.ts';
 
 type Window = Pick<RaftLimits, 'inflightMessagesMax' | 'inflightBytesMax'>;

@@ -2,9 +2,9 @@
  * One member of one Raft group as a deterministic state machine: inputs in, a `Ready` out. No I/O, no clock, no
  * randomness of its own. The rules of the roles are in `election.ts`, `follower.ts` and `leader.ts`.
  */
-import { assert, unreachable } from '../assert.ts';
+import { assert, unreachable } from '../base/assert.ts';
 import { Interned } from '../interned.ts';
-import { emptyList } from '../lists.ts';
+import { emptyList } from '../base/lists.ts';
 import { planted } from '../planted.ts';
 import { Durability } from './durability.ts';
 import {

@@ -5,7 +5,7 @@
  * a later one confirms the read. An answer says that its sender still followed this leader after the read began; from a
  * quorum, that no other leader had committed anything before. Round numbers only grow within a leadership.
  */
-import { appended, emptyList } from '../lists.ts';
+import { appended, emptyList } from '../base/lists.ts';
 import type { LogIndex, ReadState } from './types.ts';
 
 interface Round {

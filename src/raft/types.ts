@@ -117,7 +117,7 @@ export interface VoteRequest extends Envelope {
 export interface VoteResponse extends Envelope {
   readonly type: 'VoteResponse';
   readonly granted: boolean;
-  /** Opaque to the core, which sends 0: see `replica/log-clock.ts`. */
+  /** Opaque to the core, which sends 0: see `replica/expiry/log-clock.ts`. */
   readonly timeTerm: Term;
   readonly logTime: number;
 }
@@ -149,7 +149,7 @@ export interface Heartbeat extends Envelope {
   readonly readRound: number;
   /** Milliseconds of log time. Opaque to the core, which sends 0; the replica writes it on the way out and reads it on the way in. */
   readonly logTime: number;
-  /** As opaque, sent as 0: see `replica/freshness.ts`. */
+  /** As opaque, sent as 0: see `replica/read/freshness.ts`. */
   readonly freshIndex: LogIndex;
   readonly freshTime: number;
   /** The leader falls silent behind this: a follower that holds nothing above `leaderCommit` stops its election timer. */

@@ -1,9 +1,9 @@
 /** From the surveys of all that are left to what is done: the same on whichever of them it is worked out. Pure. */
 import { createHash } from 'node:crypto';
-import { LiveMap } from '../cluster/live-map.ts';
-import type { MapChange } from '../cluster/metadata/records.ts';
-import { memberNodes } from '../cluster/partition-map.ts';
-import { compareText } from '../cluster/ring.ts';
+import { LiveMap } from '../cluster/map/live-map.ts';
+import type { MapChange } from '../cluster/map/records.ts';
+import { memberNodes } from '../cluster/map/partition-map.ts';
+import { compareText } from '../cluster/placement/ring.ts';
 import type { NodeId } from '../replica/ports.ts';
 import { directoryOf, type Directory } from './directory.ts';
 import { mapOfFounding, type Survey } from './survey.ts';

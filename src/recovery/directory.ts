@@ -3,7 +3,7 @@
  * with it, and what the survivors know of the rest that it may not have heard before its majority went. Only a directory, as ever; but by it nodes
  * find each other and the controller decides what is to be mended.
  */
-import type { LiveMap } from '../cluster/live-map.ts';
+import type { LiveMap } from '../cluster/map/live-map.ts';
 import {
   encodeRecord,
   keyOfRecord,
@@ -12,7 +12,7 @@ import {
   type MetadataRecord,
   type NodeRecord,
   type PartitionRecord,
-} from '../cluster/metadata/records.ts';
+} from '../cluster/map/records.ts';
 import { encodeCommand, stampCommand } from '../kv/command.ts';
 import { revisionOf } from '../kv/revision.ts';
 import { unconditional } from '../kv/types.ts';

@@ -1,15 +1,9 @@
 /** What a stopped node's data directory holds of each partition, and knows of the cluster: all that a recovery is decided by. */
-import { parseFounding } from '../cluster/founding.ts';
-import { LiveMap } from '../cluster/live-map.ts';
-import {
-  decodeMapChange,
-  givenUpNonce,
-  metadataPartition,
-  stayOf,
-  type MapChange,
-} from '../cluster/metadata/records.ts';
+import { parseFounding } from '../cluster/bootstrap/founding.ts';
+import { LiveMap } from '../cluster/map/live-map.ts';
+import { decodeMapChange, givenUpNonce, metadataPartition, stayOf, type MapChange } from '../cluster/map/records.ts';
 import { MetadataState } from '../cluster/metadata/state.ts';
-import { buildPartitionMap, type PartitionMap } from '../cluster/partition-map.ts';
+import { buildPartitionMap, type PartitionMap } from '../cluster/map/partition-map.ts';
 import type { PartitionDescriptor } from '../cluster/types.ts';
 import { decodeConfiguration } from '../raft/configuration.ts';
 import { Configurations, isConfiguration, leavesOut } from '../raft/membership.ts';

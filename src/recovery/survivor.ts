@@ -1,13 +1,13 @@
 /** The data directory of a stopped node that is left, opened for looking at it and for beginning anew from it. */
 import fs from 'node:fs';
 import os from 'node:os';
-import { defaults } from '../config.ts';
-import { encodeMapChange, givenUpNonce, incarnationOf, metadataPartition } from '../cluster/metadata/records.ts';
+import { defaults } from '../config/config.ts';
+import { encodeMapChange, givenUpNonce, incarnationOf, metadataPartition } from '../cluster/map/records.ts';
 import { encodeConfiguration } from '../raft/configuration.ts';
 import { EntryKind, type Entry } from '../raft/types.ts';
 import type { NodeId } from '../replica/ports.ts';
-import { DataDirectoryError } from '../storage/data-directory.ts';
-import { openIdentity, ownerOf, type OpenIdentity } from '../storage/identity.ts';
+import { DataDirectoryError } from '../storage/directory/data-directory.ts';
+import { openIdentity, ownerOf, type OpenIdentity } from '../storage/directory/identity.ts';
 import { openLevelStorage } from '../storage/level-storage.ts';
 import {
   appendAudit,
@@ -15,10 +15,10 @@ import {
   unfinishedRecovery,
   type AuditedPartition,
   type RecoveryBegun,
-} from '../storage/recovery-audit.ts';
+} from '../storage/directory/recovery-audit.ts';
 import type { OfflineStorage, Reincarnation } from '../storage/reincarnation.ts';
-import { openReplicaDoubts } from '../storage/replica-doubts.ts';
-import { markedDoubt } from '../storage/set-aside.ts';
+import { openReplicaDoubts } from '../storage/directory/replica-doubts.ts';
+import { markedDoubt } from '../storage/directory/set-aside.ts';
 import type { Decision } from './decide.ts';
 import { surveyOf, type Survey, type SurveyedReplica } from './survey.ts';
 import { votersOf, type Beginning, type Verdict } from './verdicts.ts';
@@ -136,7 +136,7 @@ class StoppedNode implements Survivor {
   }
 
   finish({ lost, decision }: RecoveryBegun): string {
-    // From here on none of their earlier stays is let back: they find that out before they take part in anything (`node/old-copy.ts`).
+    // From here on none of their earlier stays is let back: they find that out before they take part in anything (`node/lifecycle/old-copy.ts`).
     for (const { nodeId, stay } of lost) {
       const incarnation = incarnationOf(stay + 1);
       const seen = this.#identity.peer(nodeId as NodeId);

@@ -10,13 +10,13 @@
  */
 import fs from 'node:fs';
 import path from 'node:path';
-import { readChecked, writeChecked } from '../storage/checked-file.ts';
+import { readChecked, writeChecked } from '../storage/directory/checked-file.ts';
 import { StorageDamage } from '../storage/damage.ts';
-import { exists, prepareDirectory, syncDirectory } from '../storage/data-directory.ts';
-import { lockDirectory } from '../storage/directory-lock.ts';
-import { isLiveCopy, openIdentity, ownerOf, type Owner } from '../storage/identity.ts';
-import { databaseFiles, dataEntries, isDatabase, journalName, supersededName } from '../storage/layout.ts';
-import { markedDoubt, quarantinedDirectories, setAsideWithin } from '../storage/set-aside.ts';
+import { exists, prepareDirectory, syncDirectory } from '../storage/directory/data-directory.ts';
+import { lockDirectory } from '../storage/directory/directory-lock.ts';
+import { isLiveCopy, openIdentity, ownerOf, type Owner } from '../storage/directory/identity.ts';
+import { databaseFiles, dataEntries, isDatabase, journalName, supersededName } from '../storage/directory/layout.ts';
+import { markedDoubt, quarantinedDirectories, setAsideWithin } from '../storage/directory/set-aside.ts';
 import { copyDurably, makeVerifiedCopy, type Repair } from './verified-copy.ts';
 
 export interface UnquarantineOptions {

@@ -2,7 +2,7 @@
  * What becomes of one partition, from what the survivors hold of it and nothing else.
  * Pure; docs/forced-recovery.md gives the safety argument.
  */
-import { compareText } from '../cluster/ring.ts';
+import { compareText } from '../cluster/placement/ring.ts';
 import type { PartitionDescriptor } from '../cluster/types.ts';
 import { isQuorum } from '../raft/quorum.ts';
 import type { Configuration, LogIndex, ReplicaId, Term } from '../raft/types.ts';

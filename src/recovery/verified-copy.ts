@@ -1,14 +1,14 @@
 /** Copies a quarantined directory and verifies the copy. Opening a database changes it, so the original is only read. */
 import fs from 'node:fs';
 import path from 'node:path';
-import { defaults } from '../config.ts';
+import { defaults } from '../config/config.ts';
 import { StorageDamage } from '../storage/damage.ts';
-import { prepareDirectory, syncDirectory } from '../storage/data-directory.ts';
-import { openIdentity, type Owner } from '../storage/identity.ts';
-import { anchorName, databaseFiles, dataEntries, expectDatabases } from '../storage/layout.ts';
+import { prepareDirectory, syncDirectory } from '../storage/directory/data-directory.ts';
+import { openIdentity, type Owner } from '../storage/directory/identity.ts';
+import { anchorName, databaseFiles, dataEntries, expectDatabases } from '../storage/directory/layout.ts';
 import { openLevelStorage } from '../storage/level-storage.ts';
-import { openReplicaDoubts } from '../storage/replica-doubts.ts';
-import { maybeRewriteCurrent, resetState } from '../storage/state-repair.ts';
+import { openReplicaDoubts } from '../storage/directory/replica-doubts.ts';
+import { maybeRewriteCurrent, resetState } from '../storage/state/state-repair.ts';
 
 export type Repair = 'none' | 'current_rewritten' | 'state_reset';
 

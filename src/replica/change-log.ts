@@ -5,7 +5,7 @@
  * Safety: only what is applied here is told, so nothing that could still be truncated. What a snapshot has taken the place of can't be told: whoever
  * wants it hears so, and is not told what comes behind it as if there were nothing between.
  */
-import { appended, emptyList } from '../lists.ts';
+import { appended, emptyList } from '../base/lists.ts';
 import { planted } from '../planted.ts';
 import { changesOf, type Change } from '../kv/changes.ts';
 import { EntryKind } from '../raft/types.ts';

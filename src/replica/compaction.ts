@@ -2,7 +2,7 @@
  * When the front of a log goes, and how much of it. What is kept serves followers that were away for a moment: whoever
  * needs what has gone is sent a snapshot, which costs far more.
  */
-import type { RaftConfig } from '../config.ts';
+import type { RaftConfig } from '../config/config.ts';
 import type { LogIndex, ProgressStatus } from '../raft/types.ts';
 import type { LogSizes } from './log-sizes.ts';
 

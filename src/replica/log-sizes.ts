@@ -2,7 +2,7 @@
  * How many bytes of the log lie where, without reading it: the running total is noted at coarse marks, and between two
  * marks the bytes are taken to be spread evenly. Adding an entry costs a constant; asking costs a binary search.
  */
-import { assert } from '../assert.ts';
+import { assert } from '../base/assert.ts';
 import type { Entry, LogIndex, Persist } from '../raft/types.ts';
 
 /** A mark is set after so many bytes or entries: a question is answered to within about as much. */

@@ -3,9 +3,9 @@ import type { CommandResult, RangePage, StateWrite, ValueRecord } from '../kv/ty
 import type { LogIndex, Message, RaftLimits, ReplicaId, RoleName, Term } from '../raft/types.ts';
 import type { ChangePoint } from './change-log.ts';
 import type { CompactionLimits } from './compaction.ts';
-import type { JoinLimits } from './join-proposals.ts';
-import type { Answer } from './log-writes.ts';
-import type { SweepLimits } from './sweeper.ts';
+import type { JoinLimits } from './write/join-proposals.ts';
+import type { Answer } from './write/log-writes.ts';
+import type { SweepLimits } from './expiry/sweeper.ts';
 import type { Clock, LeaderHint, NodeId, PartitionId, ReplicaDescriptor, Storage } from './ports.ts';
 
 export interface ReplicaLimits extends RaftLimits, CompactionLimits, SweepLimits, JoinLimits {
@@ -76,7 +76,7 @@ export interface ReplicaQueues {
   readonly reads: number;
 }
 
-/** How a leader learns that it still leads, for all groups of its node together: see `node/term-stamps.ts`. */
+/** How a leader learns that it still leads, for all groups of its node together: see `node/groups/term-stamps.ts`. */
 export interface SharedConfirmations {
   /** This node's term stamp, never 0. */
   readonly current: number;

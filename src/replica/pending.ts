@@ -1,5 +1,5 @@
 /** Who waits for an answer: proposals by their place in the log, reads by the round that confirms them. */
-import { appended, emptyList } from '../lists.ts';
+import { appended, emptyList } from '../base/lists.ts';
 import type { KeyRange } from '../kv/types.ts';
 import type { LogIndex, Term } from '../raft/types.ts';
 

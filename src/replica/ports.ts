@@ -1,5 +1,5 @@
 /** What a replica needs of the world, as types: storage, transport, clock. The real ones and the simulated ones pass the same contract suites. */
-import type { Scratch } from '../bytes.ts';
+import type { Scratch } from '../base/bytes.ts';
 import type { Entry, HardState, LogIndex, LogReader, Message, ReplicaId, SnapshotPoint, Term } from '../raft/types.ts';
 import type { DueKey, KeyRange, MachineState, RangePage, RememberedAt, StateReader, StateWrite } from '../kv/types.ts';
 
@@ -300,7 +300,7 @@ export interface Storage {
 export type Lane = 'main' | 'bulk';
 
 /** Frames to other nodes. `send` neither blocks nor throws: what can't be queued is dropped, and Raft repairs. */
-/** One node's question to another for all its replicas together: see `node/term-stamps.ts`. The partition it is sent with means nothing. */
+/** One node's question to another for all its replicas together: see `node/groups/term-stamps.ts`. The partition it is sent with means nothing. */
 export interface TermStampRequest {
   readonly type: 'TermStampRequest';
   /** Of the start of the node that asks: its rounds are counted anew in each. */

@@ -28,19 +28,19 @@ import { commandHeaderBytes, decodeCommand, stampCommand } from '../kv/command.t
 import { conditionsHold } from '../kv/conditions.ts';
 import { grows } from '../kv/grows.ts';
 import { isDue, type MachineState, type StateReader } from '../kv/types.ts';
-import { assert, unreachable } from '../assert.ts';
-import { appended, emptyList } from '../lists.ts';
+import { assert, unreachable } from '../base/assert.ts';
+import { appended, emptyList } from '../base/lists.ts';
 import { planted } from '../planted.ts';
 import { ChangeLog, type ChangePoint } from './change-log.ts';
 import { compactionPoint, isCompactionDue } from './compaction.ts';
-import { Freshness } from './freshness.ts';
+import { Freshness } from './read/freshness.ts';
 import { EarlyCampaign } from './early-campaign.ts';
-import { joinProposals, type Proposed } from './join-proposals.ts';
+import { joinProposals, type Proposed } from './write/join-proposals.ts';
 import { configurationOf } from './founding.ts';
-import { LinearizableReads } from './linearizable-reads.ts';
-import { LogClock, type TermTime } from './log-clock.ts';
+import { LinearizableReads } from './read/linearizable-reads.ts';
+import { LogClock, type TermTime } from './expiry/log-clock.ts';
 import { LogSizes } from './log-sizes.ts';
-import { LogWrites } from './log-writes.ts';
+import { LogWrites } from './write/log-writes.ts';
 import { MemberHosts } from './member-hosts.ts';
 import type {
   Driven,
@@ -51,14 +51,14 @@ import type {
   StaleRead,
   TransferStanding,
 } from './options.ts';
-import { Sweeper } from './sweeper.ts';
-import { NamedRequests, type WriteRefusal } from './named-requests.ts';
+import { Sweeper } from './expiry/sweeper.ts';
+import { NamedRequests, type WriteRefusal } from './write/named-requests.ts';
 import { PendingProposals, type ReadQuery } from './pending.ts';
-import { ReadAnswers } from './read-answers.ts';
+import { ReadAnswers } from './read/read-answers.ts';
 import type { LeaderHint, NodeId, PartitionId, ReplicaDescriptor, Storage, StoredConfiguration } from './ports.ts';
-import type { SnapshotId } from './snapshot-messages.ts';
-import type { SnapshotWanted } from './snapshot-receiver.ts';
-import type { InstallOutcome, StagedSnapshot } from './snapshot-reception.ts';
+import type { SnapshotId } from '../snapshot/snapshot-messages.ts';
+import type { SnapshotWanted } from '../snapshot/snapshot-receiver.ts';
+import type { InstallOutcome, StagedSnapshot } from '../snapshot/snapshot-reception.ts';
 
 interface Installing extends StagedSnapshot {
   readonly done: (result: InstallOutcome) => void;

@@ -3,30 +3,30 @@
  * once all groups have fallen silent? It must not grow with the number of partitions. Unlike a simulated world that is judged,
  * this one keeps nothing of what was, so that a hundred nodes with thousands of partitions fit into one process.
  */
-import { canonicalFounding } from '../cluster/founding.ts';
+import { canonicalFounding } from '../cluster/bootstrap/founding.ts';
 import {
   encodeRecord,
   keyOfRecord,
   metadataPartition,
   type MetadataRecord,
   type PartitionRecord,
-} from '../cluster/metadata/records.ts';
-import { buildPartitionMap, type PartitionMap } from '../cluster/partition-map.ts';
-import { defaults, type BootstrapConfig } from '../config.ts';
+} from '../cluster/map/records.ts';
+import { buildPartitionMap, type PartitionMap } from '../cluster/map/partition-map.ts';
+import { defaults, type BootstrapConfig } from '../config/config.ts';
 import { encodeCommand } from '../kv/command.ts';
 import { unconditional } from '../kv/types.ts';
-import { silentLogger } from '../logger.ts';
+import { silentLogger } from '../base/logger.ts';
 import { composeNode, type ComposedNode } from '../node/composition.ts';
-import { WriteAdmission } from '../node/write-admission.ts';
+import { WriteAdmission } from '../node/admission/write-admission.ts';
 import type { NodeId } from '../replica/ports.ts';
 import { openMemoryStorage } from '../storage/memory-storage.ts';
-import { SimDoubts } from './disk-doubts.ts';
-import { newIdentity, SimIdentity } from './disk-identity.ts';
+import { SimDoubts } from './world/disk-doubts.ts';
+import { newIdentity, SimIdentity } from './world/disk-identity.ts';
 import { raftKind, totalOf, TrafficMeter, type Load } from './idle-traffic.ts';
-import { Network } from './network.ts';
+import { Network } from './world/network.ts';
 import { Random } from './random.ts';
-import { Scheduler } from './scheduler.ts';
-import { SimClock } from './sim-clock.ts';
+import { Scheduler } from './world/scheduler.ts';
+import { SimClock } from './world/sim-clock.ts';
 import { Trace } from './trace.ts';
 
 export interface IdleOptions {

@@ -3,9 +3,9 @@
  * out some kinds of fault and has others often (swarm testing: Groce et al., "Swarm Testing", 2012), so that faults meet in more
  * ways than with one average mix. All of it stays within what the store promises to bear: a violation is always a bug.
  */
-import { bucketBytes } from '../storage/header-cache.ts';
-import type { DiskFaults } from './disk.ts';
-import type { LinkQuality } from './network.ts';
+import { bucketBytes } from '../storage/state/header-cache.ts';
+import type { DiskFaults } from './world/disk.ts';
+import type { LinkQuality } from './world/network.ts';
 import type { Random } from './random.ts';
 
 export const faultKinds = [

@@ -1,5 +1,5 @@
-import { AssertionError } from '../assert.ts';
-import { Scratch } from '../bytes.ts';
+import { AssertionError } from '../base/assert.ts';
+import { Scratch } from '../base/bytes.ts';
 import { planted } from '../planted.ts';
 import type { BatchSequence } from './batch-sequence.ts';
 import type { Database, DatabaseBatch } from './database.ts';

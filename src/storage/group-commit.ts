@@ -1,8 +1,8 @@
-import { assert } from '../assert.ts';
-import { Numbered } from '../lists.ts';
+import { assert } from '../base/assert.ts';
+import { Numbered } from '../base/lists.ts';
 import type { StorageMeter } from '../metrics/ports.ts';
 import { planted } from '../planted.ts';
-import type { StorageConfig } from '../config.ts';
+import type { StorageConfig } from '../config/config.ts';
 import type { DueKey, MachineState, RememberedAt, StateReader, StateWrite } from '../kv/types.ts';
 import { noReplica, type HardState, type LogIndex, type LogReader, type ReplicaId } from '../raft/types.ts';
 import type {
@@ -25,22 +25,22 @@ import { StorageDamage } from './damage.ts';
 import type { Databases, DatabaseName } from './database.ts';
 import { nobodyDead, type DestructionWrite } from './destruction.ts';
 import { Group } from './group.ts';
-import { EntriesInBatch } from './group-log.ts';
-import { stagedBytes, type SharedState } from './group-state.ts';
-import { HeaderCache } from './header-cache.ts';
-import { HeaderReading } from './header-reading.ts';
+import { EntriesInBatch } from './log/group-log.ts';
+import { stagedBytes, type SharedState } from './state/group-state.ts';
+import { HeaderCache } from './state/header-cache.ts';
+import { HeaderReading } from './state/header-reading.ts';
 import type { HighWaterMark, Mark } from './high-water.ts';
-import type { HashSecret } from './keyed-hash.ts';
-import { indexKeyBytes, nodePartition } from './keys.ts';
+import type { HashSecret } from './state/keyed-hash.ts';
+import { indexKeyBytes, nodePartition } from './format/keys.ts';
 import { emptyGroup, recoverGroups, type StoredGroup } from './recovery.ts';
-import { recordOverheadBytes } from './records.ts';
+import { recordOverheadBytes } from './format/records.ts';
 import type { OfflineStorage, Reincarnation } from './reincarnation.ts';
-import type { StagingWrite } from './staging-area.ts';
-import { StateHeads, type StoredHeads } from './state-heads.ts';
-import { StateQueue } from './state-queue.ts';
-import { OpenSnapshots } from './open-snapshots.ts';
-import { StateTraps } from './state-traps.ts';
-import { ValueCache } from './value-cache.ts';
+import type { StagingWrite } from './snapshot/staging-area.ts';
+import { StateHeads, type StoredHeads } from './state/state-heads.ts';
+import { StateQueue } from './state/state-queue.ts';
+import { OpenSnapshots } from './snapshot/open-snapshots.ts';
+import { StateTraps } from './state/state-traps.ts';
+import { ValueCache } from './state/value-cache.ts';
 
 export interface GroupCommitOptions {
   readonly databases: Databases;

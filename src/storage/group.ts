@@ -1,16 +1,16 @@
-import { assert } from '../assert.ts';
-import type { Scratch } from '../bytes.ts';
+import { assert } from '../base/assert.ts';
+import type { Scratch } from '../base/bytes.ts';
 import { noReplica, type LogIndex, type ReplicaId } from '../raft/types.ts';
 import type { DeadReplicas, LogWrite, RemovedReplica } from '../replica/ports.ts';
 import type { DatabaseBatch, Databases } from './database.ts';
 import { destroy, destroyRemains, type DestructionOptions } from './destruction.ts';
-import { type EntriesInBatch, GroupLog } from './group-log.ts';
-import { GroupState, type SharedState } from './group-state.ts';
-import { encodeDead, encodeHardState, encodeLogStart, encodeReplica, type DeadRecord } from './records.ts';
+import { type EntriesInBatch, GroupLog } from './log/group-log.ts';
+import { GroupState, type SharedState } from './state/group-state.ts';
+import { encodeDead, encodeHardState, encodeLogStart, encodeReplica, type DeadRecord } from './format/records.ts';
 import { emptyGroup, type StoredGroup } from './recovery.ts';
 import { reincarnationWrite, type Reincarnation } from './reincarnation.ts';
-import { putRecord } from './sealing.ts';
-import { StagingArea, type StagingQueue } from './staging-area.ts';
+import { putRecord } from './format/sealing.ts';
+import { StagingArea, type StagingQueue } from './snapshot/staging-area.ts';
 
 export interface GroupOptions {
   readonly databases: Databases;

@@ -9,7 +9,7 @@
  */
 import fs from 'node:fs';
 import { crc32 } from 'node:zlib';
-import { readU64, writeU64 } from '../bytes.ts';
+import { readU64, writeU64 } from '../base/bytes.ts';
 
 export interface Mark {
   /** The batch's number; 0 before the first. */

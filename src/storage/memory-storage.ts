@@ -2,8 +2,8 @@
  * The storage of a node without a disk, for tests and the simulator: the same formats, order and recovery as on LevelDB, over two
  * maps. Whoever drives it says when a batch is durable, when one fails, and when the power goes.
  */
-import { assert } from '../assert.ts';
-import { defaults, type StorageConfig } from '../config.ts';
+import { assert } from '../base/assert.ts';
+import { defaults, type StorageConfig } from '../config/config.ts';
 import type { Clock } from '../replica/ports.ts';
 import {
   inPieces,

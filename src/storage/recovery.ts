@@ -7,11 +7,11 @@ import { StorageDamage } from './damage.ts';
 import type { Database, DatabaseReader, Databases } from './database.ts';
 import { allOrNone } from './all-or-none.ts';
 import { nobodyDead } from './destruction.ts';
-import type { ChainPosition } from './group-log.ts';
-import { recoverKept } from './kept-changes.ts';
-import { groupKey, nodePartition, partitionOfKey, RecordKind, type Area } from './keys.ts';
-import { upgradeHeads } from './heads-upgrade.ts';
-import { checkedOfEach, recoverLogEnd, storedLogBytes, type CheckedAtLeast } from './log-recovery.ts';
+import type { ChainPosition } from './log/group-log.ts';
+import { recoverKept } from './state/kept-changes.ts';
+import { groupKey, nodePartition, partitionOfKey, RecordKind, type Area } from './format/keys.ts';
+import { upgradeHeads } from './state/heads-upgrade.ts';
+import { checkedOfEach, recoverLogEnd, storedLogBytes, type CheckedAtLeast } from './log/log-recovery.ts';
 import {
   decodeDead,
   decodeHardState,
@@ -19,8 +19,8 @@ import {
   decodeReplica,
   type DeadRecord,
   type LogStart,
-} from './records.ts';
-import { readHead, readHeads, type StoredHeads } from './state-heads.ts';
+} from './format/records.ts';
+import { readHead, readHeads, type StoredHeads } from './state/state-heads.ts';
 import {
   decodeConfigurationRecord,
   decodeHeadMark,
@@ -28,7 +28,7 @@ import {
   decodeUnswept,
   type StagedSnapshot,
   type StateHead,
-} from './state-records.ts';
+} from './format/state-records.ts';
 
 export interface StoredGroup extends RecoveredGroup {
   readonly partition: PartitionId;

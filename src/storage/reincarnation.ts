@@ -9,7 +9,7 @@
  * Safety: the ids that were given out before are dead here from then on. Whoever asks one of them for a vote is told by the tombstone that it was
  * left out, and nothing else is ever said in their names; the new id is a member of no configuration of before.
  */
-import { assert } from '../assert.ts';
+import { assert } from '../base/assert.ts';
 import type { Entry, HardState, ReplicaId } from '../raft/types.ts';
 import type { LogWrite, PartitionId, Storage } from '../replica/ports.ts';
 

@@ -11,7 +11,7 @@
 import fs from 'node:fs';
 import path from 'node:path';
 import { databaseNames } from './database.ts';
-import { endOfFragments } from './level-format.ts';
+import { endOfFragments } from './leveldb/level-format.ts';
 import { endOfFrames } from './wal/frames.ts';
 import { parseSegmentName } from './wal/segment.ts';
 

@@ -16,7 +16,7 @@
 import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import type { Config } from '../config.ts';
+import type { Config } from '../config/config.ts';
 import { HttpClient, type RequestOptions, type Response } from './http.ts';
 import { NodeProcess, type Exit, type NodeProcessState } from './node-process.ts';
 import { freePorts } from './ports.ts';

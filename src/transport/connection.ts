@@ -3,8 +3,8 @@
  * per flush, bounds both, and closes exactly once with a reason.
  */
 import type { Socket } from 'node:net';
-import type { TransportConfig } from '../config.ts';
-import type { OnBytes } from '../read-in-place.ts';
+import type { TransportConfig } from '../config/config.ts';
+import type { OnBytes } from '../net/read-in-place.ts';
 import type { Hello, PartitionId, PeerMessage } from '../replica/ports.ts';
 import { decodeFrame, type Frame } from './frames.ts';
 import { FrameMemory } from './frame-memory.ts';

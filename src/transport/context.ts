@@ -1,6 +1,6 @@
 /** What both directions of a transport share: who this node is, its limits, and where what arrives goes. */
-import type { TransportConfig } from '../config.ts';
-import type { Logger } from '../logger.ts';
+import type { TransportConfig } from '../config/config.ts';
+import type { Logger } from '../base/logger.ts';
 import type { Clock, Hello, Lane, NodeId, TransportHandlers } from '../replica/ports.ts';
 import type { LimitedLog } from './limited-log.ts';
 

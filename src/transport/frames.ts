@@ -1,5 +1,5 @@
 /** Every frame as a value: the one place where bytes of another node become something this node acts on. */
-import { unreachable } from '../assert.ts';
+import { unreachable } from '../base/assert.ts';
 import type { Hello } from '../replica/ports.ts';
 import { decodeHello } from './hello.ts';
 import { decodeMessages, type RaftEnvelope } from './messages.ts';

@@ -1,6 +1,6 @@
 /** The handshake's two frames: who speaks, to whom, for which cluster; or why not. */
-import { assert } from '../assert.ts';
-import { writeU64 } from '../bytes.ts';
+import { assert } from '../base/assert.ts';
+import { writeU64 } from '../base/bytes.ts';
 import type { Hello, Lane, NodeId } from '../replica/ports.ts';
 import { WireError, type WireReader } from './wire.ts';
 

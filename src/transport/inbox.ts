@@ -2,9 +2,9 @@
  * Cuts the stream of received chunks into frames. Nothing is copied for a frame that lies within one chunk, and it is good for as long as that chunk;
  * one that spans several is gathered elsewhere, each byte copied once: in fresh memory, or in one that has served before.
  */
-import { readU32, viewOf, writeBytes } from '../bytes.ts';
+import { readU32, viewOf, writeBytes } from '../base/bytes.ts';
 import { crc32 } from 'node:zlib';
-import { assert } from '../assert.ts';
+import { assert } from '../base/assert.ts';
 import type { FrameMemory } from './frame-memory.ts';
 import { frameHeaderBytes, WireError } from './wire.ts';
 

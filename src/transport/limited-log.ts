@@ -1,5 +1,5 @@
 /** Warnings that another machine can cause: at most one line a second of each kind, so that none can fill the disk. */
-import type { Logger } from '../logger.ts';
+import type { Logger } from '../base/logger.ts';
 import type { Clock } from '../replica/ports.ts';
 
 const intervalMs = 1000;

@@ -1,7 +1,7 @@
 /** The connections that other nodes made to this one: Raft messages and requests come in here, answers go back. */
 import { createServer, type AddressInfo, type Server, type Socket } from 'node:net';
-import { AssertionError } from '../assert.ts';
-import { readInPlace } from '../read-in-place.ts';
+import { AssertionError } from '../base/assert.ts';
+import { readInPlace } from '../net/read-in-place.ts';
 import type { Hello, Lane, NodeId } from '../replica/ports.ts';
 import { Connection } from './connection.ts';
 import { carriesRaft, helloTo, refusalOf, type TransportContext } from './context.ts';

@@ -1,5 +1,5 @@
 /** One direction between two nodes of the network in memory: its rule, its connection, and what is under way over it. */
-import { asBuffer } from '../bytes.ts';
+import { asBuffer } from '../base/bytes.ts';
 import type { Clock, Lane, NodeId, PartitionId, PeerMessage, TransportHandlers } from '../replica/ports.ts';
 import { decodeFrame } from './frames.ts';
 import { FrameInbox } from './inbox.ts';

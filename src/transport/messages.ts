@@ -2,9 +2,9 @@
  * Raft messages on the wire, written by hand because nearly all traffic is these. A Raft frame's payload is one message
  * after the other; docs/peer-protocol.md has the layouts. Entry bodies travel as the bytes they are.
  */
-import { assert, unreachable } from '../assert.ts';
-import { writeBytes, writeU32, writeU64 } from '../bytes.ts';
-import { appended, emptyList } from '../lists.ts';
+import { assert, unreachable } from '../base/assert.ts';
+import { writeBytes, writeU32, writeU64 } from '../base/bytes.ts';
+import { appended, emptyList } from '../base/lists.ts';
 import { EntryKind } from '../raft/types.ts';
 import type { AppendEntriesRequest, Entry, LogIndex, Message, ReplicaId, Term } from '../raft/types.ts';
 import type { PartitionId, PeerMessage } from '../replica/ports.ts';

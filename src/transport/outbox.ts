@@ -4,7 +4,7 @@
  * then writes from. Pages are never reused: a write under way keeps its page alive, and nobody else can overwrite it.
  * A frame's tail is not copied: the socket writes it from where its owner has it.
  */
-import { asBuffer, viewOf } from '../bytes.ts';
+import { asBuffer, viewOf } from '../base/bytes.ts';
 import type { PartitionId, PeerMessage } from '../replica/ports.ts';
 import { encodeMessage } from './messages.ts';
 import { frameOverheadBytes, FrameType, sealFrame } from './wire.ts';

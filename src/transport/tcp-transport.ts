@@ -1,6 +1,6 @@
 /** The transport over TCP: a listener, and outbound connections to each other node. */
-import type { TransportConfig } from '../config.ts';
-import type { Logger } from '../logger.ts';
+import type { TransportConfig } from '../config/config.ts';
+import type { Logger } from '../base/logger.ts';
 import type {
   Clock,
   Hello,

@@ -4,7 +4,7 @@
  *     u32 length | u32 crc32 of the next `length` bytes | u8 type | payload (length - 1 bytes)
  */
 import { crc32 } from 'node:zlib';
-import { readU16, readU32, readU64, viewOf, writeBytes, writeU32 } from '../bytes.ts';
+import { readU16, readU32, readU64, viewOf, writeBytes, writeU32 } from '../base/bytes.ts';
 
 /** The numbers are sent: they never change. */
 export const FrameType = {

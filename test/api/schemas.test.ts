@@ -3,10 +3,10 @@ import { Ajv } from 'ajv';
 import { expect, test } from 'vitest';
 import { hostPortPattern, nodeIdPattern, plainHttpUrlPattern } from '../../src/api/member-fields.ts';
 import { requestSchemas, schemas, type SchemaName } from '../../src/api/schemas.ts';
-import { toJsonSchema } from '../../src/cli/config-checks.ts';
-import { configSchema } from '../../src/cli/config-schema.ts';
-import { schemaOptions } from '../../src/http/json-body.ts';
-import { defaults } from '../../src/config.ts';
+import { toJsonSchema } from '../../src/config/config-checks.ts';
+import { configSchema } from '../../src/config/config-schema.ts';
+import { schemaOptions } from '../../src/http/parse/json-body.ts';
+import { defaults } from '../../src/config/config.ts';
 
 test.each([
   ['configuration', toJsonSchema(configSchema)],

@@ -2,7 +2,7 @@
 import { execFileSync } from 'node:child_process';
 import { afterEach, expect, test } from 'vitest';
 import { askToJoin } from '../../src/cli/join.ts';
-import { defaults } from '../../src/config.ts';
+import { defaults } from '../../src/config/config.ts';
 import { ok, refusal, startStub, type Script, type StubNode } from '../client/stub-node.ts';
 import { expectJson } from '../http/expect-answer.ts';
 import { send } from '../http/http-client.ts';

@@ -1,7 +1,7 @@
 /** Helpers for tests of the JSON routes. */
 import { onTestFinished } from 'vitest';
-import type { LimitsConfig } from '../../src/config.ts';
-import type { JsonResult } from '../../src/http/json-operations.ts';
+import type { LimitsConfig } from '../../src/config/config.ts';
+import type { JsonResult } from '../../src/http/parse/json-operations.ts';
 import { send, type Answer, type Call } from './http-client.ts';
 import { startFront } from './start-front.ts';
 

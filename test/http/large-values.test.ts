@@ -1,6 +1,6 @@
 /** Many large values at once are refused early, and do not hold up other requests. */
 import { expect, it, onTestFinished } from 'vitest';
-import { congested } from '../../src/cluster/leader-search.ts';
+import { congested } from '../../src/cluster/routing/leader-search.ts';
 import { expectProblem } from './expect-answer.ts';
 import { RawConnection } from './http-client.ts';
 import { get, put, startServer } from './json-requests.ts';

@@ -20,9 +20,9 @@ import type {
   RequestOptions,
   TransferOutcome,
 } from '../../src/cluster/types.ts';
-import { asBuffer } from '../../src/bytes.ts';
-import type { WatchCall, WatchOutcome } from '../../src/cluster/watch/hub.ts';
-import type { WatchSink } from '../../src/cluster/watch/watcher.ts';
+import { asBuffer } from '../../src/base/bytes.ts';
+import type { WatchCall, WatchOutcome } from '../../src/service/watch/hub.ts';
+import type { WatchSink } from '../../src/service/watch/watcher.ts';
 import { decodeCommand } from '../../src/kv/command.ts';
 import type { KeyRange, RangePage } from '../../src/kv/types.ts';
 import type { NodeId, PartitionId } from '../../src/replica/ports.ts';

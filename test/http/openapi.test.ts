@@ -4,7 +4,7 @@ import { errorTable } from '../../src/api/errors.ts';
 import { openApiDocument } from '../../src/api/openapi/document.ts';
 import { requestSchemas, schemas } from '../../src/api/schemas.ts';
 import { routes } from '../../src/http/application.ts';
-import { base64KeyPrefix, keyMethods, keyPrefix } from '../../src/http/handlers.ts';
+import { base64KeyPrefix, keyMethods, keyPrefix } from '../../src/http/routes/handlers.ts';
 import { expectJson, expectProblem } from './expect-answer.ts';
 import { send } from './http-client.ts';
 import { startFront, type Front } from './start-front.ts';

@@ -1,7 +1,7 @@
 /** Starts the HTTP front over a `LocalFacade`, on a free port. */
-import { defaults, type Config, type LimitsConfig } from '../../src/config.ts';
-import { startHttp, type HttpServer } from '../../src/http/server.ts';
-import { silentLogger, type Logger } from '../../src/logger.ts';
+import { defaults, type Config, type LimitsConfig } from '../../src/config/config.ts';
+import { startHttp, type HttpServer } from '../../src/http/server/server.ts';
+import { silentLogger, type Logger } from '../../src/base/logger.ts';
 import { Metrics } from '../../src/metrics/metrics.ts';
 import { LocalFacade } from './local-facade.ts';
 

@@ -1,7 +1,7 @@
 /** What JSON can say and the store could not give back, or could not even read again: refused, never bent, never a broken node. */
 import { afterAll, beforeAll, expect, it } from 'vitest';
 import type { ErrorCode } from '../../src/api/errors.ts';
-import { writeU64 } from '../../src/bytes.ts';
+import { writeU64 } from '../../src/base/bytes.ts';
 import { expectProblem } from './expect-answer.ts';
 import { send } from './http-client.ts';
 import { startFront, type Front } from './start-front.ts';

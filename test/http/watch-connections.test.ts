@@ -1,7 +1,7 @@
 /** Watches stay open for days: what they cost others, and what becomes of them when their client or the node goes, or nobody reads on. */
 import { afterEach, describe, expect, it } from 'vitest';
-import type { LimitsConfig } from '../../src/config.ts';
-import type { WatchSink } from '../../src/cluster/watch/watcher.ts';
+import type { LimitsConfig } from '../../src/config/config.ts';
+import type { WatchSink } from '../../src/service/watch/watcher.ts';
 import type { Change } from '../../src/kv/changes.ts';
 import { expectProblem } from './expect-answer.ts';
 import { RawConnection, send } from './http-client.ts';

@@ -1,7 +1,7 @@
 /** Resuming a watch over HTTP: the largest cursors, and reconnects of a browser's EventSource. */
 import { afterEach, describe, expect, it, vi } from 'vitest';
-import { formatCursor, nameOf } from '../../src/cluster/watch/cursor.ts';
-import type { WatchOutcome } from '../../src/cluster/watch/hub.ts';
+import { formatCursor, nameOf } from '../../src/service/watch/cursor.ts';
+import type { WatchOutcome } from '../../src/service/watch/hub.ts';
 import type { PartitionId } from '../../src/replica/ports.ts';
 import { expectProblem } from './expect-answer.ts';
 import { send } from './http-client.ts';

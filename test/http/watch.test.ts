@@ -1,8 +1,8 @@
 /** `GET /v1/watch` as a client sees it: how changes are told, what it may ask for, and how it is refused. */
 import { afterAll, afterEach, beforeAll, describe, expect, it } from 'vitest';
-import { formatCursor, nameOf, type WatchCursor, type WatchTarget } from '../../src/cluster/watch/cursor.ts';
-import type { WatchOutcome } from '../../src/cluster/watch/hub.ts';
-import type { WatchSink } from '../../src/cluster/watch/watcher.ts';
+import { formatCursor, nameOf, type WatchCursor, type WatchTarget } from '../../src/service/watch/cursor.ts';
+import type { WatchOutcome } from '../../src/service/watch/hub.ts';
+import type { WatchSink } from '../../src/service/watch/watcher.ts';
 import type { Change } from '../../src/kv/changes.ts';
 import type { PartitionId } from '../../src/replica/ports.ts';
 import { expectJson, expectProblem } from './expect-answer.ts';

@@ -2,7 +2,7 @@
 import { encodeCommand } from '../../src/kv/command.ts';
 import { unconditional } from '../../src/kv/types.ts';
 import type { Random } from '../../src/sim/random.ts';
-import type { SimNode } from '../../src/sim/sim-node.ts';
+import type { SimNode } from '../../src/sim/world/sim-node.ts';
 import type { Nodes } from './world.ts';
 
 const clients = 3;

@@ -1,7 +1,7 @@
 /** One who watches at simulated nodes, and comes back with its last cursor wherever it is told to. */
-import { parseCursor, type WatchTarget } from '../../src/cluster/watch/cursor.ts';
-import type { WatchOutcome } from '../../src/cluster/watch/hub.ts';
-import type { WatchSink } from '../../src/cluster/watch/watcher.ts';
+import { parseCursor, type WatchTarget } from '../../src/service/watch/cursor.ts';
+import type { WatchOutcome } from '../../src/service/watch/hub.ts';
+import type { WatchSink } from '../../src/service/watch/watcher.ts';
 import type { Nodes } from './world.ts';
 
 const all: WatchTarget = { type: 'prefix', bytes: Buffer.alloc(0) };

@@ -1,9 +1,9 @@
 /** Nodes whose merges begin at the same time come apart, and stay so. */
 import { describe, expect, test } from 'vitest';
-import { silentLogger } from '../../src/logger.ts';
+import { silentLogger } from '../../src/base/logger.ts';
 import { MergeSpacing, mergeRequest } from '../../src/node/merge-spacing.ts';
 import type { NodeId } from '../../src/replica/ports.ts';
-import { MergeCycle } from '../../src/storage/merge-cycle.ts';
+import { MergeCycle } from '../../src/storage/leveldb/merge-cycle.ts';
 import { LevelModel } from '../storage/level-model.ts';
 
 const batchBytes = 10;

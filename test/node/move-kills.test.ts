@@ -6,7 +6,7 @@
 import { describe, expect, test } from 'vitest';
 import type { MoveStep } from '../../src/cluster/types.ts';
 import type { NodeId } from '../../src/replica/ports.ts';
-import type { SimNode } from '../../src/sim/sim-node.ts';
+import type { SimNode } from '../../src/sim/world/sim-node.ts';
 import {
   admission,
   arrival,

@@ -1,9 +1,9 @@
 /** The moments of a move at which someone may die: behind which event of the simulated world each of them has come. */
-import { metadataPartition, partitionKey } from '../../src/cluster/metadata/records.ts';
+import { metadataPartition, partitionKey } from '../../src/cluster/map/records.ts';
 import type { MoveStep } from '../../src/cluster/types.ts';
 import type { Configuration } from '../../src/raft/types.ts';
 import type { NodeId, PartitionId } from '../../src/replica/ports.ts';
-import { RecordKind } from '../../src/storage/keys.ts';
+import { RecordKind } from '../../src/storage/format/keys.ts';
 import type { MovingWorld } from './moving-world.ts';
 import { p1 } from './world.ts';
 

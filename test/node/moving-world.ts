@@ -2,16 +2,16 @@
  * A simulated cluster whose only partition is to move while it is written to. The partition and the metadata group share no node, so that
  * whoever moves it, loses it, gains it and leads it are four different ones.
  */
-import { metadataPartition, moveKey, nodeKey, type MoveRecord } from '../../src/cluster/metadata/records.ts';
+import { metadataPartition, moveKey, nodeKey, type MoveRecord } from '../../src/cluster/map/records.ts';
 import { nextStep } from '../../src/cluster/metadata/move.ts';
-import type { PlacementConfig } from '../../src/config.ts';
-import type { GroupView } from '../../src/cluster/group-members.ts';
+import type { PlacementConfig } from '../../src/config/config.ts';
+import type { GroupView } from '../../src/cluster/admin/group-members.ts';
 import type { ClusterChange, MoveStep } from '../../src/cluster/types.ts';
 import type { NodeId, PartitionId } from '../../src/replica/ports.ts';
 import type { Replica } from '../../src/replica/replica.ts';
-import { ClusterChanges } from '../../src/sim/cluster-changes.ts';
+import { ClusterChanges } from '../../src/sim/faults/cluster-changes.ts';
 import { Random } from '../../src/sim/random.ts';
-import type { SimNode } from '../../src/sim/sim-node.ts';
+import type { SimNode } from '../../src/sim/world/sim-node.ts';
 import { Clients } from './clients.ts';
 import { Nodes, p1 } from './world.ts';
 

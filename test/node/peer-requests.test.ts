@@ -1,7 +1,7 @@
 /** What other nodes ask of a node that goes: what it has begun is answered, and it begins nothing that would not be. */
 import { expect, test } from 'vitest';
 import { PeerRequests, type PeerRequestsOptions } from '../../src/node/peer-requests.ts';
-import { decodeTransferAnswer, encodeTransfer, malformedTransfer } from '../../src/cluster/transfer-messages.ts';
+import { decodeTransferAnswer, encodeTransfer, malformedTransfer } from '../../src/cluster/admin/transfer-messages.ts';
 import type { NodeId, PartitionId } from '../../src/replica/ports.ts';
 
 const n2 = 'n2' as NodeId;

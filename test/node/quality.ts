@@ -1,6 +1,6 @@
 /** Network and disks of small simulated worlds: they do nothing wrong by themselves. */
-import type { DiskFaults } from '../../src/sim/disk.ts';
-import type { LinkQuality } from '../../src/sim/network.ts';
+import type { DiskFaults } from '../../src/sim/world/disk.ts';
+import type { LinkQuality } from '../../src/sim/world/network.ts';
 
 export const quality: LinkQuality = {
   delayMsMin: 0.1,

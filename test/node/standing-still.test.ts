@@ -1,6 +1,6 @@
 /** A node that stood still for an election timeout finds that out by itself, and leads nothing on the strength of what was. */
 import { expect, test } from 'vitest';
-import { defaults } from '../../src/config.ts';
+import { defaults } from '../../src/config/config.ts';
 import { Nodes } from './world.ts';
 
 const { tickMs, electionTicksMin, quiesceTicks } = defaults.raft;

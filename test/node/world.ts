@@ -1,19 +1,19 @@
 /** A few whole nodes on the simulator's virtual time. Network and disks do nothing wrong by themselves. */
-import { defaults, type Config } from '../../src/config.ts';
-import { buildPartitionMap } from '../../src/cluster/partition-map.ts';
+import { defaults, type Config } from '../../src/config/config.ts';
+import { buildPartitionMap } from '../../src/cluster/map/partition-map.ts';
 import type { KvOutcome, TransferOutcome } from '../../src/cluster/types.ts';
 import type { NodeId, PartitionId } from '../../src/replica/ports.ts';
 import type { Replica } from '../../src/replica/replica.ts';
-import { DigestJudge } from '../../src/sim/digest-judge.ts';
-import { SimDisk } from '../../src/sim/disk.ts';
-import { Network } from '../../src/sim/network.ts';
+import { DigestJudge } from '../../src/sim/checkers/digest-judge.ts';
+import { SimDisk } from '../../src/sim/world/disk.ts';
+import { Network } from '../../src/sim/world/network.ts';
 import { Random } from '../../src/sim/random.ts';
-import { RaftJudge } from '../../src/sim/raft-judge.ts';
-import { Scheduler } from '../../src/sim/scheduler.ts';
-import { SimNode } from '../../src/sim/sim-node.ts';
-import { WatchJudge } from '../../src/sim/watch-judge.ts';
+import { RaftJudge } from '../../src/sim/checkers/raft-judge.ts';
+import { Scheduler } from '../../src/sim/world/scheduler.ts';
+import { SimNode } from '../../src/sim/world/sim-node.ts';
+import { WatchJudge } from '../../src/sim/checkers/watch-judge.ts';
 import { Trace } from '../../src/sim/trace.ts';
-import type { World } from '../../src/sim/world.ts';
+import type { World } from '../../src/sim/world/world.ts';
 import { goodDisk, quality, slowDisk } from './quality.ts';
 
 /** The only partition. */

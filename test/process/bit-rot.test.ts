@@ -3,7 +3,7 @@ import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterEach, beforeEach, expect, test, vi } from 'vitest';
 import { connect } from '../../src/client/connect.ts';
-import { liveTables } from '../../src/storage/manifest.ts';
+import { liveTables } from '../../src/storage/leveldb/manifest.ts';
 import { startCluster, type TestCluster, type TestNode } from '../../src/testing/cluster.ts';
 import { rotIntoDeletion } from '../storage/bit-rot.ts';
 

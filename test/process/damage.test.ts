@@ -18,7 +18,7 @@ import {
 } from 'node:fs';
 import { basename, join } from 'node:path';
 import { afterAll, afterEach, beforeAll, expect, test, vi } from 'vitest';
-import { defaults } from '../../src/config.ts';
+import { defaults } from '../../src/config/config.ts';
 import { blockBytes, endOfFrames } from '../../src/storage/wal/frames.ts';
 import { parseSegmentName } from '../../src/storage/wal/segment.ts';
 import { startCluster, type TestCluster, type TestNode } from '../../src/testing/cluster.ts';

@@ -5,9 +5,9 @@
  */
 import { join } from 'node:path';
 import { expect, test, vi } from 'vitest';
-import { defaults } from '../../src/config.ts';
-import { RecordKind } from '../../src/storage/keys.ts';
-import { openLevelDatabase } from '../../src/storage/level-database.ts';
+import { defaults } from '../../src/config/config.ts';
+import { RecordKind } from '../../src/storage/format/keys.ts';
+import { openLevelDatabase } from '../../src/storage/leveldb/level-database.ts';
 import { openWriteAheadLog } from '../../src/storage/wal/write-ahead-log.ts';
 import { startCluster, type TestCluster, type TestNode } from '../../src/testing/cluster.ts';
 

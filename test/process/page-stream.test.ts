@@ -1,7 +1,7 @@
 /** How the page stands with its stream of changes, in a real browser at a front whose node tells, refuses and ends as it is made to. */
 import { afterAll, afterEach, beforeAll, beforeEach, expect, it } from 'vitest';
 import type { Browser, Page, Request } from 'playwright-core';
-import { formatCursor, nameOf } from '../../src/cluster/watch/cursor.ts';
+import { formatCursor, nameOf } from '../../src/service/watch/cursor.ts';
 import type { Change } from '../../src/kv/changes.ts';
 import type { PartitionId } from '../../src/replica/ports.ts';
 import { send } from '../http/http-client.ts';

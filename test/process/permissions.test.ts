@@ -29,10 +29,10 @@ const quarantine = `await setAside(directory, { doubt: { kind: 'damaged', reason
 function unprivileged(code: string): string {
   const built = (file: string): string => JSON.stringify(new URL(`../../dist/${file}.js`, import.meta.url));
   const script = `
-    import { defaults } from ${built('config')};
-    import { openIdentity } from ${built('storage/identity')};
+    import { defaults } from ${built('config/config')};
+    import { openIdentity } from ${built('storage/directory/identity')};
     import { openLevelStorage } from ${built('storage/level-storage')};
-    import { setAside } from ${built('storage/set-aside')};
+    import { setAside } from ${built('storage/directory/set-aside')};
     const directory = ${JSON.stringify(data)};
     if (process.getuid() === 0) { process.setgroups([]); process.setgid(65534); process.setuid(65534); }
     try { ${code} console.log('ok'); } catch (error) { console.log(String(error)); }`;

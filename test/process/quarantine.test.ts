@@ -3,8 +3,8 @@ import fs from 'node:fs';
 import path from 'node:path';
 import { afterEach, expect, test } from 'vitest';
 import { connect } from '../../src/client/connect.ts';
-import { isOwn } from '../../src/storage/layout.ts';
-import { quarantinedDirectories } from '../../src/storage/set-aside.ts';
+import { isOwn } from '../../src/storage/directory/layout.ts';
+import { quarantinedDirectories } from '../../src/storage/directory/set-aside.ts';
 import { startCluster, type ClusterOptions, type TestCluster, type TestNode } from '../../src/testing/cluster.ts';
 import { run } from '../cli/program.ts';
 

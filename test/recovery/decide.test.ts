@@ -1,8 +1,8 @@
 /** Five founders, four partitions on three each. What is decided when some of the five are lost, and what the metadata group is to say then. */
 import { describe, expect, test } from 'vitest';
-import { LiveMap } from '../../src/cluster/live-map.ts';
-import { decodeRecord, type MapChange } from '../../src/cluster/metadata/records.ts';
-import { memberNodes } from '../../src/cluster/partition-map.ts';
+import { LiveMap } from '../../src/cluster/map/live-map.ts';
+import { decodeRecord, type MapChange } from '../../src/cluster/map/records.ts';
+import { memberNodes } from '../../src/cluster/map/partition-map.ts';
 import { decodeCommand } from '../../src/kv/command.ts';
 import { revisionOf } from '../../src/kv/revision.ts';
 import type { NodeId } from '../../src/replica/ports.ts';

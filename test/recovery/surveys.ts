@@ -1,6 +1,6 @@
 /** Makers of what stopped nodes hold: five founders, four partitions on three nodes each unless a test says otherwise. */
-import { canonicalFounding } from '../../src/cluster/founding.ts';
-import type { MapChange, NodeRecord, PartitionRecord } from '../../src/cluster/metadata/records.ts';
+import { canonicalFounding } from '../../src/cluster/bootstrap/founding.ts';
+import type { MapChange, NodeRecord, PartitionRecord } from '../../src/cluster/map/records.ts';
 import type { Configuration, LogIndex, ReplicaId, Term } from '../../src/raft/types.ts';
 import type { NodeId, PartitionId } from '../../src/replica/ports.ts';
 import { mapOfFounding, type Survey, type SurveyedReplica } from '../../src/recovery/survey.ts';

@@ -4,8 +4,14 @@ import path from 'node:path';
 import { afterEach, beforeAll, beforeEach, describe, expect, onTestFinished, test, vi } from 'vitest';
 import { unquarantine, type UnquarantineOptions } from '../../src/recovery/unquarantine.ts';
 import type { NodeId } from '../../src/replica/ports.ts';
-import { isLiveCopy, openIdentity, ownerOf } from '../../src/storage/identity.ts';
-import { markedDoubt, markInDoubt, quarantinedDirectories, setAside, type Doubt } from '../../src/storage/set-aside.ts';
+import { isLiveCopy, openIdentity, ownerOf } from '../../src/storage/directory/identity.ts';
+import {
+  markedDoubt,
+  markInDoubt,
+  quarantinedDirectories,
+  setAside,
+  type Doubt,
+} from '../../src/storage/directory/set-aside.ts';
 import { append, logWrite, p1, read } from '../storage/building.ts';
 import {
   judge,

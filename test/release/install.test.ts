@@ -106,7 +106,7 @@ describe('installed globally', () => {
 
   test('the client loads without server code and without any dependency', async () => {
     const alone = join(root, 'client-only');
-    for (const path of ['package.json', 'dist/client', 'dist/api', 'dist/cluster/hash.js']) {
+    for (const path of ['package.json', 'dist/client', 'dist/api', 'dist/cluster/map/hash.js']) {
       cpSync(join(prefix, 'lib/node_modules/flotilla', path), join(alone, 'node_modules/flotilla', path), {
         recursive: true,
       });

@@ -1,6 +1,6 @@
 /** One member of one group, seen by those who ask it: who is answered, when, and with what. */
 import { describe, expect, test, vi } from 'vitest';
-import { defaults } from '../../src/config.ts';
+import { defaults } from '../../src/config/config.ts';
 import type { Message } from '../../src/raft/types.ts';
 import type { ReplicaOutcome } from '../../src/replica/options.ts';
 import type { NodeId } from '../../src/replica/ports.ts';

@@ -1,6 +1,6 @@
 /** Three replicas of one partition over memory storage; the test decides what is delivered and what becomes durable. */
 import { put } from '../kv/partition.ts';
-import { defaults, type SnapshotConfig } from '../../src/config.ts';
+import { defaults, type SnapshotConfig } from '../../src/config/config.ts';
 import type { Command, Dedup, KeyRange } from '../../src/kv/types.ts';
 import { encodeCommand } from '../../src/kv/command.ts';
 import { encodeConfiguration } from '../../src/raft/configuration.ts';
@@ -9,8 +9,8 @@ import type { Clock, LeaderHint, NodeId, PartitionId, ReplicaDescriptor } from '
 import type { ReplicaOutcome, SharedConfirmations, SnapshotDue } from '../../src/replica/options.ts';
 import { foundingConfiguration } from '../../src/replica/founding.ts';
 import { Replica } from '../../src/replica/replica.ts';
-import { SnapshotReceiver } from '../../src/replica/snapshot-receiver.ts';
-import { SnapshotSender } from '../../src/replica/snapshot-sender.ts';
+import { SnapshotReceiver } from '../../src/snapshot/snapshot-receiver.ts';
+import { SnapshotSender } from '../../src/snapshot/snapshot-sender.ts';
 import { type MemoryStorage, openMemoryStorage } from '../../src/storage/memory-storage.ts';
 
 const partition = 1 as PartitionId;

@@ -1,7 +1,7 @@
 /** Simulated nodes must reach the code that runs after a header was evicted from the cache. */
 import { expect, onTestFinished, test, vi } from 'vitest';
 import { simulate } from '../../src/sim/simulation.ts';
-import { HeaderCache } from '../../src/storage/header-cache.ts';
+import { HeaderCache } from '../../src/storage/state/header-cache.ts';
 
 test('a simulated node evicts headers and looks them up again', async () => {
   const lookups = vi.spyOn(HeaderCache.prototype, 'get');

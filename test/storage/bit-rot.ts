@@ -1,7 +1,7 @@
 /** Corrupts LevelDB tables as a failing disk does: size and modification time stay the same. */
 import { execFileSync } from 'node:child_process';
 import fs from 'node:fs';
-import { liveTables } from '../../src/storage/manifest.ts';
+import { liveTables } from '../../src/storage/leveldb/manifest.ts';
 
 export function flipBits(file: string, at: number, mask: number): void {
   const { mtimeNs } = fs.statSync(file, { bigint: true });

@@ -1,6 +1,6 @@
 /** Small makers for storage tests. */
-import { assert } from '../../src/assert.ts';
-import { Scratch } from '../../src/bytes.ts';
+import { assert } from '../../src/base/assert.ts';
+import { Scratch } from '../../src/base/bytes.ts';
 import type { MachineState, StateWrite, ValueRecord } from '../../src/kv/types.ts';
 import type { Entry, HardState, LogIndex, ReplicaId, Term } from '../../src/raft/types.ts';
 import type { LogWrite, PartitionId, StateSnapshot, Storage, StoredConfiguration } from '../../src/replica/ports.ts';

@@ -1,6 +1,6 @@
 /** What every storage keeps to, whatever it stands on. */
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
-import type { StorageConfig } from '../../src/config.ts';
+import type { StorageConfig } from '../../src/config/config.ts';
 import type { LogIndex, ReplicaId } from '../../src/raft/types.ts';
 import type { PartitionId, Storage } from '../../src/replica/ports.ts';
 import { digestContract } from './digest-contract.ts';

@@ -4,11 +4,11 @@
  */
 import fs from 'node:fs';
 import { beforeAll, expect, test } from 'vitest';
-import { defaults } from '../../src/config.ts';
+import { defaults } from '../../src/config/config.ts';
 import type { NodeId, PartitionId, Storage } from '../../src/replica/ports.ts';
 import { Random } from '../../src/sim/random.ts';
-import { DataDirectoryError } from '../../src/storage/data-directory.ts';
-import { openIdentity, type OpenIdentity } from '../../src/storage/identity.ts';
+import { DataDirectoryError } from '../../src/storage/directory/data-directory.ts';
+import { openIdentity, type OpenIdentity } from '../../src/storage/directory/identity.ts';
 import { openLevelStorage } from '../../src/storage/level-storage.ts';
 import {
   append,

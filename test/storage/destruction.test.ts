@@ -3,12 +3,12 @@
  * or its id is dead, for good; what is left goes at the next start. A later replica of the partition sees none of it.
  */
 import { afterEach, describe, expect, test } from 'vitest';
-import { defaults } from '../../src/config.ts';
+import { defaults } from '../../src/config/config.ts';
 import { plant } from '../../src/seeded-bugs.ts';
 import type { ReplicaId } from '../../src/raft/types.ts';
 import type { RemovedReplica } from '../../src/replica/ports.ts';
 import type { DatabaseName } from '../../src/storage/database.ts';
-import { groupKey, RecordKind } from '../../src/storage/keys.ts';
+import { groupKey, RecordKind } from '../../src/storage/format/keys.ts';
 import { openMemoryStorage, type MemoryStorage } from '../../src/storage/memory-storage.ts';
 import {
   append,

@@ -3,7 +3,7 @@ import fs from 'node:fs';
 import os from 'node:os';
 import path from 'node:path';
 import { expect } from 'vitest';
-import { defaults, type StorageConfig } from '../../src/config.ts';
+import { defaults, type StorageConfig } from '../../src/config/config.ts';
 import type { Storage } from '../../src/replica/ports.ts';
 import { openLevelStorage, type LevelStorage } from '../../src/storage/level-storage.ts';
 import {

@@ -2,12 +2,12 @@
 import fs from 'node:fs';
 import path from 'node:path';
 import { afterEach, beforeEach, expect, test } from 'vitest';
-import { freeBytesOf } from '../../src/storage/disk-space.ts';
-import { ownerOf } from '../../src/storage/identity.ts';
-import { checkAccess, checkStateLogs } from '../../src/storage/layout.ts';
-import { openFailure } from '../../src/storage/level-errors.ts';
-import { openReplicaDoubts } from '../../src/storage/replica-doubts.ts';
-import { markedDoubt, rebuildNote } from '../../src/storage/set-aside.ts';
+import { freeBytesOf } from '../../src/storage/directory/disk-space.ts';
+import { ownerOf } from '../../src/storage/directory/identity.ts';
+import { checkAccess, checkStateLogs } from '../../src/storage/directory/layout.ts';
+import { openFailure } from '../../src/storage/leveldb/level-errors.ts';
+import { openReplicaDoubts } from '../../src/storage/directory/replica-doubts.ts';
+import { markedDoubt, rebuildNote } from '../../src/storage/directory/set-aside.ts';
 import { open, temporaryDirectory } from './directories.ts';
 
 let directory: string;

@@ -1,6 +1,6 @@
 /** How writes share batches, what a failure does, and what a crash leaves: with batches that become durable when told. */
 import { describe, expect, test } from 'vitest';
-import { defaults } from '../../src/config.ts';
+import { defaults } from '../../src/config/config.ts';
 import { openMemoryStorage, type MemoryStorage } from '../../src/storage/memory-storage.ts';
 import {
   bodies,

@@ -3,10 +3,10 @@
  * the state after, whole, and can go on from there. Batches become durable when told.
  */
 import { afterEach, describe, expect, test, vi } from 'vitest';
-import { defaults } from '../../src/config.ts';
+import { defaults } from '../../src/config/config.ts';
 import { plant } from '../../src/seeded-bugs.ts';
 import type { DatabaseName } from '../../src/storage/database.ts';
-import { groupKey, indexKey, nodePartition, RecordKind, valueKey, type Area } from '../../src/storage/keys.ts';
+import { groupKey, indexKey, nodePartition, RecordKind, valueKey, type Area } from '../../src/storage/format/keys.ts';
 import { openMemoryStorage, type MemoryStorage } from '../../src/storage/memory-storage.ts';
 import {
   append,

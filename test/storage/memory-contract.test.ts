@@ -1,4 +1,4 @@
-import { defaults } from '../../src/config.ts';
+import { defaults } from '../../src/config/config.ts';
 import { openMemoryStorage, type MemoryStorage } from '../../src/storage/memory-storage.ts';
 import { storageContract } from './contract.ts';
 

@@ -2,7 +2,7 @@
 import fs from 'node:fs';
 import path from 'node:path';
 import { afterEach, beforeEach, expect, test } from 'vitest';
-import type { StorageConfig } from '../../src/config.ts';
+import type { StorageConfig } from '../../src/config/config.ts';
 import type { ReplicaId } from '../../src/raft/types.ts';
 import type { Storage } from '../../src/replica/ports.ts';
 import { cutToSyncPoints } from '../../src/storage/sync-points.ts';

@@ -4,7 +4,7 @@
  */
 import fs from 'node:fs';
 import { expect, test } from 'vitest';
-import { defaults } from '../../src/config.ts';
+import { defaults } from '../../src/config/config.ts';
 import { EntryKind, type Entry, type LogIndex, type ReplicaId, type Term } from '../../src/raft/types.ts';
 import type { Storage } from '../../src/replica/ports.ts';
 import { openLevelStorage } from '../../src/storage/level-storage.ts';

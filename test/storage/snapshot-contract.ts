@@ -1,6 +1,6 @@
 /** What every storage keeps to when a log is compacted, and when a state is carried to another node and installed there. */
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
-import { Scratch } from '../../src/bytes.ts';
+import { Scratch } from '../../src/base/bytes.ts';
 import type { LogIndex } from '../../src/raft/types.ts';
 import type { Storage } from '../../src/replica/ports.ts';
 import {

@@ -1,11 +1,11 @@
 /** Deleted entries and values stay in LevelDB's tables for a while: nobody walks over them, whatever was deleted and however often it is opened. */
 import { beforeEach, expect, test } from 'vitest';
-import { defaults } from '../../src/config.ts';
+import { defaults } from '../../src/config/config.ts';
 import type { ReplicaId } from '../../src/raft/types.ts';
 import type { Storage } from '../../src/replica/ports.ts';
 import { openGroupCommit } from '../../src/storage/group-commit.ts';
 import type { Mark } from '../../src/storage/high-water.ts';
-import { areaEnd, indexKey, RecordKind, valueKey } from '../../src/storage/keys.ts';
+import { areaEnd, indexKey, RecordKind, valueKey } from '../../src/storage/format/keys.ts';
 import {
   append,
   bodies,

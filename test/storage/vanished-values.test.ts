@@ -2,7 +2,7 @@
 import fs from 'node:fs';
 import path from 'node:path';
 import { expect, test } from 'vitest';
-import { valueKey } from '../../src/storage/keys.ts';
+import { valueKey } from '../../src/storage/format/keys.ts';
 import { openMemoryStorage, type MemoryStorage } from '../../src/storage/memory-storage.ts';
 import {
   append,

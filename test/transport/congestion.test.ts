@@ -1,6 +1,6 @@
 /** The router recognizes congestion by the text of a failure. These tests keep the two in step. */
 import { expect, it } from 'vitest';
-import { isCongestion } from '../../src/cluster/leader-search.ts';
+import { isCongestion } from '../../src/cluster/routing/leader-search.ts';
 import { failureOf } from './contract.ts';
 import { TestBed } from './test-bed.ts';
 import { nodeB, quickConfig } from './world.ts';

@@ -1,7 +1,7 @@
 /** What requests carry: the same value whichever way it is encoded and decoded, and no copy where none is wanted. */
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
-import { asBuffer } from '../../src/bytes.ts';
+import { asBuffer } from '../../src/base/bytes.ts';
 import {
   arrived,
   decodeInPlace,

@@ -1,8 +1,8 @@
 /** What the transport's tests share: quick settings, the real clock, nodes that remember what reached them. */
-import { defaults, type TransportConfig } from '../../src/config.ts';
+import { defaults, type TransportConfig } from '../../src/config/config.ts';
 import type { LogIndex, Message, ReplicaId, Term } from '../../src/raft/types.ts';
 import type { Clock, Hello, Lane, NodeId, PartitionId, TransportHandlers } from '../../src/replica/ports.ts';
-import { silentLogger } from '../../src/logger.ts';
+import { silentLogger } from '../../src/base/logger.ts';
 import { startTransport, type TcpTransport, type TransportOptions } from '../../src/transport/tcp-transport.ts';
 
 export const systemClock: Clock = {

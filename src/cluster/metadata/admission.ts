@@ -7,13 +7,13 @@
  * of long ago still writes to it. And it is let in with incarnations above all of its earlier stay, so that peers take neither
  * the emptied node for an old copy, nor an old copy of its disk for the new node.
  */
-import type { Logger } from '../../logger.ts';
-import type { PlacementConfig } from '../../config.ts';
+import type { Logger } from '../../base/logger.ts';
+import type { PlacementConfig } from '../../config/config.ts';
 import { planted } from '../../planted.ts';
 import type { Clock, NodeId, Transport } from '../../replica/ports.ts';
-import type { GroupMembers } from '../group-members.ts';
-import { isUnanswered } from '../leader-questions.ts';
-import type { LiveMap } from '../live-map.ts';
+import type { GroupMembers } from '../admin/group-members.ts';
+import { isUnanswered } from '../routing/leader-questions.ts';
+import type { LiveMap } from '../map/live-map.ts';
 import type { NodeAddition } from '../types.ts';
 import {
   decodeAdmissionAnswer,
@@ -23,8 +23,8 @@ import {
   type Tombstone,
 } from './join-messages.ts';
 import { allPartitions, placementOf, placementWithout } from './placements.ts';
-import { memberNodes } from '../partition-map.ts';
-import { incarnationOf, type MoveRecord, type NodeRecord, type Revised } from './records.ts';
+import { memberNodes } from '../map/partition-map.ts';
+import { incarnationOf, type MoveRecord, type NodeRecord, type Revised } from '../map/records.ts';
 import type { MetadataState } from './state.ts';
 import { removeUnlistedLearner } from './unlisted-learners.ts';
 import type { MetadataWriter, RecordChange } from './writer.ts';

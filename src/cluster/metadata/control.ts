@@ -1,7 +1,7 @@
 /** What any node may ask of the controller, wherever it is: changes of the cluster, and which moves are under way. */
 import type { NodeId } from '../../replica/ports.ts';
-import { isUnanswered, type LeaderQuestions, type Question } from '../leader-questions.ts';
-import { isCount, isFields, isNodeId, isPartitionId, type Fields } from '../shapes.ts';
+import { isUnanswered, type LeaderQuestions, type Question } from '../routing/leader-questions.ts';
+import { isCount, isFields, isNodeId, isPartitionId, type Fields } from '../../rpc/shapes.ts';
 import type {
   ChangeOptions,
   ClusterChange,
@@ -22,7 +22,7 @@ import {
   type EncodedLeaveAnswer,
   type LeaveRequest,
 } from './leaving-out.ts';
-import { metadataPartition } from './records.ts';
+import { metadataPartition } from '../map/records.ts';
 
 interface Asked extends Fields {
   readonly change: ClusterChange;

@@ -8,12 +8,12 @@
  * Safety: in each term the controller first reads its own group, so it has applied every earlier controller's writes
  * before it decides anything. Each of its writes compares the revisions that it read.
  */
-import type { Logger } from '../../logger.ts';
-import type { Config } from '../../config.ts';
+import type { Logger } from '../../base/logger.ts';
+import type { Config } from '../../config/config.ts';
 import { planted } from '../../planted.ts';
 import type { NodeId, PartitionId, Transport } from '../../replica/ports.ts';
-import { memberNodes } from '../partition-map.ts';
-import type { StatusReports } from '../status.ts';
+import { memberNodes } from '../map/partition-map.ts';
+import type { StatusReports } from '../admin/status.ts';
 import type {
   ChangeOptions,
   ClusterChange,
@@ -36,7 +36,7 @@ import {
   type Target,
 } from './placements.ts';
 import { Plans } from './plans.ts';
-import { metadataPartition, type MoveRecord, type NodeRecord } from './records.ts';
+import { metadataPartition, type MoveRecord, type NodeRecord } from '../map/records.ts';
 import { removeUnlistedLearner } from './unlisted-learners.ts';
 import type { Written } from './writer.ts';
 

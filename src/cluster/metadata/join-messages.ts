@@ -2,8 +2,8 @@
 import { decodeConfiguration, encodeConfiguration } from '../../raft/configuration.ts';
 import type { Configuration } from '../../raft/types.ts';
 import type { PartitionId } from '../../replica/ports.ts';
-import { isBytes, isCount, isFields, isPartitionId, type Fields } from '../shapes.ts';
-import { decodeMapChange, encodeMapChange, type MapChange } from './records.ts';
+import { isBytes, isCount, isFields, isPartitionId, type Fields } from '../../rpc/shapes.ts';
+import { decodeMapChange, encodeMapChange, type MapChange } from '../map/records.ts';
 
 export type JoinRequest = 'join.state' | 'join.admit';
 

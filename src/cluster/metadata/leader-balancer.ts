@@ -2,12 +2,12 @@
  * Spreads leaderships evenly over the nodes, one transfer at a time. This is the last phase of a rebalance, and it also
  * runs automatically once the cluster has been stable for `placement.evenLeadersAfterMs`.
  */
-import type { Config } from '../../config.ts';
+import type { Config } from '../../config/config.ts';
 import type { Clock, NodeId } from '../../replica/ports.ts';
-import type { LeaderTransfers } from '../leader-transfer.ts';
-import type { PartitionMap } from '../partition-map.ts';
-import { evenerLeaders } from '../planner-leaders.ts';
-import { partitionStatuses, type StatusReports } from '../status.ts';
+import type { LeaderTransfers } from '../admin/leader-transfer.ts';
+import type { PartitionMap } from '../map/partition-map.ts';
+import { evenerLeaders } from '../placement/planner-leaders.ts';
+import { partitionStatuses, type StatusReports } from '../admin/status.ts';
 
 export interface LeaderBalancerPorts {
   readonly map: PartitionMap;

@@ -9,12 +9,12 @@
 import { decodeConfiguration, encodeConfiguration } from '../../raft/configuration.ts';
 import type { Configuration, ReplicaId } from '../../raft/types.ts';
 import type { Clock, NodeId, PartitionId } from '../../replica/ports.ts';
-import type { GroupMembers } from '../group-members.ts';
-import { isUnanswered } from '../leader-questions.ts';
-import type { PartitionMap } from '../partition-map.ts';
-import { isBytes, isCount, isNodeId, isPartitionId, type Fields } from '../shapes.ts';
+import type { GroupMembers } from '../admin/group-members.ts';
+import { isUnanswered } from '../routing/leader-questions.ts';
+import type { PartitionMap } from '../map/partition-map.ts';
+import { isBytes, isCount, isNodeId, isPartitionId, type Fields } from '../../rpc/shapes.ts';
 import { placementOf, placementWithout } from './placements.ts';
-import type { MoveRecord } from './records.ts';
+import type { MoveRecord } from '../map/records.ts';
 import type { MetadataState } from './state.ts';
 import { removeUnlistedLearner } from './unlisted-learners.ts';
 import type { MetadataWriter } from './writer.ts';

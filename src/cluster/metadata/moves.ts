@@ -6,16 +6,16 @@
  * the metadata group was confirmed. So what a controller does that is about to be deposed, its successor would have done too,
  * or sees before it calls the move done.
  */
-import type { Logger } from '../../logger.ts';
-import type { PlacementConfig, RaftConfig } from '../../config.ts';
+import type { Logger } from '../../base/logger.ts';
+import type { PlacementConfig, RaftConfig } from '../../config/config.ts';
 import type { Clock, NodeId, PartitionId } from '../../replica/ports.ts';
-import type { GroupMembers, GroupView } from '../group-members.ts';
-import { isUnanswered } from '../leader-questions.ts';
-import type { LeaderTransfers } from '../leader-transfer.ts';
-import type { PartitionMap } from '../partition-map.ts';
+import type { GroupMembers, GroupView } from '../admin/group-members.ts';
+import { isUnanswered } from '../routing/leader-questions.ts';
+import type { LeaderTransfers } from '../admin/leader-transfer.ts';
+import type { PartitionMap } from '../map/partition-map.ts';
 import type { MoveStep, OperationStatus } from '../types.ts';
 import { nextStep, successorOf, type NextStep } from './move.ts';
-import { replicasOf, type MoveRecord, type PartitionRecord, type Revised } from './records.ts';
+import { replicasOf, type MoveRecord, type PartitionRecord, type Revised } from '../map/records.ts';
 import type { MetadataState } from './state.ts';
 import type { MetadataWriter, RecordChange } from './writer.ts';
 

@@ -13,7 +13,7 @@ import {
   type NodeRecord,
   type PartitionRecord,
   type Revised,
-} from './records.ts';
+} from '../map/records.ts';
 
 export interface MetadataStateOptions {
   readonly storage: Pick<Storage, 'values'>;

@@ -3,8 +3,8 @@
  * that learner, so no plan removes it, and it would block a drain, a rejoin or a quarantine of its node forever.
  */
 import type { NodeId, PartitionId } from '../../replica/ports.ts';
-import type { GroupMembers } from '../group-members.ts';
-import { isUnanswered } from '../leader-questions.ts';
+import type { GroupMembers } from '../admin/group-members.ts';
+import { isUnanswered } from '../routing/leader-questions.ts';
 import type { MetadataState } from './state.ts';
 
 /**

@@ -1,16 +1,16 @@
 /** What the routes that change the cluster have in common: what may be asked beside the change, and what comes of it. */
-import { unreachable } from '../../assert.ts';
-import { metadataPartition } from '../../cluster/metadata/records.ts';
+import { unreachable } from '../../base/assert.ts';
+import { metadataPartition } from '../../cluster/map/records.ts';
 import type { ClusterChange, ClusterChangeOutcome, PlanSummary } from '../../cluster/types.ts';
-import type { Config } from '../../config.ts';
-import { readBody } from '../body.ts';
-import type { Exchange } from '../exchange.ts';
+import type { Config } from '../../config/config.ts';
+import { readBody } from '../parse/body.ts';
+import type { Exchange } from '../server/exchange.ts';
 import { failure, type Failure } from '../failure.ts';
 import type { FrontContext } from '../front-context.ts';
-import { parseQuery, parseSwitch, parseTimeout } from '../key-options.ts';
+import { parseQuery, parseSwitch, parseTimeout } from '../parse/key-options.ts';
 import type { RequestMemory } from '../memory-budget.ts';
 import { unavailable, unknownOutcome } from '../outcome-failure.ts';
-import { splitTarget } from '../target.ts';
+import { splitTarget } from '../parse/target.ts';
 
 export interface ChangeCall {
   readonly type: 'call';

@@ -1,8 +1,8 @@
 /** What the node knows of its cluster: members, partitions, and where a key lives. */
-import { metadataPartition } from '../../cluster/metadata/records.ts';
+import { metadataPartition } from '../../cluster/map/records.ts';
 import type { NodeFacade, PartitionStatus } from '../../cluster/types.ts';
 import { failure } from '../failure.ts';
-import { keyInJson, parsePathKey } from '../key.ts';
+import { keyInJson, parsePathKey } from '../parse/key.ts';
 import { leaderRoute } from './leader.ts';
 import { maybeRefuseQuery } from './no-query.ts';
 import { nodeRoutes } from './nodes.ts';

@@ -1,6 +1,6 @@
 /** A page for people, under the policy that it comes with. */
 import type { Page } from '../../dashboard/page.ts';
-import type { Exchange } from '../exchange.ts';
+import type { Exchange } from '../server/exchange.ts';
 
 export function answerPage(exchange: Exchange, { contentSecurityPolicy }: Page, body: Buffer): void {
   exchange.answer(

@@ -2,16 +2,16 @@
 import { formatETag } from '../../api/etag.ts';
 import { problem } from '../../api/errors.ts';
 import type { KvRequest, KvOutcome } from '../../cluster/types.ts';
-import type { Exchange } from '../exchange.ts';
+import type { Exchange } from '../server/exchange.ts';
 import type { FrontContext } from '../front-context.ts';
 import { bytesToEncode, type RequestMemory } from '../memory-budget.ts';
 import { outcomeFailure } from '../outcome-failure.ts';
 import { deletePrefix } from '../prefix-delete.ts';
-import { scan, ScanFailure, type ScanItem, type ScanPorts } from '../../cluster/scan.ts';
+import { scan, ScanFailure, type ScanItem, type ScanPorts } from '../../service/scan.ts';
 import { ScanMemory } from '../scan-memory.ts';
-import { parseScan, type ScanCall } from '../scan-query.ts';
-import { splitTarget } from '../target.ts';
-import { asText } from '../utf8.ts';
+import { parseScan, type ScanCall } from '../parse/scan-query.ts';
+import { splitTarget } from '../parse/target.ts';
+import { asText } from '../parse/utf8.ts';
 import type { Route } from './route.ts';
 
 export const keysRoute: Route = {

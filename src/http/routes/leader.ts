@@ -1,12 +1,12 @@
 /** Moving a partition's leadership. */
-import { unreachable } from '../../assert.ts';
+import { unreachable } from '../../base/assert.ts';
 import type { TransferOutcome } from '../../cluster/types.ts';
 import type { NodeId, PartitionId } from '../../replica/ports.ts';
-import type { Exchange } from '../exchange.ts';
+import type { Exchange } from '../server/exchange.ts';
 import { failure, type Failure } from '../failure.ts';
 import type { FrontContext } from '../front-context.ts';
-import { readJson } from '../json-body.ts';
-import { parseTimeout } from '../key-options.ts';
+import { readJson } from '../parse/json-body.ts';
+import { parseTimeout } from '../parse/key-options.ts';
 import type { RequestMemory } from '../memory-budget.ts';
 import { unavailable, unknownOutcome } from '../outcome-failure.ts';
 import { maybeRefuseQuery } from './no-query.ts';

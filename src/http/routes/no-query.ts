@@ -1,8 +1,8 @@
 /** Routes that take no parameters. */
-import type { Exchange } from '../exchange.ts';
+import type { Exchange } from '../server/exchange.ts';
 import { failure } from '../failure.ts';
-import { parseQuery } from '../key-options.ts';
-import { splitTarget } from '../target.ts';
+import { parseQuery } from '../parse/key-options.ts';
+import { splitTarget } from '../parse/target.ts';
 
 /** A parameter that is sent means something that would not happen: refused, never ignored. Returns whether it was. */
 export function maybeRefuseQuery(exchange: Exchange): boolean {

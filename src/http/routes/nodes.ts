@@ -2,12 +2,12 @@
 import { nodeIdPattern } from '../../api/member-fields.ts';
 import type { NodeAddition } from '../../cluster/types.ts';
 import type { NodeId } from '../../replica/ports.ts';
-import type { Exchange } from '../exchange.ts';
+import type { Exchange } from '../server/exchange.ts';
 import { failure } from '../failure.ts';
 import type { FrontContext } from '../front-context.ts';
-import { readJson } from '../json-body.ts';
+import { readJson } from '../parse/json-body.ts';
 import type { RequestMemory } from '../memory-budget.ts';
-import { percentDecode } from '../target.ts';
+import { percentDecode } from '../parse/target.ts';
 import { changeCluster, parseChangeCall, readBareCall } from './change.ts';
 import type { Route } from './route.ts';
 

@@ -1,7 +1,7 @@
 /** Moves of replicas that are under way or wait. */
-import { metadataPartition } from '../../cluster/metadata/records.ts';
+import { metadataPartition } from '../../cluster/map/records.ts';
 import type { OperationStatus } from '../../cluster/types.ts';
-import { parseTimeout } from '../key-options.ts';
+import { parseTimeout } from '../parse/key-options.ts';
 import { unavailable } from '../outcome-failure.ts';
 import { maybeRefuseQuery } from './no-query.ts';
 import { reading, type Route } from './route.ts';

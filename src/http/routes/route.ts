@@ -1,6 +1,6 @@
 /** One route beside those of keys: where it is, what it takes, and how it answers. */
 import type { Operation } from '../../metrics/ports.ts';
-import type { Exchange } from '../exchange.ts';
+import type { Exchange } from '../server/exchange.ts';
 import type { FrontContext } from '../front-context.ts';
 import type { RequestMemory } from '../memory-budget.ts';
 

@@ -1,23 +1,23 @@
 /** Several operations on keys of one partition, all of them or none. */
 import { parseETag } from '../../api/etag.ts';
 import type { JsonComparison, JsonOperation } from '../../api/schemas.ts';
-import type { Config } from '../../config.ts';
+import type { Config } from '../../config/config.ts';
 import { encodeCommand } from '../../kv/command.ts';
 import { keysOf } from '../../kv/keys-of.ts';
 import { transactionReadBytesMax } from '../../kv/machine.ts';
 import type { Comparison, Operation, TransactionCommand } from '../../kv/types.ts';
-import type { Exchange } from '../exchange.ts';
+import type { Exchange } from '../server/exchange.ts';
 import { dedupOf } from '../dedup.ts';
 import { failure, type Failure } from '../failure.ts';
 import type { FrontContext } from '../front-context.ts';
-import { readJson } from '../json-body.ts';
-import { parseJsonKey, parseJsonValue, parseOperation, resultInJson } from '../json-operations.ts';
-import { execute, originHeaders, timeOfDay, type KeyCall } from '../key-call.ts';
-import { parseRequestOptions } from '../key-options.ts';
+import { readJson } from '../parse/json-body.ts';
+import { parseJsonKey, parseJsonValue, parseOperation, resultInJson } from '../parse/json-operations.ts';
+import { execute, originHeaders, timeOfDay, type KeyCall } from './key-call.ts';
+import { parseRequestOptions } from '../parse/key-options.ts';
 import type { RequestMemory } from '../memory-budget.ts';
-import { splitTarget } from '../target.ts';
+import { splitTarget } from '../parse/target.ts';
 import { retagOverwritten } from '../transaction-etags.ts';
-import { refuseWrite, writtenHeaders } from '../write-key.ts';
+import { refuseWrite, writtenHeaders } from './write-key.ts';
 import type { Route } from './route.ts';
 
 export const transactionRoute: Route = { path: '/v1/txn', operation: 'txn', methods: ['POST'], answer: runTransaction };

@@ -1,17 +1,17 @@
 /** Changes as they happen: server-sent events (WHATWG HTML, section 9.2), or the same as lines of JSON. */
 import { formatETag } from '../../api/etag.ts';
 import { problem } from '../../api/errors.ts';
-import type { WatchEnd, WatchSink } from '../../cluster/watch/watcher.ts';
-import type { WatchOutcome } from '../../cluster/watch/hub.ts';
+import type { WatchEnd, WatchSink } from '../../service/watch/watcher.ts';
+import type { WatchOutcome } from '../../service/watch/hub.ts';
 import type { Change } from '../../kv/changes.ts';
-import type { AnswerStream } from '../answer-stream.ts';
-import type { Exchange } from '../exchange.ts';
+import type { AnswerStream } from '../server/answer-stream.ts';
+import type { Exchange } from '../server/exchange.ts';
 import { failure, type Failure } from '../failure.ts';
 import type { FrontContext } from '../front-context.ts';
 import { outcomeFailure } from '../outcome-failure.ts';
-import { splitTarget } from '../target.ts';
-import { asText } from '../utf8.ts';
-import { parseWatch } from '../watch-query.ts';
+import { splitTarget } from '../parse/target.ts';
+import { asText } from '../parse/utf8.ts';
+import { parseWatch } from '../parse/watch-query.ts';
 import { eventStream, ndjson, refuse } from '../watch-resume.ts';
 import type { Route } from './route.ts';
 

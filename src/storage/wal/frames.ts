@@ -12,7 +12,7 @@
  * The salt is drawn for each segment: what a file held in an earlier use, or what a client wrote into a value, is never taken for a frame.
  */
 import { crc32 } from 'node:zlib';
-import { readU32, readU64, viewOf, writeU32, writeU64 } from '../../bytes.ts';
+import { readU32, readU64, viewOf, writeU32, writeU64 } from '../../base/bytes.ts';
 
 /** What disks write as one, and what memory, place and length of direct I/O have to be multiples of. */
 export const blockBytes = 4096;

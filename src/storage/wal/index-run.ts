@@ -1,4 +1,4 @@
-import { assert } from '../../assert.ts';
+import { assert } from '../../base/assert.ts';
 
 /** Where a record's value lies. */
 export interface Place {

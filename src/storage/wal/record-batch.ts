@@ -1,6 +1,6 @@
-import { viewOf, writeBytes, writeU32 } from '../../bytes.ts';
+import { viewOf, writeBytes, writeU32 } from '../../base/bytes.ts';
 import type { DatabaseBatch, SealedBytes } from '../database.ts';
-import { checksumBytes } from '../sealing.ts';
+import { checksumBytes } from '../format/sealing.ts';
 import { recordHeaderBytes, writeRecordHeader } from './frames.ts';
 
 const firstBytes = 64 * 1024;

@@ -2,10 +2,10 @@
  * Where the newest version of each record lies, in memory for all of them: so a record is read at once, or known not to be there. Most are numbered, as
  * a log's entries are; of all others each group has a handful.
  */
-import { readU32, readU64 } from '../../bytes.ts';
+import { readU32, readU64 } from '../../base/bytes.ts';
 import type { PartitionId } from '../../replica/ports.ts';
 import { lowest } from '../binary-search.ts';
-import { indexKey, indexKeyBytes, keyPrefixBytes, writeKeyPrefix, type RecordKind } from '../keys.ts';
+import { indexKey, indexKeyBytes, keyPrefixBytes, writeKeyPrefix, type RecordKind } from '../format/keys.ts';
 import { recordHeaderBytes } from './frames.ts';
 import { IndexRun, type Place } from './index-run.ts';
 

@@ -4,11 +4,11 @@
  */
 import fs from 'node:fs';
 import path from 'node:path';
-import type { StorageConfig } from '../../config.ts';
+import type { StorageConfig } from '../../config/config.ts';
 import type { Clock } from '../../replica/ports.ts';
-import { syncDirectory } from '../data-directory.ts';
-import { openLevelDatabase } from '../level-database.ts';
-import { checkTables } from '../table-check.ts';
+import { syncDirectory } from '../directory/data-directory.ts';
+import { openLevelDatabase } from '../leveldb/level-database.ts';
+import { checkTables } from '../leveldb/table-check.ts';
 import { openWriteAheadLog } from './write-ahead-log.ts';
 
 export interface UpgradeOptions {

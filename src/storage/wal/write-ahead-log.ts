@@ -6,13 +6,13 @@
  * Safety: an older version of a record, or one that was deleted, must not come back. A segment goes only once a later, durable frame has said that it is not needed, and the oldest ones go
  * first: so what replaced or deleted a record is never gone before it.
  */
-import { viewOf, writeBytes } from '../../bytes.ts';
+import { viewOf, writeBytes } from '../../base/bytes.ts';
 import { randomInt } from 'node:crypto';
 import fs from 'node:fs';
-import { assert } from '../../assert.ts';
-import type { StorageConfig } from '../../config.ts';
+import { assert } from '../../base/assert.ts';
+import type { StorageConfig } from '../../config/config.ts';
 import { readFailure, StorageDamage } from '../damage.ts';
-import { prepareDirectory } from '../data-directory.ts';
+import { prepareDirectory } from '../directory/data-directory.ts';
 import type { Database, DatabaseBatch, DatabaseRecord, ScanRange } from '../database.ts';
 import { giveBackMemory, takeMemory } from './aligned-memory.ts';
 import { AliveRecords } from './alive-records.ts';

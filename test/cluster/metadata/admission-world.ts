@@ -1,7 +1,7 @@
 /** Nodes that wait at the door of a cluster, and the part of the controller that lets them in. */
 import { expect } from 'vitest';
 import { Admission } from '../../../src/cluster/metadata/admission.ts';
-import type { NodeRecord } from '../../../src/cluster/metadata/records.ts';
+import type { NodeRecord } from '../../../src/cluster/map/records.ts';
 import type { NodeAddition } from '../../../src/cluster/types.ts';
 import type { NodeId } from '../../../src/replica/ports.ts';
 import { MetadataWorld, type Joiner } from './metadata-world.ts';

@@ -1,12 +1,12 @@
 /** What any node may ask of the controller, wherever that is, and what it is told when nobody answers. */
 import { describe, expect, test } from 'vitest';
-import { LeaderHints } from '../../../src/cluster/hints.ts';
-import { LeaderQuestions } from '../../../src/cluster/leader-questions.ts';
+import { LeaderHints } from '../../../src/cluster/routing/hints.ts';
+import { LeaderQuestions } from '../../../src/cluster/routing/leader-questions.ts';
 import { Control } from '../../../src/cluster/metadata/control.ts';
 import type { Controller } from '../../../src/cluster/metadata/controller.ts';
 import type { ClusterChange, ClusterChangeOutcome, OperationStatus, PlanSummary } from '../../../src/cluster/types.ts';
 import type { LeaderHint, NodeId } from '../../../src/replica/ports.ts';
-import { failure, hint, limits, onePartition, overTheWire } from '../router-world.ts';
+import { failure, hint, limits, onePartition, overTheWire } from '../routing/router-world.ts';
 import { VirtualClock } from '../virtual-clock.ts';
 import { addition } from './admission-world.ts';
 import { id, names } from './samples.ts';

@@ -1,7 +1,7 @@
 /** A controller decides only where it leads, in a term in which it has read its group, and only on what it had read. */
 import { describe, expect, test } from 'vitest';
 import type { NodeId } from '../../../src/replica/ports.ts';
-import { hint } from '../router-world.ts';
+import { hint } from '../routing/router-world.ts';
 import type { ControllerWorld } from './controller-world.ts';
 import { fourNodes } from './controller-world.ts';
 import { moveRecord, nodeRecord } from './samples.ts';

@@ -1,8 +1,8 @@
 /** A controller at work: groups whose newcomers catch up at once, and reports of what each node has. */
 import { expect } from 'vitest';
 import { Controller } from '../../../src/cluster/metadata/controller.ts';
-import { memberNodes } from '../../../src/cluster/partition-map.ts';
-import type { StatusReports } from '../../../src/cluster/status.ts';
+import { memberNodes } from '../../../src/cluster/map/partition-map.ts';
+import type { StatusReports } from '../../../src/cluster/admin/status.ts';
 import type { ClusterChange, ClusterChangeOutcome, ReplicaStatus } from '../../../src/cluster/types.ts';
 import type { NodeId } from '../../../src/replica/ports.ts';
 import { addition } from './admission-world.ts';

@@ -1,6 +1,6 @@
 /** The controller: what it is asked for and what it sees to by itself. */
 import { describe, expect, test } from 'vitest';
-import { defaults } from '../../../src/config.ts';
+import { defaults } from '../../../src/config/config.ts';
 import type { NodeId } from '../../../src/replica/ports.ts';
 import { ControllerWorld, fourNodes } from './controller-world.ts';
 import { Joiner } from './metadata-world.ts';

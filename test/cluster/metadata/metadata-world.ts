@@ -2,26 +2,26 @@
  * What the controller works on, as far as it can see: the metadata group's own state machine, groups that do what they are asked, and
  * nodes that wait to be let in. It runs on n1, which leads everything; founders are n1, n2 and n3.
  */
-import { GroupMembers } from '../../../src/cluster/group-members.ts';
-import { LeaderHints } from '../../../src/cluster/hints.ts';
-import { LeaderQuestions } from '../../../src/cluster/leader-questions.ts';
-import type { LeaderTransfers } from '../../../src/cluster/leader-transfer.ts';
-import { LiveMap } from '../../../src/cluster/live-map.ts';
+import { GroupMembers } from '../../../src/cluster/admin/group-members.ts';
+import { LeaderHints } from '../../../src/cluster/routing/hints.ts';
+import { LeaderQuestions } from '../../../src/cluster/routing/leader-questions.ts';
+import type { LeaderTransfers } from '../../../src/cluster/admin/leader-transfer.ts';
+import { LiveMap } from '../../../src/cluster/map/live-map.ts';
 import { decodeAdmission, type Admission, type JoinState } from '../../../src/cluster/metadata/join-messages.ts';
-import { incarnationOf, type MetadataRecord } from '../../../src/cluster/metadata/records.ts';
+import { incarnationOf, type MetadataRecord } from '../../../src/cluster/map/records.ts';
 import { MetadataState } from '../../../src/cluster/metadata/state.ts';
 import { MetadataWriter, type RecordChange } from '../../../src/cluster/metadata/writer.ts';
-import { buildPartitionMap } from '../../../src/cluster/partition-map.ts';
+import { buildPartitionMap } from '../../../src/cluster/map/partition-map.ts';
 import type { LeaderRequest, LocalOutcome, LocalReplicas } from '../../../src/cluster/types.ts';
-import { defaults } from '../../../src/config.ts';
+import { defaults } from '../../../src/config/config.ts';
 import { decodeCommand } from '../../../src/kv/command.ts';
 import type { TransactionCommand } from '../../../src/kv/types.ts';
-import { silentLogger } from '../../../src/logger.ts';
+import { silentLogger } from '../../../src/base/logger.ts';
 import type { Term } from '../../../src/raft/types.ts';
 import type { LeaderHint, NodeId, PartitionId } from '../../../src/replica/ports.ts';
 import { Partition } from '../../kv/partition.ts';
-import { bootstrap } from '../founders.ts';
-import { failure, hint, limits, overTheWire } from '../router-world.ts';
+import { bootstrap } from '../bootstrap/founders.ts';
+import { failure, hint, limits, overTheWire } from '../routing/router-world.ts';
 import { VirtualClock } from '../virtual-clock.ts';
 import { FakeGroup, promotionLagMax } from './move-world.ts';
 import { id } from './samples.ts';

@@ -1,7 +1,7 @@
 /** Moves as they are carried out: each step on what the group is then, and the directory behind it. */
 import { describe, expect, test } from 'vitest';
 import { Moves } from '../../../src/cluster/metadata/moves.ts';
-import type { MetadataRecord } from '../../../src/cluster/metadata/records.ts';
+import type { MetadataRecord } from '../../../src/cluster/map/records.ts';
 import { MetadataWorld } from './metadata-world.ts';
 import { id, moveRecord, partitionRecord } from './samples.ts';
 

@@ -1,6 +1,6 @@
 /** What is to be where: from the map, the moves under way and who is there, to the moves that are still to be decided. */
 import { describe, expect, test } from 'vitest';
-import { LiveMap } from '../../../src/cluster/live-map.ts';
+import { LiveMap } from '../../../src/cluster/map/live-map.ts';
 import {
   allPartitions,
   placementOf,
@@ -13,10 +13,10 @@ import {
   type PlanOptions,
   type Target,
 } from '../../../src/cluster/metadata/placements.ts';
-import type { NodeStanding } from '../../../src/cluster/metadata/records.ts';
-import { buildPartitionMap } from '../../../src/cluster/partition-map.ts';
+import type { NodeStanding } from '../../../src/cluster/map/records.ts';
+import { buildPartitionMap } from '../../../src/cluster/map/partition-map.ts';
 import type { NodeId, PartitionId } from '../../../src/replica/ports.ts';
-import { bootstrap } from '../founders.ts';
+import { bootstrap } from '../bootstrap/founders.ts';
 import { viewOf } from './move-world.ts';
 import { id, moveRecord, names, nodeRecord, ofNodes, ofPartitions, partitionRecord } from './samples.ts';
 

@@ -1,9 +1,9 @@
 /** The controller reaches the desired state from the current state alone, whichever events it missed. */
 import { describe, expect, test } from 'vitest';
-import { defaults } from '../../../src/config.ts';
+import { defaults } from '../../../src/config/config.ts';
 import type { ReplicaId } from '../../../src/raft/types.ts';
 import type { NodeId, PartitionId } from '../../../src/replica/ports.ts';
-import { hint } from '../router-world.ts';
+import { hint } from '../routing/router-world.ts';
 import { ControllerWorld, fourNodes } from './controller-world.ts';
 import { Joiner } from './metadata-world.ts';
 import { moveRecord, nodeRecord } from './samples.ts';

@@ -7,7 +7,7 @@ import {
   type MoveRecord,
   type NodeRecord,
   type PartitionRecord,
-} from '../../../src/cluster/metadata/records.ts';
+} from '../../../src/cluster/map/records.ts';
 import type { StateWrite } from '../../../src/kv/types.ts';
 import type { ReplicaId } from '../../../src/raft/types.ts';
 import type { NodeId, PartitionId } from '../../../src/replica/ports.ts';

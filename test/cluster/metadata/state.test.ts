@@ -1,6 +1,6 @@
 /** The metadata group's records as a node keeps them: read from the storage once, then followed as they are applied. */
 import { expect, test } from 'vitest';
-import type { MapChange, MetadataRecord } from '../../../src/cluster/metadata/records.ts';
+import type { MapChange, MetadataRecord } from '../../../src/cluster/map/records.ts';
 import { MetadataState } from '../../../src/cluster/metadata/state.ts';
 import type { StateWrite } from '../../../src/kv/types.ts';
 import type { PartitionId, ValuePage, ValueRange } from '../../../src/replica/ports.ts';

@@ -1,9 +1,9 @@
 /** Changes of the metadata group's records: all of them, and only on what was read. */
 import { expect, test } from 'vitest';
-import type { MetadataRecord } from '../../../src/cluster/metadata/records.ts';
+import type { MetadataRecord } from '../../../src/cluster/map/records.ts';
 import { MetadataWriter, type RecordChange } from '../../../src/cluster/metadata/writer.ts';
 import type { LocalOutcome } from '../../../src/cluster/types.ts';
-import { hint } from '../router-world.ts';
+import { hint } from '../routing/router-world.ts';
 import { MetadataWorld } from './metadata-world.ts';
 import { id, moveRecord, nodeRecord, partitionRecord } from './samples.ts';
 

@@ -2,8 +2,8 @@
 import fs from 'node:fs';
 import path from 'node:path';
 import { afterEach, beforeEach, expect, test } from 'vitest';
-import { defaults } from '../../../src/config.ts';
-import { openLevelDatabase } from '../../../src/storage/level-database.ts';
+import { defaults } from '../../../src/config/config.ts';
+import { openLevelDatabase } from '../../../src/storage/leveldb/level-database.ts';
 import { openWriteAheadLog } from '../../../src/storage/wal/write-ahead-log.ts';
 import {
   contentOf,

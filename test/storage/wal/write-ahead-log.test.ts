@@ -4,7 +4,7 @@ import path from 'node:path';
 import { afterEach, beforeEach, describe, expect, test, vi } from 'vitest';
 import type { PartitionId } from '../../../src/replica/ports.ts';
 import { Random } from '../../../src/sim/random.ts';
-import { groupKey, indexKey, RecordKind } from '../../../src/storage/keys.ts';
+import { groupKey, indexKey, RecordKind } from '../../../src/storage/format/keys.ts';
 import { blockBytes, frameHeaderBytes, recordHeaderBytes, sealFrame } from '../../../src/storage/wal/frames.ts';
 import { parseSegmentName } from '../../../src/storage/wal/segment.ts';
 import { openWriteAheadLog, type WriteAheadLog } from '../../../src/storage/wal/write-ahead-log.ts';

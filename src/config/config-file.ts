@@ -1,0 +1,106 @@
+/** Reads a configuration file: a JSON object that may have comments and trailing commas. */
+import { readFileSync } from 'node:fs';
+import { getNodeValue, parseTree, printParseErrorCode, visit, type JSONVisitor } from 'jsonc-parser';
+import type { Problem } from './config-checks.ts';
+import { decodeText } from '../base/text-encoding.ts';
+
+export type ConfigFile =
+  | { readonly type: 'ok'; readonly content: Readonly<Record<string, unknown>>; readonly notices: readonly string[] }
+  | { readonly type: 'bad'; readonly problem: Problem };
+
+const syntax = { allowTrailingComma: true };
+/** The parser is recursive. A valid configuration has at most five levels. */
+const depthMax = 32;
+
+const expectations: Readonly<Record<ReturnType<typeof printParseErrorCode>, string>> = {
+  InvalidSymbol: 'JSON (names and strings in double quotes, comments after //)',
+  InvalidNumberFormat: 'a number',
+  PropertyNameExpected: 'a name in double quotes',
+  ValueExpected: 'a value',
+  ColonExpected: 'a colon',
+  CommaExpected: 'a comma',
+  CloseBraceExpected: 'a closing }',
+  CloseBracketExpected: 'a closing ]',
+  EndOfFileExpected: 'the end of the file',
+  InvalidCommentToken: 'a comment',
+  UnexpectedEndOfComment: '*/ to close the comment',
+  UnexpectedEndOfString: 'a closing double quote',
+  UnexpectedEndOfNumber: 'a complete number',
+  InvalidUnicode: 'four hexadecimal digits after \\u (write a backslash as \\\\)',
+  InvalidEscapeCharacter: 'a valid escape sequence (write a backslash as \\\\)',
+  InvalidCharacter: 'a string without control characters',
+  '<unknown ParseErrorCode>': 'JSON',
+};
+
+export function readConfigFile(file: string): ConfigFile {
+  const bad = (expected: string, found: unknown, place = file): ConfigFile => ({
+    type: 'bad',
+    problem: { path: 'config', expected, found, source: `file ${place}` },
+  });
+  try {
+    const text = decodeText(readFileSync(file));
+    const notices = checkSyntax(text).map((notice) => `${file}, ${notice}`);
+    // The library's `parse` would treat "__proto__" as a prototype. The clone turns bare objects into ordinary ones.
+    const tree = parseTree(text, [], syntax);
+    const content: unknown = tree && structuredClone(getNodeValue(tree));
+    if (tree?.type !== 'object') return bad('a JSON object', content);
+    return { type: 'ok', content: content as Record<string, unknown>, notices };
+  } catch (error) {
+    if (error instanceof SyntaxProblem) return bad(error.message, error.found, `${file}, ${error.position}`);
+    return bad('a readable JSON file', error instanceof Error ? error.message : String(error));
+  }
+}
+
+/** Stops the parser, which would otherwise recover and continue. */
+class SyntaxProblem extends Error {
+  readonly found: string | undefined;
+  readonly position: string;
+
+  constructor({ expected, token, position }: Readonly<Record<'expected' | 'token' | 'position', string>>) {
+    super(expected);
+    this.found = token === '' ? undefined : showInvisible(token);
+    this.position = position;
+  }
+}
+
+/** Throws on the first error. Returns notices about text that is valid but probably a mistake. */
+function checkSyntax(text: string): string[] {
+  const notices: string[] = [];
+  const namesByLevel: Set<string>[] = [];
+  const at = (line: number, column: number): string => `line ${line + 1}, column ${column + 1}`;
+  const fail = (expected: string, ...[offset, length, line, column]: Token): never => {
+    throw new SyntaxProblem({ expected, token: text.slice(offset, offset + length), position: at(line, column) });
+  };
+  const open = (...token: Token): void => {
+    if (namesByLevel.push(new Set()) > depthMax) fail(`at most ${depthMax} levels of nesting`, ...token);
+  };
+  const visitor: JSONVisitor = {
+    onObjectBegin: open,
+    onArrayBegin: open,
+    onObjectEnd: () => namesByLevel.pop(),
+    onArrayEnd: () => namesByLevel.pop(),
+    onObjectProperty: (name, _offset, _length, line, column) => {
+      const names = namesByLevel.at(-1);
+      if (names?.has(name)) {
+        notices.push(`${at(line, column)}: ${JSON.stringify(name)} appears more than once; the last value is used`);
+      }
+      names?.add(name);
+    },
+    onLiteralValue: (value: unknown, _offset, _length, line, column) => {
+      if (typeof value !== 'string' || !value.includes('\ufffd')) return;
+      notices.push(`${at(line, column)}: invalid bytes were read as ${JSON.stringify(value)}; save the file as UTF-8`);
+    },
+    onError: (code, ...token) => fail(expectations[printParseErrorCode(code)], ...token),
+  };
+  visit(text, visitor, syntax);
+  return notices;
+}
+
+/** Lines and columns count from 0. */
+type Token = [offset: number, length: number, line: number, column: number];
+
+/** Text pasted from a web page may contain no-break or zero-width spaces. */
+function showInvisible(token: string): string {
+  const hex = (character: string): string => (character.codePointAt(0) ?? 0).toString(16).toUpperCase();
+  return token.replaceAll(/(?! )[\p{Z}\p{Cf}]/gu, (character) => `U+${hex(character).padStart(4, '0')}`);
+}

@@ -1,0 +1,196 @@
+/**
+ * Merges a node's configuration: flags override the environment, which overrides the file and then the defaults. Each
+ * setting records its source, for error messages and `flotilla config`.
+ */
+import { defaults, type Config } from './config.ts';
+import { checkKeys, checkTogether } from './config-checks.ts';
+import { Draft, type Setting } from './config-draft.ts';
+import { readEnvironment, type Environment } from './config-environment.ts';
+import { readConfigFile } from './config-file.ts';
+import { configKeys, configSchema, environmentName, isSection } from './config-schema.ts';
+import { readValue } from './config-values.ts';
+
+/** One value given on the command line. */
+export interface Flag {
+  /** As the user typed it: `--port`, `--set`. */
+  readonly name: string;
+  /** Dotted: `http.port`. */
+  readonly path: string;
+  readonly text: string;
+}
+
+export interface ConfigurationInput {
+  /** Path of the JSON file; undefined when none was named. */
+  readonly file: string | undefined;
+  /** A later flag wins over an earlier one. */
+  readonly flags: readonly Flag[];
+  readonly environment: Environment;
+}
+
+export type ConfigurationResult =
+  | {
+      readonly type: 'ok';
+      readonly config: Config;
+      readonly settings: readonly Setting[];
+      /** Warnings that do not prevent a start, one line each. */
+      readonly notices: readonly string[];
+    }
+  /** One line each: the key, what was expected, what was found and where. */
+  | { readonly type: 'bad'; readonly problems: readonly string[] };
+
+const bootstrapKeys = [...configKeys.keys()].filter((path) => path.startsWith('bootstrap.'));
+
+export function loadConfiguration(input: ConfigurationInput): ConfigurationResult {
+  const draft = new Draft();
+  addDefaults(draft);
+  if (input.file !== undefined && !addFile(draft, input.file)) return bad(draft);
+  const environment = readEnvironment(input.environment);
+  draft.notices.push(...environment.notices);
+  for (const [path, text] of environment.values) addValue(draft, { path, given: text, source: environmentName(path) });
+  for (const flag of input.flags) addFlag(draft, flag);
+  derive(draft, input.file);
+  refuseAccidentalStore(draft, environment.empty);
+  const result = draft.toObject();
+  // A joining node needs no bootstrap section, so its settings must not be reported as missing.
+  if (draft.has('join') && !bootstrapKeys.some((path) => draft.has(path))) delete result['bootstrap'];
+  for (const problem of checkKeys(result)) draft.add(problem);
+  if (draft.hasProblems()) return bad(draft);
+  for (const problem of checkTogether(result as unknown as Config)) draft.add(problem);
+  if (draft.hasProblems()) return bad(draft);
+  return { type: 'ok', config: toConfig(result), settings: draft.settings(), notices: draft.notices };
+}
+
+function bad(draft: Draft): ConfigurationResult {
+  return { type: 'bad', problems: draft.problemLines() };
+}
+
+function addDefaults(draft: Draft): void {
+  for (const path of configKeys.keys()) draft.set(path, valueAt(defaults, path), 'default');
+}
+
+/** Returns false if the file could not be parsed. */
+function addFile(draft: Draft, file: string): boolean {
+  const source = `file ${file}`;
+  const read = readConfigFile(file);
+  if (read.type === 'bad') {
+    draft.add(read.problem);
+    return false;
+  }
+  draft.notices.push(...read.notices);
+  for (const [name, value] of Object.entries(read.content)) {
+    if (name.includes('.') && configKeys.has(name)) {
+      const expected = `nested objects, like { "${name.replace('.', '": { "')}": ${JSON.stringify(value)} } }`;
+      draft.add({ path: name, expected, found: name, source });
+    } else if (!isSectionName(name)) addValue(draft, { path: name, given: value, source });
+    else if (!isPlainObject(value)) draft.add({ path: name, expected: 'an object', found: value, source });
+    else for (const [key, given] of Object.entries(value)) addValue(draft, { path: `${name}.${key}`, given, source });
+  }
+  return true;
+}
+
+function addFlag(draft: Draft, { name, path, text }: Flag): void {
+  if (path.startsWith('labels.') && path !== 'labels.') {
+    const before = draft.get('labels');
+    draft.set('labels', { ...(isPlainObject(before) ? before : {}), [path.slice('labels.'.length)]: text }, name);
+  } else if (isSectionName(path)) {
+    draft.add({ path, expected: `a setting in this section (${path}.<name>=<value>)`, found: text, source: name });
+  } else addValue(draft, { path, given: text, source: name });
+}
+
+function isSectionName(name: string): boolean {
+  const schema = Object.hasOwn(configSchema.properties, name) ? configSchema.properties[name] : undefined;
+  return schema !== undefined && isSection(schema);
+}
+
+interface GivenValue {
+  readonly path: string;
+  readonly given: unknown;
+  readonly source: string;
+}
+
+function addValue(draft: Draft, { path, given, source }: GivenValue): void {
+  const leaf = configKeys.get(path);
+  if (leaf === undefined) return draft.add({ path, expected: undefined, found: undefined, source });
+  const value = typeof given === 'string' ? readValue(leaf, given) : given;
+  if (value === undefined) return draft.add({ path, expected: leaf.expected, found: given, source });
+  if (typeof value === 'string' && value !== value.trim()) {
+    draft.notices.push(`${path} ${JSON.stringify(value)} begins or ends with whitespace and is used as is (${source})`);
+  }
+  draft.set(path, value, source);
+}
+
+/**
+ * An empty variable counts as unset, unless the fallback would choose the node's identity, directory or cluster. A
+ * template that failed to expand must not start a new, empty store that reports ready.
+ */
+function refuseAccidentalStore(draft: Draft, emptyPaths: readonly string[]): void {
+  for (const path of emptyPaths) {
+    if (!['nodeId', 'dataDir', 'bootstrap.nodes', 'join'].includes(path)) continue;
+    if (draft.sourceOf(path === 'join' ? 'bootstrap.nodes' : path) !== 'derived') continue;
+    const expected = 'a value (unset the variable to use the default, which may start a new store)';
+    draft.add({ path, expected, found: '', source: environmentName(path) });
+  }
+}
+
+/** Fills in defaults that depend on other settings. With no file, `bootstrap` or `join`, the node runs alone. */
+function derive(draft: Draft, file: string | undefined): void {
+  const byItself = file === undefined && !draft.has('bootstrap.nodes');
+  const alone = byItself && !draft.has('join');
+  const fill = (path: string, value: unknown): void => {
+    if (!draft.has(path)) draft.set(path, value, 'derived');
+  };
+  if (alone) fill('nodeId', 'n1');
+  if (byItself && draft.has('nodeId')) {
+    fill('dataDir', `data/${String(draft.get('nodeId'))}`);
+    fill('http.port', 7001);
+  }
+  const httpPort = draft.get('http.port');
+  if (byItself && typeof httpPort === 'number') fill('peer.port', httpPort + 100);
+  fill('http.host', '127.0.0.1');
+  fill('peer.host', '127.0.0.1');
+  const listed = ownEntry(draft);
+  fill('http.advertise', listed?.['http'] ?? reachable(draft, 'http', 'http://'));
+  fill('peer.advertise', listed?.['peer'] ?? reachable(draft, 'peer', ''));
+  for (const listener of ['http', 'peer']) {
+    const host = draft.get(`${listener}.host`);
+    if (draft.has(`${listener}.advertise`) || typeof host !== 'string' || !isWildcard(host)) continue;
+    const expected = `an address that other machines can reach, because ${listener}.host is ${host}`;
+    draft.add({ path: `${listener}.advertise`, expected, found: undefined });
+  }
+  if (!alone) return;
+  fill('bootstrap.partitions', 12);
+  fill('bootstrap.replicationFactor', 1);
+  const self = { nodeId: draft.get('nodeId'), peer: draft.get('peer.advertise'), http: draft.get('http.advertise') };
+  fill('bootstrap.nodes', [self]);
+  draft.notices.push('running as a single-node store: the replication factor is 1, so data is not replicated');
+}
+
+function ownEntry(draft: Draft): Record<string, unknown> | undefined {
+  const founders = draft.get('bootstrap.nodes');
+  if (!Array.isArray(founders)) return undefined;
+  return (founders as unknown[]).filter(isPlainObject).find((founder) => founder['nodeId'] === draft.get('nodeId'));
+}
+
+/** The bind address in advertised form. Undefined for a wildcard, which other hosts cannot connect to. */
+function reachable(draft: Draft, listener: 'http' | 'peer', scheme: string): string | undefined {
+  const host = draft.get(`${listener}.host`);
+  const port = draft.get(`${listener}.port`);
+  if (typeof host !== 'string' || typeof port !== 'number' || isWildcard(host)) return undefined;
+  return `${scheme}${host.includes(':') ? `[${host}]` : host}:${port}`;
+}
+
+function isWildcard(host: string): boolean {
+  return host === '0.0.0.0' || host === '::';
+}
+
+function toConfig(checked: Record<string, unknown>): Config {
+  return checked as unknown as Config;
+}
+
+function valueAt(root: unknown, path: string): unknown {
+  return path.split('.').reduce<unknown>((value, name) => (isPlainObject(value) ? value[name] : undefined), root);
+}
+
+function isPlainObject(value: unknown): value is Record<string, unknown> {
+  return typeof value === 'object' && value !== null && !Array.isArray(value);
+}

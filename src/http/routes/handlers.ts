@@ -1,0 +1,55 @@
+/**
+ * Single keys: GET, HEAD, PUT and DELETE on `/v1/kv/` and `/v1/kv64/`. Both ways in, the fast path and Express, end
+ * here, so that they cannot differ.
+ */
+import type { Exchange } from '../server/exchange.ts';
+import { failure, type Failure } from '../failure.ts';
+import type { FrontContext } from '../front-context.ts';
+import { failed, type KeyCall } from './key-call.ts';
+import { parseKeyOptions } from '../parse/key-options.ts';
+import { parseBase64UrlKey, parsePathKey } from '../parse/key.ts';
+import { readKey } from './read-key.ts';
+import { emptyKey } from '../route-hints.ts';
+import { splitTarget } from '../parse/target.ts';
+import { deleteKey, putKey } from './write-key.ts';
+
+export const keyPrefix = '/v1/kv/';
+export const base64KeyPrefix = '/v1/kv64/';
+export const keyMethods = 'GET, HEAD, PUT, DELETE';
+
+/** The caller has seen to it that the path begins with one of the two prefixes. */
+export function handleKey(context: FrontContext, exchange: Exchange): void {
+  const { request } = exchange;
+  const { limits } = context.config;
+  const { path, query } = splitTarget(request.url ?? '');
+  const key = path.startsWith(keyPrefix)
+    ? parsePathKey(path.slice(keyPrefix.length), limits.keyBytesMax)
+    : parseBase64UrlKey(path.slice(base64KeyPrefix.length), limits.keyBytesMax);
+  const { method } = request;
+  if (method !== 'GET' && method !== 'HEAD' && method !== 'PUT' && method !== 'DELETE') {
+    exchange.problem(methodNotAllowed(keyMethods));
+    return;
+  }
+  exchange.operation = method === 'PUT' ? 'put' : method === 'DELETE' ? 'delete' : 'get';
+  if (key.type === 'failure') {
+    exchange.problem(path === keyPrefix ? emptyKey : key);
+    return;
+  }
+  const options = parseKeyOptions({ method, headers: request.headers, query }, context.config);
+  if (options.type === 'failure') {
+    exchange.problem(options);
+    return;
+  }
+  const call: KeyCall = { context, exchange, key: key.bytes, options };
+  try {
+    if (method === 'PUT') putKey(call);
+    else if (method === 'DELETE') deleteKey(call);
+    else readKey(call);
+  } catch (error) {
+    failed(call, error);
+  }
+}
+
+export function methodNotAllowed(allow: string): Failure {
+  return failure('method_not_allowed', `This route allows ${allow}.`, { headers: ['Allow', allow] });
+}

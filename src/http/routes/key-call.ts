@@ -1,0 +1,92 @@
+/** What all requests for one key have in common. */
+import { formatETag } from '../../api/etag.ts';
+import { AssertionError } from '../../base/assert.ts';
+import type { KvOutcome, KvRequest, Origin } from '../../cluster/types.ts';
+import type { Version } from '../../kv/types.ts';
+import type { Exchange } from '../server/exchange.ts';
+import { failure } from '../failure.ts';
+import type { FrontContext } from '../front-context.ts';
+import type { KeyOptions } from '../parse/key-options.ts';
+import { outcomeFailure } from '../outcome-failure.ts';
+import { originForm } from '../parse/target.ts';
+
+export interface KeyCall {
+  readonly context: FrontContext;
+  readonly exchange: Exchange;
+  readonly key: Buffer;
+  readonly options: KeyOptions;
+}
+
+/** The deadline starts once the whole request is here: a slow upload has its own (`receiveTimeoutMs`). */
+export function execute(call: KeyCall, request: KvRequest): Promise<KvOutcome> {
+  const { node } = call.context;
+  const { route, timeoutMs, hops } = call.options;
+  return node.execute(request, { route, hops, deadlineAt: node.nowMs() + timeoutMs });
+}
+
+/** The same without a promise, for the single keys that come by the ten thousand a second. `then` answers. */
+export function perform(call: KeyCall, request: KvRequest, then: (call: KeyCall, outcome: KvOutcome) => void): void {
+  const { node } = call.context;
+  const { route, timeoutMs, hops } = call.options;
+  const fail = (error: unknown): void => failed(call, error);
+  const answer = (outcome: KvOutcome): void => {
+    try {
+      then(call, outcome);
+    } catch (error) {
+      fail(error);
+    }
+  };
+  node.perform(request, { route, hops, deadlineAt: node.nowMs() + timeoutMs }, { answer, fail });
+}
+
+/** A bug or broken I/O below: logged, and answered as such. A broken assertion stops the process. */
+export function failed({ context, exchange }: Pick<KeyCall, 'context' | 'exchange'>, error: unknown): void {
+  if (error instanceof AssertionError) throw error;
+  context.logger.error({ err: error, method: exchange.request.method }, 'request failed with an internal error');
+  if (exchange.answered) return exchange.breakOff();
+  const detail = "An internal error occurred. See this node's log for details.";
+  exchange.problem(failure('internal_error', detail, { outcome: exchange.safe ? 'not_applied' : 'unknown' }));
+}
+
+export function refuse(call: KeyCall, outcome: KvOutcome): void {
+  const { exchange } = call;
+  const kind = exchange.safe ? 'read' : 'write';
+  exchange.problem(outcomeFailure(outcome, kind, originForm(exchange.request.url ?? '')));
+}
+
+/** 404. `headers`: name, value, name, value. */
+export function refuseAbsent(call: KeyCall, origin: Origin, headers: readonly string[]): void {
+  const { partition } = origin;
+  const details = { partition, headers: [...originHeaders(call, origin), ...headers] };
+  call.exchange.problem(failure('key_not_found', 'The key does not exist.', details));
+}
+
+/** 412, with what the key is now: nothing of it when it is absent. */
+export function refuseCondition(
+  call: KeyCall,
+  origin: Origin,
+  { current, headers }: { readonly current: Version | undefined; readonly headers: readonly string[] },
+): void {
+  const all = [...originHeaders(call, origin), ...headers];
+  const { partition } = origin;
+  if (current === undefined) {
+    const detail = 'Precondition failed: the key does not exist.';
+    return call.exchange.problem(failure('precondition_failed', detail, { partition, headers: all }));
+  }
+  const { incarnation, revision } = current;
+  const etag = formatETag(incarnation, revision);
+  const detail = `Precondition failed: the key's ETag is ${etag}. Read the key again before retrying.`;
+  all.push('ETag', etag);
+  call.exchange.problem(failure('precondition_failed', detail, { partition, revision, headers: all }));
+}
+
+export function originHeaders(call: KeyCall, origin: Origin): string[] {
+  const headers = ['Flotilla-Partition', String(origin.partition), 'Flotilla-Term', String(origin.term)];
+  if (origin.nodeId !== call.context.node.nodeId) headers.push('Flotilla-Leader', origin.nodeId);
+  return headers;
+}
+
+/** A due time of the log as a time of day, ISO 8601 with milliseconds. What is due stays due: the past is shown as it is. */
+export function timeOfDay(call: KeyCall, expiresAt: number, logTime: number): string {
+  return new Date(call.context.node.wallMs() + expiresAt - logTime).toISOString();
+}

@@ -1,0 +1,62 @@
+/** Holds the HTTP port while a node waits to rejoin its cluster, so that probes and clients learn why. */
+import { createServer } from 'node:http';
+import { problem, problemContentType } from '../../api/errors.ts';
+import type { Config } from '../../config/config.ts';
+import type { Logger } from '../../base/logger.ts';
+import { RequestIds } from './request-ids.ts';
+import { eventSourceCursor, eventStream, retryEvent } from '../watch-resume.ts';
+
+const connectionsMax = 128;
+const idleTimeoutMs = 5000;
+
+export interface WaitingServer {
+  /** Frees the port. Never rejects. */
+  close(): Promise<void>;
+}
+
+/** Never rejects: if the port is unavailable, the node keeps waiting and its regular listener reports the error. */
+export async function startWaitingServer(options: {
+  readonly config: Pick<Config, 'nodeId' | 'http'>;
+  readonly logger: Logger;
+  readonly reason: () => string;
+}): Promise<WaitingServer> {
+  const { config, logger, reason } = options;
+  const { nodeId } = config;
+  const requestIds = new RequestIds();
+  const server = createServer((request, response) => {
+    const send = (status: number, body: object | string, contentType = 'application/json'): void => {
+      response.statusCode = status;
+      response.setHeader('Content-Type', contentType).setHeader('Connection', 'close');
+      response.setHeader('Flotilla-Node', nodeId).setHeader('Cache-Control', 'no-store');
+      if (status === 503) response.setHeader('Retry-After', '1');
+      response.end(typeof body === 'string' ? body : `${JSON.stringify(body)}\n`);
+    };
+    const path = request.url?.replace(/\/?(\?.*)?$/, '');
+    // Closing with an unread body would reset the connection, and the client would not learn that nothing was applied.
+    request.resume().once('end', () => {
+      if (path === '/livez') return send(200, { status: 'ok', nodeId });
+      if (path === '/readyz') return send(503, { status: 'not_ready', nodeId, reasons: [reason()] });
+      const detail = `Node ${nodeId} is waiting to rejoin its cluster. Use another node, or see GET /readyz for the cause.`;
+      const refusal = problem({ code: 'no_leader', detail, requestId: requestIds.next() });
+      const cursor = eventSourceCursor(request);
+      if (cursor === undefined) send(503, refusal, problemContentType);
+      else send(200, retryEvent(cursor, refusal), eventStream);
+    });
+  });
+  server.maxConnections = connectionsMax;
+  server.timeout = idleTimeoutMs;
+  await new Promise<void>((resolve) => {
+    server.on('error', (error) => {
+      logger.warn({ err: error }, 'cannot serve health checks while waiting to rejoin');
+      resolve();
+    });
+    server.listen(config.http.port, config.http.host, resolve);
+  });
+  return {
+    close: () =>
+      new Promise((resolve) => {
+        server.close(() => resolve());
+        server.closeAllConnections();
+      }),
+  };
+}

@@ -1,0 +1,146 @@
+/**
+ * Checks, before a member takes part again, whether its data directory is a stale copy that has forgotten votes and
+ * acknowledged entries. The node connects to all members without a cluster id, so no Raft traffic flows, and asks
+ * which of its starts they have seen (`incarnations.ts`). A later start than the directory knows proves it stale.
+ *
+ * Normally the node waits at most `oldCopyWaitMs` for unreachable members, because a restart must work while another
+ * node is down. A stale directory passes if every peer that saw a later start is down at that moment.
+ *
+ * Safety: start numbers say nothing about a live copy, taken from a node that had not stopped cleanly: the original may
+ * have acknowledged more during the same start. Such a node waits without a time limit, until one of these holds:
+ * - A peer's directory was copied too. The cluster was moved or restored as a whole, and the copies are all there is.
+ * - All members have responded. The directory is then quarantined, provided that they can rebuild the node.
+ */
+import type { LimitsConfig } from '../../config/config.ts';
+import type { Logger } from '../../base/logger.ts';
+import { parseFounding } from '../../cluster/bootstrap/founding.ts';
+import { LiveMap } from '../../cluster/map/live-map.ts';
+import { decodeMapChange } from '../../cluster/map/records.ts';
+import { buildPartitionMap } from '../../cluster/map/partition-map.ts';
+import { isFields } from '../../rpc/shapes.ts';
+import type { Clock, IdentityStore, NodeId, PeerIncarnation } from '../../replica/ports.ts';
+import { hostAndPort, type NodeTransport, type TransportBinding } from '../composition.ts';
+import { laterStart, seenAnswer, seenRequest, verifyIncarnation, wasCopiedToo } from './incarnations.ts';
+
+export interface Member {
+  readonly nodeId: NodeId;
+  readonly http: string;
+  readonly peer: string;
+}
+
+export interface OldCopyOptions {
+  readonly identity: Pick<IdentityStore, 'identity' | 'peer' | 'savePeer'>;
+  readonly members: readonly Member[];
+  readonly startTransport: (
+    binding: TransportBinding,
+  ) => Promise<Pick<NodeTransport, 'setPeers' | 'request' | 'connected' | 'close'>>;
+  readonly clock: Clock;
+  readonly limits: Pick<LimitsConfig, 'oldCopyWaitMs'>;
+  readonly logger: Logger;
+  /** Compared instead of the current start, whose number a stale directory raises with every failed start. */
+  readonly lastRun?: PeerIncarnation | undefined;
+  /** Set if the directory is a live copy. */
+  readonly liveCopy?:
+    { readonly canRebuild: boolean; readonly onWaiting: (peers: readonly NodeId[]) => void } | undefined;
+}
+
+/** A peer that is there and can't answer is itself about to start. */
+const retryMs = 50;
+const liveCopyReason = 'it was copied from a node that had not stopped cleanly, so it may lack acknowledged writes';
+
+/** All other members, as far as this node's disk knows; none before it has taken part in the founding. */
+export function otherMembers(identity: Pick<IdentityStore, 'identity' | 'map'>): readonly Member[] {
+  const { nodeId, formation } = identity.identity();
+  const parsed = formation.phase === 'unformed' ? undefined : parseFounding(formation.founding);
+  if (parsed?.type !== 'founding') return [];
+  const recorded = decodeMapChange(identity.map())?.nodes.map(({ record }) => record) ?? [];
+  const founders = parsed.bootstrap.nodes.filter((node) => !recorded.some((record) => record.nodeId === node.nodeId));
+  const all = [
+    ...founders.map((node) => ({ ...node, nodeId: node.nodeId as NodeId })),
+    ...recorded.filter(({ standing }) => standing !== 'removed'),
+  ];
+  return all
+    .filter((member) => member.nodeId !== nodeId)
+    .map(({ nodeId: id, http, peer }) => ({ nodeId: id, http, peer }));
+}
+
+/** Whether every group keeps a majority without this node, according to the stored map. */
+export function canRebuild(identity: Pick<IdentityStore, 'identity' | 'map'>): boolean {
+  const { nodeId, formation } = identity.identity();
+  const parsed = formation.phase === 'unformed' ? undefined : parseFounding(formation.founding);
+  if (parsed?.type !== 'founding') return false;
+  const map = new LiveMap(buildPartitionMap(parsed.bootstrap));
+  map.take(decodeMapChange(identity.map()) ?? { nodes: [], partitions: [] });
+  return [map.metadata, ...map.partitions].every(
+    ({ replicas }) => 2 * replicas.filter((replica) => replica.nodeId !== nodeId).length > replicas.length,
+  );
+}
+
+/** Resolves with the reason to quarantine the directory, if there is one. Rejects if it cannot listen. */
+export async function findOldCopy(options: OldCopyOptions): Promise<string | undefined> {
+  const { identity, members, startTransport, clock, limits, logger, liveCopy } = options;
+  if (members.length === 0) return undefined;
+  const { nodeId, incarnation, nonce, formation } = identity.identity();
+  const clusterId = formation.phase === 'unformed' ? null : formation.clusterId;
+  // A node of another cluster may have a member's name and address. The starts that it has seen are another node's.
+  const isForeign = (other: unknown): boolean => typeof other === 'string' && other !== clusterId;
+  const unheard = new Set(members.map((member) => member.nodeId));
+  let finish: (found: string | undefined) => void = () => undefined;
+  const found = new Promise<string | undefined>((resolve) => {
+    finish = resolve;
+  });
+  let ask: (peer: NodeId) => Promise<void> = () => Promise.resolve();
+  let over = false;
+  let isUnverified = liveCopy !== undefined;
+  let hasWaited = false;
+  const maybeFinish = (): void => {
+    if (unheard.size === 0) return finish(isUnverified && liveCopy?.canRebuild === true ? liveCopyReason : undefined);
+    if (!hasWaited || over) return;
+    if (isUnverified) return liveCopy?.onWaiting([...unheard]);
+    logger.info({ unheard: [...unheard] }, 'some members did not respond to the check for a stale data directory');
+    finish(undefined);
+  };
+  const transport = await startTransport({
+    self: { nodeId, incarnation, nonce, clusterId: undefined },
+    handlers: {
+      onMessage: () => undefined,
+      onRequest: (from, kind, payload) =>
+        kind === seenRequest && !(isFields(payload) && isForeign(payload['clusterId']))
+          ? Promise.resolve(seenAnswer(identity, from))
+          : Promise.reject(new Error('this node is about to start')),
+      onPeerUp: (peer) => void ask(peer),
+      onPeerDown: () => undefined,
+      onPeerRefused: () => undefined,
+    },
+    verifyHello: (hello) =>
+      isForeign(hello.clusterId)
+        ? `node ${hello.nodeId} belongs to another cluster`
+        : verifyIncarnation(identity, hello, () => undefined),
+  });
+  ask = async (peer) => {
+    while (!over && unheard.has(peer) && transport.connected(peer)) {
+      try {
+        const answer = await transport.request(peer, seenRequest, { clusterId }, limits.oldCopyWaitMs);
+        unheard.delete(peer);
+        const later = laterStart(options.lastRun ?? { incarnation, nonce }, peer, answer);
+        isUnverified &&= !wasCopiedToo(answer);
+        if (later === undefined) maybeFinish();
+        else finish(later);
+      } catch {
+        await new Promise<void>((resolve) => void clock.after(retryMs, resolve));
+      }
+    }
+  };
+  const cancelWait = clock.after(limits.oldCopyWaitMs, () => {
+    hasWaited = true;
+    maybeFinish();
+  });
+  try {
+    transport.setPeers(members.map(({ nodeId: peer, peer: address }) => ({ nodeId: peer, ...hostAndPort(address) })));
+    return await found;
+  } finally {
+    over = true;
+    cancelWait();
+    await transport.close();
+  }
+}

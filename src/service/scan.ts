@@ -1,0 +1,245 @@
+/**
+ * Merges the keys of all partitions into one order. Each partition is read in pages. A page is linearizable; the whole
+ * scan is not a snapshot.
+ *
+ * Every partition's next key is known whenever an item is delivered, so no key is skipped. A page starts right after
+ * the previous one, so no key is repeated, even across leader changes.
+ *
+ * Memory: a partition holds at most one page and a quarter. A value larger than a page is *oversized*. Once oversized
+ * values total `scanBytesMax`, partitions fetch only their next key, and the value when the merge reaches that key.
+ */
+import type { KvOutcome } from '../cluster/types.ts';
+import type { KeyRange, KeyValue } from '../kv/types.ts';
+import type { PartitionId } from '../replica/ports.ts';
+import { KeyHeap } from './key-heap.ts';
+
+/** `from` <= key < `to`, by their bytes; without `to` there is no upper end. */
+export interface ScanQuery {
+  readonly from: Buffer;
+  readonly to: Buffer | undefined;
+  readonly reverse: boolean;
+  readonly keysOnly: boolean;
+}
+
+export interface ScanPorts {
+  readonly partitions: readonly PartitionId[];
+  read(partition: PartitionId, range: KeyRange): Promise<KvOutcome>;
+  readonly limits: ScanLimits;
+  /** What another node answers comes in one frame. */
+  readonly frameBytesMax: number;
+}
+
+export interface ScanLimits {
+  /** Of all pieces that one scan holds, together; each has one value at least. */
+  readonly scanBytesMax: number;
+  /** Keys in one piece. */
+  readonly scanPieceKeysMax: number;
+  /** Pieces of one scan that are asked for at a time. */
+  readonly scanPiecesAtOnce: number;
+  /** Comes with each value. */
+  readonly contentTypeBytesMax: number;
+}
+
+export interface ScanItem extends KeyValue {
+  /** Of the answer that it came with, ms: by it `expiresAt` becomes a time of day. */
+  readonly logTime: number;
+}
+
+/** A partition did not answer: the scan goes no further. */
+export class ScanFailure extends Error {
+  override readonly name = 'ScanFailure';
+  readonly outcome: KvOutcome;
+
+  constructor(outcome: KvOutcome) {
+    super(`unexpected response from a partition: ${outcome.type}`);
+    this.outcome = outcome;
+  }
+}
+
+/** Fewer would make many small pieces of a scan that wants few keys. */
+const pieceKeysMin = 8;
+const pieceBytesMin = 16 * 1024;
+/** Version, times and lengths of one value in an answer, and more. */
+const valueFieldsBytes = 64;
+
+/**
+ * In the order asked for, as many at a time as are at hand: to wait for each by itself would cost more than all else. `wanted`: how many
+ * will be taken, if that is known. Throws a ScanFailure.
+ */
+export async function* scan(
+  query: ScanQuery,
+  ports: ScanPorts,
+  wanted = Infinity,
+): AsyncGenerator<readonly ScanItem[]> {
+  if (query.to !== undefined && Buffer.compare(query.from, query.to) >= 0) return;
+  const { partitions, limits } = ports;
+  const size = pieceSize(ports, wanted);
+  const oversized = { bytes: 0 };
+  const streams = partitions.map((partition) => new Stream(partition, query, { ports, oversized, ...size }));
+  const heap = new KeyHeap<{ readonly key: Uint8Array; readonly stream: Stream }>(query.reverse);
+  const add = (stream: Stream): void => {
+    const key = stream.nextKey();
+    if (key !== undefined) heap.push({ key, stream });
+  };
+  await readAhead(streams, limits.scanPiecesAtOnce);
+  streams.forEach(add);
+  let ready: ScanItem[] = [];
+  for (let head = heap.pop(); head !== undefined; head = heap.pop()) {
+    const { stream } = head;
+    const item = stream.take();
+    if (item !== undefined) ready.push(item);
+    if (stream.isDry()) {
+      // Deliver first: a caller that has enough must not wait for another read.
+      if (ready.length > 0) yield ready;
+      ready = [];
+      if (item === undefined) await stream.readPage();
+      else await readAhead(streams, limits.scanPiecesAtOnce);
+    }
+    add(stream);
+  }
+  if (ready.length > 0) yield ready;
+}
+
+/**
+ * A piece fits into a frame whatever it is made of: keys and values have half of it, and what comes with them a quarter. (A value that is larger comes
+ * alone, and fits by the rules of the configuration.)
+ */
+function pieceSize({ partitions, limits, frameBytesMax }: ScanPorts, wanted: number): PieceSize {
+  // Keys are spread by their hashes: a fair share each and a third more suffices mostly.
+  const share = Math.ceil((wanted / partitions.length) * 1.33) + pieceKeysMin;
+  const keysInFrame = Math.floor(frameBytesMax / 4 / (limits.contentTypeBytesMax + valueFieldsBytes));
+  const bytes = Math.max(pieceBytesMin, Math.floor(limits.scanBytesMax / partitions.length));
+  return {
+    limit: Math.max(1, Math.min(limits.scanPieceKeysMax, share, keysInFrame)),
+    bytesMax: Math.min(bytes, Math.floor(frameBytesMax / 2)),
+  };
+}
+
+/** Partitions run dry at about the same time, so all that are low are read together. */
+async function readAhead(streams: readonly Stream[], atOnce: number): Promise<void> {
+  const low = streams.filter((stream) => stream.isLow());
+  const waiting = low.values();
+  const work = async (): Promise<void> => {
+    for (const stream of waiting) await stream.readAhead();
+  };
+  const done = await Promise.allSettled(Array.from({ length: Math.min(atOnce, low.length) }, work));
+  const failed = done.find((one) => one.status === 'rejected');
+  if (failed !== undefined) throw failed.reason;
+}
+
+type PieceSize = Pick<KeyRange, 'limit' | 'bytesMax'>;
+
+interface StreamOptions extends PieceSize {
+  readonly ports: ScanPorts;
+  /** Shared by all streams of a scan. */
+  readonly oversized: { bytes: number };
+}
+
+/** One partition's keys, page by page. */
+class Stream {
+  readonly #partition: PartitionId;
+  readonly #options: StreamOptions;
+  #range: KeyRange;
+  /** In reverse order: the next item is the last. */
+  #items: ScanItem[] = [];
+  #bytes = 0;
+  /** The next key, if only the key was fetched. `#items` is then empty. */
+  #deferredKey: Uint8Array | undefined;
+  #ended = false;
+
+  constructor(partition: PartitionId, { from, to, reverse, keysOnly }: ScanQuery, options: StreamOptions) {
+    this.#partition = partition;
+    this.#options = options;
+    const { limit, bytesMax } = options;
+    this.#range = { from, to, reverse, keysOnly, limit, bytesMax };
+  }
+
+  /** After a read, undefined only at the end. */
+  nextKey(): Uint8Array | undefined {
+    return this.#deferredKey ?? this.#items.at(-1)?.key;
+  }
+
+  /** Undefined if the next value was deferred. */
+  take(): ScanItem | undefined {
+    const item = this.#items.pop();
+    if (item !== undefined) this.#account(item, -1);
+    return item;
+  }
+
+  /** Nothing is buffered, and the partition may have more. */
+  isDry(): boolean {
+    return !this.#ended && this.#items.length === 0;
+  }
+
+  isLow(): boolean {
+    if (this.#ended || this.#deferredKey !== undefined) return false;
+    return this.#items.length <= this.#options.limit / 4 && this.#bytes <= this.#options.bytesMax / 4;
+  }
+
+  async readAhead(): Promise<void> {
+    const { oversized, ports } = this.#options;
+    if (oversized.bytes < ports.limits.scanBytesMax) await this.readPage();
+    else if (this.isDry()) await this.#readKey();
+  }
+
+  async readPage(): Promise<void> {
+    const items = await this.#read({});
+    for (const item of items) this.#account(item, 1);
+    this.#items = [...items.reverse(), ...this.#items];
+    this.#deferredKey = undefined;
+  }
+
+  /** The next page starts at this key, so it cannot hold an earlier one, whatever is written meanwhile. */
+  async #readKey(): Promise<void> {
+    const [item] = await this.#read({ keysOnly: true, limit: 1 });
+    if (item === undefined) return;
+    // Copied, because the key may be a view of a larger buffer.
+    this.#deferredKey = Buffer.from(item.key);
+    this.#range = startingAt(this.#range, this.#deferredKey);
+    this.#ended = false;
+  }
+
+  /** Empty only at the end. Skips pages that hold nothing but expired keys. */
+  async #read(overrides: Partial<KeyRange>): Promise<ScanItem[]> {
+    while (!this.#ended) {
+      const outcome = await this.#options.ports.read(this.#partition, { ...this.#range, ...overrides });
+      if (outcome.type !== 'values') throw new ScanFailure(outcome);
+      const { values, moreAfter } = outcome.page;
+      if (moreAfter === undefined) this.#ended = true;
+      else this.#range = startingAfter(this.#range, moreAfter);
+      if (values.length > 0) return values.map(({ key, record }) => ({ key, record, logTime: outcome.logTime }));
+    }
+    return [];
+  }
+
+  #account({ key, record }: ScanItem, sign: 1 | -1): void {
+    const bytes = key.length + record.value.length;
+    this.#bytes += sign * bytes;
+    if (bytes > this.#options.bytesMax) this.#options.oversized.bytes += sign * bytes;
+  }
+}
+
+function startingAt(range: KeyRange, key: Uint8Array): KeyRange {
+  return range.reverse ? { ...range, to: successor(key) } : { ...range, from: key };
+}
+
+function startingAfter(range: KeyRange, key: Uint8Array): KeyRange {
+  return range.reverse ? { ...range, to: Buffer.from(key) } : { ...range, from: successor(key) };
+}
+
+/** The lowest key above `key`. */
+export function successor(key: Uint8Array): Buffer {
+  return Buffer.concat([key, Buffer.alloc(1)]);
+}
+
+/** The lowest key above all that begin with `prefix`; undefined when there is none. */
+export function prefixEnd(prefix: Uint8Array): Buffer | undefined {
+  const end = Buffer.from(prefix);
+  for (let last = end.length - 1; last >= 0; last -= 1) {
+    const byte = end[last] as number;
+    if (byte === 0xff) continue;
+    end[last] = byte + 1;
+    return end.subarray(0, last + 1);
+  }
+  return undefined;
+}

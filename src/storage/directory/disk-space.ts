@@ -1,0 +1,62 @@
+/** How much room there is where a node's data lie. */
+import { existsSync, statfs, type StatsFs } from 'node:fs';
+import path from 'node:path';
+import type { DiskSpace } from '../../replica/ports.ts';
+
+/** So little is left that a write might fail: then nobody knows what the disk holds. The node stops before, in order. */
+export class DiskFullError extends Error {
+  override readonly name = 'DiskFullError';
+
+  constructor({ directory, freeBytes, freeBytesStop }: Shortage) {
+    super(
+      `the disk of data directory ${directory} has ${inMiB(freeBytes)} left, but a node needs at least ` +
+        `${inMiB(freeBytesStop)} (storage.diskFreeBytesStop): free some space, then restart the node`,
+    );
+  }
+}
+
+export interface Shortage {
+  readonly directory: string;
+  readonly freeBytes: number;
+  readonly freeBytesStop: number;
+}
+
+/** Of the file system in which `directory` lies, or will once it is made. */
+export function diskSpaceOf(directory: string): DiskSpace {
+  return {
+    measure: (then) =>
+      statfs(existing(path.resolve(directory)), (error, stats) =>
+        then(error === null ? freeBytesOf(stats) : undefined),
+      ),
+  };
+}
+
+/**
+ * Excludes space reserved for root. Blocks are counted in units of `frsize`, which only recent versions of Node report.
+ * `bsize` is the same on local file systems, but 256 times larger on Docker Desktop's virtiofs.
+ */
+export function freeBytesOf(
+  stats: Pick<StatsFs, 'blocks' | 'bavail' | 'bsize'> & { readonly frsize?: number },
+): number | undefined {
+  const { blocks, bavail, bsize, frsize = 0 } = stats;
+  return blocks > 0 ? bavail * (frsize > 0 ? frsize : bsize) : undefined;
+}
+
+/** Rejects when so little is left that a node that starts would have to stop: opening its databases writes, too. */
+export async function roomToStart(
+  disk: DiskSpace,
+  { directory, freeBytesStop }: Omit<Shortage, 'freeBytes'>,
+): Promise<void> {
+  const freeBytes = await new Promise<number | undefined>((resolve) => disk.measure(resolve));
+  if (freeBytes !== undefined && freeBytes < freeBytesStop)
+    throw new DiskFullError({ directory, freeBytes, freeBytesStop });
+}
+
+export function inMiB(bytes: number): string {
+  return `${Math.floor(bytes / (1024 * 1024))} MiB`;
+}
+
+function existing(directory: string): string {
+  const parent = path.dirname(directory);
+  return existsSync(directory) || parent === directory ? directory : existing(parent);
+}

@@ -1,0 +1,250 @@
+/**
+ * Who this node is, on disk: `identity.json` in the data directory, replaced whole (written aside, fsynced, renamed, directory
+ * fsynced), so that after a crash at any point it is the old one or the new one.
+ */
+import { randomBytes } from 'node:crypto';
+import path from 'node:path';
+import type { FormationState, IdentityStore, NodeId, NodeIdentity, PeerIncarnation } from '../../replica/ports.ts';
+import { ensureAnchor, readAnchor } from './anchor.ts';
+import { readChecked, writeChecked } from './checked-file.ts';
+import { StorageDamage } from '../damage.ts';
+import { databaseNames } from '../database.ts';
+import { DataDirectoryError, exists, prepareDirectory } from './data-directory.ts';
+import { lockDirectory } from './directory-lock.ts';
+import { checkAccess, databaseFiles, identityName, journalName, markerName } from './layout.ts';
+
+/** Of everything in the data directory: keys, records, files. */
+export const formatVersion = 4;
+/** From this one on directories are brought to the newest when they are opened (`wal/upgrade.ts`, `heads-upgrade.ts`). */
+const formatVersionMin = 2;
+/** What the cluster as a whole may do; raised together once every node knows how. */
+export const featureLevel = 1;
+
+/** As stored; peers are a list because a node may be called `__proto__`. */
+interface IdentityContent extends NodeIdentity {
+  readonly formatVersion: number;
+  readonly featureLevel: number;
+  readonly peers: readonly (SeenPeer & { readonly nodeId: NodeId })[];
+  /** See `anchor.ts`. Earlier versions neither write nor keep this field and the next two. */
+  readonly anchor?: string | undefined;
+  /** `running` also after a crash. `copied`: found `running` with another anchor, and not cleared for use since. */
+  readonly run?: 'running' | 'stopped' | 'copied' | undefined;
+  readonly lastRun?: PeerIncarnation | undefined;
+}
+
+interface SeenPeer extends PeerIncarnation {
+  /** This node's directory has been copied since it last connected to the peer. */
+  readonly beforeCopy?: true;
+}
+
+export type Owner = Pick<NodeIdentity, 'nodeId' | 'clusterName' | 'formation'>;
+
+export interface OpenIdentity extends IdentityStore {
+  wasCopiedSinceMeeting(nodeId: NodeId): boolean;
+  /** The last start that took part in the cluster. No peer can have seen a later one from this directory. */
+  lastRun(): PeerIncarnation | undefined;
+  /** Call before connecting to any peer as a member. */
+  markRunning(): void;
+  /** Declares that the directory holds everything that the node ever acknowledged. */
+  markStopped(): void;
+  /** Lets another process have the directory. */
+  close(): Promise<void>;
+}
+
+export interface IdentityOptions {
+  /** The node's data directory; made when missing. */
+  readonly directory: string;
+  readonly nodeId: NodeId;
+  readonly clusterName: string;
+}
+
+/**
+ * Locks the directory, checks that it is this node's, and counts this start: a higher incarnation and a fresh nonce are
+ * durable when it resolves. Fails with a DataDirectoryError, having changed nothing; with a StorageDamage when the
+ * identity is corrupt, or gone while data is there.
+ */
+export async function openIdentity(options: IdentityOptions): Promise<OpenIdentity> {
+  const { directory, nodeId, clusterName } = options;
+  prepareDirectory(directory);
+  checkAccess(directory);
+  // Once before the lock too: a directory of another node or a newer program is left as it is, lock file included.
+  checkUnlocked(options);
+  const unlock = await lockDirectory(directory);
+  try {
+    if (exists(path.join(directory, journalName))) {
+      const remedy = `run "flotilla unquarantine --data ${directory}" again`;
+      throw new DataDirectoryError('restore_interrupted', `data directory ${directory} is partly restored: ${remedy}`);
+    }
+    const stored = readIdentity(directory);
+    check(stored, options);
+    const peers = stored?.peers ?? [];
+    const isCopied = isCopy(directory, stored);
+    return new StoredIdentity(directory, unlock, {
+      formatVersion,
+      featureLevel: stored?.featureLevel ?? featureLevel,
+      nodeId,
+      clusterName,
+      incarnation: (stored?.incarnation ?? 0) + 1,
+      nonce: randomBytes(16).toString('hex'),
+      formation: stored?.formation ?? { phase: 'unformed' },
+      peers: isCopied ? peers.map((peer) => ({ ...peer, beforeCopy: true })) : peers,
+      run: isLiveCopy(directory) ? 'copied' : stored?.run,
+      lastRun: stored?.lastRun,
+      anchor: ensureAnchor(directory),
+    });
+  } catch (error) {
+    await unlock();
+    throw error;
+  }
+}
+
+/** Whose directory it is; undefined where no node has lived. Locks nothing and changes nothing. Fails with a StorageDamage. */
+export function ownerOf(directory: string): Owner | undefined {
+  return readIdentity(directory);
+}
+
+/** Whether the directory was copied from a node that had not stopped cleanly, and so may have run on after the copy. */
+export function isLiveCopy(directory: string): boolean {
+  const stored = readIdentity(directory);
+  if (stored?.formation.phase !== 'formed') return false;
+  return stored.run === 'copied' || (stored.run === 'running' && isCopy(directory, stored));
+}
+
+function isCopy(directory: string, stored: IdentityContent | undefined): boolean {
+  const anchor = readAnchor(directory);
+  return anchor !== undefined && stored?.anchor !== undefined && anchor !== stored.anchor;
+}
+
+class StoredIdentity implements OpenIdentity {
+  readonly #directory: string;
+  readonly #unlock: () => Promise<void>;
+  #content: IdentityContent;
+
+  constructor(directory: string, unlock: () => Promise<void>, content: IdentityContent) {
+    this.#directory = directory;
+    this.#unlock = unlock;
+    this.#content = content;
+    writeIdentity(directory, content);
+  }
+
+  identity(): NodeIdentity {
+    const { nodeId, clusterName, incarnation, nonce, formation } = this.#content;
+    return { nodeId, clusterName, incarnation, nonce, formation };
+  }
+
+  peer(nodeId: NodeId): PeerIncarnation | undefined {
+    const seen = this.#content.peers.find((peer) => peer.nodeId === nodeId);
+    return seen && { incarnation: seen.incarnation, nonce: seen.nonce };
+  }
+
+  wasCopiedSinceMeeting(nodeId: NodeId): boolean {
+    return this.#content.peers.some((peer) => peer.nodeId === nodeId && peer.beforeCopy === true);
+  }
+
+  lastRun(): PeerIncarnation | undefined {
+    return this.#content.lastRun;
+  }
+
+  markRunning(): void {
+    const { incarnation, nonce } = this.#content;
+    this.#save({ ...this.#content, run: 'running', lastRun: { incarnation, nonce } });
+  }
+
+  markStopped(): void {
+    this.#save({ ...this.#content, run: 'stopped' });
+  }
+
+  saveFormation(formation: FormationState): void {
+    this.#save({ ...this.#content, formation });
+  }
+
+  savePeer(nodeId: NodeId, seen: PeerIncarnation): void {
+    const others = this.#content.peers.filter((peer) => peer.nodeId !== nodeId);
+    this.#save({ ...this.#content, peers: [...others, { nodeId, incarnation: seen.incarnation, nonce: seen.nonce }] });
+  }
+
+  map(): unknown {
+    const file = path.join(this.#directory, mapFileName);
+    if (!exists(file)) return undefined;
+    const map = readChecked(file);
+    // It can be had again, from peers; but of whoever came later than the founders only it knows the addresses.
+    if (map === undefined) throw new StorageDamage(`${file} is corrupt`);
+    return map;
+  }
+
+  saveMap(map: object): void {
+    writeChecked(path.join(this.#directory, mapFileName), map);
+  }
+
+  admit(formation: FormationState, incarnation: number): void {
+    this.#save({
+      ...this.#content,
+      formation,
+      lastRun: undefined,
+      incarnation: Math.max(incarnation, this.#content.incarnation),
+    });
+  }
+
+  close(): Promise<void> {
+    return this.#unlock();
+  }
+
+  #save(content: IdentityContent): void {
+    writeIdentity(this.#directory, content);
+    this.#content = content;
+  }
+}
+
+const mapFileName = 'map.json';
+
+/** Undefined in a directory that no node has used. */
+function readIdentity(directory: string): IdentityContent | undefined {
+  const file = path.join(directory, identityName);
+  if (!exists(file)) {
+    // Empty databases are mount points waiting to be used, unless the anchor shows that a node has run here.
+    const wasUsed = readAnchor(directory) !== undefined;
+    const databases = databaseNames.map((name) => path.join(directory, name)).filter(exists);
+    const holdsData = databases.some((database) => wasUsed || databaseFiles(database).length > 0);
+    // A marker alone is left by an interrupted quarantine, which has to finish first.
+    if (!holdsData && !exists(path.join(directory, markerName))) return undefined;
+    throw new StorageDamage(`${file} is missing, but ${directory} holds a node's data`);
+  }
+  const stored = readChecked(file) as IdentityContent | undefined;
+  if (stored === undefined) throw new StorageDamage(`${file} is corrupt`);
+  return stored;
+}
+
+/** What is damaged is only said once no other process has the directory. */
+function checkUnlocked(options: IdentityOptions): void {
+  try {
+    check(readIdentity(options.directory), options);
+  } catch (error) {
+    if (!(error instanceof StorageDamage)) throw error;
+  }
+}
+
+function check(stored: IdentityContent | undefined, options: IdentityOptions): void {
+  if (stored === undefined) return;
+  const { directory, nodeId, clusterName } = options;
+  const refuse = (code: DataDirectoryError['code'], difference: string): never => {
+    throw new DataDirectoryError(code, `data directory ${directory} ${difference}`);
+  };
+  if (stored.formatVersion < formatVersionMin || stored.formatVersion > formatVersion) {
+    const known = `formats ${formatVersionMin} to ${formatVersion}`;
+    refuse('unsupported_format', `has format ${stored.formatVersion}, but this version supports ${known}`);
+  }
+  if (stored.featureLevel > featureLevel) {
+    refuse(
+      'unsupported_format',
+      `is at feature level ${stored.featureLevel}, but this version supports up to ${featureLevel}`,
+    );
+  }
+  if (stored.nodeId !== nodeId) refuse('wrong_node', `belongs to node ${stored.nodeId}, not to ${nodeId}`);
+  if (stored.clusterName !== clusterName) {
+    refuse('wrong_cluster', `belongs to cluster ${stored.clusterName}, not to ${clusterName}`);
+  }
+}
+
+function writeIdentity(directory: string, content: IdentityContent): void {
+  writeChecked(path.join(directory, identityName), content);
+}

@@ -1,0 +1,294 @@
+import fs from 'node:fs';
+import path from 'node:path';
+import { ClassicLevel } from 'classic-level';
+import type { StorageConfig } from '../../config/config.ts';
+import type { Clock } from '../../replica/ports.ts';
+import { StorageDamage } from '../damage.ts';
+import { prepareDirectory } from '../directory/data-directory.ts';
+import {
+  flatten,
+  type StateDatabase,
+  type DatabaseBatch,
+  type DatabaseReader,
+  type DatabaseRecord,
+  type DatabaseSnapshot,
+  type ScanRange,
+} from '../database.ts';
+import { behindAllKeys } from '../format/keys.ts';
+import { openFailure } from './level-errors.ts';
+import { LiveTables } from './live-tables.ts';
+import { TableLinks } from './table-links.ts';
+
+/** LevelDB, and what it can do beyond what the storage needs of every database. */
+export interface LevelDatabase extends StateDatabase {
+  getUnverified(key: Buffer): Buffer | undefined;
+  /**
+   * Merges all tables that hold anything between two keys, so that nothing stays of what was deleted there. Only where little is written: LevelDB begins anew for each table that
+   * is written meanwhile and spans the range, and merges nothing else until there is none.
+   */
+  mergeRange(from: Buffer, to: Buffer): Promise<void>;
+  /** Merges the tables that wait now, and none that come while it does. */
+  mergeWaiting(): Promise<void>;
+  /** Deletes compacted tables that an iterator had kept. LevelDB itself does so only at its next compaction. */
+  deleteObsolete(): Promise<void>;
+  /** Tables that were written from memtables and not merged into others yet. */
+  tablesWaiting(): number;
+}
+
+export interface LevelDatabaseOptions {
+  readonly directory: string;
+  readonly config: StorageConfig;
+  readonly mayCreate: boolean;
+  readonly after: Clock['after'];
+  /** Called once, when a table is found corrupt or cannot be verified. */
+  readonly onFailure: (error: unknown) => void;
+  /** Called once if the file system has no hard links. */
+  readonly onLinksUnsupported?: (error: unknown) => void;
+}
+
+/** Opens a LevelDB, or creates it if `mayCreate`. Rejects with a DataDirectoryError or a StorageDamage. */
+export async function openLevelDatabase(options: LevelDatabaseOptions): Promise<LevelDatabase> {
+  const { directory, config, after, onFailure } = options;
+  // Opening below a path that cannot be created never returns, so that is checked first.
+  prepareDirectory(directory);
+  const links = new TableLinks(directory, options.onLinksUnsupported);
+  let level: Opened['level'] | undefined;
+  try {
+    const recovered = await links.recover();
+    level = await openLevel(options);
+    const checkMs = config.tableCheckMs;
+    const tables = new LiveTables({ databaseDirectory: directory, links, recovered, checkMs, after, onFailure });
+    return databaseOf({ level, tables, links }, config);
+  } catch (error) {
+    await level?.close();
+    await links.close();
+    throw error;
+  }
+}
+
+async function openLevel(options: LevelDatabaseOptions): Promise<Opened['level']> {
+  const { directory, config } = options;
+  if (!options.mayCreate && !fs.existsSync(path.join(directory, 'CURRENT'))) {
+    throw new StorageDamage(`${directory} held a database and holds none now`);
+  }
+  const level = new ClassicLevel<Buffer, Buffer>(directory, {
+    keyEncoding: 'buffer',
+    valueEncoding: 'buffer',
+    writeBufferSize: config.writeBufferBytes,
+    cacheSize: config.blockCacheBytes,
+    compression: config.compression,
+    maxFileSize: config.tableBytesMax,
+    blockSize: config.blockBytes,
+  });
+  try {
+    await level.open();
+  } catch (error) {
+    throw openFailure(directory, error);
+  }
+  return level;
+}
+
+function databaseOf(opened: Opened, config: StorageConfig): LevelDatabase {
+  const { level, tables, links } = opened;
+  return {
+    ...readerOf(opened),
+    getUnverified: (key) => lookUp(opened, key, noOptions),
+    batch: () => new LevelBatch(level, config.sync),
+    snapshot: () => openSnapshot(opened),
+    approximateBytes: (from, to) => level.approximateSize(from, to),
+    mergeRange: (from, to) => level.compactRange(from, to),
+    mergeWaiting: () => mergeWaiting(level),
+    deleteObsolete: async () => {
+      if (tables.hasObsolete) await level.compactRange(behindAllKeys, behindAllKeys);
+    },
+    tablesWaiting: () => Number(level.getProperty('leveldb.num-files-at-level0')),
+    close: async () => {
+      await level.close();
+      tables.close();
+      await links.close();
+    },
+  };
+}
+
+/**
+ * LevelDB merges ranges of keys, and with one table that waits all those that overlap it. So one of them is made to reach to a key that no other has, and the range is that key alone: tables
+ * that come later don't reach it. There is no record of that key: a mark that it was deleted does, which is gone with the merge.
+ */
+async function mergeWaiting(level: Opened['level']): Promise<void> {
+  await level.del(behindAllKeys);
+  await level.compactRange(behindAllKeys, behindAllKeys);
+}
+
+interface Opened {
+  readonly level: ClassicLevel<Buffer, Buffer>;
+  readonly tables: LiveTables;
+  readonly links: TableLinks;
+}
+
+const noOptions = {};
+
+function readerOf(opened: Opened, snapshot?: Snapshot): DatabaseReader {
+  const { level, tables } = opened;
+  const options = snapshot ? { snapshot } : noOptions;
+  const pieces = (range: ScanRange) => verified(scanPieces(level, range, snapshot), range, tables);
+  return {
+    get: (key) => {
+      const value = lookUp(opened, key, options);
+      tables.verifyLookup(key, snapshot ? 'any' : 'newest');
+      return value;
+    },
+    scan: (range) => flatten(pieces(range)),
+    scanPieces: pieces,
+  };
+}
+
+/**
+ * Holds records back until their blocks are verified. A verification costs at least one block of each level, so it
+ * covers as many records as the caller is expected to take, up to the read-ahead limit.
+ */
+async function* verified(
+  pieces: AsyncIterable<readonly DatabaseRecord[]>,
+  range: ScanRange,
+  tables: LiveTables,
+): AsyncGenerator<readonly DatabaseRecord[]> {
+  const { limit = Infinity, atOnce = Infinity, reverse = false } = range;
+  let rest = { from: range.from, to: range.to, reverse };
+  let held: (readonly DatabaseRecord[])[] = [];
+  let [heldBytes, heldRecords, records] = [0, 0, 0];
+  try {
+    for await (const piece of pieces) {
+      held.push(piece);
+      for (const [key, value] of piece) heldBytes += key.length + value.length;
+      heldRecords += piece.length;
+      records += piece.length;
+      if (records < limit && heldRecords < atOnce && heldBytes < highWaterMarkBytes) continue;
+      const [last] = piece.at(-1) as DatabaseRecord;
+      await tables.verifyScan(reverse ? { ...rest, from: last } : { ...rest, to: last });
+      rest = reverse ? { ...rest, to: last } : { ...rest, from: last };
+      yield* held;
+      if (records >= limit) return;
+      [held, heldBytes, heldRecords] = [[], 0, 0];
+    }
+  } catch (error) {
+    if (mayBeCorruption(error)) await tables.verifyScan(rest);
+    throw error;
+  }
+  await tables.verifyScan(rest);
+  yield* held;
+}
+
+function lookUp({ level, tables }: Opened, key: Buffer, options: { snapshot?: Snapshot }): Buffer | undefined {
+  try {
+    return level.getSync(key, options);
+  } catch (error) {
+    if (mayBeCorruption(error)) tables.verifyLookup(key, 'any');
+    throw asDamage(error);
+  }
+}
+
+/** LevelDB reports an I/O error when a corrupt index points past the end of its table. Verification tells. */
+function mayBeCorruption(error: unknown): boolean {
+  // The I/O errors of `getSync` have no code.
+  return error instanceof Error && error.message.startsWith('IO error:');
+}
+
+/** What LevelDB finds for itself: a block or a log that can't be parsed. */
+function asDamage(error: unknown): unknown {
+  const isCorrupt = error instanceof Error && 'code' in error && error.code === 'LEVEL_CORRUPTION';
+  return isCorrupt ? new StorageDamage(`LevelDB: ${error.message}`, undefined, { cause: error }) : error;
+}
+
+function openSnapshot(opened: Opened): DatabaseSnapshot {
+  const snapshot = opened.level.snapshot();
+  return { ...readerOf(opened, snapshot), close: () => snapshot.close() };
+}
+
+/** So much is read ahead of who scans: each time takes a hop to another thread and back. */
+const highWaterMarkBytes = 256 * 1024;
+const readAtOnceMax = 64;
+
+function scanPieces(
+  level: ClassicLevel<Buffer, Buffer>,
+  range: ScanRange,
+  snapshot?: Snapshot,
+): AsyncIterable<readonly DatabaseRecord[]> {
+  const { from, to, reverse = false, limit = -1, keysOnly = false, atOnce = readAtOnceMax } = range;
+  const bounds = {
+    gte: from,
+    lte: to,
+    reverse,
+    limit,
+    fillCache: false,
+    highWaterMarkBytes,
+    ...(snapshot ? { snapshot } : {}),
+  };
+  const step = Math.min(atOnce, limit === -1 ? readAtOnceMax : limit, readAtOnceMax);
+  return keysOnly ? withoutValues(inSteps(level.keys(bounds), step)) : inSteps(level.iterator(bounds), step);
+}
+
+/**
+ * As the iterator would by itself, but for its first step, which would read one entry alone. A closed iterator keeps what it read last until the
+ * next full collection of garbage, room for as many entries as it was ever asked for and a copy of each: hence short steps, and a last
+ * one of a single entry, which lets go of the copies. Without it a million keys scanned in pages left 100 MiB behind.
+ */
+async function* inSteps<Item>(iterator: Steps<Item>, step: number): AsyncGenerator<readonly Item[]> {
+  let more = true;
+  try {
+    while (more) {
+      const items = await iterator.nextv(step);
+      more = items.length > 0;
+      if (more) yield items;
+    }
+  } catch (error) {
+    throw asDamage(error);
+  } finally {
+    // What it says is of no matter any more, and whatever it meets, the iterator is closed.
+    if (more && step > 1) await iterator.nextv(1).catch(() => undefined);
+    await iterator.close();
+  }
+}
+
+interface Steps<Item> {
+  nextv(size: number): Promise<Item[]>;
+  close(): Promise<void>;
+}
+
+async function* withoutValues(pieces: AsyncIterable<readonly Buffer[]>): AsyncGenerator<readonly DatabaseRecord[]> {
+  for await (const keys of pieces) yield keys.map((key) => [key, noValue] as const);
+}
+
+const noValue = Buffer.alloc(0);
+type Snapshot = ReturnType<ClassicLevel<Buffer, Buffer>['snapshot']>;
+
+/**
+ * A chained batch: its native side copies each record as it is put, so records can be encoded one after the other in the
+ * same memory. Measured at 64 records of 300 bytes: 2 us of JavaScript a record with the encoding, where an array of
+ * operations takes 7 us.
+ */
+class LevelBatch implements DatabaseBatch {
+  readonly #batch: ReturnType<typeof makeBatch>;
+  readonly #sync: boolean;
+
+  constructor(level: ClassicLevel<Buffer, Buffer>, sync: boolean) {
+    this.#batch = makeBatch(level);
+    this.#sync = sync;
+  }
+
+  put(key: Buffer, value: Buffer): void {
+    this.#batch.put(key, value);
+  }
+
+  delete(key: Buffer): void {
+    this.#batch.del(key);
+  }
+
+  write(): Promise<void> {
+    return this.#batch.write({ sync: this.#sync }).catch((error: unknown) => {
+      throw asDamage(error);
+    });
+  }
+}
+
+function makeBatch(level: ClassicLevel<Buffer, Buffer>) {
+  return level.batch();
+}

@@ -1,0 +1,17 @@
+import fc from 'fast-check';
+import { expect, it } from 'vitest';
+import { decodeStream } from '../../src/base/text-encoding.ts';
+import { encodings } from '../cli/encodings.ts';
+
+it.each(encodings)('decodes a stream of %s in chunks of any size', async (_, encode) => {
+  const property = fc.asyncProperty(fc.json(), fc.integer({ min: 1, max: 5 }), async (json, size) => {
+    const text = `["é😀", ${json}]`;
+    const bytes = encode(text);
+    const chunks = [];
+    for (let at = 0; at < bytes.length; at += size) chunks.push(bytes.subarray(at, at + size));
+    let decoded = '';
+    for await (const part of decodeStream(chunks)) decoded += part;
+    expect(decoded).toBe(text);
+  });
+  await fc.assert(property, { seed: 1, numRuns: 30 });
+});

@@ -1,0 +1,155 @@
+/** When LevelDB merges, as it is seen from outside, and merges that are brought forward. */
+import fs from 'node:fs';
+import path from 'node:path';
+import { afterEach, beforeEach, describe, expect, test, vi } from 'vitest';
+import { defaults } from '../../../src/config/config.ts';
+import type { PartitionId } from '../../../src/replica/ports.ts';
+import { indexKey, nodePartition, RecordKind, valueKey } from '../../../src/storage/format/keys.ts';
+import { openLevelDatabase, type LevelDatabase } from '../../../src/storage/leveldb/level-database.ts';
+import { MergeCycle } from '../../../src/storage/leveldb/merge-cycle.ts';
+import { temporaryDirectory } from '../directories.ts';
+import { LevelModel } from '../level-model.ts';
+
+class World {
+  readonly level: LevelModel;
+  readonly cycle: MergeCycle;
+  batches = 0;
+  /** After how many batches each merge began. */
+  readonly began: number[] = [];
+
+  /** Ten batches fill a memtable, and forty a cycle. */
+  constructor(mergeBatches = 12) {
+    this.level = new LevelModel({ memtableBytes: 100, mergeBatches });
+    this.cycle = new MergeCycle({ database: this.level, onFailure: (error) => expect.unreachable(String(error)) });
+    this.cycle.onBegan(() => this.began.push(this.batches));
+  }
+
+  async write(batches: number): Promise<void> {
+    for (let i = 0; i < batches; i += 1) {
+      this.cycle.wrote(10);
+      this.level.write(10);
+      this.batches += 1;
+      for (let hops = 0; hops < 4; hops += 1) await Promise.resolve();
+    }
+  }
+}
+
+describe('a merge', () => {
+  test('is seen to begin with the next batch; from the second one on it is known how far it is to the next', async () => {
+    const world = new World();
+    await world.write(79);
+    expect(world.began).toEqual([40]);
+    expect(world.cycle.position()).toBeUndefined();
+    await world.write(12);
+    expect(world.began).toEqual([40, 80]);
+    expect(world.cycle.position()).toBeCloseTo(10 / 40);
+    await world.write(20);
+    expect(world.cycle.position()).toBeCloseTo(30 / 40);
+  });
+
+  test.each([
+    ['though it is over before the next batch', 0],
+    ['that lasts until the next one is due', 41],
+  ])('is counted %s', async (_, mergeBatches) => {
+    const world = new World(mergeBatches);
+    await world.write(250);
+    expect(world.began.length).toBeGreaterThanOrEqual(5);
+    const apart = world.began.slice(1).map((at, i) => at - (world.began[i] as number));
+    for (const batches of apart) expect(Math.abs(batches - 40)).toBeLessThanOrEqual(10);
+  });
+
+  test('begins early where it is told to, once, and the next one a whole cycle after it', async () => {
+    const world = new World();
+    await world.write(81);
+    world.cycle.mergeEarlyAt(0.5);
+    await world.write(200);
+    expect(world.began).toEqual([40, 80, 100, 140, 180, 220, 260]);
+    expect(world.level.earlyMerges).toBe(1);
+  });
+});
+
+test('an early merge that fails is told, and the database is not closed before it has ended', async () => {
+  const failures: unknown[] = [];
+  let tables = 0;
+  let fail: (error: Error) => void = () => undefined;
+  const mergeWaiting = (): Promise<void> => new Promise((_, reject) => (fail = reject));
+  const cycle = new MergeCycle({
+    database: { tablesWaiting: () => tables, mergeWaiting },
+    onFailure: (error) => failures.push(error),
+  });
+  for (tables of [4, 0, 1, 2, 3, 4, 0, 1, 2]) {
+    cycle.wrote(10);
+    if (tables === 4) cycle.mergeEarlyAt(0.5);
+  }
+  let isStopped = false;
+  const stopping = cycle.stop().then(() => (isStopped = true));
+  await new Promise(setImmediate);
+  expect(isStopped).toBe(false);
+  const error = new Error('no space');
+  fail(error);
+  await stopping;
+  expect(failures).toEqual([error]);
+});
+
+describe('LevelDB', () => {
+  let root: string;
+  let database: LevelDatabase;
+  let cycle: MergeCycle;
+  let written: number;
+  /** Tables that waited as each merge began. */
+  let waiting: number[];
+
+  beforeEach(async () => {
+    root = temporaryDirectory();
+    const config = { ...defaults.storage, writeBufferBytes: 64 * 1024, sync: false };
+    const onFailure = (error: unknown): void => expect.unreachable(String(error));
+    const after = (): (() => void) => () => undefined;
+    const directory = path.join(root, 'state');
+    database = await openLevelDatabase({ directory, config, mayCreate: true, after, onFailure });
+    cycle = new MergeCycle({ database, onFailure });
+    written = 0;
+    waiting = [];
+    cycle.onBegan(() => waiting.push(database.tablesWaiting()));
+  });
+
+  afterEach(async () => {
+    await cycle.stop();
+    await database.close();
+    fs.rmSync(root, { recursive: true });
+  });
+
+  /** As a batch of the state's: values of one group, machine states, and the batch's own number. */
+  const write = async (): Promise<void> => {
+    written += 1;
+    cycle.wrote(4096);
+    const batch = database.batch();
+    const partition = (40 + (written % 3)) as PartitionId;
+    batch.put(valueKey(partition, 0, Buffer.from(`key ${written}`)), Buffer.alloc(4000, written));
+    batch.put(indexKey(nodePartition, RecordKind.heads, 1), Buffer.from(`states ${written}`));
+    batch.put(indexKey(nodePartition, RecordKind.batchSequence, written), Buffer.from(`batch ${written}`));
+    await batch.write();
+  };
+
+  test('merges all tables that wait, whichever groups were written to', async () => {
+    while (cycle.position() === undefined) await write();
+    while (database.tablesWaiting() > 0) await write();
+    // The measured length of a cycle depends on LevelDB's background thread, so count tables instead.
+    while (database.tablesWaiting() < 2) await write();
+    const before = waiting.length;
+    cycle.mergeEarlyAt(cycle.position()!);
+    while (waiting.length === before) await write();
+    expect(waiting.at(-1)).toBeGreaterThan(0);
+    expect(waiting.at(-1)).toBeLessThan(4);
+    await vi.waitFor(() => expect(database.tablesWaiting()).toBe(0), 5000);
+  });
+
+  test('ends a merge that was asked for, however much is written meanwhile', async () => {
+    while (written < 2000) await write();
+    const merge = { hasEnded: false };
+    const ending = database.mergeWaiting().then(() => (merge.hasEnded = true));
+    const before = written;
+    while (!merge.hasEnded && written < before + 4000) await write();
+    expect(merge.hasEnded).toBe(true);
+    await ending;
+  });
+});

@@ -1,0 +1,133 @@
+/** A start uses tables first and checks them later, where nothing can have damaged them but rot. */
+import fs from 'node:fs';
+import os from 'node:os';
+import path from 'node:path';
+import { afterEach, beforeEach, expect, test, vi } from 'vitest';
+import { readChecked, writeChecked } from '../../../src/storage/directory/checked-file.ts';
+import { StorageDamage } from '../../../src/storage/damage.ts';
+import { liveTables } from '../../../src/storage/leveldb/manifest.ts';
+import { checkLater } from '../../../src/storage/leveldb/table-check.ts';
+import { append, entries, hardState, logWrite, machineState, p1, present, put, settled, value } from '../building.ts';
+import { open } from '../directories.ts';
+
+let directory: string;
+
+/** Values in tables of the state's database, all checked by a start. */
+beforeEach(async () => {
+  directory = fs.mkdtempSync(path.join(os.tmpdir(), 'flotilla-trust-'));
+  const storage = await open(directory, { stateFlushDelayMs: 0 });
+  await append(storage, logWrite(p1, { hardState: hardState(1), entries: entries(1, 1, 1) }));
+  const values = Array.from({ length: 400 }, (_, number) => put(`key ${number}`, 'x'.repeat(500)));
+  storage.stageState(p1, values, machineState(1));
+  await settled(storage);
+  await storage.close();
+  // LevelDB writes its log out as a table when it opens.
+  for (let start = 0; start < 2; start += 1) await (await open(directory)).close();
+});
+
+afterEach(() => {
+  vi.restoreAllMocks();
+  fs.rmSync(directory, { recursive: true, force: true });
+});
+
+/** As if the node had written to its log for an hour after all that was done to its tables. */
+function livedOn(): void {
+  const inAnHour = Date.now() / 1000 + 3600;
+  fs.utimesSync(path.join(directory, 'HIGHWATER'), inAnHour, inAnHour);
+}
+
+function bootFile(): string {
+  return path.join(directory, 'boot.json');
+}
+
+/** In the middle of a value, in a block that opening the storage does not read. */
+function damageTable(): void {
+  const state = path.join(directory, 'state');
+  const table = path.join(state, present(fs.readdirSync(state).find((name) => name.endsWith('.ldb'))));
+  const content = fs.readFileSync(table);
+  content[80_000] = present(content[80_000]) ^ 1;
+  fs.writeFileSync(table, content);
+}
+
+test('what rots is found behind the start', async () => {
+  damageTable();
+  livedOn();
+  const told: unknown[] = [];
+  const storage = await open(directory, {}, (error) => told.push(error));
+  expect(value(storage, p1, 'key 199')).toBe('x'.repeat(500));
+  await expect.poll(() => told).toEqual([expect.any(StorageDamage)]);
+  expect(String(told[0])).toMatch(/table file \d+\.ldb is corrupt: block at \d+ does not match its checksum/);
+  await storage.close();
+});
+
+test('tables that are found whole are trusted by the next start as well', async () => {
+  livedOn();
+  const told: unknown[] = [];
+  const storage = await open(directory, {}, (error) => told.push(error));
+  await expect.poll(() => fs.existsSync(bootFile())).toBe(true);
+  await storage.close();
+  expect(told).toEqual([]);
+});
+
+test('while no file can be opened tables are neither damaged nor whole', async () => {
+  const state = path.join(directory, 'state');
+  const tables = liveTables(state);
+  expect(tables.length).toBeGreaterThan(0);
+  const always = (): Promise<boolean> => Promise.resolve(true);
+  const opening = vi.spyOn(fs.promises, 'open');
+  opening.mockRejectedValue(Object.assign(new Error('too many open files'), { code: 'EMFILE' }));
+  expect(await checkLater(tables, always)).toBe(false);
+  opening.mockRestore();
+  expect(await checkLater(tables, always)).toBe(true);
+  // Merged away meanwhile.
+  for (const { file } of tables) fs.rmSync(file);
+  expect(await checkLater(tables, always)).toBe(true);
+});
+
+const reasons: readonly (readonly [why: string, prepare: () => void | Promise<void>])[] = [
+  ['its file was changed since the node lived', () => undefined],
+  [
+    'the system was started anew',
+    () => {
+      livedOn();
+      writeChecked(bootFile(), { ...(readChecked(bootFile()) as object), bootId: 'another' });
+    },
+  ],
+  [
+    'no start has found it whole',
+    () => {
+      livedOn();
+      fs.rmSync(bootFile());
+    },
+  ],
+  [
+    'the last start used it and did not live until it was checked',
+    async () => {
+      livedOn();
+      await (await open(directory, {}, () => undefined)).close();
+      livedOn();
+    },
+  ],
+  [
+    'it may not have been looked at since it was changed',
+    () => {
+      livedOn();
+      writeChecked(bootFile(), { ...(readChecked(bootFile()) as object), tableCheckMs: 2 * 3_600_000 });
+    },
+  ],
+  [
+    'the directory is a copy',
+    () => {
+      const copy = `${directory}-copy`;
+      fs.cpSync(directory, copy, { recursive: true });
+      fs.rmSync(directory, { recursive: true });
+      fs.renameSync(copy, directory);
+      livedOn();
+    },
+  ],
+];
+test.each(reasons)('a table is checked before it is used when %s', async (_, prepare) => {
+  damageTable();
+  await prepare();
+  await expect(open(directory)).rejects.toThrow(/table file \d+\.ldb is corrupt/);
+});

@@ -1,0 +1,27 @@
+/** A key that is written again and again costs the database one record a batch. */
+import { expect, test } from 'vitest';
+import { Scratch } from '../../../src/base/bytes.ts';
+import type { DatabaseBatch, StateDatabase } from '../../../src/storage/database.ts';
+import { GroupState } from '../../../src/storage/state/group-state.ts';
+import { HeaderCache } from '../../../src/storage/state/header-cache.ts';
+import { emptyGroup } from '../../../src/storage/recovery.ts';
+import { StateHeads } from '../../../src/storage/state/state-heads.ts';
+import { ValueCache } from '../../../src/storage/state/value-cache.ts';
+import { decodeValue } from '../../../src/storage/format/value-record.ts';
+import { machineState, p1, put } from '../building.ts';
+
+const changes = [[put('b', 'b1'), put('a', 'a1')], [put('c', 'c2')], [put('a', 'a3')], [put('d', 'd4')]];
+
+test.each([
+  { batchEnd: 4, expected: ['b1', 'c2', 'a3', 'd4'] },
+  { batchEnd: 2, expected: ['b1', 'a1', 'c2'] },
+])('a batch up to change $batchEnd leaves out what it overwrites itself, and no more', ({ batchEnd, expected }) => {
+  const shared = { headers: new HeaderCache(0, [1, 2]), values: new ValueCache(0), heads: new StateHeads(new Map()) };
+  const state = new GroupState({} as StateDatabase, emptyGroup(p1), shared);
+  const besides = { configuration: undefined, kept: undefined, logStart: undefined };
+  const staged = changes.map((writes, at) => state.stage(at + 1, writes, machineState(at + 1), besides));
+  const written: string[] = [];
+  const batch = { put: (key, value) => void written.push(decodeValue(key, value).value.toString()) } as DatabaseBatch;
+  for (const change of staged.slice(0, batchEnd)) state.encode(change, batchEnd, batch, new Scratch());
+  expect(written).toEqual(expected);
+});

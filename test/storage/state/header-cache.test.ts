@@ -1,0 +1,214 @@
+/** Headers of records in memory: always what a read of the database would find, and never more than allowed. */
+import fc from 'fast-check';
+import { expect, test } from 'vitest';
+import { bucketBytes, HeaderCache, type Known } from '../../../src/storage/state/header-cache.ts';
+import { KeyedHash } from '../../../src/storage/state/keyed-hash.ts';
+
+const header = (revision: number) => ({ valueBytes: 3, revision, incarnation: 1, expiresAt: 0 });
+const bytes = (text: string): Buffer => Buffer.from(text);
+const secret = [3, 4] as const;
+
+function cacheOf(buckets: number): HeaderCache {
+  return new HeaderCache(buckets * (bucketBytes + 1), secret);
+}
+
+/** Puts `count` keys. */
+function crowd(cache: HeaderCache, group: number, count: number): void {
+  for (let i = 0; i < count; i += 1) cache.put(group, bytes(`other-${i}`), header(i + 1));
+}
+
+function revisionOf(known: Known | undefined): number | undefined {
+  return known === 'absent' ? 0 : known?.revision;
+}
+
+test('what was put is found, number by number, also that a key has no record', () => {
+  const cache = cacheOf(64);
+  const group = cache.newGroup(false);
+  const large = {
+    valueBytes: 2 ** 24 - 1,
+    revision: 2 ** 48 - 1,
+    incarnation: 2 ** 32 - 1,
+    expiresAt: 2 ** 48 - 2 ** 32 - 1,
+  };
+  cache.put(group, bytes('a'), large);
+  cache.put(group, bytes('b'), 'absent');
+  expect(cache.get(group, bytes('a'))).toEqual(large);
+  expect(cache.get(group, bytes('b'))).toBe('absent');
+  expect(cache.get(group, bytes('c'))).toBeUndefined();
+  cache.put(group, bytes('a'), header(7));
+  expect(cache.get(group, bytes('a'))).toEqual(header(7));
+});
+
+test.each([
+  ['value', { valueBytes: 2 ** 24 }],
+  ['revision', { revision: 2 ** 48 }],
+  ['due time', { expiresAt: 2 ** 48 }],
+])('a %s too large for its field makes the key one that nothing is known of, until the next write', (_, change) => {
+  const cache = cacheOf(64);
+  const group = cache.newGroup(true);
+  cache.put(group, bytes('a'), header(1));
+  cache.put(group, bytes('a'), { ...header(2), ...change });
+  expect(cache.get(group, bytes('a'))).toBeUndefined();
+  cache.put(group, bytes('a'), header(3));
+  expect(cache.get(group, bytes('a'))).toEqual(header(3));
+});
+
+test('so are the keys of one incarnation too many', () => {
+  const cache = cacheOf(64);
+  const group = cache.newGroup(true);
+  for (let incarnation = 1; incarnation <= 256; incarnation += 1) {
+    const known = { ...header(1), incarnation };
+    cache.put(group, bytes('a'), known);
+    expect(cache.get(group, bytes('a'))).toEqual(incarnation === 256 ? undefined : known);
+  }
+});
+
+test('a group that begins anew knows nothing of what it was, and no group anything of another', () => {
+  const cache = cacheOf(64);
+  const [one, other] = [cache.newGroup(false), cache.newGroup(false)];
+  cache.put(one, bytes('a'), header(1));
+  cache.put(other, bytes('a'), header(2));
+  expect(cache.get(one, bytes('a'))).toEqual(header(1));
+  expect(cache.get(other, bytes('a'))).toEqual(header(2));
+  expect(cache.get(cache.newGroup(false), bytes('a'))).toBeUndefined();
+});
+
+const lengths = fc.constantFrom(1, 2, 3, 4, 5, 8, 40, 65_535);
+const steps = fc.array(
+  fc.record({
+    group: fc.constantFrom(0, 1, 2),
+    /** Few, so that they are met again. */
+    name: fc.integer({ min: 0, max: 100 }),
+    length: fc.oneof({ weight: 5, arbitrary: fc.constant(8) }, lengths),
+    /** What is put; undefined only asks. */
+    known: fc.option(fc.constantFrom<Known>('absent', header(1), { ...header(2), expiresAt: 7 }), { nil: undefined }),
+  }),
+  { minLength: 100, maxLength: 1000 },
+);
+
+test('whatever gives way, and however the table grows: what is found is what was put last, and what is absent was never put', () => {
+  const seen = { found: 0, forgotten: 0, absent: 0 };
+  const holds = fc.property(fc.constantFrom(0, 1, 2, 5, 16, 40, 1000), steps, (buckets, all) => {
+    const cache = cacheOf(buckets);
+    // Of the third one keys may be in the database that were never put here.
+    for (const isEmpty of [true, true, false]) cache.newGroup(isEmpty);
+    const model = new Map<string, Known>();
+    for (const { group, name, length, known } of all) {
+      // They differ in one byte, now here and now there.
+      const key = Buffer.alloc(length);
+      key[name % length] = name + 1;
+      const inModel = `${group} ${key.toString('latin1')}`;
+      const got = cache.get(group, key);
+      const put = model.get(inModel);
+      if (got !== undefined) expect(got).toEqual(put ?? (group === 2 ? undefined : 'absent'));
+      if (put === undefined) seen.absent += got === 'absent' ? 1 : 0;
+      else if (got === undefined) seen.forgotten += 1;
+      else seen.found += 1;
+      if (known === undefined) continue;
+      cache.put(group, key, known);
+      model.set(inModel, known);
+    }
+  });
+  fc.assert(holds, { numRuns: 300 });
+  for (const count of Object.values(seen)) expect(count).toBeGreaterThan(1000);
+});
+
+test('a key that gave way before the table grew is not learnt: it may have been written', () => {
+  const cache = cacheOf(64);
+  const group = cache.newGroup(false);
+  const hash = new KeyedHash(secret);
+  // Of the first 16 buckets all these have the same two.
+  const crowded = Array.from({ length: 10_000 }, (_, number) => bytes(`key ${number}`)).filter((key) => {
+    hash.take(group, key);
+    return [hash.second, hash.third].every((word) => word < 2 ** 29);
+  });
+  for (const key of crowded.slice(0, 40)) cache.put(group, key, header(2));
+  const gone = crowded.slice(0, 40).filter((key) => cache.get(group, key) === undefined);
+  expect(gone.length).toBeGreaterThan(0);
+  crowd(cache, group, 500);
+  for (const key of gone) {
+    expect(cache.learn(group, key, header(1))).toBe(true);
+    expect(cache.get(group, key)).toBeUndefined();
+  }
+});
+
+test('whatever is written while a scan is learnt: what is found is newest, and nobody gives way to what is learnt', () => {
+  const seen = { learnt: 0, refused: 0, absent: 0, newer: 0 };
+  const writes = fc.array(
+    fc.record({
+      name: fc.integer({ min: 0, max: 150 }),
+      known: fc.constantFrom<Known>('absent', header(2), header(3)),
+    }),
+    { minLength: 100, maxLength: 200 },
+  );
+  const holds = fc.property(fc.constantFrom(1, 5, 8, 16, 40), writes, (buckets, all) => {
+    const cache = cacheOf(buckets);
+    const group = cache.newGroup(false);
+    const model = new Map<number, Known>();
+    const key = (name: number): Buffer => bytes(`key ${name}`);
+    // Every second one was stored before; each of them is learnt in turn, between two writes.
+    let hadRoom = true;
+    for (const [turn, { name, known }] of all.entries()) {
+      cache.put(group, key(name), known);
+      model.set(name, known);
+      if (turn > 75 || !hadRoom) continue;
+      const others = [...model.keys()].filter((one) => cache.get(group, key(one)) !== undefined);
+      hadRoom = cache.learn(group, key(2 * turn), header(1));
+      if (model.has(2 * turn)) seen.newer += 1;
+      else if (hadRoom) model.set(2 * turn, header(1));
+      seen[hadRoom ? 'learnt' : 'refused'] += 1;
+      expect(others.filter((one) => revisionOf(cache.get(group, key(one))) !== revisionOf(model.get(one)))).toEqual([]);
+    }
+    if (hadRoom) cache.learntAll(group);
+    const wrong: number[] = [];
+    for (let name = 0; name <= 152; name += 1) {
+      const got = cache.get(group, key(name));
+      if (got === undefined) continue;
+      if (revisionOf(got) !== revisionOf(model.get(name) ?? 'absent')) wrong.push(name);
+      if (!model.has(name)) seen.absent += 1;
+    }
+    expect(wrong).toEqual([]);
+  });
+  fc.assert(holds, { numRuns: 300 });
+  for (const count of Object.values(seen)) expect(count).toBeGreaterThan(30);
+});
+
+test('while it grows every key is known, and of every other one that it is absent', () => {
+  const cache = cacheOf(16 * 1024);
+  const group = cache.newGroup(true);
+  const count = 100_000;
+  let [known, absent, meanwhile] = [0, 0, 0];
+  for (let i = 0; i < count; i += 1) {
+    cache.put(group, bytes(`other-${i}`), header(i + 1));
+    const earlier = Math.floor(i / 3);
+    if (revisionOf(cache.get(group, bytes(`other-${earlier}`))) === earlier + 1) meanwhile += 1;
+  }
+  for (let i = 0; i < count; i += 1) {
+    if (revisionOf(cache.get(group, bytes(`other-${i}`))) === i + 1) known += 1;
+    if (cache.get(group, bytes(`none-${i}`)) === 'absent') absent += 1;
+  }
+  expect([known, absent, meanwhile]).toEqual([count, count, count]);
+});
+
+test('before 97 of 100 places are taken no key gives way, and beyond that few do', () => {
+  const cache = cacheOf(4096);
+  const group = cache.newGroup(true);
+  const [most, all] = [0.97, 1].map((share) => Math.floor(share * 4096 * 16)) as [number, number];
+  const knownOf = (count: number): number => {
+    let known = 0;
+    for (let i = 0; i < count; i += 1) if (revisionOf(cache.get(group, bytes(`other-${i}`))) === i + 1) known += 1;
+    return known;
+  };
+  crowd(cache, group, most);
+  expect(knownOf(most)).toBe(most);
+  for (let i = most; i < all; i += 1) cache.put(group, bytes(`other-${i}`), header(i + 1));
+  expect(knownOf(all)).toBeGreaterThan(0.99 * all);
+});
+
+test('writing one key again and again pushes nothing else out', () => {
+  const cache = cacheOf(16);
+  const group = cache.newGroup(false);
+  cache.put(group, bytes('other'), header(1));
+  for (let i = 1; i < 1000; i += 1) cache.put(group, bytes('hot'), header(i));
+  expect(cache.get(group, bytes('other'))).toEqual(header(1));
+});

@@ -1,0 +1,165 @@
+/** After a start the headers of all keys are read into memory, while others write: what is known then is what was written last, without a look at the database. */
+import { expect, test } from 'vitest';
+import { defaults } from '../../../src/config/config.ts';
+import { valueKey } from '../../../src/storage/format/keys.ts';
+import { openMemoryStorage, type MemoryStorage } from '../../../src/storage/memory-storage.ts';
+import {
+  append,
+  bytes,
+  del,
+  entries,
+  hardState,
+  installOf,
+  logWrite,
+  machineState,
+  p1,
+  present,
+  put,
+  settled,
+  stage,
+  transferFrom,
+} from '../building.ts';
+
+const pauseMs = 7;
+const config = { ...defaults.storage, stateFlushDelayMs: 0, headerReadPauseMs: pauseMs };
+const names = Array.from({ length: 10 }, (_, number) => `key ${number}`);
+
+/** Time that passes when told, for the reading alone. */
+class PausesByHand {
+  #waiting: (() => void) | undefined;
+
+  readonly after = (delayMs: number, callback: () => void): (() => void) => {
+    if (delayMs < pauseMs) {
+      const soon = setImmediate(callback);
+      return () => clearImmediate(soon);
+    }
+    this.#waiting = callback;
+    return () => {
+      this.#waiting = undefined;
+    };
+  };
+
+  /** Until the next one; false when there is none. */
+  async end(): Promise<boolean> {
+    const callback = this.#waiting;
+    this.#waiting = undefined;
+    callback?.();
+    for (let turn = 0; turn < 5; turn += 1) await new Promise((resolve) => setImmediate(resolve));
+    return callback !== undefined;
+  }
+}
+
+/** Holds all names at revision 1, and was started anew. */
+async function restarted(pauses: PausesByHand): Promise<MemoryStorage> {
+  const first = await openMemoryStorage({ automatic: true, config });
+  await append(first, logWrite(p1, { hardState: hardState(1), entries: entries(1, 9, 1) }));
+  first.stageState(
+    p1,
+    names.map((name) => put(name, 'old')),
+    machineState(1),
+  );
+  await settled(first);
+  return first.crash({ after: pauses.after });
+}
+
+/** Of all names as memory has them: the database is empty meanwhile. */
+function known(storage: MemoryStorage): (number | undefined)[] {
+  const kept = new Map(storage.records.state);
+  storage.records.state.clear();
+  const revisions = names.map((name) => storage.state(p1).header(bytes(name))?.revision);
+  for (const [key, value] of kept) storage.records.state.set(key, value);
+  return revisions;
+}
+
+test('what is stored is known, and what is not', async () => {
+  const pauses = new PausesByHand();
+  const storage = await restarted(pauses);
+  while (await pauses.end()) continue;
+  // Any read of it would find damage.
+  const other = valueKey(p1, 0, bytes('other')).toString('latin1');
+  storage.records.state.set(other, Buffer.alloc(30));
+  expect(storage.state(p1).header(bytes('other'))).toBeUndefined();
+  storage.records.state.delete(other);
+  expect(known(storage)).toEqual(names.map(() => 1));
+  await storage.close();
+});
+
+test('what is written meanwhile is newer than what the reading finds', async () => {
+  for (let pieces = 0; pieces <= 5; pieces += 1) {
+    const pauses = new PausesByHand();
+    const storage = await restarted(pauses);
+    for (let piece = 0; piece < pieces; piece += 1) await pauses.end();
+    storage.stageState(
+      p1,
+      [put('key 1', 'new', 2), del('key 2'), put('key 8', 'new', 2), del('key 9')],
+      machineState(2),
+    );
+    if (pieces % 2 === 0) await settled(storage);
+    while (await pauses.end()) continue;
+    await settled(storage);
+    expect(known(storage), `${pieces} pieces before`).toEqual([1, 2, undefined, 1, 1, 1, 1, 1, 2, undefined]);
+    await storage.close();
+  }
+});
+
+test('a snapshot that takes the place of the state is read as well, and nothing more of what was', async () => {
+  const source = await openMemoryStorage({ automatic: true, config });
+  await append(source, logWrite(p1, { hardState: hardState(2), entries: entries(1, 12, 2) }));
+  const held = names.slice(2, 7);
+  source.stageState(
+    p1,
+    held.map((name) => put(name, 'sent', 5)),
+    { ...machineState(12, 2), keys: 5, bytes: 5 * 'key 2sent'.length },
+  );
+  await settled(source);
+  const transfer = await transferFrom(source, p1);
+  for (const pieces of [0, 2, 20]) {
+    const pauses = new PausesByHand();
+    const storage = await restarted(pauses);
+    for (let piece = 0; piece < pieces; piece += 1) await pauses.end();
+    await stage(storage, p1, transfer);
+    await append(storage, installOf(p1, transfer));
+    while (await pauses.end()) continue;
+    expect(known(storage)).toEqual(names.map((name) => (held.includes(name) ? 5 : undefined)));
+    await storage.close();
+  }
+});
+
+test('a damaged record ends the reading there, and is found by whoever needs it', async () => {
+  const pauses = new PausesByHand();
+  const storage = await restarted(pauses);
+  const key = valueKey(p1, 0, bytes('key 4')).toString('latin1');
+  const stored = present(storage.records.state.get(key));
+  stored[stored.length - 6] = 1;
+  while (await pauses.end()) continue;
+  expect(() => storage.state(p1).header(bytes('key 4'))).toThrow('value of key "key 4" is corrupt');
+  expect(known(storage)).toEqual(names.map((_, number) => (number < 4 ? 1 : undefined)));
+  await storage.close();
+});
+
+test('a storage that closes waits for no pause', async () => {
+  const pauses = new PausesByHand();
+  const storage = await restarted(pauses);
+  await pauses.end();
+  await storage.close();
+  expect(await pauses.end()).toBe(false);
+});
+
+test('where there is no room for all, those that are known are known rightly', async () => {
+  const pauses = new PausesByHand();
+  const first = await openMemoryStorage({ automatic: true, config });
+  await append(first, logWrite(p1, { hardState: hardState(1), entries: entries(1, 9, 1) }));
+  const many = Array.from({ length: 2000 }, (_, number) => `key ${number}`);
+  first.stageState(
+    p1,
+    many.map((name, number) => put(name, 'old', number + 1)),
+    machineState(1),
+  );
+  await settled(first);
+  const storage = await first.crash({ after: pauses.after, config: { ...config, headerCacheBytes: 16 * 1024 } });
+  while (await pauses.end()) continue;
+  const state = storage.state(p1);
+  expect(many.map((name) => present(state.header(bytes(name))).revision)).toEqual(many.map((_, number) => number + 1));
+  expect(state.header(bytes('other'))).toBeUndefined();
+  await storage.close();
+});

@@ -1,0 +1,28 @@
+/** Groups share the record of their machine states, and no more than that: damage in it is met by each for itself. */
+import { expect, test } from 'vitest';
+import { defaults } from '../../../src/config/config.ts';
+import { indexKey, nodePartition, RecordKind } from '../../../src/storage/format/keys.ts';
+import { openMemoryStorage } from '../../../src/storage/memory-storage.ts';
+import { append, entries, hardState, logWrite, machineState, p1, p2, present, put, settled } from '../building.ts';
+
+const headsKey = indexKey(nodePartition, RecordKind.heads, 0).toString('latin1');
+
+test('a damaged record is the damage of the group that reads it, and whole again behind the next write of any', async () => {
+  const storage = await openMemoryStorage({ automatic: true, config: { ...defaults.storage, stateFlushDelayMs: 0 } });
+  for (const partition of [p1, p2]) {
+    await append(storage, logWrite(partition, { hardState: hardState(1), entries: entries(1, 4, 1) }));
+    storage.stageState(partition, [put('a', 'one')], machineState(3));
+  }
+  await settled(storage);
+  const record = present(storage.records.state.get(headsKey));
+  record[20] = present(record[20]) ^ 1;
+  for (const partition of [p1, p2]) {
+    const damage = expect.objectContaining({ name: 'StorageDamage', partition }) as Error;
+    expect(() => storage.openSnapshot(partition)).toThrow(damage);
+  }
+  storage.stageState(p2, [put('a', 'two')], machineState(4));
+  await settled(storage);
+  const snapshot = storage.openSnapshot(p1);
+  expect(snapshot.machineState).toEqual(machineState(3));
+  snapshot.close();
+});
