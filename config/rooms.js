@@ -15,26 +15,25 @@ const core = ['raft', 'kv', 'replica', 'rpc', 'planted', ...shared];
 
 /** @type {Record<string, Room>} */
 export const rooms = {
-  base: { values: [], packages: ['node:', 'pino'] },
+  base: { values: [], types: ['ports/clock'], packages: ['node:', 'pino'] },
   ports: { values: [], types: ['base', 'raft/types', 'kv/types'] },
   config: { values: ['base', 'api/member-fields'], packages: ['node:', 'ajv', 'jsonc-parser'] },
   net: { values: shared, packages: ['node:'] },
   rpc: { values: ['raft/types', 'kv/types', ...shared] },
   raft: { values: [...pure, 'interned'] },
   kv: { values: pure },
-  replica: { values: core, types: ['snapshot'], packages: ['node:'] },
+  replica: { values: core, packages: ['node:'] },
   storage: {
     values: ['raft/types', 'kv', 'planted', ...shared],
-    types: ['replica/ports', 'metrics/ports'],
+    types: ['metrics/ports'],
     packages: ['node:', 'classic-level', '@node-rs/crc32'],
   },
   transport: {
     values: ['raft/types', 'kv/types', 'net', ...shared],
-    types: ['replica/ports'],
     packages: ['node:', '@msgpack/msgpack'],
   },
   cluster: { values: core, types: ['service/watch/hub'], packages: ['node:'] },
-  snapshot: { values: core, types: ['cluster/map', 'node/admission/disk-watch'], packages: ['node:'] },
+  snapshot: { values: core, types: ['metrics/ports', 'cluster/map', 'node/admission/disk-watch'], packages: ['node:'] },
   scrub: { values: core, types: ['cluster'], packages: ['node:'] },
   service: { values: ['cluster', ...core], packages: ['node:'] },
   node: {
@@ -46,7 +45,7 @@ export const rooms = {
   recovery: { values: ['raft', 'kv', 'replica', 'rpc', 'storage', 'cluster', ...shared], packages: ['node:'] },
   http: {
     values: ['api', 'service', 'cluster', 'kv', 'net', 'dashboard', ...shared],
-    types: ['replica/ports', 'metrics/ports'],
+    types: ['metrics/ports'],
     packages: ['node:', 'express', 'ajv'],
   },
   /** Other modules count through `metrics/ports`. Only this one knows the exposition format. */

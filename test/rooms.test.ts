@@ -36,6 +36,8 @@ describe('the rooms', () => {
     ['replica/replica.ts', '../node/node.ts'],
     ['storage/database.ts', '../raft/log.ts'],
     ['storage/database.ts', 'express'],
+    ['storage/database.ts', '../replica/replica.ts'],
+    ['replica/replica.ts', '../snapshot/snapshot-messages.ts'],
     ['transport/wire.ts', '../storage/keys.ts'],
     ['cluster/placement/ring.ts', '../../http/server.ts'],
     ['node/node.ts', '../http/server.ts'],
@@ -104,13 +106,6 @@ describe('the rooms', () => {
   it('let storage, node and http have the types of what is counted', async () => {
     for (const path of ['src/storage/group-commit.ts', 'src/node/node.ts', 'src/http/application.ts']) {
       expect(await broken(untyped, path, usesType('../metrics/ports.ts'))).toEqual([]);
-    }
-  });
-
-  it('let storage and transport have the types of the ports, and nothing that runs', async () => {
-    for (const path of ['src/storage/database.ts', 'src/transport/wire.ts']) {
-      expect(await broken(untyped, path, usesType('../replica/ports.ts'))).toEqual([]);
-      expect(await broken(untyped, path, uses('../replica/ports.ts'))).toEqual(['rooms/imports']);
     }
   });
 });

@@ -6,7 +6,7 @@ import { afterEach, describe, expect, test } from 'vitest';
 import { defaults } from '../src/config/config.ts';
 import { encodeConfiguration } from '../src/raft/configuration.ts';
 import { EntryKind } from '../src/raft/types.ts';
-import type { NodeId } from '../src/replica/ports.ts';
+import type { NodeId } from '../src/ports/ids.ts';
 import type { ReplicaOutcome } from '../src/replica/options.ts';
 import { plant, planted, seededBugs } from '../src/seeded-bugs.ts';
 import { openMemoryStorage } from '../src/storage/memory-storage.ts';

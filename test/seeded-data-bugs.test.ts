@@ -7,7 +7,7 @@ import { afterEach, expect, test } from 'vitest';
 import { unconditional } from '../src/kv/types.ts';
 import type { ReplicaOutcome } from '../src/replica/options.ts';
 import type { LogIndex } from '../src/raft/types.ts';
-import type { NodeId } from '../src/replica/ports.ts';
+import type { NodeId } from '../src/ports/ids.ts';
 import { plant } from '../src/seeded-bugs.ts';
 import { openMemoryStorage, type MemoryStorage } from '../src/storage/memory-storage.ts';
 import { named, put } from './kv/partition.ts';

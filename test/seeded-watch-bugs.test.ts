@@ -4,7 +4,7 @@ import { encodeCommand, stampCommand } from '../src/kv/command.ts';
 import { unconditional } from '../src/kv/types.ts';
 import type { Entry, LogIndex, Term } from '../src/raft/types.ts';
 import { ChangeLog } from '../src/replica/change-log.ts';
-import type { PartitionId } from '../src/replica/ports.ts';
+import type { PartitionId } from '../src/ports/ids.ts';
 import { plant } from '../src/seeded-bugs.ts';
 import { Nodes } from './node/world.ts';
 import { Clients } from './node/clients.ts';

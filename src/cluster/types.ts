@@ -2,7 +2,7 @@
 import type { CommandResult, KeyRange, RangePage, ValueRecord } from '../kv/types.ts';
 import type { ChangePoint } from '../replica/change-log.ts';
 import type { TransferStanding } from '../replica/options.ts';
-import type { LeaderHint, NodeId, PartitionId, ReplicaDescriptor } from '../replica/ports.ts';
+import type { LeaderHint, NodeId, PartitionId, ReplicaDescriptor } from '../ports/ids.ts';
 import type { WatchCall, WatchOutcome } from '../service/watch/hub.ts';
 import type { Term } from '../raft/types.ts';
 

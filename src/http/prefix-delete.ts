@@ -7,7 +7,7 @@
 import type { KvOutcome, KvRequest } from '../cluster/types.ts';
 import { encodeCommand } from '../kv/command.ts';
 import { unconditional, type KeyRange } from '../kv/types.ts';
-import type { PartitionId } from '../replica/ports.ts';
+import type { PartitionId } from '../ports/ids.ts';
 import type { Exchange } from './server/exchange.ts';
 import { failure, type Failure } from './failure.ts';
 import type { FrontContext } from './front-context.ts';

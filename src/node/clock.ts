@@ -1,5 +1,5 @@
 import { performance } from 'node:perf_hooks';
-import type { Clock } from '../replica/ports.ts';
+import type { Clock } from '../ports/clock.ts';
 
 /** The machine's clocks. A timer set here keeps no process alive. */
 export const systemClock: Clock = {

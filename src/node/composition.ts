@@ -23,19 +23,11 @@ import { collectStatus, type StatusReports } from '../cluster/admin/status.ts';
 import type { NodeFacade } from '../cluster/types.ts';
 import type { NodeReadings } from '../metrics/ports.ts';
 import type { PeerStatistics } from '../transport/tcp-transport.ts';
-import type {
-  Clock,
-  DiskSpace,
-  Hello,
-  IdentityStore,
-  NodeId,
-  NodeIdentity,
-  PartitionId,
-  ReplicaDoubts,
-  Storage,
-  Transport,
-  TransportHandlers,
-} from '../replica/ports.ts';
+import type { Clock } from '../ports/clock.ts';
+import type { IdentityStore, NodeIdentity } from '../ports/identity.ts';
+import type { NodeId, PartitionId } from '../ports/ids.ts';
+import type { DiskSpace, ReplicaDoubts, Storage } from '../ports/storage.ts';
+import type { Hello, Transport, TransportHandlers } from '../ports/transport.ts';
 import type { Replica } from '../replica/replica.ts';
 import { DiskWatch } from './admission/disk-watch.ts';
 import { Facade } from './facade.ts';

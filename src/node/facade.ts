@@ -1,5 +1,7 @@
 /** What the HTTP front may know of a node and ask of it. */
-import type { Clock, IdentityStore, NodeId, PartitionId } from '../replica/ports.ts';
+import type { Clock } from '../ports/clock.ts';
+import type { IdentityStore } from '../ports/identity.ts';
+import type { NodeId, PartitionId } from '../ports/ids.ts';
 import { keyHash } from '../cluster/map/hash.ts';
 import type { LeaderHints } from '../cluster/routing/hints.ts';
 import type { LeaderTransfers } from '../cluster/admin/leader-transfer.ts';

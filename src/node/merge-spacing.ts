@@ -9,7 +9,8 @@
  * Nothing but speed depends on it: a word that is lost or late costs a cycle.
  */
 import type { Logger } from '../base/logger.ts';
-import type { NodeId, Transport } from '../replica/ports.ts';
+import type { NodeId } from '../ports/ids.ts';
+import type { Transport } from '../ports/transport.ts';
 import type { MergeCycle } from '../storage/leveldb/merge-cycle.ts';
 
 export interface MergeSpacingOptions {

@@ -13,7 +13,10 @@ import { metadataPartition } from '../cluster/map/records.ts';
 import type { MetadataState } from '../cluster/metadata/state.ts';
 import { MetadataWriter } from '../cluster/metadata/writer.ts';
 import type { StatusReports } from '../cluster/admin/status.ts';
-import type { Clock, IdentityStore, NodeId, PartitionId, Transport } from '../replica/ports.ts';
+import type { Clock } from '../ports/clock.ts';
+import type { IdentityStore } from '../ports/identity.ts';
+import type { NodeId, PartitionId } from '../ports/ids.ts';
+import type { Transport } from '../ports/transport.ts';
 import { seenAnswer, seenRequest } from './lifecycle/incarnations.ts';
 
 export interface MetadataHostOptions {

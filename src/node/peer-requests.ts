@@ -9,7 +9,8 @@ import { changesRequest, encodeChanges } from '../service/watch/changes-messages
 import type { ChangeSource } from '../service/watch/change-source.ts';
 import { historyLeaseRequest, type HistoryLeases } from '../service/watch/history-leases.ts';
 import { refuseTransfer } from '../cluster/admin/transfer-messages.ts';
-import type { Lane, NodeId } from '../replica/ports.ts';
+import type { NodeId } from '../ports/ids.ts';
+import type { Lane } from '../ports/transport.ts';
 import { refusedDigest } from '../scrub/digest-messages.ts';
 import { refused, type SnapshotRequest } from '../snapshot/snapshot-messages.ts';
 import { diskRequest, type DiskWatch } from './admission/disk-watch.ts';

@@ -4,7 +4,7 @@ import { LiveMap } from '../cluster/map/live-map.ts';
 import type { MapChange } from '../cluster/map/records.ts';
 import { memberNodes } from '../cluster/map/partition-map.ts';
 import { compareText } from '../cluster/placement/ring.ts';
-import type { NodeId } from '../replica/ports.ts';
+import type { NodeId } from '../ports/ids.ts';
 import { directoryOf, type Directory } from './directory.ts';
 import { mapOfFounding, type Survey } from './survey.ts';
 import { verdictOf, type Beginning, type Verdict } from './verdicts.ts';

@@ -17,7 +17,7 @@ import { encodeCommand, stampCommand } from '../kv/command.ts';
 import { revisionOf } from '../kv/revision.ts';
 import { unconditional } from '../kv/types.ts';
 import { EntryKind, type Entry, type LogIndex } from '../raft/types.ts';
-import type { NodeId } from '../replica/ports.ts';
+import type { NodeId } from '../ports/ids.ts';
 import type { Lost } from './decide.ts';
 import { compareLogs, type Held, type Verdict } from './verdicts.ts';
 

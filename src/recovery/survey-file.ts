@@ -4,7 +4,7 @@ import { decodeMapChange, encodeMapChange } from '../cluster/map/records.ts';
 import { isCount, isFields, isNodeId, isPartitionId, type Fields } from '../rpc/shapes.ts';
 import { decodeConfiguration, encodeConfiguration } from '../raft/configuration.ts';
 import type { LogIndex, ReplicaId, Term } from '../raft/types.ts';
-import type { NodeId } from '../replica/ports.ts';
+import type { NodeId } from '../ports/ids.ts';
 import type { Survey, SurveyedDead, SurveyedReplica } from './survey.ts';
 
 const surveyVersion = 1;

@@ -9,15 +9,9 @@ import { decodeConfiguration } from '../raft/configuration.ts';
 import { Configurations, isConfiguration, leavesOut } from '../raft/membership.ts';
 import type { Configuration, LogIndex, ReplicaId, Term } from '../raft/types.ts';
 import { configurationOf } from '../replica/founding.ts';
-import type {
-  IdentityStore,
-  NodeId,
-  PartitionId,
-  PeerIncarnation,
-  ReplicaDescriptor,
-  ReplicaDoubts,
-  Storage,
-} from '../replica/ports.ts';
+import type { IdentityStore, PeerIncarnation } from '../ports/identity.ts';
+import type { NodeId, PartitionId, ReplicaDescriptor } from '../ports/ids.ts';
+import type { ReplicaDoubts, Storage } from '../ports/storage.ts';
 
 /** One replica as it lies on a disk. */
 export interface SurveyedReplica {

@@ -5,7 +5,7 @@ import { defaults } from '../config/config.ts';
 import { encodeMapChange, givenUpNonce, incarnationOf, metadataPartition } from '../cluster/map/records.ts';
 import { encodeConfiguration } from '../raft/configuration.ts';
 import { EntryKind, type Entry } from '../raft/types.ts';
-import type { NodeId } from '../replica/ports.ts';
+import type { NodeId } from '../ports/ids.ts';
 import { DataDirectoryError } from '../storage/directory/data-directory.ts';
 import { openIdentity, ownerOf, type OpenIdentity } from '../storage/directory/identity.ts';
 import { openLevelStorage } from '../storage/level-storage.ts';

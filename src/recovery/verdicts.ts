@@ -6,7 +6,7 @@ import { compareText } from '../cluster/placement/ring.ts';
 import type { PartitionDescriptor } from '../cluster/types.ts';
 import { isQuorum } from '../raft/quorum.ts';
 import type { Configuration, LogIndex, ReplicaId, Term } from '../raft/types.ts';
-import type { NodeId, PartitionId } from '../replica/ports.ts';
+import type { NodeId, PartitionId } from '../ports/ids.ts';
 import type { Survey, SurveyedReplica } from './survey.ts';
 
 /** A replica and where it lies. */

@@ -10,7 +10,8 @@ import { planted } from '../planted.ts';
 import { changesOf, type Change } from '../kv/changes.ts';
 import { EntryKind } from '../raft/types.ts';
 import type { Entry, LogIndex } from '../raft/types.ts';
-import type { PartitionId, Storage } from './ports.ts';
+import type { PartitionId } from '../ports/ids.ts';
+import type { Storage } from '../ports/storage.ts';
 
 /** A place in the history of a partition. */
 export interface ChangePoint {

@@ -7,7 +7,8 @@
 import { membersOf } from '../raft/configuration.ts';
 import type { Raft } from '../raft/raft.ts';
 import { noReplica, type ReplicaId, type Term } from '../raft/types.ts';
-import type { Clock, PartitionId } from './ports.ts';
+import type { Clock } from '../ports/clock.ts';
+import type { PartitionId } from '../ports/ids.ts';
 
 export interface EarlyCampaignOptions {
   readonly raft: Raft;

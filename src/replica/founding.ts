@@ -1,7 +1,8 @@
 /** The configuration that a group begins with, and the one that a member comes back with. */
 import { decodeConfiguration } from '../raft/configuration.ts';
 import type { Configuration, ConfigurationAt, LogIndex, ReplicaId } from '../raft/types.ts';
-import type { ReplicaDescriptor, StoredConfiguration } from './ports.ts';
+import type { ReplicaDescriptor } from '../ports/ids.ts';
+import type { StoredConfiguration } from '../ports/storage.ts';
 
 /** In force at the applied index that the member comes back with. */
 export function configurationOf(

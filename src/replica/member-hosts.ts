@@ -1,7 +1,7 @@
 /** Where the members of a group live, as far as one member knows: by the configuration, and by who wrote to it. */
 import { Interned } from '../interned.ts';
 import type { Configuration, ReplicaId } from '../raft/types.ts';
-import type { NodeId, ReplicaDescriptor } from './ports.ts';
+import type { NodeId, ReplicaDescriptor } from '../ports/ids.ts';
 
 /** Replicas that no configuration here names yet (or any more) and that wrote to us: so many can be answered. */
 const strangersMax = 64;

@@ -6,7 +6,9 @@ import type { CompactionLimits } from './compaction.ts';
 import type { JoinLimits } from './write/join-proposals.ts';
 import type { Answer } from './write/log-writes.ts';
 import type { SweepLimits } from './expiry/sweeper.ts';
-import type { Clock, LeaderHint, NodeId, PartitionId, ReplicaDescriptor, Storage } from './ports.ts';
+import type { Clock } from '../ports/clock.ts';
+import type { LeaderHint, NodeId, PartitionId, ReplicaDescriptor } from '../ports/ids.ts';
+import type { Storage } from '../ports/storage.ts';
 
 export interface ReplicaLimits extends RaftLimits, CompactionLimits, SweepLimits, JoinLimits {
   /** A sweep that was not applied within this time is given up, and what it names is looked for anew. */

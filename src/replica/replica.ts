@@ -55,10 +55,9 @@ import { Sweeper } from './expiry/sweeper.ts';
 import { NamedRequests, type WriteRefusal } from './write/named-requests.ts';
 import { PendingProposals, type ReadQuery } from './pending.ts';
 import { ReadAnswers } from './read/read-answers.ts';
-import type { LeaderHint, NodeId, PartitionId, ReplicaDescriptor, Storage, StoredConfiguration } from './ports.ts';
-import type { SnapshotId } from '../snapshot/snapshot-messages.ts';
-import type { SnapshotWanted } from '../snapshot/snapshot-receiver.ts';
-import type { InstallOutcome, StagedSnapshot } from '../snapshot/snapshot-reception.ts';
+import type { LeaderHint, NodeId, PartitionId, ReplicaDescriptor } from '../ports/ids.ts';
+import type { Storage, StoredConfiguration } from '../ports/storage.ts';
+import type { InstallOutcome, SnapshotId, SnapshotWanted, StagedSnapshot } from '../ports/snapshot.ts';
 
 interface Installing extends StagedSnapshot {
   readonly done: (result: InstallOutcome) => void;

@@ -1,6 +1,6 @@
-/** Checks of what peers send: values that msgpack brought, whose shape nothing has vouched for yet. */
-import type { NodeId, PartitionId } from '../replica/ports.ts';
-import type { Term } from '../raft/types.ts';
+/** Type guards for peer payloads, which arrive as arbitrary msgpack values. */
+import type { BetweenReplicas, NodeId, PartitionId } from '../ports/ids.ts';
+import type { ReplicaId, Term } from '../raft/types.ts';
 
 export type Fields = Readonly<Record<string, unknown>>;
 
@@ -8,13 +8,17 @@ export function isFields(value: unknown): value is Fields {
   return typeof value === 'object' && value !== null && !Array.isArray(value) && !(value instanceof Uint8Array);
 }
 
-/** A whole number from 0 to 2^53 - 1. */
+/** An integer from 0 to 2^53 - 1. */
 export function isCount(value: unknown): value is number {
   return Number.isSafeInteger(value) && (value as number) >= 0;
 }
 
 export function isBytes(value: unknown): value is Uint8Array {
   return value instanceof Uint8Array;
+}
+
+export function isBytesUpTo(value: unknown, bytesMax: number): value is Uint8Array {
+  return isBytes(value) && value.length <= bytesMax;
 }
 
 export function isTerm(value: unknown): value is Term {
@@ -25,8 +29,28 @@ export function isPartitionId(value: unknown): value is PartitionId {
   return isCount(value) && value <= 0xffff_ffff;
 }
 
+export function isReplicaId(value: unknown): value is ReplicaId {
+  return isFrom1To(0xffff_ffff, value);
+}
+
 const nodeIdPattern = /^[A-Za-z0-9._-]{1,64}$/;
 
 export function isNodeId(value: unknown): value is NodeId {
   return typeof value === 'string' && nodeIdPattern.test(value);
+}
+
+export function isBetweenReplicas(fields: Fields): fields is Fields & BetweenReplicas {
+  const { partition, from, to, term, index } = fields;
+  if (!isCount(partition) || partition >= 0xffff_ffff) return false;
+  if (!isReplicaId(from) || !isReplicaId(to)) return false;
+  return isFrom1To(Number.MAX_SAFE_INTEGER, term) && isFrom1To(Number.MAX_SAFE_INTEGER, index);
+}
+
+/** Drops any other fields that the peer sent. */
+export function idOf({ partition, from, to, term, index }: BetweenReplicas): BetweenReplicas {
+  return { partition, from, to, term, index };
+}
+
+function isFrom1To(max: number, value: unknown): boolean {
+  return isCount(value) && value >= 1 && value <= max;
 }

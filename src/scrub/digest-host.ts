@@ -1,7 +1,10 @@
 /** Comparing the states of replicas, and reading them from the disk for it: this node's part in it, of all its groups. */
 import type { Config } from '../config/config.ts';
 import type { Logger } from '../base/logger.ts';
-import type { Clock, NodeId, PartitionId, Storage, Transport } from '../replica/ports.ts';
+import type { Clock } from '../ports/clock.ts';
+import type { NodeId, PartitionId } from '../ports/ids.ts';
+import type { Storage } from '../ports/storage.ts';
+import type { Transport } from '../ports/transport.ts';
 import type { Replica } from '../replica/replica.ts';
 import { DigestRounds } from './digest-rounds.ts';
 import { DigestTakings } from './digest-takings.ts';

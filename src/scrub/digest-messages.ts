@@ -3,17 +3,9 @@
  * kinds. None of it is Raft: nothing is decided by it but that a replica doubts itself.
  */
 import type { ReplicaId } from '../raft/types.ts';
-import {
-  idOf,
-  isBetweenReplicas,
-  isBytes,
-  isCount,
-  isFields,
-  isReplicaId,
-  type BetweenReplicas,
-  type Fields,
-} from '../rpc/message-fields.ts';
-import type { StateDigest } from '../replica/ports.ts';
+import type { BetweenReplicas } from '../ports/ids.ts';
+import { idOf, isBetweenReplicas, isBytesUpTo, isCount, isFields, isReplicaId, type Fields } from '../rpc/shapes.ts';
+import type { StateDigest } from '../ports/storage.ts';
 
 export type DigestRequest = 'digest.begin' | 'digest.result' | 'digest.end' | 'digest.differs';
 
@@ -81,7 +73,7 @@ export function decodeDigestDiffers(payload: unknown): DigestDiffers | undefined
   const id = decodeDigestId(payload);
   if (id === undefined) return undefined;
   const { version, sum, holders } = payload as Fields;
-  if (!isCount(version) || !isBytes(sum, sumBytesMax)) return undefined;
+  if (!isCount(version) || !isBytesUpTo(sum, sumBytesMax)) return undefined;
   if (!Array.isArray(holders) || holders.length > holdersMax || !holders.every(isReplicaId)) return undefined;
   return { ...id, version, sum, holders };
 }
@@ -102,7 +94,7 @@ export function decodeDigestResultAnswer(answer: unknown): DigestResultAnswer | 
   const { type, term, version, sum, records, bytes, miscounted } = answer;
   if (type === 'reading') return { type };
   if (type !== 'taken') return decodeRefused(answer);
-  if (!isCount(term) || !isCount(version) || !isBytes(sum, sumBytesMax)) return undefined;
+  if (!isCount(term) || !isCount(version) || !isBytesUpTo(sum, sumBytesMax)) return undefined;
   if (!isCount(records) || !isCount(bytes) || (miscounted !== null && typeof miscounted !== 'string')) return undefined;
   return { type, term, version, sum, records, bytes, miscounted: miscounted?.slice(0, textCharactersMax) };
 }

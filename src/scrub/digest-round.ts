@@ -19,7 +19,9 @@ import {
 } from './digest-messages.ts';
 import type { TakingStanding } from './digest-taking.ts';
 import { isMajority, verdictOf, type TakenDigest, type Verdict } from './digest-verdict.ts';
-import type { Clock, NodeId, PartitionId, StateDigest } from '../replica/ports.ts';
+import type { Clock } from '../ports/clock.ts';
+import type { NodeId, PartitionId } from '../ports/ids.ts';
+import type { StateDigest } from '../ports/storage.ts';
 
 /** A group as its leader has it. */
 export interface LedGroup {

@@ -8,7 +8,8 @@ import type { Logger } from '../base/logger.ts';
 import type { LogIndex, ReplicaId } from '../raft/types.ts';
 import { decodeDigestDiffersAnswer, type DigestDiffers, type DigestRequest } from './digest-messages.ts';
 import { DigestRound, type LedGroup, type OwnTaking, type RoundOutcome } from './digest-round.ts';
-import type { Clock, NodeId, PartitionId } from '../replica/ports.ts';
+import type { Clock } from '../ports/clock.ts';
+import type { NodeId, PartitionId } from '../ports/ids.ts';
 import type { Replica } from '../replica/replica.ts';
 import { reasonOf } from './digest-takings.ts';
 

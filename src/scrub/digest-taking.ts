@@ -2,7 +2,8 @@
 import type { ScrubConfig } from '../config/config.ts';
 import type { LogIndex } from '../raft/types.ts';
 import type { ByteRate } from '../base/byte-rate.ts';
-import type { Clock, StateDigest, StateReading, StateTrap } from '../replica/ports.ts';
+import type { Clock } from '../ports/clock.ts';
+import type { StateDigest, StateReading, StateTrap } from '../ports/storage.ts';
 
 export type TakingStanding =
   | { readonly type: 'reading' }

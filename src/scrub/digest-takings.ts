@@ -25,7 +25,9 @@ import {
 } from './digest-messages.ts';
 import { DigestTaking } from './digest-taking.ts';
 import { isMajority } from './digest-verdict.ts';
-import type { Clock, NodeId, PartitionId, Storage } from '../replica/ports.ts';
+import type { Clock } from '../ports/clock.ts';
+import type { NodeId, PartitionId } from '../ports/ids.ts';
+import type { Storage } from '../ports/storage.ts';
 import type { Replica } from '../replica/replica.ts';
 
 export interface DigestTakingsOptions {

@@ -1,5 +1,6 @@
 /** A leader whose own state is in doubt goes: somebody whose state is not leads instead. */
-import type { Clock, NodeId } from '../replica/ports.ts';
+import type { Clock } from '../ports/clock.ts';
+import type { NodeId } from '../ports/ids.ts';
 import type { Replica } from '../replica/replica.ts';
 
 export interface StepDownOptions {

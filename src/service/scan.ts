@@ -10,7 +10,7 @@
  */
 import type { KvOutcome } from '../cluster/types.ts';
 import type { KeyRange, KeyValue } from '../kv/types.ts';
-import type { PartitionId } from '../replica/ports.ts';
+import type { PartitionId } from '../ports/ids.ts';
 import { KeyHeap } from './key-heap.ts';
 
 /** `from` <= key < `to`, by their bytes; without `to` there is no upper end. */

@@ -1,6 +1,6 @@
 /** How much idle traffic whole nodes make, as messages and bytes of each kind. See `idle-world.ts`. */
 import type { NodeTransport, TransportBinding } from '../node/composition.ts';
-import type { NodeId } from '../replica/ports.ts';
+import type { NodeId } from '../ports/ids.ts';
 import { messageBytes } from '../transport/messages.ts';
 import { encodePayload } from '../transport/payloads.ts';
 

@@ -18,7 +18,7 @@ import { unconditional } from '../kv/types.ts';
 import { silentLogger } from '../base/logger.ts';
 import { composeNode, type ComposedNode } from '../node/composition.ts';
 import { WriteAdmission } from '../node/admission/write-admission.ts';
-import type { NodeId } from '../replica/ports.ts';
+import type { NodeId } from '../ports/ids.ts';
 import { openMemoryStorage } from '../storage/memory-storage.ts';
 import { SimDoubts } from './world/disk-doubts.ts';
 import { newIdentity, SimIdentity } from './world/disk-identity.ts';

@@ -5,7 +5,7 @@ import { buildPartitionMap, type PartitionMap } from '../cluster/map/partition-m
 import { checkHistory } from '../history/check.ts';
 import { describeViolation } from '../history/describe.ts';
 import type { Operation } from '../history/types.ts';
-import type { NodeId, PartitionId } from '../replica/ports.ts';
+import type { NodeId, PartitionId } from '../ports/ids.ts';
 import { findImbalance } from './checkers/balance-check.ts';
 import { ClusterChanges } from './faults/cluster-changes.ts';
 import { DigestJudge } from './checkers/digest-judge.ts';

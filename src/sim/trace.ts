@@ -1,6 +1,6 @@
 /** What happened, as a running hash over everything, and as lines for people when they are asked for. */
 import type { Message } from '../raft/types.ts';
-import type { PeerMessage } from '../replica/ports.ts';
+import type { PeerMessage } from '../ports/transport.ts';
 
 export class Trace {
   readonly #print: ((line: string) => void) | undefined;

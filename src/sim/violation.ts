@@ -1,4 +1,4 @@
-import type { PartitionId } from '../replica/ports.ts';
+import type { PartitionId } from '../ports/ids.ts';
 
 /** A promise of the store was broken, or a rule that the promises rest on. Always a bug, of the store or of the simulator. */
 export class Violation extends Error {

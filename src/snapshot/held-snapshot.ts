@@ -3,7 +3,7 @@ import { assert } from '../base/assert.ts';
 import type { Scratch } from '../base/bytes.ts';
 import type { MachineState } from '../kv/types.ts';
 import type { LogIndex } from '../raft/types.ts';
-import type { StateSnapshot, StoredConfiguration } from '../replica/ports.ts';
+import type { StateSnapshot, StoredConfiguration } from '../ports/storage.ts';
 
 /** Closes the storage snapshot exactly once, and never under a read. */
 export class HeldSnapshot {

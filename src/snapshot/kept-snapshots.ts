@@ -1,7 +1,8 @@
 /** Storage snapshots of transfers that broke off: open for as long as their receiver keeps what it has of them. */
 import type { ReplicaId } from '../raft/types.ts';
 import type { HeldSnapshot } from './held-snapshot.ts';
-import type { Clock, PartitionId } from '../replica/ports.ts';
+import type { Clock } from '../ports/clock.ts';
+import type { PartitionId } from '../ports/ids.ts';
 import type { SnapshotTarget } from './snapshot-transfer.ts';
 
 /** A replica among those of all groups. */

@@ -1,6 +1,6 @@
 /** One thing at a time for each partition. */
 import { AssertionError, assert } from '../base/assert.ts';
-import type { PartitionId } from '../replica/ports.ts';
+import type { PartitionId } from '../ports/ids.ts';
 
 export class OneAtATime {
   readonly #underWay = new Map<PartitionId, Promise<void>>();

@@ -6,21 +6,11 @@
  * part that was staged under the same three can be gone on from, and nothing else can.
  */
 import type { MachineState } from '../kv/types.ts';
+import type { SnapshotId } from '../ports/snapshot.ts';
 import type { LogIndex, Term } from '../raft/types.ts';
-import {
-  idOf,
-  isBetweenReplicas,
-  isBytes,
-  isCount,
-  isFields,
-  type BetweenReplicas,
-  type Fields,
-} from '../rpc/message-fields.ts';
+import { idOf, isBetweenReplicas, isBytesUpTo, isCount, isFields, type Fields } from '../rpc/shapes.ts';
 
 export type SnapshotRequest = 'snapshot.begin' | 'snapshot.chunk' | 'snapshot.end';
-
-/** Stands in every request. `index`: of the last entry that the snapshot covers. */
-export type SnapshotId = BetweenReplicas;
 
 /** 'snapshot.begin'. */
 export interface SnapshotBegin extends SnapshotId {
@@ -82,7 +72,7 @@ export function decodeBegin(payload: unknown): SnapshotBegin | undefined {
   const { snapshotTerm, configurationIndex, configuration, machineState } = payload as Fields;
   if (!isCount(snapshotTerm) || snapshotTerm > payload.term) return undefined;
   if (!isCount(configurationIndex) || configurationIndex > payload.index) return undefined;
-  if (!isBytes(configuration, configurationBytesMax) || !isMachineState(machineState)) return undefined;
+  if (!isBytesUpTo(configuration, configurationBytesMax) || !isMachineState(machineState)) return undefined;
   const { appliedIndex, appliedTerm, logTime, keys, bytes, expiring, remembered } = machineState;
   if (appliedIndex !== payload.index || appliedTerm !== snapshotTerm) return undefined;
   return {
@@ -102,16 +92,16 @@ export interface ChunkLimits {
 export function decodeChunk(payload: unknown, limits: ChunkLimits): SnapshotChunk | undefined {
   if (!isFields(payload) || !isBetweenReplicas(payload)) return undefined;
   const { sequence, after, last, records } = payload as Fields;
-  if (!isCount(sequence) || !isBytes(last, limits.nameBytesMax)) return undefined;
-  if (after !== null && !isBytes(after, limits.nameBytesMax)) return undefined;
-  if (!isBytes(records, limits.recordsBytesMax) || records.length === 0) return undefined;
+  if (!isCount(sequence) || !isBytesUpTo(last, limits.nameBytesMax)) return undefined;
+  if (after !== null && !isBytesUpTo(after, limits.nameBytesMax)) return undefined;
+  if (!isBytesUpTo(records, limits.recordsBytesMax) || records.length === 0) return undefined;
   return { ...idOf(payload), sequence, after, last, records };
 }
 
 export function decodeEnd(payload: unknown, { nameBytesMax }: ChunkLimits): SnapshotEnd | undefined {
   if (!isFields(payload) || !isBetweenReplicas(payload)) return undefined;
   const { last, keys, bytes } = payload as Fields;
-  if (last !== null && !isBytes(last, nameBytesMax)) return undefined;
+  if (last !== null && !isBytesUpTo(last, nameBytesMax)) return undefined;
   if (!isCount(keys) || !isCount(bytes)) return undefined;
   return { ...idOf(payload), last, keys, bytes };
 }

@@ -9,16 +9,12 @@ import { unreachable } from '../base/assert.ts';
 import { asBuffer } from '../base/bytes.ts';
 import type { SnapshotConfig } from '../config/config.ts';
 import type { Configuration } from '../raft/types.ts';
-import { idOf } from '../rpc/message-fields.ts';
+import { idOf } from '../rpc/shapes.ts';
 import { OneAtATime } from './one-at-a-time.ts';
-import type { Clock, NodeId, PartitionId } from '../replica/ports.ts';
-import {
-  configurationOf,
-  SnapshotReception,
-  type InstallOutcome,
-  type SnapshotStaging,
-  type StagedSnapshot,
-} from './snapshot-reception.ts';
+import type { InstallOutcome, SnapshotId, SnapshotWanted, StagedSnapshot } from '../ports/snapshot.ts';
+import type { Clock } from '../ports/clock.ts';
+import type { NodeId, PartitionId } from '../ports/ids.ts';
+import { configurationOf, SnapshotReception, type SnapshotStaging } from './snapshot-reception.ts';
 import {
   decodeBegin,
   decodeChunk,
@@ -31,16 +27,8 @@ import {
   type SnapshotBegin,
   type SnapshotChunk,
   type SnapshotEnd,
-  type SnapshotId,
   type SnapshotRefused,
 } from './snapshot-messages.ts';
-
-export type SnapshotWanted =
-  | { readonly type: 'yes' }
-  /** The replica has applied as much already. */
-  | { readonly type: 'not_needed' }
-  /** No such replica here, another stay of it, an old term, or a node that does not host `from`. */
-  | { readonly type: 'refused'; readonly reason: string };
 
 export interface SnapshotReceiverOptions {
   readonly clock: Clock;

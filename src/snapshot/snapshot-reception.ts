@@ -1,10 +1,12 @@
 /** One snapshot being received: what of it is staged. Memory only, so a new start of the node begins anew. */
 import { asBuffer } from '../base/bytes.ts';
 import { ConfigurationFormatError, decodeConfiguration } from '../raft/configuration.ts';
-import type { MachineState } from '../kv/types.ts';
 import type { Configuration, InstallSnapshot } from '../raft/types.ts';
-import { idOf } from '../rpc/message-fields.ts';
-import type { Clock, NodeId, PartitionId, Storage } from '../replica/ports.ts';
+import { idOf } from '../rpc/shapes.ts';
+import type { SnapshotId, StagedSnapshot } from '../ports/snapshot.ts';
+import type { Clock } from '../ports/clock.ts';
+import type { NodeId } from '../ports/ids.ts';
+import type { Storage } from '../ports/storage.ts';
 import {
   refused,
   type BeginAnswer,
@@ -13,7 +15,6 @@ import {
   type SnapshotBegin,
   type SnapshotChunk,
   type SnapshotEnd,
-  type SnapshotId,
 } from './snapshot-messages.ts';
 
 export interface ReceptionOptions {
@@ -26,16 +27,6 @@ export interface ReceptionOptions {
 
 /** The part of `Storage` that stages. */
 export type SnapshotStaging = Pick<Storage, 'beginSnapshot' | 'stageSnapshotChunk' | 'completeSnapshot'>;
-
-/** All of it is staged and durable. */
-export interface StagedSnapshot {
-  readonly partition: PartitionId;
-  readonly request: InstallSnapshot;
-  readonly machineState: MachineState;
-}
-
-/** `stopped`: the replica is no longer driven and has taken nothing. */
-export type InstallOutcome = 'installed' | 'not_needed' | 'stopped';
 
 export class SnapshotReception {
   readonly node: NodeId;

@@ -7,7 +7,8 @@ import { unreachable } from '../base/assert.ts';
 import { ByteRate } from '../base/byte-rate.ts';
 import { HeldSnapshot } from './held-snapshot.ts';
 import { KeptSnapshots, keyOf } from './kept-snapshots.ts';
-import type { PartitionId, StateSnapshot } from '../replica/ports.ts';
+import type { PartitionId } from '../ports/ids.ts';
+import type { StateSnapshot } from '../ports/storage.ts';
 import {
   SnapshotTransfer,
   type SnapshotOutcome,

@@ -5,7 +5,9 @@ import type { SnapshotConfig } from '../config/config.ts';
 import type { LogIndex, ReplicaId, Term } from '../raft/types.ts';
 import type { ByteRate } from '../base/byte-rate.ts';
 import type { HeldSnapshot } from './held-snapshot.ts';
-import type { Clock, NodeId, PartitionId, ReplicaDescriptor } from '../replica/ports.ts';
+import type { Clock } from '../ports/clock.ts';
+import type { NodeId, PartitionId, ReplicaDescriptor } from '../ports/ids.ts';
+import type { SnapshotId } from '../ports/snapshot.ts';
 import {
   decodeBeginAnswer,
   decodeChunkAnswer,
@@ -13,7 +15,6 @@ import {
   type SnapshotBegin,
   type SnapshotChunk,
   type SnapshotEnd,
-  type SnapshotId,
   type SnapshotRequest,
 } from './snapshot-messages.ts';
 

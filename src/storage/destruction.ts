@@ -14,7 +14,8 @@
 import type { Scratch } from '../base/bytes.ts';
 import { planted } from '../planted.ts';
 import type { LogIndex, ReplicaId } from '../raft/types.ts';
-import type { DeadReplicas, PartitionId } from '../replica/ports.ts';
+import type { PartitionId } from '../ports/ids.ts';
+import type { DeadReplicas } from '../ports/storage.ts';
 import { noReplica } from '../raft/types.ts';
 import type { DatabaseBatch } from './database.ts';
 import type { GroupLog } from './log/group-log.ts';

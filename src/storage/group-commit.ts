@@ -5,11 +5,11 @@ import { planted } from '../planted.ts';
 import type { StorageConfig } from '../config/config.ts';
 import type { DueKey, MachineState, RememberedAt, StateReader, StateWrite } from '../kv/types.ts';
 import { noReplica, type HardState, type LogIndex, type LogReader, type ReplicaId } from '../raft/types.ts';
+import type { Clock } from '../ports/clock.ts';
+import type { PartitionId } from '../ports/ids.ts';
 import type {
-  Clock,
   DeadReplicas,
   LogWrite,
-  PartitionId,
   RecoveredGroup,
   RemovedReplica,
   StateSnapshot,
@@ -18,7 +18,7 @@ import type {
   TimeRange,
   ValuePage,
   ValueRange,
-} from '../replica/ports.ts';
+} from '../ports/storage.ts';
 import { BatchSequence, recoverSequence, type RecoveredSequence } from './batch-sequence.ts';
 import { CommitQueue, type Queued } from './commit-queue.ts';
 import { StorageDamage } from './damage.ts';

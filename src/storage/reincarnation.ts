@@ -11,7 +11,8 @@
  */
 import { assert } from '../base/assert.ts';
 import type { Entry, HardState, ReplicaId } from '../raft/types.ts';
-import type { LogWrite, PartitionId, Storage } from '../replica/ports.ts';
+import type { PartitionId } from '../ports/ids.ts';
+import type { LogWrite, Storage } from '../ports/storage.ts';
 
 /** How one group begins anew. */
 export interface Reincarnation {

@@ -5,7 +5,8 @@
 import type { Socket } from 'node:net';
 import type { TransportConfig } from '../config/config.ts';
 import type { OnBytes } from '../net/read-in-place.ts';
-import type { Hello, PartitionId, PeerMessage } from '../replica/ports.ts';
+import type { PartitionId } from '../ports/ids.ts';
+import type { Hello, PeerMessage } from '../ports/transport.ts';
 import { decodeFrame, type Frame } from './frames.ts';
 import { FrameMemory } from './frame-memory.ts';
 import { encodeHello, helloBytes, reasonToBytes } from './hello.ts';

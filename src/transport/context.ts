@@ -1,7 +1,9 @@
 /** What both directions of a transport share: who this node is, its limits, and where what arrives goes. */
 import type { TransportConfig } from '../config/config.ts';
 import type { Logger } from '../base/logger.ts';
-import type { Clock, Hello, Lane, NodeId, TransportHandlers } from '../replica/ports.ts';
+import type { Clock } from '../ports/clock.ts';
+import type { NodeId } from '../ports/ids.ts';
+import type { Hello, Lane, TransportHandlers } from '../ports/transport.ts';
 import type { LimitedLog } from './limited-log.ts';
 
 export interface TransportSelf {

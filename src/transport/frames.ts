@@ -1,6 +1,6 @@
 /** Every frame as a value: the one place where bytes of another node become something this node acts on. */
 import { unreachable } from '../base/assert.ts';
-import type { Hello } from '../replica/ports.ts';
+import type { Hello } from '../ports/transport.ts';
 import { decodeHello } from './hello.ts';
 import { decodeMessages, type RaftEnvelope } from './messages.ts';
 import { decodePayload } from './payloads.ts';

@@ -1,7 +1,8 @@
 /** The handshake's two frames: who speaks, to whom, for which cluster; or why not. */
 import { assert } from '../base/assert.ts';
 import { writeU64 } from '../base/bytes.ts';
-import type { Hello, Lane, NodeId } from '../replica/ports.ts';
+import type { NodeId } from '../ports/ids.ts';
+import type { Hello, Lane } from '../ports/transport.ts';
 import { WireError, type WireReader } from './wire.ts';
 
 /** "FLOT": a peer connection begins with it (behind the frame's header), whatever the protocol version. */

@@ -1,6 +1,6 @@
 /** Warnings that another machine can cause: at most one line a second of each kind, so that none can fill the disk. */
 import type { Logger } from '../base/logger.ts';
-import type { Clock } from '../replica/ports.ts';
+import type { Clock } from '../ports/clock.ts';
 
 const intervalMs = 1000;
 

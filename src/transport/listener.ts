@@ -2,7 +2,8 @@
 import { createServer, type AddressInfo, type Server, type Socket } from 'node:net';
 import { AssertionError } from '../base/assert.ts';
 import { readInPlace } from '../net/read-in-place.ts';
-import type { Hello, Lane, NodeId } from '../replica/ports.ts';
+import type { NodeId } from '../ports/ids.ts';
+import type { Hello, Lane } from '../ports/transport.ts';
 import { Connection } from './connection.ts';
 import { carriesRaft, helloTo, refusalOf, type TransportContext } from './context.ts';
 import type { Frame } from './frames.ts';

@@ -1,6 +1,8 @@
 /** One direction between two nodes of the network in memory: its rule, its connection, and what is under way over it. */
 import { asBuffer } from '../base/bytes.ts';
-import type { Clock, Lane, NodeId, PartitionId, PeerMessage, TransportHandlers } from '../replica/ports.ts';
+import type { Clock } from '../ports/clock.ts';
+import type { NodeId, PartitionId } from '../ports/ids.ts';
+import type { Lane, PeerMessage, TransportHandlers } from '../ports/transport.ts';
 import { decodeFrame } from './frames.ts';
 import { FrameInbox } from './inbox.ts';
 import { messageBytes } from './messages.ts';

@@ -3,7 +3,9 @@
  * fate the test decides. Time is the clock's, so a virtual one decides when things arrive. All that passes is encoded
  * and decoded as on TCP: nobody shares memory, and what can't travel fails here too.
  */
-import type { Clock, NodeId, Transport, TransportHandlers } from '../replica/ports.ts';
+import type { Clock } from '../ports/clock.ts';
+import type { NodeId } from '../ports/ids.ts';
+import type { Transport, TransportHandlers } from '../ports/transport.ts';
 import { Link, openLink, type LinkEnds, type LinkHandlers, type LinkRule } from './memory-link.ts';
 import { requestFailure } from './requests.ts';
 

@@ -7,7 +7,8 @@ import { writeBytes, writeU32, writeU64 } from '../base/bytes.ts';
 import { appended, emptyList } from '../base/lists.ts';
 import { EntryKind } from '../raft/types.ts';
 import type { AppendEntriesRequest, Entry, LogIndex, Message, ReplicaId, Term } from '../raft/types.ts';
-import type { PartitionId, PeerMessage } from '../replica/ports.ts';
+import type { PartitionId } from '../ports/ids.ts';
+import type { PeerMessage } from '../ports/transport.ts';
 import { WireError, type WireReader } from './wire.ts';
 
 /** The numbers are sent: they never change. */

@@ -1,7 +1,8 @@
 /** One connection that this node dials to a peer, on either lane, from the first packet to its end. */
 import type { Socket } from 'node:net';
 import { connectInPlace, type OnBytes } from '../net/read-in-place.ts';
-import type { Hello, Lane, NodeId, PartitionId, PeerMessage } from '../replica/ports.ts';
+import type { NodeId, PartitionId } from '../ports/ids.ts';
+import type { Hello, Lane, PeerMessage } from '../ports/transport.ts';
 import { Connection, type ConnectionEnd, type SendResult } from './connection.ts';
 import { carriesRaft, helloTo, refusalOf, type TransportContext } from './context.ts';
 import type { Frame } from './frames.ts';

@@ -5,7 +5,8 @@
  * A frame's tail is not copied: the socket writes it from where its owner has it.
  */
 import { asBuffer, viewOf } from '../base/bytes.ts';
-import type { PartitionId, PeerMessage } from '../replica/ports.ts';
+import type { PartitionId } from '../ports/ids.ts';
+import type { PeerMessage } from '../ports/transport.ts';
 import { encodeMessage } from './messages.ts';
 import { frameOverheadBytes, FrameType, sealFrame } from './wire.ts';
 

@@ -2,7 +2,8 @@
  * One other node, as this node talks to it: the main lane, kept up by dialing again whenever it is lost, and the bulk
  * lane beside it. Raft messages and requests leave here; only answers come back here. What the peer asks comes in by the listener.
  */
-import type { Lane, PartitionId, PeerMessage } from '../replica/ports.ts';
+import type { PartitionId } from '../ports/ids.ts';
+import type { Lane, PeerMessage } from '../ports/transport.ts';
 import { BulkLane } from './bulk-lane.ts';
 import type { TransportContext } from './context.ts';
 import { Outbound, type OutboundEnd, type PeerAddress } from './outbound.ts';

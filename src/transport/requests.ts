@@ -1,5 +1,6 @@
 /** Requests and answers: their layout behind the frame's header, and the table of those that wait. */
-import type { Clock, Lane, RequestFailure } from '../replica/ports.ts';
+import type { Clock } from '../ports/clock.ts';
+import type { Lane, RequestFailure } from '../ports/transport.ts';
 import { encodeInPlace, encodePayload, type EncodedPayload } from './payloads.ts';
 
 /** A request's kind travels behind one length byte. */

@@ -1,16 +1,9 @@
 /** The transport over TCP: a listener, and outbound connections to each other node. */
 import type { TransportConfig } from '../config/config.ts';
 import type { Logger } from '../base/logger.ts';
-import type {
-  Clock,
-  Hello,
-  Lane,
-  NodeId,
-  PartitionId,
-  PeerMessage,
-  Transport,
-  TransportHandlers,
-} from '../replica/ports.ts';
+import type { Clock } from '../ports/clock.ts';
+import type { NodeId, PartitionId } from '../ports/ids.ts';
+import type { Hello, Lane, PeerMessage, Transport, TransportHandlers } from '../ports/transport.ts';
 import type { TransportContext, TransportSelf } from './context.ts';
 import { LimitedLog } from './limited-log.ts';
 import { Listener } from './listener.ts';

@@ -6,7 +6,7 @@ import { Links } from '../../src/chaos/links.ts';
 import { PeerProxy } from '../../src/chaos/proxy.ts';
 import { encodeHello, helloBytes } from '../../src/transport/hello.ts';
 import { frameOverheadBytes, FrameType, sealFrame } from '../../src/transport/wire.ts';
-import type { NodeId } from '../../src/replica/ports.ts';
+import type { NodeId } from '../../src/ports/ids.ts';
 
 let links: Links;
 let proxy: PeerProxy;

@@ -6,7 +6,7 @@ import { afterEach, describe, expect, it } from 'vitest';
 import { problem } from '../../src/api/errors.ts';
 import { connect, type Store } from '../../src/client/connect.ts';
 import { decodeCommand } from '../../src/kv/command.ts';
-import type { PartitionId } from '../../src/replica/ports.ts';
+import type { PartitionId } from '../../src/ports/ids.ts';
 import { expectJson, expectProblem } from '../http/expect-answer.ts';
 import { send } from '../http/http-client.ts';
 import { localOrigin, onePartition } from '../http/local-facade.ts';

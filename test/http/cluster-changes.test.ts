@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { afterAll, beforeAll, beforeEach, describe, expect, it } from 'vitest';
 import type { ErrorCode } from '../../src/api/errors.ts';
 import type { ClusterChangeOutcome, PlanSummary } from '../../src/cluster/types.ts';
-import type { NodeId, PartitionId } from '../../src/replica/ports.ts';
+import type { NodeId, PartitionId } from '../../src/ports/ids.ts';
 import { expectJson, expectProblem } from './expect-answer.ts';
 import { RawConnection, send, type Answer } from './http-client.ts';
 import { startFront, type Front } from './start-front.ts';

@@ -25,7 +25,7 @@ import type { WatchCall, WatchOutcome } from '../../src/service/watch/hub.ts';
 import type { WatchSink } from '../../src/service/watch/watcher.ts';
 import { decodeCommand } from '../../src/kv/command.ts';
 import type { KeyRange, RangePage } from '../../src/kv/types.ts';
-import type { NodeId, PartitionId } from '../../src/replica/ports.ts';
+import type { NodeId, PartitionId } from '../../src/ports/ids.ts';
 import type { Term } from '../../src/raft/types.ts';
 import { Partition } from '../kv/partition.ts';
 

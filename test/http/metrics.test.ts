@@ -3,7 +3,7 @@ import { Agent } from 'node:http';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import type { KvOutcome } from '../../src/cluster/types.ts';
 import type { NodeReadings } from '../../src/metrics/ports.ts';
-import type { NodeId, PartitionId } from '../../src/replica/ports.ts';
+import type { NodeId, PartitionId } from '../../src/ports/ids.ts';
 import { parseExposition, seriesCount, valueOf, type Family } from '../metrics/exposition.ts';
 import { expectProblem } from './expect-answer.ts';
 import { RawConnection, send } from './http-client.ts';

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { afterAll, beforeAll, beforeEach, describe, expect, it } from 'vitest';
 import type { KvOutcome } from '../../src/cluster/types.ts';
-import type { NodeId } from '../../src/replica/ports.ts';
+import type { NodeId } from '../../src/ports/ids.ts';
 import { decodeCommand } from '../../src/kv/command.ts';
 import { expectJson, expectProblem } from './expect-answer.ts';
 import { RawConnection, send } from './http-client.ts';

@@ -2,7 +2,7 @@
 import { afterEach, describe, expect, it, vi } from 'vitest';
 import { formatCursor, nameOf } from '../../src/service/watch/cursor.ts';
 import type { WatchOutcome } from '../../src/service/watch/hub.ts';
-import type { PartitionId } from '../../src/replica/ports.ts';
+import type { PartitionId } from '../../src/ports/ids.ts';
 import { expectProblem } from './expect-answer.ts';
 import { send } from './http-client.ts';
 import { LocalFacade, onePartition } from './local-facade.ts';

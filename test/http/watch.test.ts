@@ -4,7 +4,7 @@ import { formatCursor, nameOf, type WatchCursor, type WatchTarget } from '../../
 import type { WatchOutcome } from '../../src/service/watch/hub.ts';
 import type { WatchSink } from '../../src/service/watch/watcher.ts';
 import type { Change } from '../../src/kv/changes.ts';
-import type { PartitionId } from '../../src/replica/ports.ts';
+import type { PartitionId } from '../../src/ports/ids.ts';
 import { expectJson, expectProblem } from './expect-answer.ts';
 import { send } from './http-client.ts';
 import { onePartition } from './local-facade.ts';

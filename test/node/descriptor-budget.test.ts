@@ -4,7 +4,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect, it, onTestFinished, vi } from 'vitest';
 import { fitToDescriptors } from '../../src/node/descriptor-budget.ts';
-import type { NodeId } from '../../src/replica/ports.ts';
+import type { NodeId } from '../../src/ports/ids.ts';
 import { Segment } from '../../src/storage/wal/segment.ts';
 import { send } from '../http/http-client.ts';
 import { frontConfig, startFront } from '../http/start-front.ts';

@@ -2,7 +2,7 @@
 import { expect, test } from 'vitest';
 import { encodeCommand } from '../../src/kv/command.ts';
 import { unconditional } from '../../src/kv/types.ts';
-import type { NodeId } from '../../src/replica/ports.ts';
+import type { NodeId } from '../../src/ports/ids.ts';
 import { Nodes } from './world.ts';
 
 type Three = [NodeId, NodeId, NodeId];

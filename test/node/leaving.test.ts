@@ -1,7 +1,7 @@
 /** A node that was asked to stop, among others that go on: what it says of itself, what it begins, and what is asked of it. */
 import { describe, expect, test } from 'vitest';
 import type { ReplicaId } from '../../src/raft/types.ts';
-import type { NodeId } from '../../src/replica/ports.ts';
+import type { NodeId } from '../../src/ports/ids.ts';
 import { Nodes } from './world.ts';
 
 type Three = [NodeId, NodeId, NodeId];

@@ -2,7 +2,7 @@
 import { describe, expect, test } from 'vitest';
 import { silentLogger } from '../../src/base/logger.ts';
 import { MergeSpacing, mergeRequest } from '../../src/node/merge-spacing.ts';
-import type { NodeId } from '../../src/replica/ports.ts';
+import type { NodeId } from '../../src/ports/ids.ts';
 import { MergeCycle } from '../../src/storage/leveldb/merge-cycle.ts';
 import { LevelModel } from '../storage/level-model.ts';
 

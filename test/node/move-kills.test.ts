@@ -5,7 +5,7 @@
  */
 import { describe, expect, test } from 'vitest';
 import type { MoveStep } from '../../src/cluster/types.ts';
-import type { NodeId } from '../../src/replica/ports.ts';
+import type { NodeId } from '../../src/ports/ids.ts';
 import type { SimNode } from '../../src/sim/world/sim-node.ts';
 import {
   admission,

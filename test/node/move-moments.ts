@@ -2,7 +2,7 @@
 import { metadataPartition, partitionKey } from '../../src/cluster/map/records.ts';
 import type { MoveStep } from '../../src/cluster/types.ts';
 import type { Configuration } from '../../src/raft/types.ts';
-import type { NodeId, PartitionId } from '../../src/replica/ports.ts';
+import type { NodeId, PartitionId } from '../../src/ports/ids.ts';
 import { RecordKind } from '../../src/storage/format/keys.ts';
 import type { MovingWorld } from './moving-world.ts';
 import { p1 } from './world.ts';

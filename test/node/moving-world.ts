@@ -7,7 +7,7 @@ import { nextStep } from '../../src/cluster/metadata/move.ts';
 import type { PlacementConfig } from '../../src/config/config.ts';
 import type { GroupView } from '../../src/cluster/admin/group-members.ts';
 import type { ClusterChange, MoveStep } from '../../src/cluster/types.ts';
-import type { NodeId, PartitionId } from '../../src/replica/ports.ts';
+import type { NodeId, PartitionId } from '../../src/ports/ids.ts';
 import type { Replica } from '../../src/replica/replica.ts';
 import { ClusterChanges } from '../../src/sim/faults/cluster-changes.ts';
 import { Random } from '../../src/sim/random.ts';

@@ -2,7 +2,7 @@
 import { expect, test } from 'vitest';
 import { PeerRequests, type PeerRequestsOptions } from '../../src/node/peer-requests.ts';
 import { decodeTransferAnswer, encodeTransfer, malformedTransfer } from '../../src/cluster/admin/transfer-messages.ts';
-import type { NodeId, PartitionId } from '../../src/replica/ports.ts';
+import type { NodeId, PartitionId } from '../../src/ports/ids.ts';
 
 const n2 = 'n2' as NodeId;
 

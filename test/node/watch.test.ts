@@ -3,7 +3,7 @@
  * once and in order, or hears that it can't.
  */
 import { describe, expect, test } from 'vitest';
-import type { NodeId } from '../../src/replica/ports.ts';
+import type { NodeId } from '../../src/ports/ids.ts';
 import { encodeCommand } from '../../src/kv/command.ts';
 import { unconditional, type Command, type Conditions } from '../../src/kv/types.ts';
 import { Random } from '../../src/sim/random.ts';

@@ -2,7 +2,7 @@
 import { defaults, type Config } from '../../src/config/config.ts';
 import { buildPartitionMap } from '../../src/cluster/map/partition-map.ts';
 import type { KvOutcome, TransferOutcome } from '../../src/cluster/types.ts';
-import type { NodeId, PartitionId } from '../../src/replica/ports.ts';
+import type { NodeId, PartitionId } from '../../src/ports/ids.ts';
 import type { Replica } from '../../src/replica/replica.ts';
 import { DigestJudge } from '../../src/sim/checkers/digest-judge.ts';
 import { SimDisk } from '../../src/sim/world/disk.ts';

@@ -5,7 +5,8 @@
 import { randomBytes } from 'node:crypto';
 import { connect } from 'node:net';
 import { expect, test } from 'vitest';
-import type { Hello, NodeId } from '../../src/replica/ports.ts';
+import type { NodeId } from '../../src/ports/ids.ts';
+import type { Hello } from '../../src/ports/transport.ts';
 import { startCluster, type TestCluster, type TestNode } from '../../src/testing/cluster.ts';
 import { encodeHello, helloBytes } from '../../src/transport/hello.ts';
 import { FrameType, frameOverheadBytes, sealFrame } from '../../src/transport/wire.ts';

@@ -2,7 +2,7 @@
 import { afterAll, afterEach, beforeAll, beforeEach, expect, it } from 'vitest';
 import type { Browser, Page } from 'playwright-core';
 import type { ClusterStatus, OperationStatus, PartitionStatus } from '../../src/cluster/types.ts';
-import type { NodeId, PartitionId } from '../../src/replica/ports.ts';
+import type { NodeId, PartitionId } from '../../src/ports/ids.ts';
 import { startFront, type Front } from '../http/start-front.ts';
 import { browserMissing, openBrowser } from './support/browser.ts';
 

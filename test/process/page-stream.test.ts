@@ -3,7 +3,7 @@ import { afterAll, afterEach, beforeAll, beforeEach, expect, it } from 'vitest';
 import type { Browser, Page, Request } from 'playwright-core';
 import { formatCursor, nameOf } from '../../src/service/watch/cursor.ts';
 import type { Change } from '../../src/kv/changes.ts';
-import type { PartitionId } from '../../src/replica/ports.ts';
+import type { PartitionId } from '../../src/ports/ids.ts';
 import { send } from '../http/http-client.ts';
 import { startFront, type Front } from '../http/start-front.ts';
 import { browserMissing, openBrowser } from './support/browser.ts';

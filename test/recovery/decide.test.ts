@@ -5,7 +5,7 @@ import { decodeRecord, type MapChange } from '../../src/cluster/map/records.ts';
 import { memberNodes } from '../../src/cluster/map/partition-map.ts';
 import { decodeCommand } from '../../src/kv/command.ts';
 import { revisionOf } from '../../src/kv/revision.ts';
-import type { NodeId } from '../../src/replica/ports.ts';
+import type { NodeId } from '../../src/ports/ids.ts';
 import { decide, type Decision } from '../../src/recovery/decide.ts';
 import { decodeSurvey, encodeSurvey } from '../../src/recovery/survey-file.ts';
 import type { Survey } from '../../src/recovery/survey.ts';

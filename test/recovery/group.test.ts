@@ -3,7 +3,7 @@ import { expect, test } from 'vitest';
 import { encodeConfiguration } from '../../src/raft/configuration.ts';
 import { EntryKind, type LogIndex, type ReplicaId, type Term } from '../../src/raft/types.ts';
 import type { ReplicaOutcome } from '../../src/replica/options.ts';
-import type { NodeId, PartitionId } from '../../src/replica/ports.ts';
+import type { NodeId, PartitionId } from '../../src/ports/ids.ts';
 import { openMemoryStorage } from '../../src/storage/memory-storage.ts';
 import { World } from '../replica/world.ts';
 import { members } from './surveys.ts';

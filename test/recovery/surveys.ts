@@ -2,7 +2,7 @@
 import { canonicalFounding } from '../../src/cluster/bootstrap/founding.ts';
 import type { MapChange, NodeRecord, PartitionRecord } from '../../src/cluster/map/records.ts';
 import type { Configuration, LogIndex, ReplicaId, Term } from '../../src/raft/types.ts';
-import type { NodeId, PartitionId } from '../../src/replica/ports.ts';
+import type { NodeId, PartitionId } from '../../src/ports/ids.ts';
 import { mapOfFounding, type Survey, type SurveyedReplica } from '../../src/recovery/survey.ts';
 
 export const names = ['n1', 'n2', 'n3', 'n4', 'n5'] as NodeId[];

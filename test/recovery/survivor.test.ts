@@ -6,7 +6,7 @@ import { defaults } from '../../src/config/config.ts';
 import { decodeMapChange, givenUpNonce, incarnationOf } from '../../src/cluster/map/records.ts';
 import { encodeConfiguration } from '../../src/raft/configuration.ts';
 import { EntryKind, type Entry, type LogIndex, type ReplicaId, type Term } from '../../src/raft/types.ts';
-import type { NodeId, PartitionId } from '../../src/replica/ports.ts';
+import type { NodeId, PartitionId } from '../../src/ports/ids.ts';
 import { decide, type Decision } from '../../src/recovery/decide.ts';
 import { openSurvivor, type Survivor } from '../../src/recovery/survivor.ts';
 import { openIdentity, type OpenIdentity } from '../../src/storage/directory/identity.ts';

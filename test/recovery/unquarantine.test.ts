@@ -3,7 +3,7 @@ import fs from 'node:fs';
 import path from 'node:path';
 import { afterEach, beforeAll, beforeEach, describe, expect, onTestFinished, test, vi } from 'vitest';
 import { unquarantine, type UnquarantineOptions } from '../../src/recovery/unquarantine.ts';
-import type { NodeId } from '../../src/replica/ports.ts';
+import type { NodeId } from '../../src/ports/ids.ts';
 import { isLiveCopy, openIdentity, ownerOf } from '../../src/storage/directory/identity.ts';
 import {
   markedDoubt,

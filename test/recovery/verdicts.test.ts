@@ -1,6 +1,6 @@
 /** What becomes of one partition when nodes are lost for good, from what the others hold of it. */
 import { describe, expect, test } from 'vitest';
-import type { NodeId } from '../../src/replica/ports.ts';
+import type { NodeId } from '../../src/ports/ids.ts';
 import type { Survey, SurveyedDead } from '../../src/recovery/survey.ts';
 import { verdictOf, type Beginning, type Verdict } from '../../src/recovery/verdicts.ts';
 import { founded, members, replica, survey } from './surveys.ts';

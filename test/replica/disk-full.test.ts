@@ -1,7 +1,7 @@
 /** A leader whose own disk, or that of another voter, has little room left: what it takes, and what it refuses. */
 import { expect, test } from 'vitest';
 import type { ReplicaId } from '../../src/raft/types.ts';
-import type { NodeId } from '../../src/replica/ports.ts';
+import type { NodeId } from '../../src/ports/ids.ts';
 import { named, put, del } from '../kv/partition.ts';
 import { World } from './world.ts';
 

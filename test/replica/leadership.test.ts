@@ -1,6 +1,6 @@
 /** Leadership handed over on purpose, and given up by a node that stood still. */
 import { describe, expect, test } from 'vitest';
-import type { NodeId } from '../../src/replica/ports.ts';
+import type { NodeId } from '../../src/ports/ids.ts';
 import { World, type Sent } from './world.ts';
 
 const [n1, n2, n3] = ['n1', 'n2', 'n3'] as NodeId[] as [NodeId, NodeId, NodeId];

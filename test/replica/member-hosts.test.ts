@@ -2,7 +2,7 @@
 import { expect, test } from 'vitest';
 import type { Configuration, ReplicaId } from '../../src/raft/types.ts';
 import { MemberHosts } from '../../src/replica/member-hosts.ts';
-import type { NodeId } from '../../src/replica/ports.ts';
+import type { NodeId } from '../../src/ports/ids.ts';
 
 const id = (replicaId: number): ReplicaId => replicaId as ReplicaId;
 const node = (nodeId: string): NodeId => nodeId as NodeId;

@@ -3,7 +3,7 @@ import { describe, expect, test } from 'vitest';
 import { emptyConfiguration } from '../../src/raft/configuration.ts';
 import type { ReplicaId, Term } from '../../src/raft/types.ts';
 import { EarlyCampaign, type EarlyCampaignOptions } from '../../src/replica/early-campaign.ts';
-import type { NodeId, PartitionId } from '../../src/replica/ports.ts';
+import type { NodeId, PartitionId } from '../../src/ports/ids.ts';
 import { World } from './world.ts';
 
 const [n1, n2, n3] = ['n1', 'n2', 'n3'] as NodeId[] as [NodeId, NodeId, NodeId];

@@ -1,6 +1,6 @@
 /** A group that nobody uses falls silent and costs nothing, and is there at once when somebody asks. */
 import { expect, test } from 'vitest';
-import type { NodeId } from '../../src/replica/ports.ts';
+import type { NodeId } from '../../src/ports/ids.ts';
 import { World } from './world.ts';
 
 const [n1, n2, n3] = ['n1', 'n2', 'n3'] as NodeId[] as [NodeId, NodeId, NodeId];

@@ -3,7 +3,7 @@ import { describe, expect, test, vi } from 'vitest';
 import { defaults } from '../../src/config/config.ts';
 import type { Message } from '../../src/raft/types.ts';
 import type { ReplicaOutcome } from '../../src/replica/options.ts';
-import type { NodeId } from '../../src/replica/ports.ts';
+import type { NodeId } from '../../src/ports/ids.ts';
 import { World } from './world.ts';
 
 const [n1, n2, n3] = ['n1', 'n2', 'n3'] as NodeId[] as [NodeId, NodeId, NodeId];

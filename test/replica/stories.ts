@@ -1,5 +1,5 @@
 /** What happens in more than one test. */
-import type { NodeId } from '../../src/replica/ports.ts';
+import type { NodeId } from '../../src/ports/ids.ts';
 import type { World } from './world.ts';
 
 /**

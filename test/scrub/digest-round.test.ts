@@ -4,7 +4,8 @@ import type { Configuration, LogIndex, ReplicaId, Term } from '../../src/raft/ty
 import { encodeDigestResult, refusedDigest, type DigestId } from '../../src/scrub/digest-messages.ts';
 import { DigestRound, type LedGroup, type OwnTaking, type RoundOutcome } from '../../src/scrub/digest-round.ts';
 import type { TakingStanding } from '../../src/scrub/digest-taking.ts';
-import type { NodeId, PartitionId, StateDigest } from '../../src/replica/ports.ts';
+import type { NodeId, PartitionId } from '../../src/ports/ids.ts';
+import type { StateDigest } from '../../src/ports/storage.ts';
 import { VirtualClock } from '../cluster/virtual-clock.ts';
 
 const limits = { timeoutMs: 10_000, askEveryMs: 100, askTimeoutMs: 50, silenceMs: 1000 };

@@ -3,7 +3,7 @@ import { beforeEach, expect, test } from 'vitest';
 import { defaults } from '../../src/config/config.ts';
 import { DigestTakings } from '../../src/scrub/digest-takings.ts';
 import type { Configuration, LogIndex, ReplicaId, Term } from '../../src/raft/types.ts';
-import type { NodeId, PartitionId } from '../../src/replica/ports.ts';
+import type { NodeId, PartitionId } from '../../src/ports/ids.ts';
 import type { Replica } from '../../src/replica/replica.ts';
 import { openMemoryStorage, type MemoryStorage } from '../../src/storage/memory-storage.ts';
 import { VirtualClock } from '../cluster/virtual-clock.ts';

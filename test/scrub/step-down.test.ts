@@ -2,7 +2,7 @@
 import { expect, test } from 'vitest';
 import { stepDown, type StepDownOptions } from '../../src/scrub/step-down.ts';
 import type { TransferResult } from '../../src/raft/types.ts';
-import type { NodeId } from '../../src/replica/ports.ts';
+import type { NodeId } from '../../src/ports/ids.ts';
 import { VirtualClock } from '../cluster/virtual-clock.ts';
 
 const heirs = ['n2', 'n3'] as NodeId[];

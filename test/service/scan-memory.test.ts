@@ -4,7 +4,7 @@ import { expect, test } from 'vitest';
 import { scan, type ScanPorts } from '../../src/service/scan.ts';
 import { defaults } from '../../src/config/config.ts';
 import type { KeyValue } from '../../src/kv/types.ts';
-import type { PartitionId } from '../../src/replica/ports.ts';
+import type { PartitionId } from '../../src/ports/ids.ts';
 import { localOrigin } from '../http/local-facade.ts';
 
 const MB = 1_000_000;

@@ -5,7 +5,7 @@ import type { KvOutcome } from '../../src/cluster/types.ts';
 import { KeyHeap } from '../../src/service/key-heap.ts';
 import { prefixEnd, scan, ScanFailure, type ScanPorts, type ScanQuery } from '../../src/service/scan.ts';
 import type { KeyRange } from '../../src/kv/types.ts';
-import type { NodeId, PartitionId } from '../../src/replica/ports.ts';
+import type { NodeId, PartitionId } from '../../src/ports/ids.ts';
 import type { Term } from '../../src/raft/types.ts';
 
 const all: ScanQuery = { from: Buffer.alloc(0), to: undefined, reverse: false, keysOnly: false };

@@ -1,6 +1,7 @@
 /** Storage, as far as snapshots go, over maps in memory: one that notices when it is misused. */
 import type { MachineState } from '../../src/kv/types.ts';
-import type { PartitionId, StateSnapshot, StoredConfiguration } from '../../src/replica/ports.ts';
+import type { PartitionId } from '../../src/ports/ids.ts';
+import type { StateSnapshot, StoredConfiguration } from '../../src/ports/storage.ts';
 import type { SnapshotStaging } from '../../src/snapshot/snapshot-reception.ts';
 import type { VirtualClock } from '../cluster/virtual-clock.ts';
 

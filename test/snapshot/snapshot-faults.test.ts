@@ -1,7 +1,7 @@
 /** Snapshot transfers that are cancelled, and ones that meet everything at once. Storage snapshots never leak. */
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
-import type { PartitionId } from '../../src/replica/ports.ts';
+import type { PartitionId } from '../../src/ports/ids.ts';
 import type { ReplicaId } from '../../src/raft/types.ts';
 import { machineState, stateOf } from './snapshot-fakes.ts';
 import { limits, p1, target, World, type Fate } from './snapshot-world.ts';

@@ -2,7 +2,7 @@
 import { describe, expect, it } from 'vitest';
 import type { ReplicaId } from '../../src/raft/types.ts';
 import { ByteRate } from '../../src/base/byte-rate.ts';
-import type { PartitionId } from '../../src/replica/ports.ts';
+import type { PartitionId } from '../../src/ports/ids.ts';
 import { VirtualClock } from '../cluster/virtual-clock.ts';
 import { stateOf } from './snapshot-fakes.ts';
 import { limits, n2, n3, p1, target, World } from './snapshot-world.ts';

@@ -1,6 +1,6 @@
 /** What a receiver answers, message by message, to a sender that may be late, wrong or hostile. */
 import { describe, expect, it } from 'vitest';
-import type { NodeId } from '../../src/replica/ports.ts';
+import type { NodeId } from '../../src/ports/ids.ts';
 import { AssertionError } from '../../src/base/assert.ts';
 import { VirtualClock } from '../cluster/virtual-clock.ts';
 import { machineState, stateOf } from './snapshot-fakes.ts';

@@ -2,14 +2,10 @@
 import { defaults } from '../../src/config/config.ts';
 import { encodeConfiguration } from '../../src/raft/configuration.ts';
 import type { Configuration, ReplicaId, Term } from '../../src/raft/types.ts';
-import type { NodeId, PartitionId } from '../../src/replica/ports.ts';
+import type { NodeId, PartitionId } from '../../src/ports/ids.ts';
 import type { SnapshotRequest } from '../../src/snapshot/snapshot-messages.ts';
-import {
-  SnapshotReceiver,
-  type SnapshotReceiverOptions,
-  type SnapshotWanted,
-} from '../../src/snapshot/snapshot-receiver.ts';
-import type { InstallOutcome, StagedSnapshot } from '../../src/snapshot/snapshot-reception.ts';
+import type { InstallOutcome, SnapshotWanted, StagedSnapshot } from '../../src/ports/snapshot.ts';
+import { SnapshotReceiver, type SnapshotReceiverOptions } from '../../src/snapshot/snapshot-receiver.ts';
 import { SnapshotSender } from '../../src/snapshot/snapshot-sender.ts';
 import type { SnapshotOutcome, SnapshotTarget } from '../../src/snapshot/snapshot-transfer.ts';
 import { VirtualClock } from '../cluster/virtual-clock.ts';

@@ -1,6 +1,6 @@
 /** A follower that needs what the log no longer has gets a snapshot, and goes on as if it had never been away. */
 import { describe, expect, test } from 'vitest';
-import type { NodeId } from '../../src/replica/ports.ts';
+import type { NodeId } from '../../src/ports/ids.ts';
 import { World } from '../replica/world.ts';
 
 const [n1, n2, n3] = ['n1', 'n2', 'n3'] as NodeId[] as [NodeId, NodeId, NodeId];

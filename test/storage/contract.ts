@@ -2,7 +2,8 @@
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
 import type { StorageConfig } from '../../src/config/config.ts';
 import type { LogIndex, ReplicaId } from '../../src/raft/types.ts';
-import type { PartitionId, Storage } from '../../src/replica/ports.ts';
+import type { PartitionId } from '../../src/ports/ids.ts';
+import type { Storage } from '../../src/ports/storage.ts';
 import { digestContract } from './digest-contract.ts';
 import { keptContract } from './kept-contract.ts';
 import { snapshotContract } from './snapshot-contract.ts';

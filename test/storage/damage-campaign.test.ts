@@ -5,7 +5,8 @@
 import fs from 'node:fs';
 import { beforeAll, expect, test } from 'vitest';
 import { defaults } from '../../src/config/config.ts';
-import type { NodeId, PartitionId, Storage } from '../../src/replica/ports.ts';
+import type { NodeId, PartitionId } from '../../src/ports/ids.ts';
+import type { Storage } from '../../src/ports/storage.ts';
 import { Random } from '../../src/sim/random.ts';
 import { DataDirectoryError } from '../../src/storage/directory/data-directory.ts';
 import { openIdentity, type OpenIdentity } from '../../src/storage/directory/identity.ts';

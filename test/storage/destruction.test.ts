@@ -6,7 +6,7 @@ import { afterEach, describe, expect, test } from 'vitest';
 import { defaults } from '../../src/config/config.ts';
 import { plant } from '../../src/seeded-bugs.ts';
 import type { ReplicaId } from '../../src/raft/types.ts';
-import type { RemovedReplica } from '../../src/replica/ports.ts';
+import type { RemovedReplica } from '../../src/ports/storage.ts';
 import type { DatabaseName } from '../../src/storage/database.ts';
 import { groupKey, RecordKind } from '../../src/storage/format/keys.ts';
 import { openMemoryStorage, type MemoryStorage } from '../../src/storage/memory-storage.ts';

@@ -2,7 +2,7 @@
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
 import type { MachineState, StateWrite } from '../../src/kv/types.ts';
 import type { LogIndex } from '../../src/raft/types.ts';
-import type { StateDigest, StateReading, Storage } from '../../src/replica/ports.ts';
+import type { StateDigest, StateReading, Storage } from '../../src/ports/storage.ts';
 import {
   append,
   bytes,

@@ -4,7 +4,7 @@ import os from 'node:os';
 import path from 'node:path';
 import { expect } from 'vitest';
 import { defaults, type StorageConfig } from '../../src/config/config.ts';
-import type { Storage } from '../../src/replica/ports.ts';
+import type { Storage } from '../../src/ports/storage.ts';
 import { openLevelStorage, type LevelStorage } from '../../src/storage/level-storage.ts';
 import {
   append,

@@ -2,7 +2,7 @@ import fs from 'node:fs';
 import os from 'node:os';
 import path from 'node:path';
 import { defaults } from '../../src/config/config.ts';
-import type { Storage } from '../../src/replica/ports.ts';
+import type { Storage } from '../../src/ports/storage.ts';
 import { openLevelStorage } from '../../src/storage/level-storage.ts';
 import { storageContract } from './contract.ts';
 

@@ -4,7 +4,7 @@ import path from 'node:path';
 import { afterEach, beforeEach, expect, test } from 'vitest';
 import type { StorageConfig } from '../../src/config/config.ts';
 import type { ReplicaId } from '../../src/raft/types.ts';
-import type { Storage } from '../../src/replica/ports.ts';
+import type { Storage } from '../../src/ports/storage.ts';
 import { cutToSyncPoints } from '../../src/storage/sync-points.ts';
 import { append, entries, entry, hardState, logWrite, p1, put, settled, stateOf, value } from './building.ts';
 import { open, readLiveFiles, temporaryDirectory, writeFiles, type Files } from './directories.ts';

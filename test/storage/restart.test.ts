@@ -4,7 +4,7 @@ import path from 'node:path';
 import { afterEach, beforeEach, expect, test, vi } from 'vitest';
 import { Scratch } from '../../src/base/bytes.ts';
 import type { StateWrite } from '../../src/kv/types.ts';
-import type { PartitionId } from '../../src/replica/ports.ts';
+import type { PartitionId } from '../../src/ports/ids.ts';
 import type { LevelStorage } from '../../src/storage/level-storage.ts';
 import { liveTables } from '../../src/storage/leveldb/manifest.ts';
 import { append, del, entries, hardState, logWrite, machineState, p1, put, settled, value } from './building.ts';

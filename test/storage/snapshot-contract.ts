@@ -2,7 +2,7 @@
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
 import { Scratch } from '../../src/base/bytes.ts';
 import type { LogIndex } from '../../src/raft/types.ts';
-import type { Storage } from '../../src/replica/ports.ts';
+import type { Storage } from '../../src/ports/storage.ts';
 import {
   append,
   bodies,

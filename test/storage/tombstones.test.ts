@@ -2,7 +2,7 @@
 import { beforeEach, expect, test } from 'vitest';
 import { defaults } from '../../src/config/config.ts';
 import type { ReplicaId } from '../../src/raft/types.ts';
-import type { Storage } from '../../src/replica/ports.ts';
+import type { Storage } from '../../src/ports/storage.ts';
 import { openGroupCommit } from '../../src/storage/group-commit.ts';
 import type { Mark } from '../../src/storage/high-water.ts';
 import { areaEnd, indexKey, RecordKind, valueKey } from '../../src/storage/format/keys.ts';

@@ -1,4 +1,5 @@
-import type { NodeId, Transport } from '../../src/replica/ports.ts';
+import type { NodeId } from '../../src/ports/ids.ts';
+import type { Transport } from '../../src/ports/transport.ts';
 import { MemoryNetwork, type MemoryTransport } from '../../src/transport/memory-transport.ts';
 import type { TcpTransport } from '../../src/transport/tcp-transport.ts';
 import { transportContract, type ContractNetwork } from './contract.ts';

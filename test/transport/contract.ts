@@ -1,6 +1,7 @@
 /** What every transport promises, whatever it is made of. Run over TCP and over memory. */
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
-import type { NodeId, RequestFailure, Transport } from '../../src/replica/ports.ts';
+import type { NodeId } from '../../src/ports/ids.ts';
+import type { RequestFailure, Transport } from '../../src/ports/transport.ts';
 import { append, group, heartbeat, nodeA, nodeB, nodeC, until, Witness } from './world.ts';
 
 export interface ContractNetwork {

@@ -1,7 +1,8 @@
 /** The frame and the handshake: their bytes, which never change, and everything that is refused. */
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
-import type { Hello, NodeId } from '../../src/replica/ports.ts';
+import type { NodeId } from '../../src/ports/ids.ts';
+import type { Hello } from '../../src/ports/transport.ts';
 import { decodeFrame, type Frame } from '../../src/transport/frames.ts';
 import { encodeHello, helloBytes } from '../../src/transport/hello.ts';
 import { FrameInbox } from '../../src/transport/inbox.ts';

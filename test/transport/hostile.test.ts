@@ -2,7 +2,8 @@
 import { crc32 } from 'node:zlib';
 import { pino } from 'pino';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
-import type { Hello, NodeId } from '../../src/replica/ports.ts';
+import type { NodeId } from '../../src/ports/ids.ts';
+import type { Hello } from '../../src/ports/transport.ts';
 import { encodePayload } from '../../src/transport/payloads.ts';
 import type { TcpTransport, TransportOptions } from '../../src/transport/tcp-transport.ts';
 import { FrameType } from '../../src/transport/wire.ts';

@@ -1,6 +1,6 @@
 /** The network under a test's control, on a clock under its control too. What all transports promise: contract.ts. */
 import { beforeEach, describe, expect, it } from 'vitest';
-import type { Clock } from '../../src/replica/ports.ts';
+import type { Clock } from '../../src/ports/clock.ts';
 import { MemoryNetwork, type MemoryTransport } from '../../src/transport/memory-transport.ts';
 import { failureOf } from './contract.ts';
 import { append, group, heartbeat, nodeA, nodeB, nodeC, Witness } from './world.ts';

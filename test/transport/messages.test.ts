@@ -2,7 +2,8 @@
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import type { Entry, EntryKind, LogIndex, Message, ReplicaId, Term } from '../../src/raft/types.ts';
-import type { PartitionId, PeerMessage } from '../../src/replica/ports.ts';
+import type { PartitionId } from '../../src/ports/ids.ts';
+import type { PeerMessage } from '../../src/ports/transport.ts';
 import { decodeMessages, encodeMessage, messageBytes } from '../../src/transport/messages.ts';
 import { WireError, WireReader } from '../../src/transport/wire.ts';
 

@@ -1,7 +1,7 @@
 /** Whom a node dials, where, how soon, and how often. */
 import { createServer } from 'node:net';
 import { describe, expect, it } from 'vitest';
-import type { Clock } from '../../src/replica/ports.ts';
+import type { Clock } from '../../src/ports/clock.ts';
 import { FrameType } from '../../src/transport/wire.ts';
 import { failureOf } from './contract.ts';
 import { welcomes, type RawPeer } from './raw-peer.ts';

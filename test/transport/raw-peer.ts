@@ -1,7 +1,8 @@
 /** A peer that the test plays by hand, byte for byte: what no well-behaved node would do is done here. */
 import { connect, createServer, type AddressInfo, type Socket } from 'node:net';
 import { once } from 'node:events';
-import type { Hello, Lane, NodeId } from '../../src/replica/ports.ts';
+import type { NodeId } from '../../src/ports/ids.ts';
+import type { Hello, Lane } from '../../src/ports/transport.ts';
 import { decodeFrame, type Frame } from '../../src/transport/frames.ts';
 import { encodeHello, helloBytes } from '../../src/transport/hello.ts';
 import { FrameInbox } from '../../src/transport/inbox.ts';

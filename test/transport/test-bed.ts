@@ -1,6 +1,6 @@
 /** Two nodes over TCP, or one and a peer played by hand; all is closed after each test. */
 import { afterEach, beforeEach } from 'vitest';
-import type { NodeId } from '../../src/replica/ports.ts';
+import type { NodeId } from '../../src/ports/ids.ts';
 import type { TcpTransport } from '../../src/transport/tcp-transport.ts';
 import { rawListener, type RawListener, type RawPeer } from './raw-peer.ts';
 import { addressOf, nodeA, nodeB, startNode, until, Witness, type NodeChanges } from './world.ts';

@@ -1,7 +1,9 @@
 /** What the transport's tests share: quick settings, the real clock, nodes that remember what reached them. */
 import { defaults, type TransportConfig } from '../../src/config/config.ts';
 import type { LogIndex, Message, ReplicaId, Term } from '../../src/raft/types.ts';
-import type { Clock, Hello, Lane, NodeId, PartitionId, TransportHandlers } from '../../src/replica/ports.ts';
+import type { Clock } from '../../src/ports/clock.ts';
+import type { NodeId, PartitionId } from '../../src/ports/ids.ts';
+import type { Hello, Lane, TransportHandlers } from '../../src/ports/transport.ts';
 import { silentLogger } from '../../src/base/logger.ts';
 import { startTransport, type TcpTransport, type TransportOptions } from '../../src/transport/tcp-transport.ts';
 

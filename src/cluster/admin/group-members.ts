@@ -12,7 +12,7 @@ import type {
   ProgressStatus,
   ReplicaId,
 } from '../../raft/types.ts';
-import type { PartitionId } from '../../replica/ports.ts';
+import type { PartitionId } from '../../ports/ids.ts';
 import { isUnanswered, type LeaderQuestions, type Question, type Unanswered } from '../routing/leader-questions.ts';
 import { isBytes, isCount, isFields, isNodeId, type Fields } from '../../rpc/shapes.ts';
 import type { LocalReplicas } from '../types.ts';

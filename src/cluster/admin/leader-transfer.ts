@@ -13,7 +13,9 @@
 import { unreachable } from '../../base/assert.ts';
 import type { Term } from '../../raft/types.ts';
 import type { LimitsConfig } from '../../config/config.ts';
-import type { Clock, LeaderHint, NodeId, PartitionId, Transport } from '../../replica/ports.ts';
+import type { Clock } from '../../ports/clock.ts';
+import type { LeaderHint, NodeId, PartitionId } from '../../ports/ids.ts';
+import type { Transport } from '../../ports/transport.ts';
 import { bestHint, type Knowledge } from '../routing/best-leader.ts';
 import { Deadlines } from '../routing/deadlines.ts';
 import {

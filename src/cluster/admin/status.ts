@@ -1,5 +1,6 @@
 /** The cluster's state as one node can tell it: every reachable node's own report, merged. For people and tools; nothing decides by it. */
-import type { NodeId, PartitionId, Transport } from '../../replica/ports.ts';
+import type { NodeId, PartitionId } from '../../ports/ids.ts';
+import type { Transport } from '../../ports/transport.ts';
 import { keyHash } from '../map/hash.ts';
 import { memberNodes, type MapNode, type PartitionMap } from '../map/partition-map.ts';
 import { isCount, isFields, isNodeId, isPartitionId } from '../../rpc/shapes.ts';

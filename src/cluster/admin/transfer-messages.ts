@@ -1,5 +1,5 @@
 /** How the wish to move a leadership, and its answer, travel between nodes: plain values that msgpack carries, checked on arrival. */
-import type { LeaderHint, NodeId, PartitionId } from '../../replica/ports.ts';
+import type { LeaderHint, NodeId, PartitionId } from '../../ports/ids.ts';
 import { isCount, isFields, isNodeId, isPartitionId, isTerm, type Fields } from '../../rpc/shapes.ts';
 import type { TransferOutcome } from '../types.ts';
 

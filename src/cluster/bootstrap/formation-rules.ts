@@ -1,5 +1,6 @@
 /** What a founder does next, from its own durable state and what the others say of theirs. The argument is in `formation.ts`. */
-import type { FormationState, NodeId } from '../../replica/ports.ts';
+import type { FormationState } from '../../ports/identity.ts';
+import type { NodeId } from '../../ports/ids.ts';
 import type { FounderState } from './formation-messages.ts';
 import { foundingDifference } from './founding.ts';
 

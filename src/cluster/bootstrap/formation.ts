@@ -21,7 +21,10 @@
  * A crash at any point loses nothing but time: each start goes on from what is durable.
  */
 import type { LimitsConfig } from '../../config/config.ts';
-import type { Clock, FormationState, IdentityStore, NodeId, Transport } from '../../replica/ports.ts';
+import type { Clock } from '../../ports/clock.ts';
+import type { FormationState, IdentityStore } from '../../ports/identity.ts';
+import type { NodeId } from '../../ports/ids.ts';
+import type { Transport } from '../../ports/transport.ts';
 import {
   decodeFounderState,
   decodePrepare,

@@ -2,7 +2,7 @@
  * The partition map as this node knows it: what the founders agreed on, and over it what the metadata group has recorded since.
  * Only ever a directory: who is a member of a group, the group's own log decides, and a map that is old costs time, never safety.
  */
-import type { PartitionId } from '../../replica/ports.ts';
+import type { PartitionId } from '../../ports/ids.ts';
 import type { MapChange, NodeRecord, PartitionRecord, Revised } from './records.ts';
 import { createPartitionMap, type MapNode, type PartitionMap } from './partition-map.ts';
 import { compareText } from '../placement/ring.ts';

@@ -4,7 +4,9 @@
  * that is old costs time.
  */
 import type { PlacementConfig } from '../../config/config.ts';
-import type { Clock, NodeId, Transport } from '../../replica/ports.ts';
+import type { Clock } from '../../ports/clock.ts';
+import type { NodeId } from '../../ports/ids.ts';
+import type { Transport } from '../../ports/transport.ts';
 import type { LiveMap } from './live-map.ts';
 import { decodeMapChange, encodeMapChange } from './records.ts';
 import { memberNodes } from './partition-map.ts';

@@ -2,7 +2,7 @@
 import { assert } from '../../base/assert.ts';
 import type { BootstrapConfig } from '../../config/config.ts';
 import type { ReplicaId } from '../../raft/types.ts';
-import type { NodeId, PartitionId } from '../../replica/ports.ts';
+import type { NodeId, PartitionId } from '../../ports/ids.ts';
 import { metadataPartition, type NodeStanding } from './records.ts';
 import { bootstrapProblems } from '../bootstrap/founding.ts';
 import { textHash } from './hash.ts';

@@ -4,7 +4,7 @@
  * compares the revision that it had read.
  */
 import type { ReplicaId } from '../../raft/types.ts';
-import type { NodeId, PartitionId, ReplicaDescriptor } from '../../replica/ports.ts';
+import type { NodeId, PartitionId, ReplicaDescriptor } from '../../ports/ids.ts';
 import { isCount, isFields, isNodeId, isPartitionId, type Fields } from '../../rpc/shapes.ts';
 import type { MoveReason, NodeDescriptor } from '../types.ts';
 

@@ -10,7 +10,9 @@
 import type { Logger } from '../../base/logger.ts';
 import type { PlacementConfig } from '../../config/config.ts';
 import { planted } from '../../planted.ts';
-import type { Clock, NodeId, Transport } from '../../replica/ports.ts';
+import type { Clock } from '../../ports/clock.ts';
+import type { NodeId } from '../../ports/ids.ts';
+import type { Transport } from '../../ports/transport.ts';
 import type { GroupMembers } from '../admin/group-members.ts';
 import { isUnanswered } from '../routing/leader-questions.ts';
 import type { LiveMap } from '../map/live-map.ts';

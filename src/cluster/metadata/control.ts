@@ -1,5 +1,5 @@
 /** What any node may ask of the controller, wherever it is: changes of the cluster, and which moves are under way. */
-import type { NodeId } from '../../replica/ports.ts';
+import type { NodeId } from '../../ports/ids.ts';
 import { isUnanswered, type LeaderQuestions, type Question } from '../routing/leader-questions.ts';
 import { isCount, isFields, isNodeId, isPartitionId, type Fields } from '../../rpc/shapes.ts';
 import type {

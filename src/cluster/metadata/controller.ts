@@ -11,7 +11,8 @@
 import type { Logger } from '../../base/logger.ts';
 import type { Config } from '../../config/config.ts';
 import { planted } from '../../planted.ts';
-import type { NodeId, PartitionId, Transport } from '../../replica/ports.ts';
+import type { NodeId, PartitionId } from '../../ports/ids.ts';
+import type { Transport } from '../../ports/transport.ts';
 import { memberNodes } from '../map/partition-map.ts';
 import type { StatusReports } from '../admin/status.ts';
 import type {

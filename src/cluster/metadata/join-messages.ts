@@ -1,7 +1,7 @@
 /** What the controller and a node that is to join say to each other: plain values that msgpack carries. */
 import { decodeConfiguration, encodeConfiguration } from '../../raft/configuration.ts';
 import type { Configuration } from '../../raft/types.ts';
-import type { PartitionId } from '../../replica/ports.ts';
+import type { PartitionId } from '../../ports/ids.ts';
 import { isBytes, isCount, isFields, isPartitionId, type Fields } from '../../rpc/shapes.ts';
 import { decodeMapChange, encodeMapChange, type MapChange } from '../map/records.ts';
 

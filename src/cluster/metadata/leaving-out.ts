@@ -8,7 +8,8 @@
  */
 import { decodeConfiguration, encodeConfiguration } from '../../raft/configuration.ts';
 import type { Configuration, ReplicaId } from '../../raft/types.ts';
-import type { Clock, NodeId, PartitionId } from '../../replica/ports.ts';
+import type { Clock } from '../../ports/clock.ts';
+import type { NodeId, PartitionId } from '../../ports/ids.ts';
 import type { GroupMembers } from '../admin/group-members.ts';
 import { isUnanswered } from '../routing/leader-questions.ts';
 import type { PartitionMap } from '../map/partition-map.ts';

@@ -11,7 +11,7 @@
  */
 import { planted } from '../../planted.ts';
 import type { Configuration, ConfigurationChange, ReplicaId } from '../../raft/types.ts';
-import type { NodeId } from '../../replica/ports.ts';
+import type { NodeId } from '../../ports/ids.ts';
 import type { GroupView } from '../admin/group-members.ts';
 import type { MoveStep } from '../types.ts';
 

@@ -1,6 +1,6 @@
 /** What is to be where: from the map, the moves under way and who is there, to the moves that are still to be decided. Pure. */
 import type { Configuration } from '../../raft/types.ts';
-import type { NodeId, PartitionId } from '../../replica/ports.ts';
+import type { NodeId, PartitionId } from '../../ports/ids.ts';
 import { planMoves, type Plan, type PlanNode } from '../placement/planner.ts';
 import type { MapNode, PartitionMap } from '../map/partition-map.ts';
 import type { MoveReason, PlanSummary } from '../types.ts';

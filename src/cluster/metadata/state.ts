@@ -3,7 +3,8 @@
  * them leads the group, and every write of his compares revisions.
  */
 import type { StateWrite } from '../../kv/types.ts';
-import type { NodeId, PartitionId, Storage } from '../../replica/ports.ts';
+import type { NodeId, PartitionId } from '../../ports/ids.ts';
+import type { Storage } from '../../ports/storage.ts';
 import {
   decodeRecord,
   metadataPartition,

@@ -1,6 +1,6 @@
 /** A placement while it is being planned, with all that a choice depends on: loads, quotas, labels, the ring's proposals. */
 import { assert } from '../../base/assert.ts';
-import type { NodeId, PartitionId } from '../../replica/ports.ts';
+import type { NodeId, PartitionId } from '../../ports/ids.ts';
 import { textHash } from '../map/hash.ts';
 import type { PlanNode, PlanPartition, PlanRequest } from './planner.ts';
 import { quotasOf } from './planner-quotas.ts';

@@ -3,7 +3,7 @@
  * next after a point takes it. A node that comes or goes moves only its own share. The points depend on node ids
  * and weights alone, never on the order of a list.
  */
-import type { NodeId } from '../../replica/ports.ts';
+import type { NodeId } from '../../ports/ids.ts';
 import { textHash } from '../map/hash.ts';
 
 export interface RingNode {

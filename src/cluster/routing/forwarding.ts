@@ -7,7 +7,7 @@ import { CommandFormatError, decodeCommand } from '../../kv/command.ts';
 import { keysOf } from '../../kv/keys-of.ts';
 import { decodeResult, encodeResult } from '../../kv/result-codec.ts';
 import type { CommandResult, KeyValue, RangePage, ValueRecord } from '../../kv/types.ts';
-import type { PartitionId } from '../../replica/ports.ts';
+import type { PartitionId } from '../../ports/ids.ts';
 import { isBytes, isCount, isFields, isNodeId, isPartitionId, isTerm, type Fields } from '../../rpc/shapes.ts';
 import type { KvOutcome, KvRequest, Origin } from '../types.ts';
 

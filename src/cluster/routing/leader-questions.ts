@@ -2,7 +2,9 @@
  * Questions that only a partition's leader answers, asked of it wherever it is. Only for what may be asked twice: an answer that is
  * lost is asked for again, of whoever leads then.
  */
-import type { Clock, LeaderHint, PartitionId, Transport } from '../../replica/ports.ts';
+import type { Clock } from '../../ports/clock.ts';
+import type { LeaderHint, PartitionId } from '../../ports/ids.ts';
+import type { Transport } from '../../ports/transport.ts';
 import type { LimitsConfig } from '../../config/config.ts';
 import { bestHint, type Knowledge } from './best-leader.ts';
 import { Deadlines } from './deadlines.ts';

@@ -1,5 +1,6 @@
 /** Wakes the requests that wait for a partition's leader: at once when one is known, and at a steady pace besides. */
-import type { Clock, PartitionId } from '../../replica/ports.ts';
+import type { Clock } from '../../ports/clock.ts';
+import type { PartitionId } from '../../ports/ids.ts';
 
 interface Gathering {
   readonly woken: Promise<void>;

@@ -10,7 +10,9 @@
  *   After it nothing more is attempted, because every attempt begins with a look at the same, monotonic clock.
  */
 import type { LimitsConfig } from '../../config/config.ts';
-import type { Clock, LeaderHint, PartitionId, Transport } from '../../replica/ports.ts';
+import type { Clock } from '../../ports/clock.ts';
+import type { LeaderHint, PartitionId } from '../../ports/ids.ts';
+import type { Transport } from '../../ports/transport.ts';
 import { bestHint, guessLeader, type Knowledge } from './best-leader.ts';
 import { Deadlines } from './deadlines.ts';
 import { decodeForward, decodeOutcome, encodeForward, encodeOutcome, malformedForward } from './forwarding.ts';

@@ -3,7 +3,9 @@
  * are answered while a partition has neither.
  */
 import type { LimitsConfig } from '../../config/config.ts';
-import type { Clock, NodeId, PartitionId, Transport } from '../../replica/ports.ts';
+import type { Clock } from '../../ports/clock.ts';
+import type { NodeId, PartitionId } from '../../ports/ids.ts';
+import type { Transport } from '../../ports/transport.ts';
 import { askingOrder, type Knowledge } from './best-leader.ts';
 import { decodeOutcome, encodeForward } from './forwarding.ts';
 import { congested, isCongestion } from './leader-search.ts';

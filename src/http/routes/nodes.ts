@@ -1,7 +1,7 @@
 /** Nodes that join the cluster, and that leave it. */
 import { nodeIdPattern } from '../../api/member-fields.ts';
 import type { NodeAddition } from '../../cluster/types.ts';
-import type { NodeId } from '../../replica/ports.ts';
+import type { NodeId } from '../../ports/ids.ts';
 import type { Exchange } from '../server/exchange.ts';
 import { failure } from '../failure.ts';
 import type { FrontContext } from '../front-context.ts';

@@ -1,6 +1,6 @@
 import type { Answer } from '../../replica/write/log-writes.ts';
 import type { Driven } from '../../replica/options.ts';
-import type { Transport } from '../../replica/ports.ts';
+import type { Transport } from '../../ports/transport.ts';
 
 /**
  * Answers that waited for nothing but the disk: they leave without a turn of their replicas (`replica/write/log-writes.ts`).

@@ -11,7 +11,10 @@
 import { isCount, isFields } from '../../rpc/shapes.ts';
 import type { StorageConfig } from '../../config/config.ts';
 import type { Logger } from '../../base/logger.ts';
-import type { Clock, DiskSpace, NodeId, Transport } from '../../replica/ports.ts';
+import type { Clock } from '../../ports/clock.ts';
+import type { NodeId } from '../../ports/ids.ts';
+import type { DiskSpace } from '../../ports/storage.ts';
+import type { Transport } from '../../ports/transport.ts';
 import { DiskFullError, inMiB } from '../../storage/directory/disk-space.ts';
 
 export interface DiskWatchOptions {

@@ -3,7 +3,8 @@
  * many groups have to say to one peer leaves in one write, and what they have to store shares one fsync.
  */
 import type { Driven } from '../../replica/options.ts';
-import type { Storage, Transport } from '../../replica/ports.ts';
+import type { Storage } from '../../ports/storage.ts';
+import type { Transport } from '../../ports/transport.ts';
 
 export interface DriveLoopOptions {
   readonly transport: Pick<Transport, 'flush'>;

@@ -4,16 +4,10 @@ import type { Config } from '../../config/config.ts';
 import type { Logger } from '../../base/logger.ts';
 import { encodeConfiguration } from '../../raft/configuration.ts';
 import type { Message, ReplicaId, Term } from '../../raft/types.ts';
-import type {
-  Clock,
-  LeaderHint,
-  NodeId,
-  PartitionId,
-  PeerMessage,
-  ReplicaDoubts,
-  Storage,
-  Transport,
-} from '../../replica/ports.ts';
+import type { Clock } from '../../ports/clock.ts';
+import type { LeaderHint, NodeId, PartitionId } from '../../ports/ids.ts';
+import type { ReplicaDoubts, Storage } from '../../ports/storage.ts';
+import type { PeerMessage, Transport } from '../../ports/transport.ts';
 import type { ChangePoint, ChangesOutcome } from '../../replica/change-log.ts';
 import { Replica } from '../../replica/replica.ts';
 import type { Driven, ReplicaLimits, StateObserver, TransferStanding } from '../../replica/options.ts';

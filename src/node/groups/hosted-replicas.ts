@@ -2,7 +2,7 @@
 import { unreachable } from '../../base/assert.ts';
 import { Numbered } from '../../base/lists.ts';
 import type { Message, RaftStatus } from '../../raft/types.ts';
-import type { LeaderHint, NodeId, PartitionId } from '../../replica/ports.ts';
+import type { LeaderHint, NodeId, PartitionId } from '../../ports/ids.ts';
 import type { ReplicaOutcome } from '../../replica/options.ts';
 import type { Replica } from '../../replica/replica.ts';
 import { metadataPartition } from '../../cluster/map/records.ts';

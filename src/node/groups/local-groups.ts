@@ -1,7 +1,7 @@
 /** The groups that this node leads: who is in them, and changes of that. */
 import type { ChangeResult, ConfigurationChange, LogIndex } from '../../raft/types.ts';
 import type { GroupView, LocalGroups } from '../../cluster/admin/group-members.ts';
-import type { PartitionId } from '../../replica/ports.ts';
+import type { PartitionId } from '../../ports/ids.ts';
 import type { HostedReplicas } from './hosted-replicas.ts';
 
 export class LedGroups implements LocalGroups {

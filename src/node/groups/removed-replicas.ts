@@ -4,7 +4,9 @@ import type { Logger } from '../../base/logger.ts';
 import { decodeConfiguration } from '../../raft/configuration.ts';
 import { leavesOut } from '../../raft/membership.ts';
 import type { Message, ReplicaId } from '../../raft/types.ts';
-import type { NodeId, PartitionId, Storage, Transport } from '../../replica/ports.ts';
+import type { NodeId, PartitionId } from '../../ports/ids.ts';
+import type { Storage } from '../../ports/storage.ts';
+import type { Transport } from '../../ports/transport.ts';
 import type { Replica } from '../../replica/replica.ts';
 import { silentStatus } from './silent-status.ts';
 

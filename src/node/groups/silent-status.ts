@@ -1,5 +1,5 @@
 import type { ReplicaStatus } from '../../cluster/types.ts';
-import type { NodeId, PartitionId } from '../../replica/ports.ts';
+import type { NodeId, PartitionId } from '../../ports/ids.ts';
 
 /** What is left to say of a replica that says nothing itself. */
 export function silentStatus(

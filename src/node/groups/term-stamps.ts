@@ -15,14 +15,8 @@
  * - Answers may be lost or late, and then an answer to a later round speaks for those before it. None speaks for a later one.
  */
 import { unreachable } from '../../base/assert.ts';
-import type {
-  NodeId,
-  NodeMessage,
-  PartitionId,
-  TermStampRequest,
-  TermStampResponse,
-  Transport,
-} from '../../replica/ports.ts';
+import type { NodeId, PartitionId } from '../../ports/ids.ts';
+import type { NodeMessage, TermStampRequest, TermStampResponse, Transport } from '../../ports/transport.ts';
 import type { Driven, SharedConfirmations } from '../../replica/options.ts';
 
 export interface TermStampsOptions {

@@ -4,7 +4,9 @@
  * no leader meanwhile waits for the next one where it came in. Its own replicas stand back from elections (`Replica.standBack`), so
  * that nothing comes back.
  */
-import type { Clock, NodeId, PartitionId, Transport } from '../../replica/ports.ts';
+import type { Clock } from '../../ports/clock.ts';
+import type { NodeId, PartitionId } from '../../ports/ids.ts';
+import type { Transport } from '../../ports/transport.ts';
 import type { Replica } from '../../replica/replica.ts';
 
 export type LeadingReplica = Pick<Replica, 'partition' | 'heir' | 'transferLeadership'>;

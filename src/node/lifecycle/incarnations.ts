@@ -7,7 +7,9 @@
  */
 import { givenUpNonce } from '../../cluster/map/records.ts';
 import { isCount, isFields } from '../../rpc/shapes.ts';
-import type { Hello, IdentityStore, NodeId, PeerIncarnation } from '../../replica/ports.ts';
+import type { IdentityStore, PeerIncarnation } from '../../ports/identity.ts';
+import type { NodeId } from '../../ports/ids.ts';
+import type { Hello } from '../../ports/transport.ts';
 import type { OpenIdentity } from '../../storage/directory/identity.ts';
 
 /**

@@ -16,7 +16,9 @@ import {
 import { encodeMapChange, incarnationOf } from '../../cluster/map/records.ts';
 import { planted } from '../../planted.ts';
 import { encodeConfiguration } from '../../raft/configuration.ts';
-import type { Clock, IdentityStore, Storage } from '../../replica/ports.ts';
+import type { Clock } from '../../ports/clock.ts';
+import type { IdentityStore } from '../../ports/identity.ts';
+import type { Storage } from '../../ports/storage.ts';
 import type { NodeTransport, TransportBinding } from '../composition.ts';
 
 export interface JoinPhaseOptions {

@@ -18,7 +18,9 @@ import { LiveMap } from '../../cluster/map/live-map.ts';
 import { decodeMapChange } from '../../cluster/map/records.ts';
 import { buildPartitionMap } from '../../cluster/map/partition-map.ts';
 import { isFields } from '../../rpc/shapes.ts';
-import type { Clock, IdentityStore, NodeId, PeerIncarnation } from '../../replica/ports.ts';
+import type { Clock } from '../../ports/clock.ts';
+import type { IdentityStore, PeerIncarnation } from '../../ports/identity.ts';
+import type { NodeId } from '../../ports/ids.ts';
 import { hostAndPort, type NodeTransport, type TransportBinding } from '../composition.ts';
 import { laterStart, seenAnswer, seenRequest, verifyIncarnation, wasCopiedToo } from './incarnations.ts';
 

@@ -7,7 +7,7 @@
 import path from 'node:path';
 import type { Config } from '../../config/config.ts';
 import type { Logger } from '../../base/logger.ts';
-import type { IdentityStore } from '../../replica/ports.ts';
+import type { IdentityStore } from '../../ports/identity.ts';
 import { writeChecked } from '../../storage/directory/checked-file.ts';
 import { ownerOf } from '../../storage/directory/identity.ts';
 import { supersededName } from '../../storage/directory/layout.ts';

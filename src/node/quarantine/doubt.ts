@@ -10,7 +10,7 @@
  */
 import type { Config } from '../../config/config.ts';
 import { parseFounding } from '../../cluster/bootstrap/founding.ts';
-import type { IdentityStore } from '../../replica/ports.ts';
+import type { IdentityStore } from '../../ports/identity.ts';
 import { StorageDamage } from '../../storage/damage.ts';
 import type { Doubt } from '../../storage/directory/set-aside.ts';
 import { otherMembers } from '../lifecycle/old-copy.ts';

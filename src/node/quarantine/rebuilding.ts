@@ -3,7 +3,8 @@ import type { LiveMap } from '../../cluster/map/live-map.ts';
 import { stayOf } from '../../cluster/map/records.ts';
 import { lackingReplicas } from '../../cluster/map/partition-map.ts';
 import type { Logger } from '../../base/logger.ts';
-import type { NodeId, NodeIdentity } from '../../replica/ports.ts';
+import type { NodeIdentity } from '../../ports/identity.ts';
+import type { NodeId } from '../../ports/ids.ts';
 import type { RebuildNote } from '../../storage/directory/set-aside.ts';
 
 export interface RebuildingOptions {

@@ -14,7 +14,7 @@
 import { planted } from '../../planted.ts';
 import { stampedTime } from '../../kv/command.ts';
 import { EntryKind, type Entry, type LogIndex, type LogReader, type Term } from '../../raft/types.ts';
-import type { Clock } from '../ports.ts';
+import type { Clock } from '../../ports/clock.ts';
 
 /** What is read at once of a log. */
 const readBytesMax = 1024 * 1024;

@@ -13,7 +13,9 @@ import { encodeCommand } from '../../kv/command.ts';
 import type { DueKey, MachineState, RememberedAt, StateWrite, SweepCommand } from '../../kv/types.ts';
 import type { ReplicaOutcome } from '../options.ts';
 import type { StateConfig } from '../../config/config.ts';
-import type { Clock, PartitionId, Storage, TimePlace, TimeRange } from '../ports.ts';
+import type { Clock } from '../../ports/clock.ts';
+import type { PartitionId } from '../../ports/ids.ts';
+import type { Storage, TimePlace, TimeRange } from '../../ports/storage.ts';
 
 export type SweepLimits = Pick<
   StateConfig,

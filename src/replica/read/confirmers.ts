@@ -1,6 +1,6 @@
 /** By whom a leader's reads can be confirmed together with those of other groups: see `node/groups/term-stamps.ts`. */
 import type { ReplicaId } from '../../raft/types.ts';
-import type { NodeId } from '../ports.ts';
+import type { NodeId } from '../../ports/ids.ts';
 
 /** Another replica, and the term stamp of its node when it last said that it is in this leader's term. */
 export interface Confirmer {

@@ -10,7 +10,7 @@ import type { LogIndex, ReadState } from '../../raft/types.ts';
 import { type Confirmer, Confirmers } from './confirmers.ts';
 import type { ReplicaLimits, ReplicaOutcome, SharedConfirmations } from '../options.ts';
 import { PendingReads, type WaitingRead } from '../pending.ts';
-import type { NodeId } from '../ports.ts';
+import type { NodeId } from '../../ports/ids.ts';
 
 export interface LinearizableReadsOptions {
   readonly self: NodeId;

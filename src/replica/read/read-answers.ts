@@ -16,7 +16,9 @@ import {
 import type { ChangePoint } from '../change-log.ts';
 import type { ReplicaLimits, ReplicaOutcome } from '../options.ts';
 import type { WaitingRead } from '../pending.ts';
-import type { Clock, PartitionId, Storage } from '../ports.ts';
+import type { Clock } from '../../ports/clock.ts';
+import type { PartitionId } from '../../ports/ids.ts';
+import type { Storage } from '../../ports/storage.ts';
 
 type Answer = (outcome: ReplicaOutcome) => void;
 

@@ -8,7 +8,7 @@
 import { assert } from '../../base/assert.ts';
 import { appended, emptyList } from '../../base/lists.ts';
 import type { Completion, Message, Persist } from '../../raft/types.ts';
-import type { NodeId, PartitionId } from '../ports.ts';
+import type { NodeId, PartitionId } from '../../ports/ids.ts';
 
 export class LogWrites {
   /** `Persist.sequence` of the newest that has come so far: #taken <= #durable <= #begun. */

@@ -4,7 +4,9 @@
  */
 import type { WatchConfig } from '../../config/config.ts';
 import type { ChangePoint, ChangesOutcome } from '../../replica/change-log.ts';
-import type { Clock, NodeId, PartitionId, Transport } from '../../replica/ports.ts';
+import type { Clock } from '../../ports/clock.ts';
+import type { NodeId, PartitionId } from '../../ports/ids.ts';
+import type { Transport } from '../../ports/transport.ts';
 import { askingOrder, type Knowledge } from '../../cluster/routing/best-leader.ts';
 import {
   changesRequest,

@@ -2,7 +2,7 @@
 import type { Change } from '../../kv/changes.ts';
 import { revisionOf } from '../../kv/revision.ts';
 import type { ChangePoint, ChangesOutcome, EntryChanges } from '../../replica/change-log.ts';
-import type { PartitionId } from '../../replica/ports.ts';
+import type { PartitionId } from '../../ports/ids.ts';
 import { isBytes, isCount, isFields, isPartitionId, type Fields } from '../../rpc/shapes.ts';
 
 export const changesRequest = 'changes';

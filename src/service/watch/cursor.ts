@@ -7,7 +7,7 @@
  * ```
  */
 import { createHash } from 'node:crypto';
-import type { PartitionId } from '../../replica/ports.ts';
+import type { PartitionId } from '../../ports/ids.ts';
 
 /** All entries up to `index` were told, and the first `done` changes of the one behind it. */
 export interface WatchPosition {

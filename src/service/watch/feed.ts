@@ -2,7 +2,8 @@
  * The changes of one partition as they happen, for all watchers of this node together: read once, told to each. It runs while anybody watches.
  */
 import type { ChangePoint } from '../../replica/change-log.ts';
-import type { Clock, PartitionId } from '../../replica/ports.ts';
+import type { Clock } from '../../ports/clock.ts';
+import type { PartitionId } from '../../ports/ids.ts';
 import type { ChangeSource } from './change-source.ts';
 import type { Watcher } from './watcher.ts';
 

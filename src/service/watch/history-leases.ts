@@ -6,7 +6,9 @@
  * Safety does not depend on a lease: if one is lost, the watcher gets `cursor_expired`, never a gap.
  */
 import type { LogIndex } from '../../raft/types.ts';
-import type { Clock, NodeId, PartitionId, Transport } from '../../replica/ports.ts';
+import type { Clock } from '../../ports/clock.ts';
+import type { NodeId, PartitionId } from '../../ports/ids.ts';
+import type { Transport } from '../../ports/transport.ts';
 import type { PartitionMap } from '../../cluster/map/partition-map.ts';
 import { isCount, isPartitionId } from '../../rpc/shapes.ts';
 

@@ -8,7 +8,8 @@
  */
 import type { WatchConfig } from '../../config/config.ts';
 import type { ChangePoint } from '../../replica/change-log.ts';
-import type { Clock, PartitionId } from '../../replica/ports.ts';
+import type { Clock } from '../../ports/clock.ts';
+import type { PartitionId } from '../../ports/ids.ts';
 import { planted } from '../../planted.ts';
 import { keyHash } from '../../cluster/map/hash.ts';
 import type { PartitionMap } from '../../cluster/map/partition-map.ts';

@@ -1,4 +1,5 @@
-import type { Clock, PartitionId } from '../../replica/ports.ts';
+import type { Clock } from '../../ports/clock.ts';
+import type { PartitionId } from '../../ports/ids.ts';
 import type { KvOutcome } from '../../cluster/types.ts';
 
 export interface SharedPointsOptions {

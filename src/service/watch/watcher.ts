@@ -4,7 +4,7 @@
  */
 import type { Change } from '../../kv/changes.ts';
 import type { ChangePoint, EntryChanges } from '../../replica/change-log.ts';
-import type { PartitionId } from '../../replica/ports.ts';
+import type { PartitionId } from '../../ports/ids.ts';
 import { formatCursor, nameOf, type Positions, type WatchPosition, type WatchTarget } from './cursor.ts';
 
 /** Why a watch ended; it goes on from its last cursor, at this node or another one, but for `too_old`. */

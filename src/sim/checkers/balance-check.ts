@@ -1,7 +1,7 @@
 /** Checks that a calm cluster is balanced. It looks at the Raft groups themselves, not at the controller's plan. */
 import { decodeRecord, metadataPartition, nodeKey } from '../../cluster/map/records.ts';
 import { quotasOf } from '../../cluster/placement/planner-quotas.ts';
-import type { PartitionId } from '../../replica/ports.ts';
+import type { PartitionId } from '../../ports/ids.ts';
 import type { SimNode } from '../world/sim-node.ts';
 import type { World } from '../world/world.ts';
 

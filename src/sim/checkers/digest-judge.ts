@@ -2,7 +2,8 @@
  * Two rules on digests. The state of an index comes to the same in all replicas whose disks are whole, whatever is written, moved or installed
  * meanwhile; so nobody who is whole is ever told that it differs. And who is not is told.
  */
-import type { NodeId, PartitionId, StateDigest } from '../../replica/ports.ts';
+import type { NodeId, PartitionId } from '../../ports/ids.ts';
+import type { StateDigest } from '../../ports/storage.ts';
 import { Violation } from '../violation.ts';
 
 interface Summed {

@@ -13,7 +13,7 @@
  * time, and only serve reads, no log tells. Should all who heard them be started anew in their turn, one who kept more may lead next and
  * go by that. So what reads are told binds their own term alone, what writes are told binds all that follow.
  */
-import type { PartitionId } from '../../replica/ports.ts';
+import type { PartitionId } from '../../ports/ids.ts';
 import { Violation } from '../violation.ts';
 
 /** Whole ms at both ends, and what the first word of the time took to come over. */

@@ -56,7 +56,7 @@ import {
   type Message,
   type ReplicaId,
 } from '../../raft/types.ts';
-import type { NodeId, PartitionId, ReplicaDescriptor } from '../../replica/ports.ts';
+import type { NodeId, PartitionId, ReplicaDescriptor } from '../../ports/ids.ts';
 import { checkDestroyed, checkSpokenForDead } from './judge/change-rules.ts';
 import { named, type KnownEntry } from './judge/entries.ts';
 import { takeForCommitted } from './judge/leadership.ts';

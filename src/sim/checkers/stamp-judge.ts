@@ -3,7 +3,7 @@
  * client notices only if it reads from a leader that was replaced within the last 100 ms and does not know yet.
  */
 import type { Term } from '../../raft/types.ts';
-import type { NodeId, PartitionId } from '../../replica/ports.ts';
+import type { NodeId, PartitionId } from '../../ports/ids.ts';
 import { Violation } from '../violation.ts';
 
 export class StampJudge {

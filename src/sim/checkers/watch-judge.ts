@@ -5,7 +5,7 @@
 import type { Positions } from '../../service/watch/cursor.ts';
 import type { Change } from '../../kv/changes.ts';
 import type { StateWrite } from '../../kv/types.ts';
-import type { PartitionId } from '../../replica/ports.ts';
+import type { PartitionId } from '../../ports/ids.ts';
 import { Violation } from '../violation.ts';
 
 const rule = 'watches';

@@ -4,7 +4,7 @@
  * then say what the groups themselves do.
  */
 import type { ClusterChange, NodeFacade } from '../../cluster/types.ts';
-import type { NodeId, PartitionId } from '../../replica/ports.ts';
+import type { NodeId, PartitionId } from '../../ports/ids.ts';
 import type { Random } from '../random.ts';
 import type { SimNode } from '../world/sim-node.ts';
 import { Violation } from '../violation.ts';

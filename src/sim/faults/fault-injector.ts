@@ -7,7 +7,7 @@
  * partition keeps a majority of whole ones.
  */
 import type { PartitionDescriptor } from '../../cluster/types.ts';
-import type { NodeId } from '../../replica/ports.ts';
+import type { NodeId } from '../../ports/ids.ts';
 import { damageKinds, type DiskFaults } from '../world/disk.ts';
 import type { Random } from '../random.ts';
 import type { SimNode } from '../world/sim-node.ts';

@@ -3,7 +3,7 @@
  * lost is asked again, as it is done only once.
  */
 import type { KvOutcome } from '../../cluster/types.ts';
-import type { NodeId } from '../../replica/ports.ts';
+import type { NodeId } from '../../ports/ids.ts';
 import type { Answered } from './answers.ts';
 import type { Random } from '../random.ts';
 import type { Asked } from './requests.ts';

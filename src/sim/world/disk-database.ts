@@ -1,6 +1,6 @@
 import { crc32 } from 'node:zlib';
 import { assert } from '../../base/assert.ts';
-import type { Clock } from '../../replica/ports.ts';
+import type { Clock } from '../../ports/clock.ts';
 import {
   inPieces,
   type DatabaseBatch,

@@ -1,5 +1,6 @@
 /** Which replicas of a machine are in doubt: durable at once, like all that is written and fsynced in one go. */
-import type { PartitionId, ReplicaDoubt, ReplicaDoubts } from '../../replica/ports.ts';
+import type { PartitionId } from '../../ports/ids.ts';
+import type { ReplicaDoubt, ReplicaDoubts } from '../../ports/storage.ts';
 
 export class SimDoubts implements ReplicaDoubts {
   readonly #doubts = new Map<PartitionId, ReplicaDoubt>();

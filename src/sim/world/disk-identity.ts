@@ -1,4 +1,5 @@
-import type { FormationState, IdentityStore, NodeId, NodeIdentity, PeerIncarnation } from '../../replica/ports.ts';
+import type { FormationState, IdentityStore, NodeIdentity, PeerIncarnation } from '../../ports/identity.ts';
+import type { NodeId } from '../../ports/ids.ts';
 
 /** What identity.json holds but for the nonce, which is new at each start. */
 export interface IdentityContent {

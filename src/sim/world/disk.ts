@@ -16,7 +16,10 @@
  * - Put HIGHWATER back together with the databases. With the identity too, the peers find it, not this node.
  */
 import { assert } from '../../base/assert.ts';
-import type { Clock, DiskSpace, IdentityStore, NodeId, PartitionId } from '../../replica/ports.ts';
+import type { Clock } from '../../ports/clock.ts';
+import type { IdentityStore } from '../../ports/identity.ts';
+import type { NodeId, PartitionId } from '../../ports/ids.ts';
+import type { DiskSpace } from '../../ports/storage.ts';
 import type { DatabaseName, StateDatabase } from '../../storage/database.ts';
 import type { HighWaterMark } from '../../storage/high-water.ts';
 import { kindOfKey, RecordKind, valueKey, type Area } from '../../storage/format/keys.ts';

@@ -1,6 +1,7 @@
 /** One start of a node on the simulated network, and the connections that it dialed. */
 import type { NodeTransport } from '../../node/composition.ts';
-import type { Hello, NodeId } from '../../replica/ports.ts';
+import type { NodeId } from '../../ports/ids.ts';
+import type { Hello } from '../../ports/transport.ts';
 import { requestFailure } from '../../transport/requests.ts';
 import { Link } from './network-link.ts';
 import type { Endpoint, Network } from './network.ts';

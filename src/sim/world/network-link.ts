@@ -1,6 +1,7 @@
 /** The connection that one start of a node dials to one peer, on virtual time. */
 import { asBuffer } from '../../base/bytes.ts';
-import type { Lane, NodeId, PartitionId, PeerMessage } from '../../replica/ports.ts';
+import type { NodeId, PartitionId } from '../../ports/ids.ts';
+import type { Lane, PeerMessage } from '../../ports/transport.ts';
 import { decodeFrame } from '../../transport/frames.ts';
 import { FrameInbox } from '../../transport/inbox.ts';
 import { messageBytes } from '../../transport/messages.ts';

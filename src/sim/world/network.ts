@@ -6,7 +6,9 @@
  */
 import type { TransportConfig } from '../../config/config.ts';
 import type { NodeTransport, TransportBinding } from '../../node/composition.ts';
-import type { Clock, Lane, NodeId } from '../../replica/ports.ts';
+import type { Clock } from '../../ports/clock.ts';
+import type { NodeId } from '../../ports/ids.ts';
+import type { Lane } from '../../ports/transport.ts';
 import { Attachment } from './network-attachment.ts';
 import type { Random } from '../random.ts';
 import type { Scheduler } from './scheduler.ts';

@@ -1,14 +1,8 @@
 import { decodeRecord, metadataPartition } from '../../cluster/map/records.ts';
 import type { StateWrite } from '../../kv/types.ts';
 import { noReplica } from '../../raft/types.ts';
-import type {
-  NodeId,
-  PartitionId,
-  ReplicaDescriptor,
-  StateDigest,
-  StateReading,
-  Storage,
-} from '../../replica/ports.ts';
+import type { NodeId, PartitionId, ReplicaDescriptor } from '../../ports/ids.ts';
+import type { StateDigest, StateReading, Storage } from '../../ports/storage.ts';
 import type { RaftJudge, ReplicaKey } from '../checkers/raft-judge.ts';
 import { Violation } from '../violation.ts';
 import type { World } from './world.ts';

@@ -1,4 +1,4 @@
-import type { Clock } from '../../replica/ports.ts';
+import type { Clock } from '../../ports/clock.ts';
 import type { Scheduler } from './scheduler.ts';
 
 const worldBeganAt = Date.UTC(2026, 0, 1);

@@ -14,7 +14,9 @@ import {
 } from '../../node/composition.ts';
 import { awaitAdmission } from '../../node/lifecycle/join-phase.ts';
 import { WriteAdmission } from '../../node/admission/write-admission.ts';
-import type { NodeId, PartitionId, Storage, TransportHandlers } from '../../replica/ports.ts';
+import type { NodeId, PartitionId } from '../../ports/ids.ts';
+import type { Storage } from '../../ports/storage.ts';
+import type { TransportHandlers } from '../../ports/transport.ts';
 import type { WatchCall, WatchOutcome } from '../../service/watch/hub.ts';
 import type { Replica } from '../../replica/replica.ts';
 import { StorageDamage } from '../../storage/damage.ts';

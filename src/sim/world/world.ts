@@ -1,7 +1,7 @@
 /** What all parts of one simulated world share. */
 import type { Config } from '../../config/config.ts';
 import type { PartitionMap } from '../../cluster/map/partition-map.ts';
-import type { NodeId, PartitionId } from '../../replica/ports.ts';
+import type { NodeId, PartitionId } from '../../ports/ids.ts';
 import type { DigestJudge } from '../checkers/digest-judge.ts';
 import type { Network } from './network.ts';
 import type { RaftJudge } from '../checkers/raft-judge.ts';

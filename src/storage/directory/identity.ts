@@ -4,7 +4,8 @@
  */
 import { randomBytes } from 'node:crypto';
 import path from 'node:path';
-import type { FormationState, IdentityStore, NodeId, NodeIdentity, PeerIncarnation } from '../../replica/ports.ts';
+import type { FormationState, IdentityStore, NodeIdentity, PeerIncarnation } from '../../ports/identity.ts';
+import type { NodeId } from '../../ports/ids.ts';
 import { ensureAnchor, readAnchor } from './anchor.ts';
 import { readChecked, writeChecked } from './checked-file.ts';
 import { StorageDamage } from '../damage.ts';

@@ -5,7 +5,7 @@
  */
 import { readU16, readU32, readU64, writeBytes, writeU32, writeU64 } from '../../base/bytes.ts';
 import type { LogIndex } from '../../raft/types.ts';
-import type { PartitionId } from '../../replica/ports.ts';
+import type { PartitionId } from '../../ports/ids.ts';
 import { StorageDamage } from '../damage.ts';
 
 export const RecordKind = {

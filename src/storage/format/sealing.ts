@@ -5,7 +5,7 @@
  */
 import { crc32 } from 'node:zlib';
 import { readU32, readU64, type Scratch, viewOf, writeBytes, writeU32, writeU64 } from '../../base/bytes.ts';
-import type { PartitionId } from '../../replica/ports.ts';
+import type { PartitionId } from '../../ports/ids.ts';
 import { StorageDamage } from '../damage.ts';
 import type { DatabaseBatch, SealedBytes } from '../database.ts';
 import {

@@ -2,7 +2,8 @@
 import { type Scratch, writeU64 } from '../../base/bytes.ts';
 import type { MachineState } from '../../kv/types.ts';
 import type { LogIndex } from '../../raft/types.ts';
-import type { PartitionId, StoredConfiguration } from '../../replica/ports.ts';
+import type { PartitionId } from '../../ports/ids.ts';
+import type { StoredConfiguration } from '../../ports/storage.ts';
 import { nodePartition, partitionOfKey, RecordKind, type Area } from './keys.ts';
 import {
   checksumBytes,

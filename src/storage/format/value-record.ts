@@ -10,7 +10,7 @@ import {
   writeU64,
 } from '../../base/bytes.ts';
 import type { ValueRecord } from '../../kv/types.ts';
-import type { PartitionId } from '../../replica/ports.ts';
+import type { PartitionId } from '../../ports/ids.ts';
 import { areaPrefixBytes, partitionOfKey, Space, writeAreaPrefix, type Area } from './keys.ts';
 import { checksumBytes, damagedRecord, seal, unseal, version, type EncodedRecord } from './sealing.ts';
 

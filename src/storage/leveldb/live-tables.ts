@@ -9,7 +9,7 @@
  *
  * Not covered: a table that LevelDB adds to the manifest and deletes again before the event loop gets to link it.
  */
-import type { Clock } from '../../replica/ports.ts';
+import type { Clock } from '../../ports/clock.ts';
 import { CompactionInputs } from './compaction-inputs.ts';
 import { descriptorLimit } from './descriptor-limit.ts';
 import { Manifest, type LiveTable } from './manifest.ts';

@@ -10,7 +10,7 @@
  */
 import type { MachineState } from '../../kv/types.ts';
 import type { LogIndex } from '../../raft/types.ts';
-import type { PartitionId } from '../../replica/ports.ts';
+import type { PartitionId } from '../../ports/ids.ts';
 import { StorageDamage } from '../damage.ts';
 import type { Database } from '../database.ts';
 import { checkChain, type ChainPosition } from './group-log.ts';

@@ -1,4 +1,5 @@
-import type { PartitionId, StateReading, StateSnapshot } from '../../replica/ports.ts';
+import type { PartitionId } from '../../ports/ids.ts';
+import type { StateReading, StateSnapshot } from '../../ports/storage.ts';
 import type { StorageDamage } from '../damage.ts';
 import type { StateDatabase, DatabaseSnapshot } from '../database.ts';
 import { DurableReading } from '../state/state-reading.ts';

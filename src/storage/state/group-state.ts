@@ -14,7 +14,8 @@ import type {
   ValueRecord,
 } from '../../kv/types.ts';
 import type { LogIndex } from '../../raft/types.ts';
-import type { PartitionId, StoredConfiguration, TimeRange, ValuePage, ValueRange } from '../../replica/ports.ts';
+import type { PartitionId } from '../../ports/ids.ts';
+import type { StoredConfiguration, TimeRange, ValuePage, ValueRange } from '../../ports/storage.ts';
 import { StorageDamage } from '../damage.ts';
 import type { StateDatabase, DatabaseBatch } from '../database.ts';
 import {

@@ -10,7 +10,7 @@
 import type { Scratch } from '../../base/bytes.ts';
 import { appended, emptyList } from '../../base/lists.ts';
 import type { LogIndex } from '../../raft/types.ts';
-import type { PartitionId } from '../../replica/ports.ts';
+import type { PartitionId } from '../../ports/ids.ts';
 import { StorageDamage } from '../damage.ts';
 import type { Database, DatabaseBatch } from '../database.ts';
 import { indexKey, indexOfKey, RecordKind } from '../format/keys.ts';

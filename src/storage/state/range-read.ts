@@ -3,7 +3,8 @@
  * comes before it. Both are taken when the read begins, so that it shows the state of that moment and nothing that comes after it.
  */
 import { isDue, type DueKey, type KeyValue, type ValueRecord } from '../../kv/types.ts';
-import type { PartitionId, ValuePage, ValueRange } from '../../replica/ports.ts';
+import type { PartitionId } from '../../ports/ids.ts';
+import type { ValuePage, ValueRange } from '../../ports/storage.ts';
 import { planted } from '../../planted.ts';
 import type { DatabaseReader, DatabaseRecord } from '../database.ts';
 import { areaEnd, areaPrefixBytes, valueKey, type Area } from '../format/keys.ts';

@@ -7,7 +7,7 @@ import { CommandFormatError } from '../../kv/byte-reader.ts';
 import { dedupDigestBytes } from '../../kv/command.ts';
 import { decodeResult, encodeResult } from '../../kv/result-codec.ts';
 import type { DueKey, RememberedAt, RememberedResult, RequestName } from '../../kv/types.ts';
-import type { PartitionId } from '../../replica/ports.ts';
+import type { PartitionId } from '../../ports/ids.ts';
 import { areaPrefixBytes, partitionOfKey, Space, writeAreaPrefix, type Area } from '../format/keys.ts';
 import { checksumBytes, damagedRecord, seal, unseal, version, type EncodedRecord } from '../format/sealing.ts';
 

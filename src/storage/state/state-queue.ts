@@ -1,5 +1,6 @@
 import type { StorageConfig } from '../../config/config.ts';
-import type { Clock, PartitionId } from '../../replica/ports.ts';
+import type { Clock } from '../../ports/clock.ts';
+import type { PartitionId } from '../../ports/ids.ts';
 import { CommitQueue, type CommitQueueOptions, type Queued } from '../commit-queue.ts';
 import type { GroupState, StagedChange } from './group-state.ts';
 import type { StagingWrite } from '../snapshot/staging-area.ts';

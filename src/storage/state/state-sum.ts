@@ -19,7 +19,7 @@
 import { createHash } from 'node:crypto';
 import { writeU64 } from '../../base/bytes.ts';
 import type { MachineState } from '../../kv/types.ts';
-import type { StoredConfiguration } from '../../replica/ports.ts';
+import type { StoredConfiguration } from '../../ports/storage.ts';
 import { planted } from '../../planted.ts';
 import { withinArea } from '../format/keys.ts';
 import { checksumBytes } from '../format/sealing.ts';

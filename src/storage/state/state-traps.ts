@@ -4,7 +4,8 @@
  */
 import { assert } from '../../base/assert.ts';
 import type { LogIndex } from '../../raft/types.ts';
-import type { PartitionId, StateReading, StateTrap } from '../../replica/ports.ts';
+import type { PartitionId } from '../../ports/ids.ts';
+import type { StateReading, StateTrap } from '../../ports/storage.ts';
 import { StorageDamage } from '../damage.ts';
 
 /** The state of a group as the queue has it. */

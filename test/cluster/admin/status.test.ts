@@ -12,7 +12,7 @@ import {
   type StatusReports,
 } from '../../../src/cluster/admin/status.ts';
 import type { ReplicaStatus } from '../../../src/cluster/types.ts';
-import type { NodeId, PartitionId } from '../../../src/replica/ports.ts';
+import type { NodeId, PartitionId } from '../../../src/ports/ids.ts';
 import { bootstrap } from '../bootstrap/founders.ts';
 
 const map = buildPartitionMap({ ...bootstrap(3), partitions: 2 });

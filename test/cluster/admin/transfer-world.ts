@@ -3,7 +3,7 @@ import { LeaderHints } from '../../../src/cluster/routing/hints.ts';
 import { LeaderTransfers } from '../../../src/cluster/admin/leader-transfer.ts';
 import type { LocalLeaderships, LocalReplicas, LocalTransfer, StaleValue } from '../../../src/cluster/types.ts';
 import type { TransferStanding } from '../../../src/replica/options.ts';
-import type { LeaderHint, NodeId, PartitionId } from '../../../src/replica/ports.ts';
+import type { LeaderHint, NodeId, PartitionId } from '../../../src/ports/ids.ts';
 import { failure, hint, limits, onePartition, overTheWire, partition, type Fault } from '../routing/router-world.ts';
 import { VirtualClock } from '../virtual-clock.ts';
 

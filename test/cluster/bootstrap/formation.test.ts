@@ -2,7 +2,7 @@
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { canonicalFounding } from '../../../src/cluster/bootstrap/founding.ts';
-import type { NodeId } from '../../../src/replica/ports.ts';
+import type { NodeId } from '../../../src/ports/ids.ts';
 import { bootstrap } from './founders.ts';
 import { FoundingWorld, type CrashPoint } from './founding-world.ts';
 

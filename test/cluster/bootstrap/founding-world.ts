@@ -3,7 +3,8 @@ import { decode, encode } from '@msgpack/msgpack';
 import { Formation, type FormationRequest, type FormationResult } from '../../../src/cluster/bootstrap/formation.ts';
 import { canonicalFounding } from '../../../src/cluster/bootstrap/founding.ts';
 import type { BootstrapConfig } from '../../../src/config/config.ts';
-import type { FormationState, IdentityStore, NodeId, NodeIdentity } from '../../../src/replica/ports.ts';
+import type { FormationState, IdentityStore, NodeIdentity } from '../../../src/ports/identity.ts';
+import type { NodeId } from '../../../src/ports/ids.ts';
 import { VirtualClock } from '../virtual-clock.ts';
 
 /** Where a founder dies: around the fsync of a phase, the first time it gets there. */

@@ -3,7 +3,7 @@ import { describe, expect, test } from 'vitest';
 import { LiveMap } from '../../../src/cluster/map/live-map.ts';
 import { MapExchange, type MapRequest } from '../../../src/cluster/map/map-exchange.ts';
 import { buildPartitionMap } from '../../../src/cluster/map/partition-map.ts';
-import type { NodeId } from '../../../src/replica/ports.ts';
+import type { NodeId } from '../../../src/ports/ids.ts';
 import { bootstrap } from '../bootstrap/founders.ts';
 import { nodeRecord, ofNodes, ofPartitions, partitionRecord } from '../metadata/samples.ts';
 import { failure, overTheWire } from '../routing/router-world.ts';

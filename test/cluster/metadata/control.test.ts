@@ -5,7 +5,7 @@ import { LeaderQuestions } from '../../../src/cluster/routing/leader-questions.t
 import { Control } from '../../../src/cluster/metadata/control.ts';
 import type { Controller } from '../../../src/cluster/metadata/controller.ts';
 import type { ClusterChange, ClusterChangeOutcome, OperationStatus, PlanSummary } from '../../../src/cluster/types.ts';
-import type { LeaderHint, NodeId } from '../../../src/replica/ports.ts';
+import type { LeaderHint, NodeId } from '../../../src/ports/ids.ts';
 import { failure, hint, limits, onePartition, overTheWire } from '../routing/router-world.ts';
 import { VirtualClock } from '../virtual-clock.ts';
 import { addition } from './admission-world.ts';

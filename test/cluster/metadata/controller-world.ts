@@ -4,7 +4,7 @@ import { Controller } from '../../../src/cluster/metadata/controller.ts';
 import { memberNodes } from '../../../src/cluster/map/partition-map.ts';
 import type { StatusReports } from '../../../src/cluster/admin/status.ts';
 import type { ClusterChange, ClusterChangeOutcome, ReplicaStatus } from '../../../src/cluster/types.ts';
-import type { NodeId } from '../../../src/replica/ports.ts';
+import type { NodeId } from '../../../src/ports/ids.ts';
 import { addition } from './admission-world.ts';
 import { MetadataWorld } from './metadata-world.ts';
 

@@ -18,7 +18,7 @@ import { decodeCommand } from '../../../src/kv/command.ts';
 import type { TransactionCommand } from '../../../src/kv/types.ts';
 import { silentLogger } from '../../../src/base/logger.ts';
 import type { Term } from '../../../src/raft/types.ts';
-import type { LeaderHint, NodeId, PartitionId } from '../../../src/replica/ports.ts';
+import type { LeaderHint, NodeId, PartitionId } from '../../../src/ports/ids.ts';
 import { Partition } from '../../kv/partition.ts';
 import { bootstrap } from '../bootstrap/founders.ts';
 import { failure, hint, limits, overTheWire } from '../routing/router-world.ts';

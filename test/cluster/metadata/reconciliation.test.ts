@@ -2,7 +2,7 @@
 import { describe, expect, test } from 'vitest';
 import { defaults } from '../../../src/config/config.ts';
 import type { ReplicaId } from '../../../src/raft/types.ts';
-import type { NodeId, PartitionId } from '../../../src/replica/ports.ts';
+import type { NodeId, PartitionId } from '../../../src/ports/ids.ts';
 import { hint } from '../routing/router-world.ts';
 import { ControllerWorld, fourNodes } from './controller-world.ts';
 import { Joiner } from './metadata-world.ts';

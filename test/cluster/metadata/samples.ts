@@ -10,7 +10,7 @@ import {
 } from '../../../src/cluster/map/records.ts';
 import type { StateWrite } from '../../../src/kv/types.ts';
 import type { ReplicaId } from '../../../src/raft/types.ts';
-import type { NodeId, PartitionId } from '../../../src/replica/ports.ts';
+import type { NodeId, PartitionId } from '../../../src/ports/ids.ts';
 
 export function id(partition: number): PartitionId {
   return partition as PartitionId;

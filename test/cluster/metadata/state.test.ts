@@ -3,7 +3,8 @@ import { expect, test } from 'vitest';
 import type { MapChange, MetadataRecord } from '../../../src/cluster/map/records.ts';
 import { MetadataState } from '../../../src/cluster/metadata/state.ts';
 import type { StateWrite } from '../../../src/kv/types.ts';
-import type { PartitionId, ValuePage, ValueRange } from '../../../src/replica/ports.ts';
+import type { PartitionId } from '../../../src/ports/ids.ts';
+import type { ValuePage, ValueRange } from '../../../src/ports/storage.ts';
 import { settle } from '../virtual-clock.ts';
 import { deleteOf, id, moveRecord, nodeRecord, partitionRecord, putOf } from './samples.ts';
 

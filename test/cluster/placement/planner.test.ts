@@ -4,7 +4,7 @@ import { textHash } from '../../../src/cluster/map/hash.ts';
 import { buildPartitionMap } from '../../../src/cluster/map/partition-map.ts';
 import { planMoves } from '../../../src/cluster/placement/planner.ts';
 import { buildRing, replicasFor } from '../../../src/cluster/placement/ring.ts';
-import type { PartitionId } from '../../../src/replica/ports.ts';
+import type { PartitionId } from '../../../src/ports/ids.ts';
 import { bootstrap } from '../bootstrap/founders.ts';
 import { after, loads, node, nodes, partitions, request, settled, standing } from './planner-world.ts';
 

@@ -2,7 +2,7 @@
 import { expect, test } from 'vitest';
 import { keyHash } from '../../../src/cluster/map/hash.ts';
 import { buildRing, replicasFor, type RingNode } from '../../../src/cluster/placement/ring.ts';
-import type { NodeId } from '../../../src/replica/ports.ts';
+import type { NodeId } from '../../../src/ports/ids.ts';
 
 const virtualNodes = 64;
 const points = Array.from({ length: 20_000 }, (_, i) => keyHash(Buffer.from(`point ${i}`)));

@@ -4,7 +4,7 @@ import { LeaderHints } from '../../../src/cluster/routing/hints.ts';
 import { LeaderQuestions, type Question, type Unanswered } from '../../../src/cluster/routing/leader-questions.ts';
 import { isCount, type Fields } from '../../../src/rpc/shapes.ts';
 import type { ChangeResult, ConfigurationChange, LogIndex } from '../../../src/raft/types.ts';
-import type { NodeId, PartitionId } from '../../../src/replica/ports.ts';
+import type { NodeId, PartitionId } from '../../../src/ports/ids.ts';
 import {
   failure,
   FakeReplica,

@@ -14,7 +14,8 @@ import type {
 } from '../../../src/cluster/types.ts';
 import { encodeCommand } from '../../../src/kv/command.ts';
 import type { Term } from '../../../src/raft/types.ts';
-import type { LeaderHint, NodeId, PartitionId, RequestFailure } from '../../../src/replica/ports.ts';
+import type { LeaderHint, NodeId, PartitionId } from '../../../src/ports/ids.ts';
+import type { RequestFailure } from '../../../src/ports/transport.ts';
 import { bootstrap } from '../bootstrap/founders.ts';
 import { VirtualClock } from '../virtual-clock.ts';
 

@@ -2,7 +2,7 @@
 import { describe, expect, test } from 'vitest';
 import type { KvOutcome, KvRequest } from '../../../src/cluster/types.ts';
 import { decodeCommand, stampCommand, stampedTime } from '../../../src/kv/command.ts';
-import type { PartitionId } from '../../../src/replica/ports.ts';
+import type { PartitionId } from '../../../src/ports/ids.ts';
 import { failure, hint, limits, partition, read, success, World, write } from './router-world.ts';
 
 const never = new Promise<never>(() => undefined);

@@ -2,7 +2,7 @@
 import { describe, expect, test } from 'vitest';
 import type { KvRequest, StaleValue } from '../../../src/cluster/types.ts';
 import type { Term } from '../../../src/raft/types.ts';
-import type { NodeId } from '../../../src/replica/ports.ts';
+import type { NodeId } from '../../../src/ports/ids.ts';
 import { failure, partition, World } from './router-world.ts';
 
 const key = Buffer.from('hello');

@@ -2,7 +2,7 @@
 import { expect, test } from 'vitest';
 import { DiskAnswers } from '../../../src/node/admission/disk-answers.ts';
 import type { Message } from '../../../src/raft/types.ts';
-import type { NodeId, PartitionId } from '../../../src/replica/ports.ts';
+import type { NodeId, PartitionId } from '../../../src/ports/ids.ts';
 
 test('answers leave once, in the next turn, but for those of a replica that was stopped meanwhile', () => {
   const sent: PartitionId[] = [];

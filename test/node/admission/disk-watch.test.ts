@@ -2,7 +2,7 @@
 import { describe, expect, test } from 'vitest';
 import { silentLogger } from '../../../src/base/logger.ts';
 import { DiskWatch } from '../../../src/node/admission/disk-watch.ts';
-import type { NodeId } from '../../../src/replica/ports.ts';
+import type { NodeId } from '../../../src/ports/ids.ts';
 import { DiskFullError } from '../../../src/storage/directory/disk-space.ts';
 import { VirtualClock } from '../../cluster/virtual-clock.ts';
 

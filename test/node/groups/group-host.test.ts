@@ -8,7 +8,7 @@ import { GroupHost } from '../../../src/node/groups/group-host.ts';
 import { WriteAdmission } from '../../../src/node/admission/write-admission.ts';
 import { encodeConfiguration } from '../../../src/raft/configuration.ts';
 import { EntryKind, type LogIndex, type Message, type ReplicaId, type Term } from '../../../src/raft/types.ts';
-import type { NodeId, PartitionId } from '../../../src/replica/ports.ts';
+import type { NodeId, PartitionId } from '../../../src/ports/ids.ts';
 import { StorageDamage } from '../../../src/storage/damage.ts';
 import { openMemoryStorage, type MemoryStorage } from '../../../src/storage/memory-storage.ts';
 import { SimDoubts } from '../../../src/sim/world/disk-doubts.ts';

@@ -4,7 +4,7 @@ import type { LiveMap } from '../../../src/cluster/map/live-map.ts';
 import { Facade, type FacadeOptions } from '../../../src/node/facade.ts';
 import { HostedReplicas } from '../../../src/node/groups/hosted-replicas.ts';
 import type { WriteAdmission } from '../../../src/node/admission/write-admission.ts';
-import type { NodeId, PartitionId } from '../../../src/replica/ports.ts';
+import type { NodeId, PartitionId } from '../../../src/ports/ids.ts';
 import type { Replica } from '../../../src/replica/replica.ts';
 
 const nodeId = 'n1' as NodeId;

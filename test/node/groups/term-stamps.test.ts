@@ -1,7 +1,8 @@
 /** One question to another node for the reads of all groups: what confirms them, and what never does. */
 import { describe, expect, it } from 'vitest';
 import { TermStamps } from '../../../src/node/groups/term-stamps.ts';
-import type { NodeId, PeerMessage } from '../../../src/replica/ports.ts';
+import type { NodeId } from '../../../src/ports/ids.ts';
+import type { PeerMessage } from '../../../src/ports/transport.ts';
 
 const [n2, n3] = ['n2', 'n3'] as NodeId[] as [NodeId, NodeId];
 const answerTicksMax = 2;

@@ -1,7 +1,7 @@
 /** A node that is about to stop: who leads what it leads, and for how long it tries. */
 import { expect, test } from 'vitest';
 import { handOver, type LeadingReplica } from '../../../src/node/lifecycle/hand-over.ts';
-import type { NodeId, PartitionId } from '../../../src/replica/ports.ts';
+import type { NodeId, PartitionId } from '../../../src/ports/ids.ts';
 import { VirtualClock } from '../../cluster/virtual-clock.ts';
 
 const [n2, n3] = ['n2', 'n3'] as NodeId[] as [NodeId, NodeId];

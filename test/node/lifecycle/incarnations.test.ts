@@ -2,7 +2,9 @@
 import { beforeEach, expect, test } from 'vitest';
 import { givenUpNonce, incarnationOf } from '../../../src/cluster/map/records.ts';
 import { laterStart, seenAnswer, verifyIncarnation } from '../../../src/node/lifecycle/incarnations.ts';
-import type { Hello, IdentityStore, NodeId, PeerIncarnation } from '../../../src/replica/ports.ts';
+import type { IdentityStore, PeerIncarnation } from '../../../src/ports/identity.ts';
+import type { NodeId } from '../../../src/ports/ids.ts';
+import type { Hello } from '../../../src/ports/transport.ts';
 
 const peer = 'n2' as NodeId;
 

@@ -5,7 +5,7 @@ import { silentLogger } from '../../../src/base/logger.ts';
 import type { NodeTransport, TransportBinding } from '../../../src/node/composition.ts';
 import { awaitAdmission } from '../../../src/node/lifecycle/join-phase.ts';
 import type { Configuration, ReplicaId } from '../../../src/raft/types.ts';
-import type { NodeId, PartitionId } from '../../../src/replica/ports.ts';
+import type { NodeId, PartitionId } from '../../../src/ports/ids.ts';
 import { newIdentity, SimIdentity, type IdentityContent } from '../../../src/sim/world/disk-identity.ts';
 import { openMemoryStorage, type MemoryStorage } from '../../../src/storage/memory-storage.ts';
 import { bootstrap } from '../../cluster/bootstrap/founders.ts';

@@ -5,7 +5,7 @@ import { encodeMapChange } from '../../../src/cluster/map/records.ts';
 import { silentLogger } from '../../../src/base/logger.ts';
 import type { TransportBinding } from '../../../src/node/composition.ts';
 import { findOldCopy, otherMembers } from '../../../src/node/lifecycle/old-copy.ts';
-import type { NodeId } from '../../../src/replica/ports.ts';
+import type { NodeId } from '../../../src/ports/ids.ts';
 import { newIdentity, SimIdentity } from '../../../src/sim/world/disk-identity.ts';
 import { bootstrap } from '../../cluster/bootstrap/founders.ts';
 import { nodeRecord, ofNodes } from '../../cluster/metadata/samples.ts';

@@ -6,7 +6,7 @@ import { encodeMapChange } from '../../../src/cluster/map/records.ts';
 import { buildPartitionMap } from '../../../src/cluster/map/partition-map.ts';
 import { addressesOfOthers, irreplaceable } from '../../../src/node/quarantine/doubt.ts';
 import { Rebuilding } from '../../../src/node/quarantine/rebuilding.ts';
-import type { NodeId } from '../../../src/replica/ports.ts';
+import type { NodeId } from '../../../src/ports/ids.ts';
 import { newIdentity, SimIdentity } from '../../../src/sim/world/disk-identity.ts';
 import { StorageDamage } from '../../../src/storage/damage.ts';
 import { bootstrap } from '../../cluster/bootstrap/founders.ts';

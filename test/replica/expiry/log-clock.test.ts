@@ -3,7 +3,7 @@ import { describe, expect, test } from 'vitest';
 import { encodeCommand, stampCommand } from '../../../src/kv/command.ts';
 import { unconditional } from '../../../src/kv/types.ts';
 import { EntryKind, type Entry, type LogIndex, type Term } from '../../../src/raft/types.ts';
-import type { Clock } from '../../../src/replica/ports.ts';
+import type { Clock } from '../../../src/ports/clock.ts';
 import { LogClock, type TermTime } from '../../../src/replica/expiry/log-clock.ts';
 
 const wall = 9_000_000;

@@ -1,6 +1,6 @@
 /** Keys with a time to live, and results kept for repeats: gone when due, by the log clock, whoever leads; never earlier, never shown later. */
 import { describe, expect, test } from 'vitest';
-import type { NodeId } from '../../../src/replica/ports.ts';
+import type { NodeId } from '../../../src/ports/ids.ts';
 import { del, named, put } from '../../kv/partition.ts';
 import { World } from '../world.ts';
 

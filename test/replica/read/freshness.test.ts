@@ -1,6 +1,6 @@
 /** How old a replica's state is said to be: never younger than it is. */
 import { describe, expect, test } from 'vitest';
-import type { NodeId } from '../../../src/replica/ports.ts';
+import type { NodeId } from '../../../src/ports/ids.ts';
 import { put } from '../../kv/partition.ts';
 import { staleUnderUnknowingLeader } from '../stories.ts';
 import { World } from '../world.ts';

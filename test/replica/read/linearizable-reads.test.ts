@@ -1,7 +1,7 @@
 /** A read skips its group's ReadIndex round only if every condition of the shared confirmation holds. */
 import { expect, test } from 'vitest';
 import { LinearizableReads } from '../../../src/replica/read/linearizable-reads.ts';
-import type { NodeId } from '../../../src/replica/ports.ts';
+import type { NodeId } from '../../../src/ports/ids.ts';
 import { at, replica } from '../../raft/member.ts';
 
 /** The leader on n1. It has heard stamp 20 from n2 and stamp 30 from n3. */

@@ -1,7 +1,7 @@
 /** Ranges read from a replica: linearizable, in order, and without what is due. */
 import { describe, expect, test } from 'vitest';
 import { del, put } from '../../kv/partition.ts';
-import type { NodeId } from '../../../src/replica/ports.ts';
+import type { NodeId } from '../../../src/ports/ids.ts';
 import { World, type Asked } from '../world.ts';
 
 async function ledByN1(limits: Parameters<typeof World.start>[1] = {}): Promise<World> {

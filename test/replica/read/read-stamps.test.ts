@@ -1,7 +1,7 @@
 /** A replica changes its node's term stamp with every term, and trusts only stamps from its current leadership. */
 import { describe, expect, test } from 'vitest';
 import type { Message } from '../../../src/raft/types.ts';
-import type { NodeId } from '../../../src/replica/ports.ts';
+import type { NodeId } from '../../../src/ports/ids.ts';
 import { heartbeat, heartbeatAnswered } from '../../raft/member.ts';
 import { World } from '../world.ts';
 

@@ -1,7 +1,7 @@
 /** What a write costs in turns, and what is said of it when: with many groups each turn of one is a look into cold memory. */
 import { expect, test } from 'vitest';
 import type { LogIndex, Message, ReplicaId, Term } from '../../../src/raft/types.ts';
-import type { NodeId } from '../../../src/replica/ports.ts';
+import type { NodeId } from '../../../src/ports/ids.ts';
 import { World } from '../world.ts';
 
 const names = ['n1', 'n2', 'n3'] as const;

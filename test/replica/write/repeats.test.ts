@@ -2,7 +2,7 @@
 import { describe, expect, test } from 'vitest';
 import type { CommandResult } from '../../../src/kv/types.ts';
 import type { ReplicaOutcome } from '../../../src/replica/options.ts';
-import type { NodeId } from '../../../src/replica/ports.ts';
+import type { NodeId } from '../../../src/ports/ids.ts';
 import { named, put } from '../../kv/partition.ts';
 import { World } from '../world.ts';
 

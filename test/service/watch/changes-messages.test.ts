@@ -9,7 +9,7 @@ import {
   type ChangesAnswer,
 } from '../../../src/service/watch/changes-messages.ts';
 import { revisionOf } from '../../../src/kv/revision.ts';
-import type { PartitionId } from '../../../src/replica/ports.ts';
+import type { PartitionId } from '../../../src/ports/ids.ts';
 import { decodePayload, encodePayload } from '../../../src/transport/payloads.ts';
 import { WireReader } from '../../../src/transport/wire.ts';
 

@@ -10,7 +10,7 @@ import {
   type WatchPosition,
   type WatchTarget,
 } from '../../../src/service/watch/cursor.ts';
-import type { PartitionId } from '../../../src/replica/ports.ts';
+import type { PartitionId } from '../../../src/ports/ids.ts';
 
 const orders: WatchTarget = { type: 'prefix', bytes: Buffer.from('orders/') };
 

@@ -2,7 +2,7 @@ import { expect, test } from 'vitest';
 import { buildPartitionMap } from '../../../src/cluster/map/partition-map.ts';
 import { HistoryLeases } from '../../../src/service/watch/history-leases.ts';
 import type { LogIndex } from '../../../src/raft/types.ts';
-import type { NodeId, PartitionId } from '../../../src/replica/ports.ts';
+import type { NodeId, PartitionId } from '../../../src/ports/ids.ts';
 
 const [p1, p2] = [1 as PartitionId, 2 as PartitionId];
 

@@ -7,7 +7,7 @@ import { clusterTag, parseCursor, type WatchCursor, type WatchPosition } from '.
 import { WatchHub, type WatchOutcome } from '../../../src/service/watch/hub.ts';
 import type { WatchSink } from '../../../src/service/watch/watcher.ts';
 import type { Term } from '../../../src/raft/types.ts';
-import type { NodeId, PartitionId } from '../../../src/replica/ports.ts';
+import type { NodeId, PartitionId } from '../../../src/ports/ids.ts';
 import { VirtualClock } from '../../cluster/virtual-clock.ts';
 
 const partition = 1 as PartitionId;

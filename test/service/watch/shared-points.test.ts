@@ -3,7 +3,7 @@ import { expect, test } from 'vitest';
 import { SharedPoints } from '../../../src/service/watch/shared-points.ts';
 import type { KvOutcome } from '../../../src/cluster/types.ts';
 import type { Term } from '../../../src/raft/types.ts';
-import type { NodeId, PartitionId } from '../../../src/replica/ports.ts';
+import type { NodeId, PartitionId } from '../../../src/ports/ids.ts';
 import { settle, VirtualClock } from '../../cluster/virtual-clock.ts';
 
 const [one, other] = [1 as PartitionId, 2 as PartitionId];

@@ -7,7 +7,7 @@ import { WatchHub, type WatchOutcome } from '../../../src/service/watch/hub.ts';
 import type { WatchSink } from '../../../src/service/watch/watcher.ts';
 import type { PartitionMap } from '../../../src/cluster/map/partition-map.ts';
 import type { ChangePoint } from '../../../src/replica/change-log.ts';
-import type { NodeId, PartitionId } from '../../../src/replica/ports.ts';
+import type { NodeId, PartitionId } from '../../../src/ports/ids.ts';
 import type { Term } from '../../../src/raft/types.ts';
 import { settle, VirtualClock } from '../../cluster/virtual-clock.ts';
 

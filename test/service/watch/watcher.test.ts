@@ -5,7 +5,7 @@ import { parseCursor, type Positions, type WatchTarget } from '../../../src/serv
 import { Watcher } from '../../../src/service/watch/watcher.ts';
 import type { Change } from '../../../src/kv/changes.ts';
 import type { EntryChanges } from '../../../src/replica/change-log.ts';
-import type { PartitionId } from '../../../src/replica/ports.ts';
+import type { PartitionId } from '../../../src/ports/ids.ts';
 
 const [one, two] = [1, 2] as PartitionId[] as [PartitionId, PartitionId];
 const incarnation = 1;

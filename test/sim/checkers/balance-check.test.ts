@@ -1,6 +1,6 @@
 /** The simulator's definition of a balanced cluster. */
 import { expect, test } from 'vitest';
-import type { PartitionId } from '../../../src/replica/ports.ts';
+import type { PartitionId } from '../../../src/ports/ids.ts';
 import { leaderImbalance, replicaImbalance, type GroupLayout } from '../../../src/sim/checkers/balance-check.ts';
 
 /** One letter per node, the leader first. The first group is the metadata group. */

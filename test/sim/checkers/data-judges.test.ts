@@ -1,7 +1,7 @@
 /** What the history of single keys can't tell: commands on several keys are one, and the log's time goes with true time. */
 import { describe, expect, test } from 'vitest';
 import type { Operation } from '../../../src/history/types.ts';
-import type { PartitionId } from '../../../src/replica/ports.ts';
+import type { PartitionId } from '../../../src/ports/ids.ts';
 import type { Told } from '../../../src/sim/workload/answers.ts';
 import { LogClockJudge } from '../../../src/sim/checkers/log-clock-judge.ts';
 import type { Asked } from '../../../src/sim/workload/requests.ts';

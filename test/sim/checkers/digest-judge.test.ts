@@ -1,6 +1,7 @@
 /** What is judged of states that are summed up, and of who is told that it differs; and a world in which values rot. */
 import { expect, test } from 'vitest';
-import type { NodeId, PartitionId, StateDigest } from '../../../src/replica/ports.ts';
+import type { NodeId, PartitionId } from '../../../src/ports/ids.ts';
+import type { StateDigest } from '../../../src/ports/storage.ts';
 import { DigestJudge } from '../../../src/sim/checkers/digest-judge.ts';
 import { simulate } from '../../../src/sim/simulation.ts';
 

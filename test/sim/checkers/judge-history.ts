@@ -12,7 +12,7 @@ import {
   type ReplicaId,
   type Term,
 } from '../../../src/raft/types.ts';
-import type { NodeId, PartitionId } from '../../../src/replica/ports.ts';
+import type { NodeId, PartitionId } from '../../../src/ports/ids.ts';
 import type { JudgedWrite } from '../../../src/sim/checkers/judge/replica-record.ts';
 import type { StoredConfiguration } from '../../../src/sim/checkers/judge/snapshot-rules.ts';
 import { RaftJudge, type ReplicaKey } from '../../../src/sim/checkers/raft-judge.ts';

@@ -1,5 +1,5 @@
 /** Real replicas over memory storage, driven at random, with a judge told of all they do. */
-import type { NodeId } from '../../../src/replica/ports.ts';
+import type { NodeId } from '../../../src/ports/ids.ts';
 import { RaftJudge, type ReplicaKey } from '../../../src/sim/checkers/raft-judge.ts';
 import { type MemoryStorage, openMemoryStorage } from '../../../src/storage/memory-storage.ts';
 import { type Sent, World } from '../../replica/world.ts';

@@ -1,6 +1,6 @@
 /** What is said of a partition's log time by the judge, on histories made by hand: without drift, and with whoever was started anew. */
 import { describe, expect, test } from 'vitest';
-import type { PartitionId } from '../../../src/replica/ports.ts';
+import type { PartitionId } from '../../../src/ports/ids.ts';
 import { LogClockJudge } from '../../../src/sim/checkers/log-clock-judge.ts';
 import { Violation } from '../../../src/sim/violation.ts';
 

@@ -1,6 +1,6 @@
 /** The judge and nodes that lose all that they had stored: who may, what a group must not lose besides, and what the directory may say. */
 import { describe, expect, it, test } from 'vitest';
-import type { NodeId, ReplicaDescriptor } from '../../../src/replica/ports.ts';
+import type { NodeId, ReplicaDescriptor } from '../../../src/ports/ids.ts';
 import { simulate } from '../../../src/sim/simulation.ts';
 import { JudgeHistory, keyOf, partition, type Told } from './judge-history.ts';
 import { expectViolation } from './judge-verdict.ts';

@@ -1,7 +1,7 @@
 /** A node's word for all its replicas, held against theirs. */
 import { expect, test } from 'vitest';
 import type { Term } from '../../../src/raft/types.ts';
-import type { NodeId, PartitionId } from '../../../src/replica/ports.ts';
+import type { NodeId, PartitionId } from '../../../src/ports/ids.ts';
 import { StampJudge } from '../../../src/sim/checkers/stamp-judge.ts';
 
 const [p1, p2] = [1, 2] as PartitionId[] as [PartitionId, PartitionId];

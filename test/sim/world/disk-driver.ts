@@ -2,7 +2,8 @@
 import { assert } from '../../../src/base/assert.ts';
 import { defaults } from '../../../src/config/config.ts';
 import type { Entry, LogIndex } from '../../../src/raft/types.ts';
-import type { NodeId, PartitionId, Storage } from '../../../src/replica/ports.ts';
+import type { NodeId, PartitionId } from '../../../src/ports/ids.ts';
+import type { Storage } from '../../../src/ports/storage.ts';
 import { SimDisk, type DiskEvent, type DiskFaults, type DiskHandles } from '../../../src/sim/world/disk.ts';
 import { Random } from '../../../src/sim/random.ts';
 import { Scheduler } from '../../../src/sim/world/scheduler.ts';

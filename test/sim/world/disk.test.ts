@@ -1,7 +1,8 @@
 /** The simulated disk does what LevelDB was measured to do; and the real storage on it is never silently wrong. */
 import { describe, expect, test } from 'vitest';
 import { defaults } from '../../../src/config/config.ts';
-import type { NodeId, Storage } from '../../../src/replica/ports.ts';
+import type { NodeId } from '../../../src/ports/ids.ts';
+import type { Storage } from '../../../src/ports/storage.ts';
 import { damageKinds, SimDisk, type DamageKind, type DiskHandles } from '../../../src/sim/world/disk.ts';
 import { Random } from '../../../src/sim/random.ts';
 import type { DatabaseBatch, StateDatabase } from '../../../src/storage/database.ts';

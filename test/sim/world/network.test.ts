@@ -2,7 +2,9 @@
 import { beforeEach, describe, expect, test } from 'vitest';
 import { defaults } from '../../../src/config/config.ts';
 import type { NodeTransport } from '../../../src/node/composition.ts';
-import type { Clock, Hello, NodeId } from '../../../src/replica/ports.ts';
+import type { Clock } from '../../../src/ports/clock.ts';
+import type { NodeId } from '../../../src/ports/ids.ts';
+import type { Hello } from '../../../src/ports/transport.ts';
 import { Network, type LinkQuality } from '../../../src/sim/world/network.ts';
 import { Random } from '../../../src/sim/random.ts';
 import { Scheduler } from '../../../src/sim/world/scheduler.ts';

@@ -2,7 +2,7 @@
 import fs from 'node:fs';
 import path from 'node:path';
 import { afterEach, beforeEach, describe, expect, test, vi } from 'vitest';
-import type { PartitionId } from '../../../src/replica/ports.ts';
+import type { PartitionId } from '../../../src/ports/ids.ts';
 import { Random } from '../../../src/sim/random.ts';
 import { groupKey, indexKey, RecordKind } from '../../../src/storage/format/keys.ts';
 import { blockBytes, frameHeaderBytes, recordHeaderBytes, sealFrame } from '../../../src/storage/wal/frames.ts';

@@ -7,7 +7,7 @@
 import { emptyMachineState } from '../../../kv/machine.ts';
 import { encodeResult } from '../../../kv/result-codec.ts';
 import type { MachineState, StateWrite, ValueRecord } from '../../../kv/types.ts';
-import type { PartitionId } from '../../../replica/ports.ts';
+import type { PartitionId } from '../../../ports/ids.ts';
 import { Violation } from '../../violation.ts';
 import { isSameBytes, named } from './entries.ts';
 

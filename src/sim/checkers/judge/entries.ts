@@ -4,7 +4,7 @@
  * and two logs that hold the same object at one index are the same up to there. What replicas forget stays known here.
  */
 import { EntryKind, type Entry, type LogIndex, type Term } from '../../../raft/types.ts';
-import type { PartitionId } from '../../../replica/ports.ts';
+import type { PartitionId } from '../../../ports/ids.ts';
 import { Violation } from '../../violation.ts';
 import type { KnownConfiguration } from './known-configuration.ts';
 

@@ -1,6 +1,6 @@
 /** What a group bears of nodes that lose all that they have, and what it is to be listed as. */
 import type { ReplicaId } from '../../../raft/types.ts';
-import type { NodeId, ReplicaDescriptor } from '../../../replica/ports.ts';
+import type { NodeId, ReplicaDescriptor } from '../../../ports/ids.ts';
 import { named } from './entries.ts';
 import type { KnownConfiguration } from './known-configuration.ts';
 import type { PartitionRecord } from './partition-record.ts';

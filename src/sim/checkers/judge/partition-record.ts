@@ -1,6 +1,6 @@
 /** What the judge knows of one partition: who led which term by whose votes, and what is committed. */
 import type { HardState, LogIndex, ReplicaId, Term } from '../../../raft/types.ts';
-import type { PartitionId, ReplicaDescriptor } from '../../../replica/ports.ts';
+import type { PartitionId, ReplicaDescriptor } from '../../../ports/ids.ts';
 import { Violation } from '../../violation.ts';
 import { AppliedSteps } from './applied-steps.ts';
 import { beforeFirst, EntryTable, named, type KnownEntry } from './entries.ts';

@@ -8,7 +8,8 @@ import {
   type SnapshotPoint,
   type Term,
 } from '../../../raft/types.ts';
-import type { LogWrite, NodeId } from '../../../replica/ports.ts';
+import type { NodeId } from '../../../ports/ids.ts';
+import type { LogWrite } from '../../../ports/storage.ts';
 import { beforeFirst, type KnownEntry } from './entries.ts';
 
 /** What a replica hands to its disk. */

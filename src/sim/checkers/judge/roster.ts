@@ -1,7 +1,7 @@
 /** The replicas of one partition, those to come among them, and its configurations. */
 import { ConfigurationFormatError, decodeConfiguration } from '../../../raft/configuration.ts';
 import type { Configuration, Entry, LogIndex, ReplicaId, Term } from '../../../raft/types.ts';
-import type { NodeId, PartitionId, ReplicaDescriptor } from '../../../replica/ports.ts';
+import type { NodeId, PartitionId, ReplicaDescriptor } from '../../../ports/ids.ts';
 import { Violation } from '../../violation.ts';
 import { wrongStep } from './configuration-steps.ts';
 import { named, type KnownEntry } from './entries.ts';
