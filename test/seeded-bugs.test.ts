@@ -440,7 +440,7 @@ describe('the disk', () => {
     };
     expect(await told('fsync-error-swallowed', story)).toEqual({
       without: ['failed', 'opened at 0'],
-      planted: ['acknowledged', 'log batches end at 0, and 1 was acknowledged'],
+      planted: ['acknowledged', 'log batches end at 0, but 1 was acknowledged'],
     });
   });
 });
