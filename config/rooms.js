@@ -8,10 +8,10 @@
  */
 
 /** What the pure modules may use of `base/`. */
-const pure = ['base/assert', 'base/bytes', 'base/lists', 'planted'];
+const pure = ['base/assert', 'base/bytes', 'base/lists'];
 /** Open to every module that is not pure. */
 const shared = ['base', 'config/config', 'ports', 'interned'];
-const core = ['raft', 'kv', 'replica', 'rpc', 'planted', ...shared];
+const core = ['raft', 'kv', 'replica', 'rpc', ...shared];
 
 /** @type {Record<string, Room>} */
 export const rooms = {
@@ -24,7 +24,7 @@ export const rooms = {
   kv: { values: pure },
   replica: { values: core, packages: ['node:'] },
   storage: {
-    values: ['raft/types', 'kv', 'planted', ...shared],
+    values: ['raft/types', 'kv', ...shared],
     types: ['metrics/ports'],
     packages: ['node:', 'classic-level', '@node-rs/crc32'],
   },
@@ -86,7 +86,6 @@ export const rooms = {
   /** The launcher runs before anything is built. */
   flotilla: { values: [], packages: ['node:'] },
   interned: { values: [], packages: [] },
-  planted: { values: ['seeded-bugs'], packages: [] },
   'seeded-bugs': { values: [], packages: [] },
 };
 

@@ -7,13 +7,11 @@
  * command touches and that are due are taken out, conditions are checked, and then there is an effect.
  */
 import { asBuffer } from '../base/bytes.ts';
-import { planted } from '../planted.ts';
 import { changesToKeep } from './changes.ts';
 import { decodeCommand } from './command.ts';
 import { conditionsHold, isVersion } from './conditions.ts';
 import { EntryEffects } from './entry-effects.ts';
 import { revisionOf } from './revision.ts';
-import { unconditional } from './types.ts';
 import type {
   BatchItem,
   Command,
@@ -150,7 +148,7 @@ function run(context: Context, command: Command, moved: number | undefined): Com
   if (moved !== undefined) return { type: 'wrong_epoch', epoch: moved };
   switch (command.type) {
     case 'put':
-      return put(context, planted('condition-before-log') ? { ...command, conditions: unconditional } : command);
+      return put(context, command);
     case 'delete':
       return remove(context, command);
     case 'batch':
@@ -230,10 +228,7 @@ function compares({ effects }: Context, { key, exists, revision, version, value 
 }
 
 function sweep({ effects }: Context, { expire, forget }: SweepCommand): CommandResult {
-  const expired = expire.filter(({ key, version }) => {
-    if (planted('late-expiry-deletes-renewed')) effects.delete(key);
-    return effects.expire(key, version);
-  }).length;
+  const expired = expire.filter(({ key, version }) => effects.expire(key, version)).length;
   const forgotten = forget.filter(({ name, at }) => effects.forget(name, at)).length;
   return { type: 'swept', expired, forgotten };
 }

@@ -1,6 +1,5 @@
 /** Elections (paper 5.2, 5.4.1) with pre-vote (thesis 9.6) and leader stickiness (thesis 4.2.3). */
 import { assert } from '../base/assert.ts';
-import { planted } from '../planted.ts';
 import {
   becomeCandidate,
   becomeFollower,
@@ -14,7 +13,6 @@ import {
   send,
   sendWhenDurable,
 } from './member.ts';
-import { type Membership, membershipOf } from './membership.ts';
 import { voteResult } from './quorum.ts';
 import {
   type LogIndex,
@@ -37,7 +35,7 @@ export function campaign(member: Member): void {
 }
 
 function askForPreVotes(member: Member): void {
-  for (const to of electorate(member).voterPeers) askForPreVote(member, to);
+  for (const to of member.membership.voterPeers) askForPreVote(member, to);
 }
 
 function askForPreVote(member: Member, to: ReplicaId): void {
@@ -175,8 +173,7 @@ export function answerVote(member: Member, request: VoteRequest, granted: boolea
     timeTerm: 0 as Term,
     logTime: 0,
   };
-  if (planted('vote-before-durable')) send(member, response);
-  else sendWhenDurable(member, response, 0 as LogIndex);
+  sendWhenDurable(member, response, 0 as LogIndex);
 }
 
 /** A yes carries the term that was asked for; one to an earlier question is dropped. */
@@ -201,17 +198,10 @@ function noteVote(
   votes: Map<ReplicaId, boolean>,
   { from, granted }: PreVoteResponse | VoteResponse,
 ): void {
-  const { voterPeers } = electorate(member);
+  const { voterPeers } = member.membership;
   // Not of the configuration in force: it decides nothing. (Left out, say, and not told yet.)
   if (!voterPeers.includes(from)) return;
   if (!votes.has(from)) votes.set(from, granted);
-  else if (planted('duplicate-vote-counted')) votes.set(voterPeers.find((id) => !votes.has(id)) ?? from, granted);
-}
-
-/** Who is asked and counted: the voters of the configuration in force, which is the newest in the log, committed or not. */
-function electorate({ membership, configurations, replicaId }: Member): Membership {
-  if (!planted('removed-replica-votes')) return membership;
-  return membershipOf(configurations.newestCommitted.configuration, replicaId);
 }
 
 /** The candidate's own vote, once durable: until then a crash could make it forget that it was cast. */
@@ -224,7 +214,7 @@ export function countOwnVote(member: Member, role: Candidate): void {
 function countPreVotes(member: Member): void {
   const { role } = member;
   if (role.name !== 'preCandidate') return;
-  const result = voteResult(electorate(member).configuration, role.votes);
+  const result = voteResult(member.membership.configuration, role.votes);
   if (result === 'lost') becomeFollower(member, member.hardState.currentTerm, noReplica);
   if (result === 'won') askForVotes(member, { transfer: false });
 }
@@ -234,14 +224,14 @@ function askForVotes(member: Member, { transfer }: { readonly transfer: boolean 
   becomeCandidate(member);
   const { log, replicaId: from, hardState } = member;
   const question = { lastLogIndex: log.lastIndex, lastLogTerm: log.lastTerm, transfer };
-  for (const to of electorate(member).voterPeers) {
+  for (const to of member.membership.voterPeers) {
     const request: VoteRequest = { type: 'VoteRequest', from, to, term: hardState.currentTerm, ...question };
     sendWhenDurable(member, request, 0 as LogIndex);
   }
 }
 
 function countVotes(member: Member, role: Candidate): void {
-  const result = voteResult(electorate(member).configuration, role.votes);
+  const result = voteResult(member.membership.configuration, role.votes);
   if (result === 'lost') becomeFollower(member, member.hardState.currentTerm, noReplica);
   if (result === 'won') becomeLeader(member);
 }

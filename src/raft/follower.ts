@@ -1,6 +1,5 @@
 /** A follower's side of replication (paper 5.3). All messages here are of the current term. */
 import { assert } from '../base/assert.ts';
-import { planted } from '../planted.ts';
 import { expectCommittedPrefix } from './divergence.ts';
 import { adoptConfiguration, becomeFollower, commitTo, type Follower, type Member, sendWhenDurable } from './member.ts';
 import { isConfiguration } from './membership.ts';
@@ -19,8 +18,6 @@ import {
 export function handleAppendEntries(member: Member, request: AppendEntriesRequest): void {
   const role = follow(member, request.from);
   expectCommittedPrefix(member, request);
-  if (planted('commit-beyond-verified'))
-    commitTo(member, Math.min(request.leaderCommit, member.log.lastIndex) as LogIndex);
   const { log, commitIndex } = member;
   const { prevLogIndex, entries } = request;
   const lastNewIndex = (prevLogIndex + entries.length) as LogIndex;
@@ -30,7 +27,6 @@ export function handleAppendEntries(member: Member, request: AppendEntriesReques
     refuse(member, request);
     return;
   }
-  if (planted('compacted-prev-truncates') && prevLogIndex < log.firstIndex - 1) dropUncommitted(member);
   adoptEntries(member, role, entries);
   const verifiedIndex = Math.max(lastNewIndex, commitIndex) as LogIndex;
   role.verifiedIndex = Math.max(role.verifiedIndex, verifiedIndex) as LogIndex;
@@ -60,8 +56,7 @@ export function handleHeartbeat(member: Member, heartbeat: Heartbeat): void {
  * earlier one: it would take the echo of that round and time for word on its own.
  */
 function refuseOldHeartbeat(member: Member, heartbeat: Heartbeat): void {
-  if (planted('old-heartbeat-confirms')) answerHeartbeat(member, heartbeat);
-  else answerHeartbeat(member, { from: heartbeat.from, readRound: 0, logTime: 0 });
+  answerHeartbeat(member, { from: heartbeat.from, readRound: 0, logTime: 0 });
 }
 
 type Asked = Pick<Heartbeat, 'from' | 'readRound' | 'logTime'>;
@@ -105,7 +100,6 @@ function adoptEntries(member: Member, role: Follower, entries: readonly Entry[])
     break;
   }
   for (; position < entries.length; position++) append(member, entries[position] as Entry);
-  if (planted('matching-suffix-truncated')) cutOffAfter(member, entries.at(-1) as Entry);
 }
 
 function append(member: Member, entry: Entry): void {
@@ -119,24 +113,6 @@ function truncateFrom(member: Member, index: LogIndex): void {
   member.log.truncateFrom(index);
   member.durability.truncated(index);
   if (member.configurations.truncateFrom(index)) adoptConfiguration(member);
-}
-
-/** A seeded bug. What is truncated must be replaced in the same batch, so the last entry is written once more. */
-function cutOffAfter(member: Member, last: Entry): void {
-  if (last.index <= member.commitIndex || last.index === member.log.lastIndex) return;
-  truncateFrom(member, last.index);
-  append(member, last);
-}
-
-/** A seeded bug. Of several entries one is written once more, since what is truncated must be replaced in the same batch. */
-function dropUncommitted(member: Member): void {
-  const { log, commitIndex } = member;
-  const first = (commitIndex + 1) as LogIndex;
-  if (first > log.lastIndex) return;
-  const several = first < log.lastIndex;
-  const [kept] = log.entries(first, first, Infinity);
-  truncateFrom(member, first);
-  if (several) append(member, kept as Entry);
 }
 
 /**

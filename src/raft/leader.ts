@@ -1,6 +1,5 @@
 /** A leader's side: replication and commit (paper 5.3, 5.4), ReadIndex (thesis 6.4), check-quorum (thesis 6.2). */
 import { assert } from '../base/assert.ts';
-import { planted } from '../planted.ts';
 import { encodeConfiguration } from './configuration.ts';
 import {
   appendOwn,
@@ -57,12 +56,8 @@ export function changeConfiguration(member: Member, role: Leader, change: Config
 
 /** Notes the commit index. Before the term's no-op is committed it may lag behind what an earlier leader answered. */
 export function readIndex(member: Member, role: Leader, context: number): void {
-  if (member.quiesced && planted('quiesced-reads-without-quorum')) {
-    rareOutputOf(member).reads.push({ context, index: member.commitIndex });
-    return;
-  }
   const noopCommitted = member.commitIndex >= role.termStartIndex;
-  if (noopCommitted || planted('read-before-noop')) role.reads.add(context, member.commitIndex);
+  if (noopCommitted) role.reads.add(context, member.commitIndex);
   else role.reads.addEarly(context);
 }
 
@@ -71,7 +66,7 @@ export function readIndex(member: Member, role: Leader, context: number): void {
  * not known yet what earlier leaders committed.
  */
 export function readIndexWith(member: Member, role: Leader, replica: ReplicaId): LogIndex | undefined {
-  if (member.commitIndex < role.termStartIndex && !planted('read-before-noop')) return undefined;
+  if (member.commitIndex < role.termStartIndex) return undefined;
   const { configuration } = member.membership;
   return isQuorum(configuration, (id) => id === member.replicaId || id === replica) ? member.commitIndex : undefined;
 }
@@ -81,7 +76,6 @@ export function readIndexWith(member: Member, role: Leader, replica: ReplicaId):
  * stands behind whatever earlier leaders committed, of which it may not know yet how much that is.
  */
 export function committedBound(member: Member, role: Leader): LogIndex {
-  if (planted('fresh-before-noop')) return member.commitIndex;
   return Math.max(member.commitIndex, role.termStartIndex) as LogIndex;
 }
 
@@ -348,11 +342,9 @@ function repair(
  */
 export function advanceCommit(member: Member, role: Leader): void {
   const { durability, replicaId, log, commitIndex } = member;
-  const ownIndex = planted('own-append-counted-early') ? log.lastIndex : durability.durableIndex;
   const index = quorumValue(member.membership.configuration, (id) =>
-    id === replicaId ? ownIndex : progressOf(role, id).matchIndex,
+    id === replicaId ? durability.durableIndex : progressOf(role, id).matchIndex,
   ) as LogIndex;
-  if (planted('old-term-counted') && index < role.termStartIndex) commitTo(member, index);
   if (index <= commitIndex || index < role.termStartIndex) return;
   assert(log.term(index) === member.hardState.currentTerm, 'what follows the no-op is of the current term');
   const firstOwn = Math.max(commitIndex + 1, role.termStartIndex) as LogIndex;
@@ -402,7 +394,7 @@ function confirmReads(member: Member, role: Leader): void {
   const round = quorumValue(member.membership.configuration, (id) =>
     id === member.replicaId ? role.reads.newest : progressOf(role, id).acknowledgedRound,
   );
-  const confirmed = role.reads.confirmTo(planted('read-by-clock') ? role.reads.newest : round);
+  const confirmed = role.reads.confirmTo(round);
   if (confirmed.length > 0) rareOutputOf(member).reads.push(...confirmed);
 }
 

@@ -5,7 +5,6 @@
 import { assert } from '../base/assert.ts';
 import { Interned } from '../interned.ts';
 import { appended } from '../base/lists.ts';
-import { planted } from '../planted.ts';
 import type { Durability } from './durability.ts';
 import type { RaftLog } from './log.ts';
 import { type Configurations, isConfiguration, leavesOut, type Membership, membershipOf } from './membership.ts';
@@ -210,7 +209,6 @@ export function becomeFollower(member: Member, term: Term, leader: ReplicaId): v
   }
   enterTerm(member, term);
   member.quiesced = false;
-  if (planted('vote-erased-on-step-down')) castVote(member, noReplica);
   member.role = { name: 'follower', leader, verifiedIndex: 0 as LogIndex, leaderGone: false };
 }
 

@@ -5,7 +5,6 @@
 import { assert, unreachable } from '../base/assert.ts';
 import { Interned } from '../interned.ts';
 import { emptyList } from '../base/lists.ts';
-import { planted } from '../planted.ts';
 import { Durability } from './durability.ts';
 import {
   answerVote,
@@ -526,7 +525,6 @@ function receiveOld(member: Member, message: Message): void {
 function acceptTerm(member: Member, message: Message): boolean {
   switch (message.type) {
     case 'PreVoteRequest':
-      if (planted('pre-vote-refreshes-contact')) member.electionElapsed = 0;
       // Only a question; nobody has entered that term.
       return !isLeaderAlive(member);
     case 'VoteRequest':

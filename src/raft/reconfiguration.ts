@@ -6,7 +6,6 @@
  * of the leader's own term is committed (Ongaro's note of July 2015 on single-server changes): until then an uncommitted
  * change of an earlier leader may still be alive elsewhere, and the two would not know of each other.
  */
-import { planted } from '../planted.ts';
 import { membersOf } from './configuration.ts';
 import { findProgress, type Leader, type Member } from './member.ts';
 import { type ChangeResult, type Configuration, type ConfigurationChange, noReplica, type ReplicaId } from './types.ts';
@@ -18,9 +17,7 @@ type Refused = Extract<ChangeResult, { readonly type: 'refused' }>;
 export function planChange(member: Member, role: Leader, change: ConfigurationChange): Planned | Refused {
   const { index, configuration } = member.configurations.newest;
   if (role.transfer !== undefined) return refused('a leadership transfer is in progress');
-  if (member.commitIndex < role.termStartIndex && !planted('change-before-noop')) {
-    return refused('no entry of this term is committed yet');
-  }
+  if (member.commitIndex < role.termStartIndex) return refused('no entry of this term is committed yet');
   if (configuration.votersOutgoing.length > 0) return refused('a voter change is in progress');
   if (index > member.commitIndex) return refused('the last change is not committed yet');
   switch (change.type) {

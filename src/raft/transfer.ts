@@ -6,7 +6,6 @@
  * Safety does not rest on any of this: the target has to win an ordinary election. That all of the log is at the target and
  * committed before it is told keeps the hand-over short, and leaves nobody waiting for an answer from the old leader.
  */
-import { planted } from '../planted.ts';
 import { becomeFollower, findProgress, type Leader, type Member, send } from './member.ts';
 import { noReplica, type ReplicaId, type TransferResult } from './types.ts';
 
@@ -37,7 +36,7 @@ export function maybeTellTransferee(member: Member, role: Leader): void {
   const { transfer } = role;
   if (member.role !== role || transfer === undefined || transfer.told) return;
   const complete = isCaughtUp(member, role, transfer.to) && member.commitIndex === member.log.lastIndex;
-  if (!complete && !planted('transfer-to-lagging')) return;
+  if (!complete) return;
   transfer.told = true;
   role.told.add(transfer.to);
   tellToCampaign(member, transfer.to);

@@ -6,7 +6,6 @@
  * wants it hears so, and is not told what comes behind it as if there were nothing between.
  */
 import { appended, emptyList } from '../base/lists.ts';
-import { planted } from '../planted.ts';
 import { changesOf, type Change } from '../kv/changes.ts';
 import { EntryKind } from '../raft/types.ts';
 import type { Entry, LogIndex } from '../raft/types.ts';
@@ -60,8 +59,7 @@ export class ChangeLog {
       const detail = `partition ${partition} was force-recovered and is now at incarnation ${incarnation}`;
       return { type: 'too_old', detail };
     }
-    const next = (after.index + 1) as LogIndex;
-    const from = planted('watch-over-snapshot') ? (Math.max(next, firstIndex()) as LogIndex) : next;
+    const from = (after.index + 1) as LogIndex;
     if (from < firstIndex()) {
       return { type: 'too_old', detail: `the log of partition ${partition} begins at ${firstIndex()}` };
     }
@@ -69,11 +67,10 @@ export class ChangeLog {
     if (from > applied) return { type: 'changes', entries: [], through: after };
     const found = entries(from, applied as LogIndex, bytesMax);
     const last = found.at(-1);
-    const told = planted('watch-gap-at-leader-change') ? found.filter(({ term }) => term === last?.term) : found;
     const through = last?.index ?? after.index;
     return {
       type: 'changes',
-      entries: told.flatMap((entry) => this.#changesOf(entry)),
+      entries: found.flatMap((entry) => this.#changesOf(entry)),
       through: { incarnation, index: through },
     };
   }
@@ -98,7 +95,7 @@ export class ChangeLog {
   #changesOf(entry: Entry): readonly EntryChanges[] {
     if (entry.kind !== EntryKind.command) return [];
     const { partition, storage } = this.#options;
-    const kept = planted('watch-presumes-outcome') ? undefined : storage.keptChanges(partition, entry.index);
+    const kept = storage.keptChanges(partition, entry.index);
     const changes = changesOf(entry, kept);
     return changes.length === 0 ? [] : [{ index: entry.index, changes }];
   }

@@ -24,13 +24,11 @@ import type {
   TransferResult,
 } from '../raft/types.ts';
 import { applyCommand, applyNoop, type Applied } from '../kv/machine.ts';
-import { commandHeaderBytes, decodeCommand, stampCommand } from '../kv/command.ts';
-import { conditionsHold } from '../kv/conditions.ts';
+import { decodeCommand, stampCommand } from '../kv/command.ts';
 import { grows } from '../kv/grows.ts';
 import { isDue, type MachineState, type StateReader } from '../kv/types.ts';
 import { assert, unreachable } from '../base/assert.ts';
 import { appended, emptyList } from '../base/lists.ts';
-import { planted } from '../planted.ts';
 import { ChangeLog, type ChangePoint } from './change-log.ts';
 import { compactionPoint, isCompactionDue } from './compaction.ts';
 import { Freshness } from './read/freshness.ts';
@@ -125,7 +123,7 @@ export class Replica implements Driven {
   #machineState: MachineState;
   readonly #raft: Raft;
   readonly #sizes: LogSizes;
-  #logClock: LogClock;
+  readonly #logClock: LogClock;
   readonly #hosts: MemberHosts;
   readonly partition: PartitionId;
   readonly replicaId: ReplicaId;
@@ -462,15 +460,6 @@ export class Replica implements Driven {
     if (!this.#leads) return answer(notLeader);
     const refusal = this.#writeRefusal(body);
     if (refusal !== undefined) return answer(this.#refuse(body, refusal));
-    if (planted('condition-before-log')) {
-      const { command } = decodeCommand(body);
-      const current = command.type === 'put' ? this.#state.header(command.key) : undefined;
-      if (command.type === 'put' && !conditionsHold(command.conditions, current)) {
-        const result = { type: 'condition_failed', current } as const;
-        const { term } = this.#leadership;
-        return answer({ type: 'result', term, result, replayed: false, logTime: this.#logClock.now() });
-      }
-    }
     const waiting = this.#named.admit(body, { deadlineAt, answer });
     if ('refused' in waiting) return answer(this.#refuse(body, { type: 'overloaded', detail: waiting.refused }));
     const proposed = { body, deadlineAt: waiting.deadlineAt, answer: waiting.answer, requests: 1 };
@@ -676,7 +665,7 @@ export class Replica implements Driven {
   #noteTerm(): void {
     if (this.#raft.term === this.#term) return;
     this.#term = this.#raft.term;
-    if (!planted('stamp-outlives-term')) this.#options.stamps?.termEntered();
+    this.#options.stamps?.termEntered();
   }
 
   #takeMessages(): void {
@@ -762,8 +751,6 @@ export class Replica implements Driven {
     const stamp = { logTime: this.#logClock.now(), rangeEpoch: this.#epoch, incarnation };
     for (const { body, deadlineAt, answer, requests } of proposals) {
       stampCommand(body, stamp);
-      // The name's first byte: each replica that leads has names of its own.
-      if (body[1] === 1 && planted('dedup-by-node')) body[commandHeaderBytes + 1] = this.replicaId & 0xff;
       const proposed = this.#raft.propose(EntryKind.command, body);
       switch (proposed.type) {
         case 'appended': {
@@ -964,9 +951,6 @@ export class Replica implements Driven {
     this.#leads = leadership.role === 'leader';
     this.#reads.leadershipChanged();
     this.#freshness.leadershipChanged();
-    if (leadership.role === 'leader' && planted('ttl-reset-at-leader-change')) {
-      this.#logClock = new LogClock(this.#options.clock, timeOf(this.#machineState));
-    }
     if (leadership.role === 'leader') this.#logClock.lead(leadership.term);
     if (leadership.leader !== noReplica) this.#leaderSeen = true;
     this.#options.onRole?.(leadership.role);

@@ -1,6 +1,5 @@
 import { AssertionError } from '../base/assert.ts';
 import { Scratch } from '../base/bytes.ts';
-import { planted } from '../planted.ts';
 import type { BatchSequence } from './batch-sequence.ts';
 import type { Database, DatabaseBatch } from './database.ts';
 import type { Mark } from './high-water.ts';
@@ -84,7 +83,7 @@ export class CommitQueue<Item extends Queued> {
           onWritten?.();
           this.#completed(items, mark);
         },
-        (error: unknown) => (planted('fsync-error-swallowed') ? this.#completed(items, mark) : this.#failed(error)),
+        (error: unknown) => this.#failed(error),
       );
     } catch (error) {
       if (error instanceof AssertionError) throw error;

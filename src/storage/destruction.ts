@@ -12,7 +12,6 @@
  * the group's first record finds it there and walks over nothing that was deleted behind it.
  */
 import type { Scratch } from '../base/bytes.ts';
-import { planted } from '../planted.ts';
 import type { LogIndex, ReplicaId } from '../raft/types.ts';
 import type { PartitionId } from '../ports/ids.ts';
 import type { DeadReplicas } from '../ports/storage.ts';
@@ -59,7 +58,7 @@ export async function destroy(
       for (const kind of [RecordKind.hardState, RecordKind.logStart, RecordKind.replica]) {
         batch.delete(groupKey(partition, kind));
       }
-      return planted('destroyed-without-tombstone') ? 0 : putRecord(batch, encodeDead(scratch, partition, left));
+      return putRecord(batch, encodeDead(scratch, partition, left));
     },
   });
   if (left !== undefined) await destroyRemains(options, left);

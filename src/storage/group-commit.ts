@@ -1,10 +1,9 @@
 import { assert } from '../base/assert.ts';
 import { Numbered } from '../base/lists.ts';
 import type { StorageMeter } from '../metrics/ports.ts';
-import { planted } from '../planted.ts';
 import type { StorageConfig } from '../config/config.ts';
 import type { DueKey, MachineState, RememberedAt, StateReader, StateWrite } from '../kv/types.ts';
-import { noReplica, type HardState, type LogIndex, type LogReader, type ReplicaId } from '../raft/types.ts';
+import { noReplica, type LogIndex, type LogReader, type ReplicaId } from '../raft/types.ts';
 import type { Clock } from '../ports/clock.ts';
 import type { PartitionId } from '../ports/ids.ts';
 import type {
@@ -255,9 +254,7 @@ export class GroupCommit implements OfflineStorage {
     if (this.#failed || this.#closing) return;
     const group = this.#group(write.partition);
     const bytes = bytesOf(write) + indexKeyBytes * group.queued(write);
-    const item = { type: 'append' as const, group, ordinal: this.#nextOrdinal(), bytes, write, onDurable };
-    if (planted('term-and-vote-apart') && write.hardState) this.#pushApart(item, write.hardState);
-    else this.#log.push(item);
+    this.#log.push({ type: 'append', group, ordinal: this.#nextOrdinal(), bytes, write, onDurable });
     // Pushed behind the log write, it waits for it.
     if (write.install === undefined) return;
     this.#traps.release(write.partition);
@@ -351,20 +348,6 @@ export class GroupCommit implements OfflineStorage {
     this.#options.highWater.close();
   }
 
-  /** A seeded bug: the vote follows in a batch of its own, which it is given by its pretended size. */
-  #pushApart(item: Extract<QueuedLogWrite, { type: 'append' }>, hardState: HardState): void {
-    const { write } = item;
-    const { partition } = write;
-    this.#log.push({ ...item, write: { ...write, hardState: { ...hardState, votedFor: noReplica } } });
-    this.#log.push({
-      ...item,
-      ordinal: this.#nextOrdinal(),
-      bytes: this.#options.config.batchBytesMax,
-      write: { partition, hardState, truncateFrom: undefined, entries: [] },
-      onDurable: () => undefined,
-    });
-  }
-
   #logDurable(items: readonly QueuedLogWrite[], mark: Mark): void {
     if (!this.#stillGood(() => this.#synced('log', mark))) return;
     for (const item of items) if (item.type === 'append') item.group.log.durable(item.write);
@@ -428,8 +411,7 @@ export class GroupCommit implements OfflineStorage {
 
   #stage(write: StagingWrite): Promise<void> {
     if (this.#failed || this.#closing) return Promise.reject(closed());
-    const ordinal = write.behindLog && planted('install-state-before-index') ? 0 : this.#nextOrdinal();
-    const durable = this.#state.pushStaging(ordinal, write);
+    const durable = this.#state.pushStaging(this.#nextOrdinal(), write);
     this.flush();
     return durable;
   }

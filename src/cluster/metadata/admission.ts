@@ -9,7 +9,6 @@
  */
 import type { Logger } from '../../base/logger.ts';
 import type { PlacementConfig } from '../../config/config.ts';
-import { planted } from '../../planted.ts';
 import type { Clock } from '../../ports/clock.ts';
 import type { NodeId } from '../../ports/ids.ts';
 import type { Transport } from '../../ports/transport.ts';
@@ -147,7 +146,7 @@ export class Admission {
     const { record } = node;
     const { nodeId, stay } = record;
     const deadlineAt = clock.monotonicMs() + limits.stepTimeoutMs;
-    const wasHere = stay > 0 && !planted('emptied-let-in-unpurged');
+    const wasHere = stay > 0;
     if (wasHere && !(await this.#purged(nodeId, deadlineAt))) return;
     // Nobody waits here: moves of others are stepped behind this.
     if (!transport.connected(nodeId)) return;

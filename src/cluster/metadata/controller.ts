@@ -10,7 +10,6 @@
  */
 import type { Logger } from '../../base/logger.ts';
 import type { Config } from '../../config/config.ts';
-import { planted } from '../../planted.ts';
 import type { NodeId, PartitionId } from '../../ports/ids.ts';
 import type { Transport } from '../../ports/transport.ts';
 import { memberNodes } from '../map/partition-map.ts';
@@ -306,7 +305,7 @@ export class Controller {
     const cluster = this.#cluster();
     for (const { record, revision } of empty) {
       const { nodeId } = record;
-      const isDone = reports.get(nodeId)?.length === 0 || cluster.isLost(nodeId) || planted('retired-before-empty');
+      const isDone = reports.get(nodeId)?.length === 0 || cluster.isLost(nodeId);
       if (!isDone) {
         const partition = reports.get(nodeId)?.[0]?.partition;
         if (partition !== undefined) await removeUnlistedLearner(this.#ports, { partition, nodeId }, this.#deadline());

@@ -9,7 +9,6 @@
  * Nobody comes to a node whose disk is nearly full. A learner there goes again, which gives back what it had taken: the group, which needs no
  * regard for a learner's disk, would go on filling it; as a voter it would keep the group from taking any more.
  */
-import { planted } from '../../planted.ts';
 import type { Configuration, ConfigurationChange, ReplicaId } from '../../raft/types.ts';
 import type { NodeId } from '../../ports/ids.ts';
 import type { GroupView } from '../admin/group-members.ts';
@@ -37,7 +36,6 @@ export type NextStep =
 export function nextStep(view: GroupView, target: readonly NodeId[], context: StepContext): NextStep {
   const { configuration, committed } = view;
   if (configuration.votersOutgoing.length > 0) {
-    if (planted('directory-before-group')) return { type: 'done' };
     return waits('leave', 'the change of voters is being committed');
   }
   const voters = hostsOf(configuration, configuration.voters);
@@ -51,8 +49,7 @@ export function nextStep(view: GroupView, target: readonly NodeId[], context: St
   const staying = [...voters].filter(([, host]) => target.includes(host)).map(([id]) => id);
   const missing = target.filter((nodeId) => !present.has(nodeId));
   const next = missing.find((nodeId) => !context.isLow(nodeId)) ?? missing[0];
-  const isFirst = staying.length === voters.size || !planted('source-leaves-first');
-  if (next !== undefined && isFirst) {
+  if (next !== undefined) {
     if (context.isLow(next)) return waits('learner', `${next} is low on disk space`);
     return changes('learner', { type: 'addLearner', host: next });
   }

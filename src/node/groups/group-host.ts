@@ -29,7 +29,6 @@ import type {
   StaleValue,
 } from '../../cluster/types.ts';
 import type { NodeReadings } from '../../metrics/ports.ts';
-import { planted } from '../../planted.ts';
 import { StorageDamage } from '../../storage/damage.ts';
 import { DigestHost } from '../../scrub/digest-host.ts';
 import { DiskAnswers } from '../admission/disk-answers.ts';
@@ -455,7 +454,7 @@ export class GroupHost implements RoutedReplicas, LocalLeaderships, LocalChanges
   /** The map goes on placing a founder here that was removed since. */
   #maybeAddFounder(partition: PartitionDescriptor): void {
     if (this.#inDoubt.has(partition.id)) return this.#notAwaited(partition.id);
-    if (this.#isFounderDead(partition) && !planted('dead-id-founded-again')) {
+    if (this.#isFounderDead(partition)) {
       // Another one may live here, which is waited for.
       if (this.#options.storage.group(partition.id).replicaId === undefined) this.#notAwaited(partition.id);
       return;

@@ -14,7 +14,6 @@ import {
   type JoinState,
 } from '../../cluster/metadata/join-messages.ts';
 import { encodeMapChange, incarnationOf } from '../../cluster/map/records.ts';
-import { planted } from '../../planted.ts';
 import { encodeConfiguration } from '../../raft/configuration.ts';
 import type { Clock } from '../../ports/clock.ts';
 import type { IdentityStore } from '../../ports/identity.ts';
@@ -123,7 +122,7 @@ async function admit({ identity, storage, logger }: JoinPhaseOptions, payload: u
 async function bury(storage: JoinPhaseOptions['storage'], { tombstones }: Admission): Promise<void> {
   for (const { partition, configuration } of tombstones) {
     const { replicaIdMax: replicaId } = configuration;
-    if (storage.dead(partition).through >= replicaId || planted('emptied-not-buried')) continue;
+    if (storage.dead(partition).through >= replicaId) continue;
     await storage.destroyGroup(partition, { replicaId, configuration: encodeConfiguration(configuration) });
   }
 }

@@ -16,7 +16,6 @@ import type { ReplicaId } from '../../raft/types.ts';
 import type { Clock } from '../../ports/clock.ts';
 import type { NodeId, PartitionId } from '../../ports/ids.ts';
 import type { ReplicaDoubt, ReplicaDoubts } from '../../ports/storage.ts';
-import { planted } from '../../planted.ts';
 import type { Replica } from '../../replica/replica.ts';
 import type { LeftOut } from '../groups/removed-replicas.ts';
 import { silentStatus } from '../groups/silent-status.ts';
@@ -53,7 +52,6 @@ export class ReplicasInDoubt {
   /** Those of earlier starts go on. */
   start(): void {
     const { doubts, isDead } = this.#options;
-    if (planted('in-doubt-until-restart')) for (const { partition } of this.#silent()) doubts.forget(partition);
     for (const doubt of this.#silent()) {
       if (isDead(doubt.partition, doubt.replicaId)) doubts.put({ ...doubt, isGone: true });
       else this.#ask(doubt);

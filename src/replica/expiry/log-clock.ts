@@ -11,7 +11,6 @@
  *
  * Only the first leader of a new partition starts from wall time.
  */
-import { planted } from '../../planted.ts';
 import { stampedTime } from '../../kv/command.ts';
 import { EntryKind, type Entry, type LogIndex, type LogReader, type Term } from '../../raft/types.ts';
 import type { Clock } from '../../ports/clock.ts';
@@ -49,7 +48,6 @@ export class LogClock {
 
   /** Log time now, whole ms. On a leader it never goes back. */
   now(): number {
-    if (planted('expiry-by-local-clock')) return Math.floor(this.#clock.wallMs());
     if (this.#logTime === 0) this.#take(Math.floor(this.#clock.wallMs()));
     this.#latest = this.#logTime + Math.floor(this.#clock.monotonicMs() - this.#receivedAt);
     return this.#latest;

@@ -10,7 +10,6 @@ import type { WatchConfig } from '../../config/config.ts';
 import type { ChangePoint } from '../../replica/change-log.ts';
 import type { Clock } from '../../ports/clock.ts';
 import type { PartitionId } from '../../ports/ids.ts';
-import { planted } from '../../planted.ts';
 import { keyHash } from '../../cluster/map/hash.ts';
 import type { PartitionMap } from '../../cluster/map/partition-map.ts';
 import type { KvOutcome } from '../../cluster/types.ts';
@@ -125,7 +124,7 @@ export class WatchHub {
     for (const [at, outcome] of points.entries()) {
       const partition = partitions[at] as PartitionId;
       if (outcome.type !== 'point') continue;
-      const wanted = cursorAt(from?.positions.get(partition)) ?? { ...outcome.point, done: 0 };
+      const wanted = from?.positions.get(partition) ?? { ...outcome.point, done: 0 };
       const refusal = wrongPlace(partition, wanted, outcome.point);
       if (refusal !== undefined) return refusal;
       positions.set(partition, wanted);
@@ -256,12 +255,6 @@ export class WatchHub {
     this.#rounds = false;
     if (this.#watchers.size > 0) this.#startRounds();
   }
-}
-
-/** (A seeded bug begins one entry too early.) */
-function cursorAt(position: WatchPosition | undefined): WatchPosition | undefined {
-  if (position === undefined || !planted('watch-repeats-after-resume')) return position;
-  return { ...position, index: Math.max(0, position.index - 1), done: 0 };
 }
 
 function notOfAClusterYet([partition]: readonly PartitionId[]): KvOutcome {

@@ -1,6 +1,5 @@
 import { assert } from '../../base/assert.ts';
 import type { Scratch } from '../../base/bytes.ts';
-import { planted } from '../../planted.ts';
 import { emptyMachineState } from '../../kv/machine.ts';
 import type { MachineState } from '../../kv/types.ts';
 import type { SnapshotPoint } from '../../raft/types.ts';
@@ -10,17 +9,7 @@ import { SnapshotDamage } from '../damage.ts';
 import type { Database, DatabaseBatch } from '../database.ts';
 import type { GroupState } from '../state/group-state.ts';
 import { addCounts, describeCounts, nothingCounted, type AreaCounts } from '../state/area-records.ts';
-import {
-  areaEnd,
-  areaKey,
-  groupKey,
-  keyBehind,
-  otherArea,
-  RecordKind,
-  Space,
-  withinArea,
-  type Area,
-} from '../format/keys.ts';
+import { areaEnd, areaKey, groupKey, keyBehind, otherArea, RecordKind, withinArea, type Area } from '../format/keys.ts';
 import type { StoredGroup } from '../recovery.ts';
 import { putRecord } from '../format/sealing.ts';
 import { decodeChunk, type ChunkRecord } from './snapshot-chunk.ts';
@@ -38,8 +27,6 @@ export interface StagingWrite {
   readonly bytes: number;
   /** Somebody waits for it: its batch does not gather for `stateFlushDelayMs`. */
   readonly urgent: boolean;
-  /** True for what makes an installed snapshot live: it must not be durable before the log that begins behind it. */
-  readonly behindLog?: boolean;
   /** Returns the bytes put. */
   readonly encode: (batch: DatabaseBatch, scratch: Scratch) => number;
 }
@@ -209,7 +196,6 @@ export class StagingArea {
     await this.#queue.push({
       bytes: 4 * sweptKeyBytes + (snapshot.configuration?.body.length ?? 0),
       urgent: true,
-      behindLog: true,
       encode: (batch, scratch) => {
         batch.delete(groupKey(this.#partition, RecordKind.stagedSnapshot));
         // What was live is dead now, from its first key on.
@@ -274,7 +260,6 @@ export class StagingArea {
   #putChunk(area: Area, records: readonly ChunkRecord[], batch: DatabaseBatch, scratch: Scratch): number {
     let bytes = 0;
     for (const { name, value } of records) {
-      if (planted('dedup-not-in-snapshot') && (name[0] ?? 0) <= Space.rememberedAt) continue;
       const key = areaKey(this.#partition, area, name);
       const sealed = area === 0 ? value : sealUnder(scratch, key, value).value;
       batch.put(key, sealed);

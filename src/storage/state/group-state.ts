@@ -1,7 +1,6 @@
 import { assert } from '../../base/assert.ts';
 import { asBuffer, type Scratch } from '../../base/bytes.ts';
 import { appended, emptyList } from '../../base/lists.ts';
-import { planted } from '../../planted.ts';
 import type {
   DueKey,
   MachineState,
@@ -434,10 +433,7 @@ export class GroupState implements StateReader {
     }
     if (overwritten(this.#newestOrdinal)) return bytes;
     if (logStart !== undefined) this.#kept?.encodeForgotten(logStart, batch);
-    const machineState = planted('applied-index-apart')
-      ? { ...change.machineState, appliedIndex: this.#appliedIndex }
-      : change.machineState;
-    this.#heads.set(this.partition, { machineState, area, configurationIndex });
+    this.#heads.set(this.partition, { machineState: change.machineState, area, configurationIndex });
     return bytes;
   }
 

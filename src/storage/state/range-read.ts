@@ -5,7 +5,6 @@
 import { isDue, type DueKey, type KeyValue, type ValueRecord } from '../../kv/types.ts';
 import type { PartitionId } from '../../ports/ids.ts';
 import type { ValuePage, ValueRange } from '../../ports/storage.ts';
-import { planted } from '../../planted.ts';
 import type { DatabaseReader, DatabaseRecord } from '../database.ts';
 import { areaEnd, areaPrefixBytes, valueKey, type Area } from '../format/keys.ts';
 import { decodeValue } from '../format/value-record.ts';
@@ -38,14 +37,14 @@ export async function readRange(source: RangeSource, range: ValueRange): Promise
         const order = compare(key, stored, range);
         if (order > 0) break;
         if (order === 0) overtaken = true;
-        if (!page.add(key, record)) return page.cutOff(key);
+        if (!page.add(key, record)) return page.cutOff();
       }
-      if (!overtaken && !page.add(stored, decodeValue(storedKey, value))) return page.cutOff(stored);
+      if (!overtaken && !page.add(stored, decodeValue(storedKey, value))) return page.cutOff();
     }
   }
   for (; next < staged.length; next += 1) {
     const [key, record] = staged[next] as StagedValue;
-    if (!page.add(key, record)) return page.cutOff(key);
+    if (!page.add(key, record)) return page.cutOff();
   }
   return page.whole();
 }
@@ -109,9 +108,8 @@ class Page {
     return true;
   }
 
-  /** `notTaken`: the key for which there was no more room. */
-  cutOff(notTaken: Buffer): ValuePage {
-    if (planted('scan-skips-at-border')) return { values: this.#values, due: this.#due, moreAfter: notTaken };
+  /** The page is full, and the next one starts after its last key. */
+  cutOff(): ValuePage {
     return { values: this.#values, due: this.#due, moreAfter: this.#last };
   }
 

@@ -20,7 +20,6 @@ import { createHash } from 'node:crypto';
 import { writeU64 } from '../../base/bytes.ts';
 import type { MachineState } from '../../kv/types.ts';
 import type { StoredConfiguration } from '../../ports/storage.ts';
-import { planted } from '../../planted.ts';
 import { withinArea } from '../format/keys.ts';
 import { checksumBytes } from '../format/sealing.ts';
 
@@ -50,7 +49,7 @@ export class StateSum {
 
   /** `value`: as it is stored, and just verified. */
   add(key: Buffer, value: Buffer): void {
-    const name = planted('digest-of-places') ? key : withinArea(key);
+    const name = withinArea(key);
     const content = value.subarray(0, value.length - checksumBytes);
     this.#header.writeUInt16BE(name.length, 0);
     this.#header.writeUInt32BE(content.length, 2);
