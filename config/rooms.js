@@ -32,7 +32,7 @@ export const rooms = {
     values: ['raft/types', 'kv/types', 'net', ...shared],
     packages: ['node:', '@msgpack/msgpack'],
   },
-  cluster: { values: core, types: ['service/watch/hub'], packages: ['node:'] },
+  cluster: { values: core, packages: ['node:'] },
   snapshot: { values: core, types: ['metrics/ports', 'cluster/map', 'node/admission/disk-watch'], packages: ['node:'] },
   scrub: { values: core, types: ['cluster'], packages: ['node:'] },
   service: { values: ['cluster', ...core], packages: ['node:'] },

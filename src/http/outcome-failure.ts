@@ -1,6 +1,6 @@
 /** What a request came to, where it is no success, as a problem. */
 import { assert, unreachable } from '../base/assert.ts';
-import type { KvOutcome } from '../cluster/types.ts';
+import type { KvOutcome } from '../cluster/routing/requests.ts';
 import { failure, type Failure } from './failure.ts';
 
 const retryAfter = ['Retry-After', '1'] as const;

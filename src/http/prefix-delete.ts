@@ -4,7 +4,7 @@
  * The default timeout applies to each step, so one request completes a delete of any size. `Flotilla-Timeout-Ms` bounds
  * the whole request. With `cursor`, the request stops early and returns the position of the first unfinished partition.
  */
-import type { KvOutcome, KvRequest } from '../cluster/types.ts';
+import type { KvOutcome, KvRequest } from '../cluster/routing/requests.ts';
 import { encodeCommand } from '../kv/command.ts';
 import { unconditional, type KeyRange } from '../kv/types.ts';
 import type { PartitionId } from '../ports/ids.ts';

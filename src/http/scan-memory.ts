@@ -1,5 +1,5 @@
 /** Counts a scan's read-ahead against the node's memory budget. */
-import type { KvOutcome } from '../cluster/types.ts';
+import type { KvOutcome } from '../cluster/routing/requests.ts';
 import type { KeyValue } from '../kv/types.ts';
 import type { RequestMemory } from './memory-budget.ts';
 

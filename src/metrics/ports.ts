@@ -2,7 +2,7 @@
  * What the rest of the node says for `/metrics`, and in which words. Types alone: whoever counts something here knows nothing of Prometheus.
  * All words that become labels come from closed sets, or from who is a member of the cluster.
  */
-import type { ReplicaStatus } from '../cluster/types.ts';
+import type { ReplicaStatus } from '../cluster/admin/status-types.ts';
 import type { ReplicaQueues } from '../replica/options.ts';
 import type { ErrorCode } from '../api/errors.ts';
 

@@ -1,6 +1,6 @@
 /** The replicas of this node, read at a scrape. */
 import { Gauge, type Registry } from 'prom-client';
-import type { ReplicaStatus } from '../cluster/types.ts';
+import type { ReplicaStatus } from '../cluster/admin/status-types.ts';
 import type { NodeReadings } from './ports.ts';
 
 const roles = ['leader', 'follower', 'learner'] as const;

@@ -20,7 +20,7 @@ import { HistoryLeases } from '../service/watch/history-leases.ts';
 import { WatchHub } from '../service/watch/hub.ts';
 import { Router } from '../cluster/routing/router.ts';
 import { collectStatus, type StatusReports } from '../cluster/admin/status.ts';
-import type { NodeFacade } from '../cluster/types.ts';
+import type { NodeFacade } from '../service/node-facade.ts';
 import type { NodeReadings } from '../metrics/ports.ts';
 import type { PeerStatistics } from '../transport/tcp-transport.ts';
 import type { Clock } from '../ports/clock.ts';

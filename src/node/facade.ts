@@ -15,21 +15,15 @@ import {
   type StatusReports,
 } from '../cluster/admin/status.ts';
 import type {
-  Asker,
   ChangeOptions,
   ClusterChange,
   ClusterChangeOutcome,
-  ClusterStatus,
-  KeyLocation,
-  KvOutcome,
-  KvRequest,
-  NodeFacade,
   OperationsOutcome,
-  PartitionStatus,
-  Readiness,
-  RequestOptions,
-  TransferOutcome,
-} from '../cluster/types.ts';
+} from '../cluster/admin/change-types.ts';
+import type { ClusterStatus, KeyLocation, PartitionStatus, Readiness } from '../cluster/admin/status-types.ts';
+import type { TransferOutcome } from '../cluster/admin/transfer-types.ts';
+import type { Asker, KvOutcome, KvRequest, RequestOptions } from '../cluster/routing/requests.ts';
+import type { NodeFacade } from '../service/node-facade.ts';
 import type { WatchCall, WatchHub, WatchOutcome } from '../service/watch/hub.ts';
 import type { DiskWatch } from './admission/disk-watch.ts';
 import type { GroupHost } from './groups/group-host.ts';

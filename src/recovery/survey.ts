@@ -4,7 +4,7 @@ import { LiveMap } from '../cluster/map/live-map.ts';
 import { decodeMapChange, givenUpNonce, metadataPartition, stayOf, type MapChange } from '../cluster/map/records.ts';
 import { MetadataState } from '../cluster/metadata/state.ts';
 import { buildPartitionMap, type PartitionMap } from '../cluster/map/partition-map.ts';
-import type { PartitionDescriptor } from '../cluster/types.ts';
+import type { PartitionDescriptor } from '../cluster/map/descriptors.ts';
 import { decodeConfiguration } from '../raft/configuration.ts';
 import { Configurations, isConfiguration, leavesOut } from '../raft/membership.ts';
 import type { Configuration, LogIndex, ReplicaId, Term } from '../raft/types.ts';

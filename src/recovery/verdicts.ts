@@ -3,7 +3,7 @@
  * Pure; docs/forced-recovery.md gives the safety argument.
  */
 import { compareText } from '../cluster/placement/ring.ts';
-import type { PartitionDescriptor } from '../cluster/types.ts';
+import type { PartitionDescriptor } from '../cluster/map/descriptors.ts';
 import { isQuorum } from '../raft/quorum.ts';
 import type { Configuration, LogIndex, ReplicaId, Term } from '../raft/types.ts';
 import type { NodeId, PartitionId } from '../ports/ids.ts';

@@ -11,7 +11,7 @@ import type { Operation, OperationResult } from '../kv/types.ts';
 import type { PartitionId } from '../ports/ids.ts';
 import { planOperations, planSteps, type DedupOf, type PlannedOperation } from './batch-plan.ts';
 import { ReadQueue, type ReadSlots } from './batch-reads.ts';
-import type { KvOutcome, KvRequest } from '../cluster/types.ts';
+import type { KvOutcome, KvRequest } from '../cluster/routing/requests.ts';
 
 /** The values read exceed the limit of one batch, or the memory that the node has left. */
 export type ReadRefusal = { readonly type: 'reads_too_large' } | { readonly type: 'out_of_memory' };

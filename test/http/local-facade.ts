@@ -3,23 +3,16 @@
  * the front makes of an outcome. `answerNext` puts an outcome in the place of the store's own.
  */
 import type {
-  Asker,
   ChangeOptions,
   ClusterChange,
   ClusterChangeOutcome,
-  ClusterStatus,
-  KeyLocation,
-  KvOutcome,
-  KvRequest,
-  NodeFacade,
   OperationsOutcome,
-  Origin,
-  PartitionStatus,
   PlanSummary,
-  Readiness,
-  RequestOptions,
-  TransferOutcome,
-} from '../../src/cluster/types.ts';
+} from '../../src/cluster/admin/change-types.ts';
+import type { ClusterStatus, KeyLocation, PartitionStatus, Readiness } from '../../src/cluster/admin/status-types.ts';
+import type { TransferOutcome } from '../../src/cluster/admin/transfer-types.ts';
+import type { Asker, KvOutcome, KvRequest, Origin, RequestOptions } from '../../src/cluster/routing/requests.ts';
+import type { NodeFacade } from '../../src/service/node-facade.ts';
 import { asBuffer } from '../../src/base/bytes.ts';
 import type { WatchCall, WatchOutcome } from '../../src/service/watch/hub.ts';
 import type { WatchSink } from '../../src/service/watch/watcher.ts';

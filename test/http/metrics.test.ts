@@ -1,7 +1,7 @@
 /** `/metrics` at the front: every line of it is well formed, what is counted moves, and nothing that clients choose becomes a label. */
 import { Agent } from 'node:http';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
-import type { KvOutcome } from '../../src/cluster/types.ts';
+import type { KvOutcome } from '../../src/cluster/routing/requests.ts';
 import type { NodeReadings } from '../../src/metrics/ports.ts';
 import type { NodeId, PartitionId } from '../../src/ports/ids.ts';
 import { parseExposition, seriesCount, valueOf, type Family } from '../metrics/exposition.ts';

@@ -1,6 +1,6 @@
 /** What is told of moves under way, and of the group that decides on them. */
 import { afterAll, beforeAll, beforeEach, describe, expect, it } from 'vitest';
-import type { OperationStatus } from '../../src/cluster/types.ts';
+import type { OperationStatus } from '../../src/cluster/admin/change-types.ts';
 import type { NodeId, PartitionId } from '../../src/ports/ids.ts';
 import { expectJson, expectProblem } from './expect-answer.ts';
 import { send, type Answer } from './http-client.ts';

@@ -1,7 +1,7 @@
 /** What the front makes of what a request came to. The store behind it is told how to answer. */
 import assert from 'node:assert/strict';
 import { afterAll, beforeAll, beforeEach, describe, expect, it } from 'vitest';
-import type { KvOutcome } from '../../src/cluster/types.ts';
+import type { KvOutcome } from '../../src/cluster/routing/requests.ts';
 import type { NodeId } from '../../src/ports/ids.ts';
 import { decodeCommand } from '../../src/kv/command.ts';
 import { expectJson, expectProblem } from './expect-answer.ts';

@@ -1,6 +1,6 @@
 /** Batches and transactions that name a key more than once. */
 import { describe, expect, it } from 'vitest';
-import type { KvOutcome } from '../../src/cluster/types.ts';
+import type { KvOutcome } from '../../src/cluster/routing/requests.ts';
 import { decodeCommand } from '../../src/kv/command.ts';
 import { grows } from '../../src/kv/grows.ts';
 import { del, get, put, resultsOf, startServer } from './json-requests.ts';

@@ -1,6 +1,6 @@
 /** Whole nodes of which some have little room left on their disks: who refuses what, and what is moved where. */
 import { describe, expect, test } from 'vitest';
-import type { KvOutcome } from '../../src/cluster/types.ts';
+import type { KvOutcome } from '../../src/cluster/routing/requests.ts';
 import { encodeCommand } from '../../src/kv/command.ts';
 import type { Command } from '../../src/kv/types.ts';
 import type { NodeId } from '../../src/ports/ids.ts';

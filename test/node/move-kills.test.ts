@@ -4,7 +4,7 @@
  * nothing left of it.
  */
 import { describe, expect, test } from 'vitest';
-import type { MoveStep } from '../../src/cluster/types.ts';
+import type { MoveStep } from '../../src/cluster/admin/change-types.ts';
 import type { NodeId } from '../../src/ports/ids.ts';
 import type { SimNode } from '../../src/sim/world/sim-node.ts';
 import {

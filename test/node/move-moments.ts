@@ -1,6 +1,6 @@
 /** The moments of a move at which someone may die: behind which event of the simulated world each of them has come. */
 import { metadataPartition, partitionKey } from '../../src/cluster/map/records.ts';
-import type { MoveStep } from '../../src/cluster/types.ts';
+import type { MoveStep } from '../../src/cluster/admin/change-types.ts';
 import type { Configuration } from '../../src/raft/types.ts';
 import type { NodeId, PartitionId } from '../../src/ports/ids.ts';
 import { RecordKind } from '../../src/storage/format/keys.ts';

@@ -6,7 +6,7 @@ import { metadataPartition, moveKey, nodeKey, type MoveRecord } from '../../src/
 import { nextStep } from '../../src/cluster/metadata/move.ts';
 import type { PlacementConfig } from '../../src/config/config.ts';
 import type { GroupView } from '../../src/cluster/admin/group-members.ts';
-import type { ClusterChange, MoveStep } from '../../src/cluster/types.ts';
+import type { ClusterChange, MoveStep } from '../../src/cluster/admin/change-types.ts';
 import type { NodeId, PartitionId } from '../../src/ports/ids.ts';
 import type { Replica } from '../../src/replica/replica.ts';
 import { ClusterChanges } from '../../src/sim/faults/cluster-changes.ts';

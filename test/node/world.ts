@@ -1,7 +1,8 @@
 /** A few whole nodes on the simulator's virtual time. Network and disks do nothing wrong by themselves. */
 import { defaults, type Config } from '../../src/config/config.ts';
 import { buildPartitionMap } from '../../src/cluster/map/partition-map.ts';
-import type { KvOutcome, TransferOutcome } from '../../src/cluster/types.ts';
+import type { TransferOutcome } from '../../src/cluster/admin/transfer-types.ts';
+import type { KvOutcome } from '../../src/cluster/routing/requests.ts';
 import type { NodeId, PartitionId } from '../../src/ports/ids.ts';
 import type { Replica } from '../../src/replica/replica.ts';
 import { DigestJudge } from '../../src/sim/checkers/digest-judge.ts';

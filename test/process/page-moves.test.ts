@@ -1,7 +1,8 @@
 /** The page while the cluster changes, in a real browser at a front whose node says what a changing cluster would. */
 import { afterAll, afterEach, beforeAll, beforeEach, expect, it } from 'vitest';
 import type { Browser, Page } from 'playwright-core';
-import type { ClusterStatus, OperationStatus, PartitionStatus } from '../../src/cluster/types.ts';
+import type { OperationStatus } from '../../src/cluster/admin/change-types.ts';
+import type { ClusterStatus, PartitionStatus } from '../../src/cluster/admin/status-types.ts';
 import type { NodeId, PartitionId } from '../../src/ports/ids.ts';
 import { startFront, type Front } from '../http/start-front.ts';
 import { browserMissing, openBrowser } from './support/browser.ts';

@@ -1,7 +1,7 @@
 /** The merge behind a scan: every key once, in order, whatever the partitions' pieces are like. */
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
-import type { KvOutcome } from '../../src/cluster/types.ts';
+import type { KvOutcome } from '../../src/cluster/routing/requests.ts';
 import { KeyHeap } from '../../src/service/key-heap.ts';
 import { prefixEnd, scan, ScanFailure, type ScanPorts, type ScanQuery } from '../../src/service/scan.ts';
 import type { KeyRange } from '../../src/kv/types.ts';

@@ -15,7 +15,7 @@ import type {
 import type { PartitionId } from '../../ports/ids.ts';
 import { isUnanswered, type LeaderQuestions, type Question, type Unanswered } from '../routing/leader-questions.ts';
 import { isBytes, isCount, isFields, isNodeId, type Fields } from '../../rpc/shapes.ts';
-import type { LocalReplicas } from '../types.ts';
+import type { LocalReplicas } from '../routing/local-replicas.ts';
 
 /** One member as its leader sees it. */
 export interface MemberProgress {

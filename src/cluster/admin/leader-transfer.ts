@@ -37,7 +37,8 @@ import {
   malformedTransfer,
   type TransferAnswer,
 } from './transfer-messages.ts';
-import type { LocalLeaderships, LocalReplicas, TransferOutcome } from '../types.ts';
+import type { LocalLeaderships, TransferOutcome } from './transfer-types.ts';
+import type { LocalReplicas } from '../routing/local-replicas.ts';
 
 export interface TransferPorts extends Knowledge {
   readonly replicas: LocalReplicas & LocalLeaderships;

@@ -4,14 +4,8 @@ import type { Transport } from '../../ports/transport.ts';
 import { keyHash } from '../map/hash.ts';
 import { memberNodes, type MapNode, type PartitionMap } from '../map/partition-map.ts';
 import { isCount, isFields, isNodeId, isPartitionId } from '../../rpc/shapes.ts';
-import type {
-  ClusterStatus,
-  KeyLocation,
-  NodeState,
-  PartitionDescriptor,
-  PartitionStatus,
-  ReplicaStatus,
-} from '../types.ts';
+import type { ClusterStatus, KeyLocation, NodeState, PartitionStatus, ReplicaStatus } from './status-types.ts';
+import type { PartitionDescriptor } from '../map/descriptors.ts';
 
 /** What each node says of its replicas; a node that could not be asked is absent. */
 export type StatusReports = ReadonlyMap<NodeId, readonly ReplicaStatus[]>;

@@ -1,7 +1,7 @@
 /** How the wish to move a leadership, and its answer, travel between nodes: plain values that msgpack carries, checked on arrival. */
 import type { LeaderHint, NodeId, PartitionId } from '../../ports/ids.ts';
 import { isCount, isFields, isNodeId, isPartitionId, isTerm, type Fields } from '../../rpc/shapes.ts';
-import type { TransferOutcome } from '../types.ts';
+import type { TransferOutcome } from './transfer-types.ts';
 
 export interface TransferRequest {
   readonly partition: PartitionId;

@@ -6,7 +6,7 @@ import type { PartitionId } from '../../ports/ids.ts';
 import type { MapChange, NodeRecord, PartitionRecord, Revised } from './records.ts';
 import { createPartitionMap, type MapNode, type PartitionMap } from './partition-map.ts';
 import { compareText } from '../placement/ring.ts';
-import type { PartitionDescriptor } from '../types.ts';
+import type { PartitionDescriptor } from './descriptors.ts';
 
 export class LiveMap implements PartitionMap {
   /** The same for good: by it the groups were founded. */

@@ -8,7 +8,7 @@ import { bootstrapProblems } from '../bootstrap/founding.ts';
 import { textHash } from './hash.ts';
 import { evenLeaders, evenReplicas } from '../placement/placement.ts';
 import { buildRing, compareText, replicasFor } from '../placement/ring.ts';
-import type { NodeDescriptor, PartitionDescriptor } from '../types.ts';
+import type { NodeDescriptor, PartitionDescriptor } from './descriptors.ts';
 
 const hashSpace = 0x1_0000_0000;
 /** Points of a founder on the ring; part of founding version 1 and never changed. */

@@ -6,7 +6,8 @@
 import type { ReplicaId } from '../../raft/types.ts';
 import type { NodeId, PartitionId, ReplicaDescriptor } from '../../ports/ids.ts';
 import { isCount, isFields, isNodeId, isPartitionId, type Fields } from '../../rpc/shapes.ts';
-import type { MoveReason, NodeDescriptor } from '../types.ts';
+import type { MoveReason } from '../admin/change-types.ts';
+import type { NodeDescriptor } from './descriptors.ts';
 
 /** The metadata group: a Raft group like any other, with no keys of users. */
 export const metadataPartition = 0 as PartitionId;

@@ -15,7 +15,7 @@ import type { Transport } from '../../ports/transport.ts';
 import type { GroupMembers } from '../admin/group-members.ts';
 import { isUnanswered } from '../routing/leader-questions.ts';
 import type { LiveMap } from '../map/live-map.ts';
-import type { NodeAddition } from '../types.ts';
+import type { NodeAddition } from '../admin/change-types.ts';
 import {
   decodeAdmissionAnswer,
   decodeJoinState,

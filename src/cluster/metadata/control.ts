@@ -13,7 +13,7 @@ import type {
   OperationStatus,
   PlannedMove,
   PlanSummary,
-} from '../types.ts';
+} from '../admin/change-types.ts';
 import type { Controller } from './controller.ts';
 import {
   decodeLeaveAnswer,

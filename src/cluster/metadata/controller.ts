@@ -18,10 +18,10 @@ import type {
   ChangeOptions,
   ClusterChange,
   ClusterChangeOutcome,
-  LocalReplicas,
   NodeAddition,
   OperationStatus,
-} from '../types.ts';
+} from '../admin/change-types.ts';
+import type { LocalReplicas } from '../routing/local-replicas.ts';
 import { Admission, type AdmissionPorts } from './admission.ts';
 import { LeaderBalancer } from './leader-balancer.ts';
 import { leaveOut, type LeaveAnswer, type LeaveRequest } from './leaving-out.ts';

@@ -12,7 +12,7 @@
 import type { Configuration, ConfigurationChange, ReplicaId } from '../../raft/types.ts';
 import type { NodeId } from '../../ports/ids.ts';
 import type { GroupView } from '../admin/group-members.ts';
-import type { MoveStep } from '../types.ts';
+import type { MoveStep } from '../admin/change-types.ts';
 
 export interface StepContext {
   /** A learner may become a voter when it lacks no more entries than this. */

@@ -14,7 +14,7 @@ import type { GroupMembers, GroupView } from '../admin/group-members.ts';
 import { isUnanswered } from '../routing/leader-questions.ts';
 import type { LeaderTransfers } from '../admin/leader-transfer.ts';
 import type { PartitionMap } from '../map/partition-map.ts';
-import type { MoveStep, OperationStatus } from '../types.ts';
+import type { MoveStep, OperationStatus } from '../admin/change-types.ts';
 import { nextStep, successorOf, type NextStep } from './move.ts';
 import { replicasOf, type MoveRecord, type PartitionRecord, type Revised } from '../map/records.ts';
 import type { MetadataState } from './state.ts';

@@ -3,7 +3,7 @@ import type { Configuration } from '../../raft/types.ts';
 import type { NodeId, PartitionId } from '../../ports/ids.ts';
 import { planMoves, type Plan, type PlanNode } from '../placement/planner.ts';
 import type { MapNode, PartitionMap } from '../map/partition-map.ts';
-import type { MoveReason, PlanSummary } from '../types.ts';
+import type { MoveReason, PlanSummary } from '../admin/change-types.ts';
 import type { MoveRecord } from '../map/records.ts';
 
 export interface Cluster {

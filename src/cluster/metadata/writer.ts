@@ -4,7 +4,7 @@
  */
 import { encodeCommand } from '../../kv/command.ts';
 import { unconditional, type Comparison, type Operation } from '../../kv/types.ts';
-import type { LocalReplicas } from '../types.ts';
+import type { LocalReplicas } from '../routing/local-replicas.ts';
 import { encodeRecord, keyOfRecord, metadataPartition, type MetadataRecord } from '../map/records.ts';
 
 /** `revision`: of the record that was read; 0 when there was none. */

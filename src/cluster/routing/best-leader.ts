@@ -4,7 +4,8 @@ import type { Transport } from '../../ports/transport.ts';
 import type { LeaderHints } from './hints.ts';
 import type { LeaderSearch } from './leader-search.ts';
 import type { PartitionMap } from '../map/partition-map.ts';
-import type { LocalReplicas, PartitionDescriptor } from '../types.ts';
+import type { PartitionDescriptor } from '../map/descriptors.ts';
+import type { LocalReplicas } from './local-replicas.ts';
 
 /** The term of a guess from the map; real terms are 1 and up. */
 export const noTerm = 0 as LeaderHint['term'];

@@ -9,7 +9,7 @@ import { decodeResult, encodeResult } from '../../kv/result-codec.ts';
 import type { CommandResult, KeyValue, RangePage, ValueRecord } from '../../kv/types.ts';
 import type { PartitionId } from '../../ports/ids.ts';
 import { isBytes, isCount, isFields, isNodeId, isPartitionId, isTerm, type Fields } from '../../rpc/shapes.ts';
-import type { KvOutcome, KvRequest, Origin } from '../types.ts';
+import type { KvOutcome, KvRequest, Origin } from './requests.ts';
 
 export interface ForwardedRequest {
   readonly request: KvRequest;

@@ -1,6 +1,7 @@
 /** One request on its way to a leader: what it has met so far, and what to say when its time runs out. */
 import { nothingRefuted, type LeaderSearch } from './leader-search.ts';
-import type { KvOutcome, LeaderRequest, PartitionDescriptor, RequestOptions } from '../types.ts';
+import type { PartitionDescriptor } from '../map/descriptors.ts';
+import type { KvOutcome, LeaderRequest, RequestOptions } from './requests.ts';
 
 export interface Journey extends LeaderSearch {
   readonly request: LeaderRequest;

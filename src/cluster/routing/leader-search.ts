@@ -6,7 +6,8 @@ import { askingOrder, noTerm, type Knowledge } from './best-leader.ts';
 import type { LeaderHints } from './hints.ts';
 import { memberNodes } from '../map/partition-map.ts';
 import { isFields } from '../../rpc/shapes.ts';
-import type { KvOutcome, PartitionDescriptor } from '../types.ts';
+import type { PartitionDescriptor } from '../map/descriptors.ts';
+import type { KvOutcome } from './requests.ts';
 
 export interface LeaderSearch {
   readonly partition: PartitionDescriptor;

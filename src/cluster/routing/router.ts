@@ -32,16 +32,9 @@ import { LeaderWatch } from './leader-watch.ts';
 import { StaleReads } from './stale-reads.ts';
 import type { PartitionMap } from '../map/partition-map.ts';
 import { TurnsAnswers } from './turns-answers.ts';
-import type {
-  Asker,
-  KvOutcome,
-  KvRequest,
-  LeaderRequest,
-  LocalOutcome,
-  PartitionDescriptor,
-  RequestOptions,
-  RoutedReplicas,
-} from '../types.ts';
+import type { PartitionDescriptor } from '../map/descriptors.ts';
+import type { LocalOutcome, RoutedReplicas } from './local-replicas.ts';
+import type { Asker, KvOutcome, KvRequest, LeaderRequest, RequestOptions } from './requests.ts';
 
 export type RouterLimits = Pick<
   LimitsConfig,

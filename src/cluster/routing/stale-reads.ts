@@ -9,7 +9,8 @@ import type { Transport } from '../../ports/transport.ts';
 import { askingOrder, type Knowledge } from './best-leader.ts';
 import { decodeOutcome, encodeForward } from './forwarding.ts';
 import { congested, isCongestion } from './leader-search.ts';
-import type { KvOutcome, KvRequest, PartitionDescriptor, RequestOptions, StaleValue } from '../types.ts';
+import type { PartitionDescriptor } from '../map/descriptors.ts';
+import type { KvOutcome, KvRequest, RequestOptions, StaleValue } from './requests.ts';
 
 export interface StaleReadsPorts extends Knowledge {
   readonly clock: Clock;

@@ -1,7 +1,7 @@
 /** What the routes that change the cluster have in common: what may be asked beside the change, and what comes of it. */
 import { unreachable } from '../../base/assert.ts';
 import { metadataPartition } from '../../cluster/map/records.ts';
-import type { ClusterChange, ClusterChangeOutcome, PlanSummary } from '../../cluster/types.ts';
+import type { ClusterChange, ClusterChangeOutcome, PlanSummary } from '../../cluster/admin/change-types.ts';
 import type { Config } from '../../config/config.ts';
 import { readBody } from '../parse/body.ts';
 import type { Exchange } from '../server/exchange.ts';

@@ -1,7 +1,7 @@
 /** What all requests for one key have in common. */
 import { formatETag } from '../../api/etag.ts';
 import { AssertionError } from '../../base/assert.ts';
-import type { KvOutcome, KvRequest, Origin } from '../../cluster/types.ts';
+import type { KvOutcome, KvRequest, Origin } from '../../cluster/routing/requests.ts';
 import type { Version } from '../../kv/types.ts';
 import type { Exchange } from '../server/exchange.ts';
 import { failure } from '../failure.ts';

@@ -1,7 +1,7 @@
 /** Many keys by their order: a page, or all of them as lines; and the removal of a prefix. */
 import { formatETag } from '../../api/etag.ts';
 import { problem } from '../../api/errors.ts';
-import type { KvRequest, KvOutcome } from '../../cluster/types.ts';
+import type { KvRequest, KvOutcome } from '../../cluster/routing/requests.ts';
 import type { Exchange } from '../server/exchange.ts';
 import type { FrontContext } from '../front-context.ts';
 import { bytesToEncode, type RequestMemory } from '../memory-budget.ts';

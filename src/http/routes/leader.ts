@@ -1,6 +1,6 @@
 /** Moving a partition's leadership. */
 import { unreachable } from '../../base/assert.ts';
-import type { TransferOutcome } from '../../cluster/types.ts';
+import type { TransferOutcome } from '../../cluster/admin/transfer-types.ts';
 import type { NodeId, PartitionId } from '../../ports/ids.ts';
 import type { Exchange } from '../server/exchange.ts';
 import { failure, type Failure } from '../failure.ts';

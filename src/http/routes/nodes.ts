@@ -1,6 +1,6 @@
 /** Nodes that join the cluster, and that leave it. */
 import { nodeIdPattern } from '../../api/member-fields.ts';
-import type { NodeAddition } from '../../cluster/types.ts';
+import type { NodeAddition } from '../../cluster/admin/change-types.ts';
 import type { NodeId } from '../../ports/ids.ts';
 import type { Exchange } from '../server/exchange.ts';
 import { failure } from '../failure.ts';

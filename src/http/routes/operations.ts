@@ -1,6 +1,6 @@
 /** Moves of replicas that are under way or wait. */
 import { metadataPartition } from '../../cluster/map/records.ts';
-import type { OperationStatus } from '../../cluster/types.ts';
+import type { OperationStatus } from '../../cluster/admin/change-types.ts';
 import { parseTimeout } from '../parse/key-options.ts';
 import { unavailable } from '../outcome-failure.ts';
 import { maybeRefuseQuery } from './no-query.ts';

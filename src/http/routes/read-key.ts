@@ -1,7 +1,7 @@
 /** GET and HEAD of one key. */
 import { formatETag } from '../../api/etag.ts';
 import { asBuffer } from '../../base/bytes.ts';
-import type { KvOutcome, Origin } from '../../cluster/types.ts';
+import type { KvOutcome, Origin } from '../../cluster/routing/requests.ts';
 import { conditionsHold } from '../../kv/conditions.ts';
 import type { ValueRecord } from '../../kv/types.ts';
 import { octetStream } from '../parse/content-type.ts';

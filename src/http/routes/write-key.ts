@@ -1,6 +1,6 @@
 /** PUT and DELETE of one key. */
 import { formatETag } from '../../api/etag.ts';
-import type { KvOutcome, KvRequest } from '../../cluster/types.ts';
+import type { KvOutcome, KvRequest } from '../../cluster/routing/requests.ts';
 import { encodeCommand } from '../../kv/command.ts';
 import type { DeleteOperation, PutOperation } from '../../kv/types.ts';
 import { checkDeclaredBody, readBody, type BodyResult } from '../parse/body.ts';

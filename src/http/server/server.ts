@@ -3,7 +3,7 @@ import { createServer, type IncomingMessage, type Server, type ServerResponse } 
 import { Server as NetServer, type AddressInfo, type Socket } from 'node:net';
 import type { ErrorCode } from '../../api/errors.ts';
 import { assert } from '../../base/assert.ts';
-import type { NodeFacade } from '../../cluster/types.ts';
+import type { NodeFacade } from '../../service/node-facade.ts';
 import type { Config } from '../../config/config.ts';
 import type { Logger } from '../../base/logger.ts';
 import type { FrontMetrics, FrontReadings } from '../../metrics/ports.ts';

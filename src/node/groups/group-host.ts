@@ -16,18 +16,11 @@ import type { LiveMap } from '../../cluster/map/live-map.ts';
 import type { HistoryLeases } from '../../service/watch/history-leases.ts';
 import { metadataPartition } from '../../cluster/map/records.ts';
 import { lackingReplicas, memberNodes } from '../../cluster/map/partition-map.ts';
-import type {
-  KvOutcome,
-  LeaderRequest,
-  LocalLeaderships,
-  LocalOutcome,
-  RoutedReplicas,
-  LocalTransfer,
-  PartitionDescriptor,
-  Readiness,
-  ReplicaStatus,
-  StaleValue,
-} from '../../cluster/types.ts';
+import type { Readiness, ReplicaStatus } from '../../cluster/admin/status-types.ts';
+import type { LocalLeaderships, LocalTransfer } from '../../cluster/admin/transfer-types.ts';
+import type { PartitionDescriptor } from '../../cluster/map/descriptors.ts';
+import type { LocalOutcome, RoutedReplicas } from '../../cluster/routing/local-replicas.ts';
+import type { KvOutcome, LeaderRequest, StaleValue } from '../../cluster/routing/requests.ts';
 import type { NodeReadings } from '../../metrics/ports.ts';
 import { StorageDamage } from '../../storage/damage.ts';
 import { DigestHost } from '../../scrub/digest-host.ts';

@@ -6,14 +6,9 @@ import type { LeaderHint, NodeId, PartitionId } from '../../ports/ids.ts';
 import type { ReplicaOutcome } from '../../replica/options.ts';
 import type { Replica } from '../../replica/replica.ts';
 import { metadataPartition } from '../../cluster/map/records.ts';
-import type {
-  KvOutcome,
-  LeaderRequest,
-  LocalOutcome,
-  RoutedReplicas,
-  ReplicaStatus,
-  StaleValue,
-} from '../../cluster/types.ts';
+import type { ReplicaStatus } from '../../cluster/admin/status-types.ts';
+import type { LocalOutcome, RoutedReplicas } from '../../cluster/routing/local-replicas.ts';
+import type { KvOutcome, LeaderRequest, StaleValue } from '../../cluster/routing/requests.ts';
 import type { StalledWrites } from '../admission/stalled-writes.ts';
 import type { WriteAdmission } from '../admission/write-admission.ts';
 

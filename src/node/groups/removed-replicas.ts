@@ -1,5 +1,5 @@
 /** The end of replicas that a committed configuration has left out: what becomes of their data, and what is answered in their name. */
-import type { ReplicaStatus } from '../../cluster/types.ts';
+import type { ReplicaStatus } from '../../cluster/admin/status-types.ts';
 import type { Logger } from '../../base/logger.ts';
 import { decodeConfiguration } from '../../raft/configuration.ts';
 import { leavesOut } from '../../raft/membership.ts';

@@ -1,4 +1,4 @@
-import type { ReplicaStatus } from '../../cluster/types.ts';
+import type { ReplicaStatus } from '../../cluster/admin/status-types.ts';
 import type { NodeId, PartitionId } from '../../ports/ids.ts';
 
 /** What is left to say of a replica that says nothing itself. */

@@ -7,7 +7,7 @@
  * by a majority of the others, and only a committed configuration that leaves it out ends it. So two nodes of three may lose
  * records of different partitions, and each partition still has its majority. Whatever concerns the whole directory is a matter for `doubt.ts`.
  */
-import type { ReplicaStatus } from '../../cluster/types.ts';
+import type { ReplicaStatus } from '../../cluster/admin/status-types.ts';
 import type { LiveMap } from '../../cluster/map/live-map.ts';
 import { lackingReplicas } from '../../cluster/map/partition-map.ts';
 import type { EncodedLeaveAnswer, LeaveRequest } from '../../cluster/metadata/leaving-out.ts';

@@ -12,7 +12,7 @@ import type { Clock } from '../../ports/clock.ts';
 import type { PartitionId } from '../../ports/ids.ts';
 import { keyHash } from '../../cluster/map/hash.ts';
 import type { PartitionMap } from '../../cluster/map/partition-map.ts';
-import type { KvOutcome } from '../../cluster/types.ts';
+import type { KvOutcome } from '../../cluster/routing/requests.ts';
 import type { ChangeSource } from './change-source.ts';
 import type { Positions, WatchCursor, WatchPosition, WatchTarget } from './cursor.ts';
 import { Feed } from './feed.ts';

@@ -1,6 +1,6 @@
 import type { Clock } from '../../ports/clock.ts';
 import type { PartitionId } from '../../ports/ids.ts';
-import type { KvOutcome } from '../../cluster/types.ts';
+import type { KvOutcome } from '../../cluster/routing/requests.ts';
 
 export interface SharedPointsOptions {
   /** How far a partition is, by its leader. Answers by `deadlineAt`, monotonic ms. */

@@ -3,7 +3,8 @@
  * what they hold is evened out. Whatever was begun must come to its end once nothing goes wrong any more, and the directory must
  * then say what the groups themselves do.
  */
-import type { ClusterChange, NodeFacade } from '../../cluster/types.ts';
+import type { ClusterChange } from '../../cluster/admin/change-types.ts';
+import type { NodeFacade } from '../../service/node-facade.ts';
 import type { NodeId, PartitionId } from '../../ports/ids.ts';
 import type { Random } from '../random.ts';
 import type { SimNode } from '../world/sim-node.ts';

@@ -6,7 +6,7 @@
  * faults; failing and full disks, as long as what a disk acknowledged is there; damage to the disks of so few nodes that every
  * partition keeps a majority of whole ones.
  */
-import type { PartitionDescriptor } from '../../cluster/types.ts';
+import type { PartitionDescriptor } from '../../cluster/map/descriptors.ts';
 import type { NodeId } from '../../ports/ids.ts';
 import { damageKinds, type DiskFaults } from '../world/disk.ts';
 import type { Random } from '../random.ts';

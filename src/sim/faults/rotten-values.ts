@@ -7,7 +7,7 @@ import { defaults } from '../../config/config.ts';
 import { keyHash } from '../../cluster/map/hash.ts';
 import { encodeCommand } from '../../kv/command.ts';
 import { unconditional } from '../../kv/types.ts';
-import type { PartitionDescriptor } from '../../cluster/types.ts';
+import type { PartitionDescriptor } from '../../cluster/map/descriptors.ts';
 import type { Random } from '../random.ts';
 import type { SimNode } from '../world/sim-node.ts';
 import type { World } from '../world/world.ts';

@@ -1,5 +1,5 @@
 /** What a client was told, as operations of the history. */
-import type { KvOutcome } from '../../cluster/types.ts';
+import type { KvOutcome } from '../../cluster/routing/requests.ts';
 import type { Operation } from '../../history/types.ts';
 import type { CommandResult, OperationResult, ValueRecord } from '../../kv/types.ts';
 import type { Asked, Part, Requests } from './requests.ts';

@@ -2,7 +2,7 @@
  * One request on its way: through one node after the other, until it is settled. A request with an idempotency key whose answer is
  * lost is asked again, as it is done only once.
  */
-import type { KvOutcome } from '../../cluster/types.ts';
+import type { KvOutcome } from '../../cluster/routing/requests.ts';
 import type { NodeId } from '../../ports/ids.ts';
 import type { Answered } from './answers.ts';
 import type { Random } from '../random.ts';

@@ -3,7 +3,7 @@
  * after a failure, and sometimes after a success, as if the response had been lost.
  */
 import { mayApply, runBatch, type BatchResult } from '../../service/batch.ts';
-import type { NodeFacade } from '../../cluster/types.ts';
+import type { NodeFacade } from '../../service/node-facade.ts';
 import { outputOf, type Told } from './answers.ts';
 import { patienceMs, repeatsMax, retryPauseMs, wayMsMax, wayMsMin, type AttemptOptions } from './attempt.ts';
 import { BatchJudge } from '../checkers/batch-judge.ts';

@@ -9,7 +9,7 @@
 import type { DedupOf } from '../../service/batch-plan.ts';
 import { keyHash } from '../../cluster/map/hash.ts';
 import type { PartitionMap } from '../../cluster/map/partition-map.ts';
-import type { KvRequest } from '../../cluster/types.ts';
+import type { KvRequest } from '../../cluster/routing/requests.ts';
 import type { Operation } from '../../history/types.ts';
 import { dedupDigestBytes, encodeCommand } from '../../kv/command.ts';
 import {

@@ -5,7 +5,7 @@
 import { defaults } from '../../config/config.ts';
 import { scan, ScanFailure, type ScanItem } from '../../service/scan.ts';
 import type { PartitionMap } from '../../cluster/map/partition-map.ts';
-import type { KvOutcome, KvRequest } from '../../cluster/types.ts';
+import type { KvOutcome, KvRequest } from '../../cluster/routing/requests.ts';
 import type { Operation } from '../../history/types.ts';
 import type { Random } from '../random.ts';
 import type { Scheduler } from '../world/scheduler.ts';

@@ -4,7 +4,9 @@
  */
 import { silentLogger } from '../../base/logger.ts';
 import { assert } from '../../base/assert.ts';
-import type { KvOutcome, KvRequest, NodeFacade, PartitionDescriptor, RequestOptions } from '../../cluster/types.ts';
+import type { PartitionDescriptor } from '../../cluster/map/descriptors.ts';
+import type { KvOutcome, KvRequest, RequestOptions } from '../../cluster/routing/requests.ts';
+import type { NodeFacade } from '../../service/node-facade.ts';
 import {
   composeNode,
   EmptiedDirectory,

@@ -1,6 +1,6 @@
 /** Moving a leadership from any node: whom it goes to, what it waits for, and that every answer is true. */
 import { describe, expect, test } from 'vitest';
-import type { TransferOutcome } from '../../../src/cluster/types.ts';
+import type { TransferOutcome } from '../../../src/cluster/admin/transfer-types.ts';
 import { failure, hint, limits, partition } from '../routing/router-world.ts';
 import { TransferWorld } from './transfer-world.ts';
 

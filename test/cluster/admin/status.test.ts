@@ -11,7 +11,7 @@ import {
   partitionStatuses,
   type StatusReports,
 } from '../../../src/cluster/admin/status.ts';
-import type { ReplicaStatus } from '../../../src/cluster/types.ts';
+import type { ReplicaStatus } from '../../../src/cluster/admin/status-types.ts';
 import type { NodeId, PartitionId } from '../../../src/ports/ids.ts';
 import { bootstrap } from '../bootstrap/founders.ts';
 

@@ -1,7 +1,9 @@
 /** A few nodes that move leaderships, over a network and replicas that do as the test says. */
 import { LeaderHints } from '../../../src/cluster/routing/hints.ts';
 import { LeaderTransfers } from '../../../src/cluster/admin/leader-transfer.ts';
-import type { LocalLeaderships, LocalReplicas, LocalTransfer, StaleValue } from '../../../src/cluster/types.ts';
+import type { LocalLeaderships, LocalTransfer } from '../../../src/cluster/admin/transfer-types.ts';
+import type { LocalReplicas } from '../../../src/cluster/routing/local-replicas.ts';
+import type { StaleValue } from '../../../src/cluster/routing/requests.ts';
 import type { TransferStanding } from '../../../src/replica/options.ts';
 import type { LeaderHint, NodeId, PartitionId } from '../../../src/ports/ids.ts';
 import { failure, hint, limits, onePartition, overTheWire, partition, type Fault } from '../routing/router-world.ts';

@@ -4,7 +4,12 @@ import { LeaderHints } from '../../../src/cluster/routing/hints.ts';
 import { LeaderQuestions } from '../../../src/cluster/routing/leader-questions.ts';
 import { Control } from '../../../src/cluster/metadata/control.ts';
 import type { Controller } from '../../../src/cluster/metadata/controller.ts';
-import type { ClusterChange, ClusterChangeOutcome, OperationStatus, PlanSummary } from '../../../src/cluster/types.ts';
+import type {
+  ClusterChange,
+  ClusterChangeOutcome,
+  OperationStatus,
+  PlanSummary,
+} from '../../../src/cluster/admin/change-types.ts';
 import type { LeaderHint, NodeId } from '../../../src/ports/ids.ts';
 import { failure, hint, limits, onePartition, overTheWire } from '../routing/router-world.ts';
 import { VirtualClock } from '../virtual-clock.ts';

@@ -12,7 +12,8 @@ import { incarnationOf, type MetadataRecord } from '../../../src/cluster/map/rec
 import { MetadataState } from '../../../src/cluster/metadata/state.ts';
 import { MetadataWriter, type RecordChange } from '../../../src/cluster/metadata/writer.ts';
 import { buildPartitionMap } from '../../../src/cluster/map/partition-map.ts';
-import type { LeaderRequest, LocalOutcome, LocalReplicas } from '../../../src/cluster/types.ts';
+import type { LocalOutcome, LocalReplicas } from '../../../src/cluster/routing/local-replicas.ts';
+import type { LeaderRequest } from '../../../src/cluster/routing/requests.ts';
 import { defaults } from '../../../src/config/config.ts';
 import { decodeCommand } from '../../../src/kv/command.ts';
 import type { TransactionCommand } from '../../../src/kv/types.ts';

@@ -2,7 +2,7 @@
 import { expect, test } from 'vitest';
 import type { MetadataRecord } from '../../../src/cluster/map/records.ts';
 import { MetadataWriter, type RecordChange } from '../../../src/cluster/metadata/writer.ts';
-import type { LocalOutcome } from '../../../src/cluster/types.ts';
+import type { LocalOutcome } from '../../../src/cluster/routing/local-replicas.ts';
 import { hint } from '../routing/router-world.ts';
 import { MetadataWorld } from './metadata-world.ts';
 import { id, moveRecord, nodeRecord, partitionRecord } from './samples.ts';

@@ -4,14 +4,8 @@ import { decode, encode } from '@msgpack/msgpack';
 import { LeaderHints } from '../../../src/cluster/routing/hints.ts';
 import { buildPartitionMap, createPartitionMap, type PartitionMap } from '../../../src/cluster/map/partition-map.ts';
 import { Router, type RouterLimits } from '../../../src/cluster/routing/router.ts';
-import type {
-  KvOutcome,
-  KvRequest,
-  LocalOutcome,
-  RoutedReplicas,
-  RequestOptions,
-  StaleValue,
-} from '../../../src/cluster/types.ts';
+import type { LocalOutcome, RoutedReplicas } from '../../../src/cluster/routing/local-replicas.ts';
+import type { KvOutcome, KvRequest, RequestOptions, StaleValue } from '../../../src/cluster/routing/requests.ts';
 import { encodeCommand } from '../../../src/kv/command.ts';
 import type { Term } from '../../../src/raft/types.ts';
 import type { LeaderHint, NodeId, PartitionId } from '../../../src/ports/ids.ts';

@@ -1,7 +1,7 @@
 /** Many who ask how far a partition is share questions, and none of them an answer that may be too old for it. */
 import { expect, test } from 'vitest';
 import { SharedPoints } from '../../../src/service/watch/shared-points.ts';
-import type { KvOutcome } from '../../../src/cluster/types.ts';
+import type { KvOutcome } from '../../../src/cluster/routing/requests.ts';
 import type { Term } from '../../../src/raft/types.ts';
 import type { NodeId, PartitionId } from '../../../src/ports/ids.ts';
 import { settle, VirtualClock } from '../../cluster/virtual-clock.ts';

@@ -1,0 +1,79 @@
+/** Changes of the cluster's membership, and the replica moves that they cause. */
+import type { NodeId, PartitionId } from '../../ports/ids.ts';
+import type { NodeDescriptor } from '../map/descriptors.ts';
+
+/** A node to add. */
+export interface NodeAddition extends NodeDescriptor {
+  /** The node's share of replicas relative to other nodes. Greater than 0, and usually 1. */
+  readonly weight: number;
+}
+
+/** A request to the cluster's controller. */
+export type ClusterChange =
+  | { readonly type: 'add_node'; readonly node: NodeAddition }
+  | { readonly type: 'remove_node'; readonly nodeId: NodeId }
+  | { readonly type: 'rebalance' };
+
+export interface ChangeOptions {
+  /** Returns the plan without changing anything. */
+  readonly dryRun: boolean;
+  /** On the monotonic clock. */
+  readonly deadlineAt: number;
+}
+
+/** Moves one replica between nodes. Without `from` it adds a replica, and without `to` it removes one. */
+export interface PlannedMove {
+  readonly partition: PartitionId;
+  readonly from: NodeId | undefined;
+  readonly to: NodeId | undefined;
+  /** The size of the partition's keys and values, if known. */
+  readonly bytes: number;
+}
+
+export interface PlanSummary {
+  readonly moves: readonly PlannedMove[];
+  /** The number of replicas that move. */
+  readonly replicas: number;
+  readonly bytes: number;
+  /** The fraction of all replicas that this plan moves, and the least that any plan must move. Both 0 to 1. */
+  readonly fraction: number;
+  readonly ideal: number;
+  /** Warnings for the operator about reduced safety during or after the change. */
+  readonly risks: readonly string[];
+}
+
+export type ClusterChangeOutcome =
+  | { readonly type: 'accepted'; readonly plan: PlanSummary }
+  /** Nothing was started, and `detail` says why. With `mayPass`, the same change may be accepted later. */
+  | { readonly type: 'refused'; readonly detail: string; readonly mayPass?: true }
+  | { readonly type: 'not_found'; readonly detail: string }
+  /** The metadata group has no leader. Nothing was started. */
+  | { readonly type: 'no_leader'; readonly detail: string }
+  | { readonly type: 'unknown'; readonly detail: string };
+
+/** `join` and `balance` rebalance, `repair` restores a missing replica, and `purge` removes one that a node lost. */
+export type MoveReason = 'join' | 'drain' | 'replace' | 'repair' | 'balance' | 'purge';
+
+/** The current step of a move. `record` is the last. */
+export type MoveStep = 'waiting' | 'learner' | 'catch_up' | 'voters' | 'leave' | 'record';
+
+/** The status of a move. */
+export interface OperationStatus {
+  readonly partition: PartitionId;
+  readonly reason: MoveReason;
+  readonly from: readonly NodeId[];
+  readonly to: readonly NodeId[];
+  readonly step: MoveStep;
+  /** How far the new replicas have caught up, 0 to 1. */
+  readonly progress: number;
+  /** The number of entries that the new replicas lack. */
+  readonly lag: number;
+  /** When the move was decided, in ms since 1970. */
+  readonly sinceMs: number;
+  /** Why the move is stalled, for the operator. */
+  readonly blockedBy: string | undefined;
+}
+
+export type OperationsOutcome =
+  | { readonly type: 'operations'; readonly operations: readonly OperationStatus[] }
+  | { readonly type: 'no_leader'; readonly detail: string };

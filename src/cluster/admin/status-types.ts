@@ -1,0 +1,69 @@
+/** The status of replicas, partitions and nodes, as operators see it. */
+import type { NodeId, PartitionId } from '../../ports/ids.ts';
+import type { NodeDescriptor } from '../map/descriptors.ts';
+
+/** One replica as its node reports it. Only a leader knows the `matchIndex` of its followers. */
+export interface ReplicaStatus {
+  readonly partition: PartitionId;
+  readonly nodeId: NodeId;
+  readonly role: 'leader' | 'follower' | 'learner';
+  readonly state: 'ok' | 'snapshot' | 'in_doubt' | 'stopped';
+  readonly term: number;
+  readonly leader: NodeId | undefined;
+  readonly lastIndex: number;
+  readonly commitIndex: number;
+  readonly appliedIndex: number;
+  readonly keys: number;
+  readonly bytes: number;
+  readonly followers: readonly { readonly nodeId: NodeId; readonly matchIndex: number }[];
+}
+
+export type NodeState = 'up' | 'down' | 'joining' | 'draining' | 'removed';
+
+export interface ClusterStatus {
+  readonly clusterId: string;
+  readonly name: string;
+  readonly epoch: number;
+  readonly partitions: number;
+  readonly nodes: readonly (NodeDescriptor & {
+    readonly state: NodeState;
+    readonly leads: number;
+    readonly replicas: number;
+  })[];
+}
+
+export interface PartitionStatus {
+  readonly id: PartitionId;
+  readonly range: readonly [number, number];
+  readonly epoch: number;
+  /** The recovery generation: 1 unless an operator has forced a recovery. */
+  readonly incarnation: number;
+  readonly leader: NodeId | null;
+  readonly term: number;
+  readonly commitIndex: number;
+  readonly appliedIndex: number;
+  readonly replicas: readonly {
+    readonly nodeId: NodeId;
+    readonly role: ReplicaStatus['role'];
+    readonly matchIndex: number;
+    readonly lag: number;
+    readonly state: ReplicaStatus['state'] | 'unreachable';
+  }[];
+  readonly keys?: number;
+  readonly bytes?: number;
+}
+
+export interface KeyLocation {
+  readonly hash: number;
+  readonly partition: PartitionId;
+  readonly leader: NodeId | null;
+  readonly replicas: readonly NodeId[];
+}
+
+export interface Readiness {
+  readonly ready: boolean;
+  /** Why the node is not ready, one line each. Empty when it is ready. */
+  readonly reasons: readonly string[];
+  /** Problems that do not affect readiness, such as low disk space. */
+  readonly warnings?: readonly string[];
+}

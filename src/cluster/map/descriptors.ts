@@ -1,0 +1,24 @@
+/** Partitions and nodes as the partition map describes them. */
+import type { NodeId, PartitionId, ReplicaDescriptor } from '../../ports/ids.ts';
+
+/** A partition owns the hashes from `from` to `to`, inclusive. The partitions cover 0 to 2^32 - 1 without gaps. */
+export interface PartitionDescriptor {
+  readonly id: PartitionId;
+  readonly from: number;
+  readonly to: number;
+  /** Increases with every change of the range or its members. Commands carry it, and it is checked again at apply. */
+  readonly epoch: number;
+  /** The recovery generation, which distinguishes it from earlier partitions of the same range. Starts at 1. */
+  readonly incarnation: number;
+  readonly replicas: readonly ReplicaDescriptor[];
+  /** Campaigns first at bootstrap, so that leaders start out evenly spread. */
+  readonly preferredLeader: NodeId;
+}
+
+/** A cluster member. `http` is a URL without a trailing slash, and `peer` is host:port. */
+export interface NodeDescriptor {
+  readonly nodeId: NodeId;
+  readonly http: string;
+  readonly peer: string;
+  readonly labels: Readonly<Record<string, string>>;
+}

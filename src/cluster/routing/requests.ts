@@ -1,0 +1,103 @@
+/** The requests that the router delivers to a partition, and their outcomes. */
+import type { CommandResult, KeyRange, RangePage, ValueRecord } from '../../kv/types.ts';
+import type { LeaderHint, NodeId, PartitionId } from '../../ports/ids.ts';
+import type { Term } from '../../raft/types.ts';
+import type { ChangePoint } from '../../replica/change-log.ts';
+
+/** A request to one partition. */
+export type KvRequest =
+  | { readonly type: 'read'; readonly key: Uint8Array }
+  /** Reads from any replica whose state is at most `stalenessMsMax` old. */
+  | { readonly type: 'stale'; readonly key: Uint8Array; readonly stalenessMsMax: number }
+  /** Reads one partition's share of a key range. Keys are placed by hash, so every partition may have a share. */
+  | { readonly type: 'range'; readonly partition: PartitionId; readonly range: KeyRange }
+  /** Asks for a log position at or after every write that was acknowledged before this request. */
+  | { readonly type: 'point'; readonly partition: PartitionId }
+  /** `key` selects the partition. `body` is the encoded command, which is encoded only once. */
+  | { readonly type: 'write'; readonly key: Uint8Array; readonly body: Buffer };
+
+/** The requests that only a leader can serve. */
+export type LeaderRequest = Exclude<KvRequest, { type: 'stale' }>;
+
+export interface RequestOptions {
+  /** If another node is the leader: return `not_leader`, or forward the request. */
+  readonly route: 'redirect' | 'forward';
+  /** On the monotonic clock. */
+  readonly deadlineAt: number;
+  /** How many times the request has been forwarded. Forwarding stops at `routing.hopsMax`. */
+  readonly hops: number;
+}
+
+/** The replica that served a request. */
+export interface Origin {
+  readonly partition: PartitionId;
+  readonly term: Term;
+  /** The leader, except for stale reads. */
+  readonly nodeId: NodeId;
+}
+
+/** The outcome of a request. A write was certainly not applied unless it is `done`, `unknown` or `in_progress`. */
+export type KvOutcome =
+  | {
+      readonly type: 'value';
+      readonly origin: Origin;
+      readonly record: ValueRecord | undefined;
+      /** The log time of the response, in ms. It converts the record's `expiresAt` to wall time. */
+      readonly logTime: number;
+    }
+  | StaleValue
+  /** No reachable replica is fresh enough. */
+  | { readonly type: 'too_stale'; readonly partition: PartitionId; readonly detail: string }
+  | {
+      readonly type: 'values';
+      readonly origin: Origin;
+      readonly page: RangePage;
+      readonly logTime: number;
+    }
+  | { readonly type: 'point'; readonly origin: Origin; readonly point: ChangePoint }
+  | {
+      readonly type: 'done';
+      readonly origin: Origin;
+      readonly result: Exclude<CommandResult, { type: 'wrong_epoch' }>;
+      readonly logTime: number;
+      /** The request is a retry, and this is the stored result of the first attempt. */
+      readonly replayed: boolean;
+    }
+  | { readonly type: 'not_leader'; readonly partition: PartitionId; readonly hint: LeaderHint; readonly http: string }
+  | { readonly type: 'no_leader'; readonly partition: PartitionId; readonly detail: string }
+  | {
+      readonly type: 'overloaded';
+      readonly partition: PartitionId;
+      readonly detail: string;
+      /** How long the work already admitted will keep the node busy. */
+      readonly retryAfterMs: number;
+      /** Set if the connection to the leader is overloaded, not the leader itself. Peers ignore it. */
+      readonly congested?: true;
+    }
+  /** A replica of the partition has too little disk space for a write that adds data. */
+  | { readonly type: 'disk_full'; readonly partition: PartitionId; readonly detail: string }
+  | { readonly type: 'partition_stopped'; readonly partition: PartitionId; readonly detail: string }
+  | { readonly type: 'shutting_down' }
+  /** The write may be applied once, now or later, or never. */
+  | { readonly type: 'unknown'; readonly partition: PartitionId; readonly detail: string }
+  /** Like `unknown`, for a retry whose first attempt is still in flight. */
+  | { readonly type: 'in_progress'; readonly partition: PartitionId; readonly detail: string };
+
+/** The result of a stale read, from a replica that need not be the leader. */
+export interface StaleValue {
+  readonly type: 'stale_value';
+  readonly origin: Origin;
+  readonly record: ValueRecord | undefined;
+  readonly logTime: number;
+  /** The result reflects every write that was committed at least this long ago. */
+  readonly stalenessMs: number;
+  /** The replica has not heard from a leader since it started, so the age comes from wall clocks and is no bound. */
+  readonly estimated: boolean;
+}
+
+/** Receives the outcome of a request. Exactly one of the two functions is called, once. */
+export interface Asker {
+  readonly answer: (outcome: KvOutcome) => void;
+  /** Called for a bug or an I/O failure, where a promise would be rejected. */
+  readonly fail: (error: unknown) => void;
+}
