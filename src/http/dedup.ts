@@ -1,8 +1,10 @@
 /** Names a request among its repeats. */
 import { createHash } from 'node:crypto';
-import { commandHeaderBytes, dedupDigestBytes, encodeCommand } from '../kv/command.ts';
-import { operationBytes, writeOperation } from '../kv/operation.ts';
-import type { Dedup, Operation, TransactionCommand } from '../kv/types.ts';
+import { commandHeaderBytes, encodeCommand } from '../kv/command.ts';
+import { dedupDigestBytes } from '../kv/idempotency.ts';
+import { anyOperation, type Operation } from '../kv/commands/table.ts';
+import type { TransactionCommand } from '../kv/commands/transaction.ts';
+import type { Dedup } from '../kv/types.ts';
 
 /**
  * The digest is of all that the request says: keys, values, types, lifetimes and conditions, and not how it came here.
@@ -20,7 +22,7 @@ function nameOf(idempotencyKey: string, position: number | undefined): Buffer {
 
 function bytesOf(request: Operation | TransactionCommand): Buffer {
   if (request.type === 'transaction') return encodeCommand(request).subarray(commandHeaderBytes);
-  const bytes = Buffer.allocUnsafe(operationBytes(request));
-  writeOperation(bytes, 0, request);
+  const bytes = Buffer.allocUnsafe(anyOperation.bytes(request));
+  anyOperation.write(bytes, 0, request);
   return bytes;
 }

@@ -15,8 +15,11 @@
 import { asBuffer } from '../base/bytes.ts';
 import { ByteReader, CommandFormatError } from './byte-reader.ts';
 import { decodeCommand } from './command.ts';
+import type { BatchCommand } from './commands/batch.ts';
+import type { ImpliedChange } from './commands/spec.ts';
+import { anyCommand, type Command, type Operation } from './commands/table.ts';
 import { revisionOf } from './revision.ts';
-import type { BatchCommand, Command, Operation, StateEvent } from './types.ts';
+import type { StateEvent } from './types.ts';
 
 /** A change of a key, as watchers hear of it. */
 export type Change =
@@ -91,42 +94,21 @@ export function changesOf(
   });
 }
 
+/** The operations whose values a change record can refer to. */
 function operationsOf(command: Command): readonly Operation[] {
-  switch (command.type) {
-    case 'put':
-    case 'delete':
-      return [command];
-    case 'batch':
-      return command.items.map(({ operation }) => operation);
-    case 'transaction':
-      return [...command.then, ...command.otherwise];
-    case 'sweep':
-      return [];
-  }
+  if (command.type === 'batch') return command.items.map(({ operation }) => operation);
+  if (command.type === 'transaction') return [...command.then, ...command.otherwise];
+  return command.type === 'put' ? [command] : [];
 }
 
-/** All that it says, each key once and in the order in which it comes to them, as `EntryEffects` tells them. */
+/** The last implied change of each key, in order of first access, as `EntryEffects` reports them. */
 function presumed(command: Command): readonly Outline[] {
-  if (command.type === 'sweep')
-    return onceEach(command.expire.map(({ key }) => ({ type: 'expire', key, operation: 0 })));
-  const looks = command.type === 'transaction' ? command.compare.map(({ key }) => ({ type: 'get', key }) as const) : [];
-  const done = command.type === 'transaction' ? command.then : operationsOf(command);
-  return onceEach([
-    ...looks.map((look) => ({ ...look, operation: 0 })),
-    ...done.map(({ type, key }, at) => ({ type, key, operation: type === 'put' ? at : 0 })),
-  ]);
-}
-
-/** The last of each key, in the order of the first. What is only looked at changes nothing. */
-function onceEach(
-  steps: readonly { readonly type: Outline['type'] | 'get'; readonly key: Uint8Array; readonly operation: number }[],
-): readonly Outline[] {
-  const byKey = new Map<string, (typeof steps)[number]>();
-  for (const step of steps) {
-    const name = asBuffer(step.key).toString('latin1');
-    if (step.type !== 'get' || !byKey.has(name)) byKey.set(name, step);
+  const byKey = new Map<string, ImpliedChange>();
+  for (const change of anyCommand.implies(command)) {
+    const name = asBuffer(change.key).toString('latin1');
+    if (change.type !== 'none' || !byKey.has(name)) byKey.set(name, change);
   }
-  return [...byKey.values()].flatMap(({ type, key, operation }) => (type === 'get' ? [] : [{ type, key, operation }]));
+  return [...byKey.values()].flatMap(({ type, key, operation }) => (type === 'none' ? [] : [{ type, key, operation }]));
 }
 
 function outlinesOf(command: Command, events: readonly StateEvent[]): readonly Outline[] {

@@ -1,5 +1,5 @@
-/** Whether a condition holds of a key. */
-import type { Conditions, Version } from './types.ts';
+/** Evaluates `If-Match` and `If-None-Match` conditions. */
+import type { Conditions, OperationResult, Version } from './types.ts';
 
 /** RFC 9110, section 13.2.2: `If-Match` before `If-None-Match`. */
 export function conditionsHold({ match, noneMatch }: Conditions, current: Version | undefined): boolean {
@@ -14,4 +14,10 @@ function matches(wanted: 'any' | readonly Version[], current: Version | undefine
 
 export function isVersion(current: Version | undefined, { revision, incarnation }: Version): boolean {
   return current?.revision === revision && current.incarnation === incarnation;
+}
+
+export function conditionFailed(current: Version | undefined): OperationResult {
+  if (current === undefined) return { type: 'condition_failed', current };
+  const { revision, incarnation } = current;
+  return { type: 'condition_failed', current: { revision, incarnation } };
 }

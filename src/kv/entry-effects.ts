@@ -1,4 +1,4 @@
-/** What one entry has done to its partition so far: its later operations see what the earlier ones did. */
+/** The changes of one log entry so far. Commands read and write through it, so later operations see earlier ones. */
 import { asBuffer } from '../base/bytes.ts';
 import { appended, emptyList } from '../base/lists.ts';
 import {
@@ -14,44 +14,49 @@ import {
   type Version,
 } from './types.ts';
 
-/** A key that the entry has looked at. */
+/** A key that the entry has accessed. */
 interface Touched {
   readonly key: Uint8Array;
   /** Before the entry. */
   readonly original: RecordHeader | undefined;
-  /** Was due when the entry came to it: since then it counts as absent. */
+  /** It had expired when the entry first accessed it, and counts as absent. */
   readonly expired: boolean;
-  /** Now; `'original'` while it is what it was. */
+  /** `'original'` while it is unchanged. */
   current: ValueRecord | 'original' | undefined;
 }
 
-const lookedThroughMax = 16;
-
-/** What an operation needs to know of a key. */
-export type KeyHeader = Version;
+const linearSearchMax = 16;
 
 export class EntryEffects {
+  /** With `incarnation`, the version of every value that the entry writes. */
+  readonly revision: number;
+  readonly incarnation: number;
+  /** Keys that expire by this time are absent. */
+  readonly logTime: number;
   readonly #reader: StateReader;
-  readonly #revision: number;
-  readonly #logTime: number;
-  /** In the order in which the entry came to them. */
+  /** In order of first access. */
   #touched: Touched[] = emptyList();
-  /** The same by their names, once there are more than are soon looked through. */
+  /** An index of `#touched`, built once that exceeds `linearSearchMax`. */
   #byName: Map<string, Touched> | undefined;
-  /** Of names, which few entries have; in the order in which they changed. */
+  /** Changes to idempotency records, in order. Few entries have any. */
   #tableWrites: StateWrite[] | undefined;
   #names: Map<string, RememberedResult | undefined> | undefined;
   #remembered = 0;
 
-  /** `logTime`: what is due by then is gone. */
-  constructor(reader: StateReader, { revision, logTime }: { readonly revision: number; readonly logTime: number }) {
+  constructor(reader: StateReader, { revision, incarnation, logTime }: Version & { readonly logTime: number }) {
     this.#reader = reader;
-    this.#revision = revision;
-    this.#logTime = logTime;
+    this.revision = revision;
+    this.incarnation = incarnation;
+    this.logTime = logTime;
   }
 
-  /** Undefined for a key that is absent, or due. */
-  header(key: Uint8Array): KeyHeader | undefined {
+  /** The `expiresAt` for a TTL that starts with this entry. 0 means never, in both. */
+  expiryAfter(ttlMs: number): number {
+    return ttlMs === 0 ? 0 : this.logTime + ttlMs;
+  }
+
+  /** Undefined for a key that is absent or expired. */
+  header(key: Uint8Array): Version | undefined {
     const { current, original } = this.#touch(key);
     return current === 'original' ? original : current;
   }
@@ -69,7 +74,7 @@ export class EntryEffects {
     this.#touch(key).current = undefined;
   }
 
-  /** Takes out a key if `version` of it is due. False when it is not, or when another value has taken its place. */
+  /** Removes the key if it has expired. Returns whether it had, and was at `version`. */
   expire(key: Uint8Array, version: Version): boolean {
     const { expired, original } = this.#touch(key);
     return expired && original?.revision === version.revision && original.incarnation === version.incarnation;
@@ -97,12 +102,12 @@ export class EntryEffects {
     (this.#tableWrites ??= []).push(write);
   }
 
-  /** Nothing was changed after all. What is due and was touched is taken out all the same. */
+  /** Reverts all changes to keys. Expired keys that were accessed are still removed. */
   undo(): void {
     for (const touched of this.#touched) touched.current = touched.expired ? undefined : 'original';
   }
 
-  /** All that the entry comes to. */
+  /** The writes and watch events of the entry, and the machine state after it. */
   outcome(
     state: MachineState,
     entry: { readonly index: number; readonly term: number },
@@ -117,7 +122,7 @@ export class EntryEffects {
     for (const { key, original, expired, current } of this.#touched) {
       if (current === 'original') continue;
       const expiresBefore = original?.expiresAt ?? 0;
-      if (expired) events = appended(events, { type: 'expire', key, revision: this.#revision });
+      if (expired) events = appended(events, { type: 'expire', key, revision: this.revision });
       if (original !== undefined) {
         keys -= 1;
         bytes -= key.length + original.valueBytes;
@@ -132,13 +137,13 @@ export class EntryEffects {
         events = appended<StateEvent>(events, write);
       } else if (original !== undefined) {
         writes = appended(writes, { type: 'delete', key, expiresBefore });
-        if (!expired) events = appended(events, { type: 'delete', key, revision: this.#revision });
+        if (!expired) events = appended(events, { type: 'delete', key, revision: this.revision });
       }
     }
     if (this.#tableWrites !== undefined) writes = [...writes, ...this.#tableWrites];
     const { index, term } = entry;
     const remembered = state.remembered + this.#remembered;
-    const after = { appliedIndex: index, appliedTerm: term, logTime: this.#logTime, keys, bytes, expiring, remembered };
+    const after = { appliedIndex: index, appliedTerm: term, logTime: this.logTime, keys, bytes, expiring, remembered };
     return { writes, events, state: after };
   }
 
@@ -153,7 +158,7 @@ export class EntryEffects {
 
   #find(key: Uint8Array): Touched | undefined {
     const touched = this.#touched;
-    if (touched.length > lookedThroughMax) {
+    if (touched.length > linearSearchMax) {
       this.#byName ??= new Map(touched.map((one) => [nameOf(one.key), one]));
       return this.#byName.get(nameOf(key));
     }
@@ -161,15 +166,15 @@ export class EntryEffects {
     return undefined;
   }
 
-  /** A key that is due is taken out before anything else is done to it. */
+  /** An expired key is removed before any command sees it. */
   #look(key: Uint8Array): Touched {
     const original = this.#reader.header(key);
-    const expired = original !== undefined && isDue(original, this.#logTime);
+    const expired = original !== undefined && isDue(original, this.logTime);
     return { key, original, expired, current: expired ? undefined : 'original' };
   }
 }
 
-/** From the end, where keys that are much alike differ first. */
+/** Compares from the end, where similar keys tend to differ. */
 function isSame(one: Uint8Array, other: Uint8Array): boolean {
   if (one === other) return true;
   if (one.length !== other.length) return false;
@@ -177,7 +182,7 @@ function isSame(one: Uint8Array, other: Uint8Array): boolean {
   return true;
 }
 
-/** One character a byte: no two names share one. */
+/** One character per byte, so distinct keys give distinct strings. */
 function nameOf(bytes: Uint8Array): string {
   return asBuffer(bytes).toString('latin1');
 }

@@ -1,6 +1,8 @@
 /** Lone puts and deletes as the items of one batch command. */
-import { commandHeaderBytes, commandVersion, CompoundCode } from './command.ts';
-import { OperationCode } from './operation.ts';
+import { commandHeaderBytes, commandVersion } from './command.ts';
+import { batchCode } from './commands/batch.ts';
+import { remove } from './commands/delete.ts';
+import { put } from './commands/put.ts';
 
 /** Before each item's operation: no dedup block, and a u32 length. */
 const itemHeadBytes = 1 + 4;
@@ -8,7 +10,7 @@ const itemHeadBytes = 1 + 4;
 /** The key, one character a byte, of an encoded put or delete that came without an idempotency key; undefined for any other command. */
 export function loneKey(body: Buffer): string | undefined {
   const code = body[commandHeaderBytes];
-  if (body[1] !== 0 || (code !== OperationCode.put && code !== OperationCode.delete)) return undefined;
+  if (body[1] !== 0 || (code !== put.code && code !== remove.code)) return undefined;
   const from = commandHeaderBytes + 4;
   return body.toString('latin1', from, from + body.readUInt16BE(from - 2));
 }
@@ -19,7 +21,7 @@ export function joinCommands(bodies: readonly Buffer[]): Buffer {
   const joined = Buffer.allocUnsafe(commandHeaderBytes + 2 + bytes);
   joined.fill(0, 0, commandHeaderBytes);
   joined[0] = commandVersion;
-  joined[commandHeaderBytes] = CompoundCode.batch;
+  joined[commandHeaderBytes] = batchCode;
   joined[commandHeaderBytes + 1] = 0;
   let at = commandHeaderBytes + 2;
   for (const body of bodies) {

@@ -4,7 +4,7 @@
  */
 import { writeU64 } from '../base/bytes.ts';
 import { ByteReader, CommandFormatError } from './byte-reader.ts';
-import { readVersion, versionBytes, writeVersion } from './operation.ts';
+import { readVersion, versionBytes, writeVersion } from './operation-head.ts';
 import type { CommandResult, OperationResult, ValueRecord } from './types.ts';
 
 const Code = {

@@ -126,75 +126,12 @@ export interface Conditions {
 
 export const unconditional: Conditions = { match: undefined, noneMatch: undefined };
 
-export interface PutOperation {
-  readonly type: 'put';
-  readonly key: Uint8Array;
-  readonly value: Uint8Array;
-  /** Empty for `application/octet-stream`. */
-  readonly contentType: string;
-  /** Milliseconds of log time from its apply until the key is due; 0 for never. */
-  readonly ttlMs: number;
-  readonly conditions: Conditions;
-}
-
-export interface DeleteOperation {
-  readonly type: 'delete';
-  readonly key: Uint8Array;
-  readonly conditions: Conditions;
-}
-
-/** Reads within a batch or a transaction: it sees what the operations before it did. */
-export interface GetOperation {
-  readonly type: 'get';
-  readonly key: Uint8Array;
-}
-
-export type Operation = PutOperation | DeleteOperation | GetOperation;
-
-export interface BatchItem {
-  readonly operation: Operation;
-  /** Names the operation among its repeats. */
-  readonly dedup: Dedup | undefined;
-}
-
-/** All that it names must hold. */
-export interface Comparison {
-  readonly key: Uint8Array;
-  readonly exists: boolean | undefined;
-  readonly revision: number | undefined;
-  readonly version: Version | undefined;
-  readonly value: Uint8Array | undefined;
-}
-
 /** A command's idempotency key, and what tells its repeat from another request under the same one. */
 export interface Dedup {
   readonly name: RequestName;
   /** `dedupDigestBytes` of them. */
   readonly digest: Uint8Array;
 }
-
-export interface BatchCommand {
-  readonly type: 'batch';
-  readonly items: readonly BatchItem[];
-}
-
-export interface TransactionCommand {
-  readonly type: 'transaction';
-  readonly compare: readonly Comparison[];
-  readonly then: readonly Operation[];
-  readonly otherwise: readonly Operation[];
-}
-
-/** Proposed by a leader for its partition: takes out what is due. */
-export interface SweepCommand {
-  readonly type: 'sweep';
-  /** Safety: names the version that was found to be due; a value that has taken its place stays. */
-  readonly expire: readonly { readonly key: Uint8Array; readonly version: Version }[];
-  /** Results kept long enough; `at` tells one from a later one of the same name. */
-  readonly forget: readonly { readonly name: RequestName; readonly at: number }[];
-}
-
-export type Command = PutOperation | DeleteOperation | BatchCommand | TransactionCommand | SweepCommand;
 
 /** What one operation came to. */
 export type OperationResult =

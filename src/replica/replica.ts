@@ -25,7 +25,7 @@ import type {
 } from '../raft/types.ts';
 import { applyCommand, applyNoop, type Applied } from '../kv/machine.ts';
 import { decodeCommand, stampCommand } from '../kv/command.ts';
-import { grows } from '../kv/grows.ts';
+import { anyCommand } from '../kv/commands/table.ts';
 import { isDue, type MachineState, type StateReader } from '../kv/types.ts';
 import { assert, unreachable } from '../base/assert.ts';
 import { appended, emptyList } from '../base/lists.ts';
@@ -489,7 +489,7 @@ export class Replica implements Driven {
    */
   #fullDisk(body: Buffer): string | undefined {
     const lowDisks = this.#lowDisks;
-    if (lowDisks.size === 0 || !grows(decodeCommand(body).command)) return undefined;
+    if (lowDisks.size === 0 || !anyCommand.grows(decodeCommand(body).command)) return undefined;
     const { voters, votersOutgoing } = this.#raft.configuration.configuration;
     return [...voters, ...votersOutgoing]
       .map((id) => lowDisks.get(this.#hosts.hostOf(id) ?? ('' as NodeId)))

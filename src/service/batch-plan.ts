@@ -1,7 +1,8 @@
 /** Splits the operations that a batch has for one partition into steps, which run one after another. */
 import { asBuffer } from '../base/bytes.ts';
-import { operationBytes } from '../kv/operation.ts';
-import type { BatchItem, Dedup, Operation } from '../kv/types.ts';
+import { anyOperation, type Operation } from '../kv/commands/table.ts';
+import type { BatchItem } from '../kv/commands/batch.ts';
+import type { Dedup } from '../kv/types.ts';
 
 export interface PlannedOperation extends BatchItem {
   /** The index in the request. */
@@ -74,7 +75,7 @@ function splitBySize(writes: readonly PlannedOperation[], commandBytesMax: numbe
   const steps: BatchStep[] = [];
   let bytes = 0;
   for (const write of writes) {
-    const size = operationBytes(write.operation) + itemOverheadBytes;
+    const size = anyOperation.bytes(write.operation) + itemOverheadBytes;
     const step = steps.at(-1);
     if (step !== undefined && bytes + size <= commandBytesMax) {
       step.operations.push(write);

@@ -7,7 +7,8 @@
  */
 import { assert } from '../base/assert.ts';
 import { encodeCommand } from '../kv/command.ts';
-import type { Operation, OperationResult } from '../kv/types.ts';
+import type { Operation } from '../kv/commands/table.ts';
+import type { OperationResult } from '../kv/types.ts';
 import type { PartitionId } from '../ports/ids.ts';
 import { planOperations, planSteps, type DedupOf, type PlannedOperation } from './batch-plan.ts';
 import { ReadQueue, type ReadSlots } from './batch-reads.ts';

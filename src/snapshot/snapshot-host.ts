@@ -2,7 +2,7 @@
 import type { Config } from '../config/config.ts';
 import type { Logger } from '../base/logger.ts';
 import type { SnapshotReadings } from '../metrics/ports.ts';
-import { requestNameBytesMax } from '../kv/command.ts';
+import { requestNameBytesMax } from '../kv/idempotency.ts';
 import { resultBytesMax } from '../kv/machine.ts';
 import { encodeConfiguration } from '../raft/configuration.ts';
 import type { LogIndex } from '../raft/types.ts';

@@ -2,7 +2,7 @@
 import { describe, expect, it } from 'vitest';
 import type { KvOutcome } from '../../src/cluster/routing/requests.ts';
 import { decodeCommand } from '../../src/kv/command.ts';
-import { grows } from '../../src/kv/grows.ts';
+import { anyCommand } from '../../src/kv/commands/table.ts';
 import { del, get, put, resultsOf, startServer } from './json-requests.ts';
 import { onePartition as partition } from './local-facade.ts';
 
@@ -68,7 +68,7 @@ describe('a batch', () => {
     const statuses = [...Array<number>(100).fill(413), 200];
     expect((await batch(ops, named)).map(({ status }) => status)).toEqual(statuses);
     const growing = node.seen.filter(
-      ({ request }) => request.type === 'write' && grows(decodeCommand(request.body).command),
+      ({ request }) => request.type === 'write' && anyCommand.grows(decodeCommand(request.body).command),
     );
     expect(growing).toHaveLength(1 + 8);
     expect((await batch(ops, named)).map(({ status }) => status)).toEqual(statuses);

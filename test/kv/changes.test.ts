@@ -2,7 +2,8 @@
 import { describe, expect, test } from 'vitest';
 import { changesOf, changesToKeep, type Change } from '../../src/kv/changes.ts';
 import { encodeCommand, stampCommand } from '../../src/kv/command.ts';
-import { unconditional, type Command, type Conditions, type Operation, type StateEvent } from '../../src/kv/types.ts';
+import type { Command, Operation } from '../../src/kv/commands/table.ts';
+import { unconditional, type Conditions, type StateEvent } from '../../src/kv/types.ts';
 import { Random } from '../../src/sim/random.ts';
 import { named, Partition } from './partition.ts';
 

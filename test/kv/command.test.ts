@@ -2,7 +2,8 @@
 import { describe, expect, test } from 'vitest';
 import fc from 'fast-check';
 import { CommandFormatError, decodeCommand, encodeCommand, stampCommand } from '../../src/kv/command.ts';
-import type { Command, Conditions, Operation } from '../../src/kv/types.ts';
+import type { Command, Operation } from '../../src/kv/commands/table.ts';
+import type { Conditions } from '../../src/kv/types.ts';
 import { del, get, match, named, put } from './partition.ts';
 
 const stamp = { logTime: 1_790_000_000_123, rangeEpoch: 7, incarnation: 3 };

@@ -1,7 +1,6 @@
 /** Which commands a disk that is nearly full still takes. */
 import { expect, test } from 'vitest';
-import { grows } from '../../src/kv/grows.ts';
-import type { Command, Operation } from '../../src/kv/types.ts';
+import { anyCommand, type Command, type Operation } from '../../src/kv/commands/table.ts';
 import { get, put, del } from './partition.ts';
 
 const batch = (...operations: Operation[]): Command => ({
@@ -25,5 +24,5 @@ test.each([
   ['a transaction that puts if its comparisons hold', true, transaction([del('a'), put('a', 'x')], [])],
   ['a transaction that puts if they do not', true, transaction([del('a')], [put('a', 'x')])],
 ])('%s: %s', (_what, expected, command) => {
-  expect(grows(command)).toBe(expected);
+  expect(anyCommand.grows(command)).toBe(expected);
 });

@@ -2,7 +2,7 @@
 import { expect, test } from 'vitest';
 import { decodeCommand, encodeCommand } from '../../src/kv/command.ts';
 import { joinCommands, loneKey } from '../../src/kv/joined.ts';
-import type { Command } from '../../src/kv/types.ts';
+import type { Command } from '../../src/kv/commands/table.ts';
 import { del, get, named, put } from './partition.ts';
 
 test('only lone puts and deletes without an idempotency key have a lone key', () => {

@@ -1,8 +1,9 @@
 /** What one committed entry does to a partition. */
 import { beforeEach, describe, expect, test } from 'vitest';
 import { CommandFormatError } from '../../src/kv/command.ts';
-import { applyCommand, applyNoop, emptyMachineState, transactionReadBytesMax } from '../../src/kv/machine.ts';
-import type { Comparison, Operation } from '../../src/kv/types.ts';
+import { transactionReadBytesMax, type Comparison } from '../../src/kv/commands/transaction.ts';
+import { applyCommand, applyNoop, emptyMachineState } from '../../src/kv/machine.ts';
+import type { Operation } from '../../src/kv/commands/table.ts';
 import { del, get, incarnation, match, named, Partition, put } from './partition.ts';
 
 let partition: Partition;

@@ -2,15 +2,15 @@
 import { encodeCommand, stampCommand } from '../../src/kv/command.ts';
 import { applyCommand, emptyMachineState, type Applied } from '../../src/kv/machine.ts';
 import { decodeResult, encodeResult } from '../../src/kv/result-codec.ts';
+import type { DeleteOperation } from '../../src/kv/commands/delete.ts';
+import type { GetOperation } from '../../src/kv/commands/get.ts';
+import type { PutOperation } from '../../src/kv/commands/put.ts';
+import type { Command } from '../../src/kv/commands/table.ts';
 import {
   unconditional,
-  type Command,
   type Conditions,
   type Dedup,
-  type DeleteOperation,
-  type GetOperation,
   type MachineState,
-  type PutOperation,
   type RememberedResult,
   type StateReader,
   type StateWrite,

@@ -1,6 +1,7 @@
 import { expect, test } from 'vitest';
 import { encodeCommand } from '../../src/kv/command.ts';
-import { applyCommand, emptyMachineState, transactionReadBytesMax } from '../../src/kv/machine.ts';
+import { transactionReadBytesMax } from '../../src/kv/commands/transaction.ts';
+import { applyCommand, emptyMachineState } from '../../src/kv/machine.ts';
 import type { StateReader } from '../../src/kv/types.ts';
 
 test('a transaction stops reading once it is over its limit, and still removes the expired keys it names', () => {

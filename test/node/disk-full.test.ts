@@ -2,7 +2,7 @@
 import { describe, expect, test } from 'vitest';
 import type { KvOutcome } from '../../src/cluster/routing/requests.ts';
 import { encodeCommand } from '../../src/kv/command.ts';
-import type { Command } from '../../src/kv/types.ts';
+import type { Command } from '../../src/kv/commands/table.ts';
 import type { NodeId } from '../../src/ports/ids.ts';
 import { del, put } from '../kv/partition.ts';
 import { p1, Nodes } from './world.ts';

@@ -5,7 +5,8 @@
 import { describe, expect, test } from 'vitest';
 import type { NodeId } from '../../src/ports/ids.ts';
 import { encodeCommand } from '../../src/kv/command.ts';
-import { unconditional, type Command, type Conditions } from '../../src/kv/types.ts';
+import type { Command } from '../../src/kv/commands/table.ts';
+import { unconditional, type Conditions } from '../../src/kv/types.ts';
 import { Random } from '../../src/sim/random.ts';
 import { Clients } from './clients.ts';
 import { Listener } from './listener.ts';

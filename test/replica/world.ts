@@ -1,7 +1,8 @@
 /** Three replicas of one partition over memory storage; the test decides what is delivered and what becomes durable. */
 import { put } from '../kv/partition.ts';
 import { defaults, type SnapshotConfig } from '../../src/config/config.ts';
-import type { Command, Dedup, KeyRange } from '../../src/kv/types.ts';
+import type { Command } from '../../src/kv/commands/table.ts';
+import type { Dedup, KeyRange } from '../../src/kv/types.ts';
 import { encodeCommand } from '../../src/kv/command.ts';
 import { encodeConfiguration } from '../../src/raft/configuration.ts';
 import type { Message, ReplicaId } from '../../src/raft/types.ts';

@@ -4,7 +4,8 @@
  */
 import { describe, expect, test } from 'vitest';
 import { encodeCommand } from '../../src/kv/command.ts';
-import { unconditional, type Command } from '../../src/kv/types.ts';
+import type { Command } from '../../src/kv/commands/table.ts';
+import { unconditional } from '../../src/kv/types.ts';
 import { Random } from '../../src/sim/random.ts';
 import { Clients } from '../node/clients.ts';
 import { Nodes, p1, type NodesOptions } from '../node/world.ts';

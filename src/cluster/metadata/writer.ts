@@ -3,7 +3,9 @@
  * So a controller that was deposed and does not know it yet changes nothing that its successor has touched.
  */
 import { encodeCommand } from '../../kv/command.ts';
-import { unconditional, type Comparison, type Operation } from '../../kv/types.ts';
+import type { Operation } from '../../kv/commands/table.ts';
+import type { Comparison } from '../../kv/commands/transaction.ts';
+import { unconditional } from '../../kv/types.ts';
 import type { LocalReplicas } from '../routing/local-replicas.ts';
 import { encodeRecord, keyOfRecord, metadataPartition, type MetadataRecord } from '../map/records.ts';
 

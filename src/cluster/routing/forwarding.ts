@@ -4,7 +4,7 @@
  */
 import { asBuffer } from '../../base/bytes.ts';
 import { CommandFormatError, decodeCommand } from '../../kv/command.ts';
-import { keysOf } from '../../kv/keys-of.ts';
+import { anyCommand } from '../../kv/commands/table.ts';
 import { decodeResult, encodeResult } from '../../kv/result-codec.ts';
 import type { CommandResult, KeyValue, RangePage, ValueRecord } from '../../kv/types.ts';
 import type { PartitionId } from '../../ports/ids.ts';
@@ -73,7 +73,7 @@ function isCommandOf(body: Buffer, key: Uint8Array, partitionOf: (key: Uint8Arra
   try {
     const { command } = decodeCommand(body);
     if (command.type === 'sweep') return false;
-    const keys = keysOf(command);
+    const keys = anyCommand.keys(command);
     const partition = partitionOf(key);
     return (
       keys.some((one) => Buffer.compare(one, key) === 0) &&

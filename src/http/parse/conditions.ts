@@ -1,7 +1,7 @@
 /** `If-Match` and `If-None-Match` (RFC 9110, sections 13.1.1 and 13.1.2) as conditions on a key's version. */
 import type { IncomingHttpHeaders } from 'node:http';
 import { noVersion, parseETag } from '../../api/etag.ts';
-import { versionsMax } from '../../kv/operation.ts';
+import { versionsMax } from '../../kv/operation-head.ts';
 import { unconditional, type Conditions } from '../../kv/types.ts';
 import { failure, type Failure } from '../failure.ts';
 

@@ -2,7 +2,7 @@
 import type { JsonOperation } from '../../api/schemas.ts';
 import { runBatch, type BatchFailure, type BatchPorts, type BatchResult } from '../../service/batch.ts';
 import type { Config } from '../../config/config.ts';
-import type { Operation } from '../../kv/types.ts';
+import type { Operation } from '../../kv/commands/table.ts';
 import { dedupOf } from '../dedup.ts';
 import type { Exchange } from '../server/exchange.ts';
 import { failure, type Failure } from '../failure.ts';

@@ -2,7 +2,8 @@
 import { formatETag } from '../../api/etag.ts';
 import type { KvOutcome, KvRequest } from '../../cluster/routing/requests.ts';
 import { encodeCommand } from '../../kv/command.ts';
-import type { DeleteOperation, PutOperation } from '../../kv/types.ts';
+import type { DeleteOperation } from '../../kv/commands/delete.ts';
+import type { PutOperation } from '../../kv/commands/put.ts';
 import { checkDeclaredBody, readBody, type BodyResult } from '../parse/body.ts';
 import { storedContentType } from '../parse/content-type.ts';
 import { dedupOf } from '../dedup.ts';

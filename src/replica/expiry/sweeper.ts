@@ -10,7 +10,8 @@
  * The sweeper also checkpoints the log clock of an idle partition that holds keys with a TTL.
  */
 import { encodeCommand } from '../../kv/command.ts';
-import type { DueKey, MachineState, RememberedAt, StateWrite, SweepCommand } from '../../kv/types.ts';
+import type { SweepCommand } from '../../kv/commands/sweep.ts';
+import type { DueKey, MachineState, RememberedAt, StateWrite } from '../../kv/types.ts';
 import type { ReplicaOutcome } from '../options.ts';
 import type { StateConfig } from '../../config/config.ts';
 import type { Clock } from '../../ports/clock.ts';

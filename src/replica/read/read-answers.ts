@@ -5,14 +5,8 @@
  * could show it again, or a write that was stamped before could still meet it. So first it is taken out, as by a write.
  */
 import { encodeCommand } from '../../kv/command.ts';
-import {
-  isDue,
-  type KeyRange,
-  type RangePage,
-  type StateReader,
-  type SweepCommand,
-  type Version,
-} from '../../kv/types.ts';
+import type { SweepCommand } from '../../kv/commands/sweep.ts';
+import { isDue, type KeyRange, type RangePage, type StateReader, type Version } from '../../kv/types.ts';
 import type { ChangePoint } from '../change-log.ts';
 import type { ReplicaLimits, ReplicaOutcome } from '../options.ts';
 import type { WaitingRead } from '../pending.ts';

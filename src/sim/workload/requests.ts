@@ -11,15 +11,10 @@ import { keyHash } from '../../cluster/map/hash.ts';
 import type { PartitionMap } from '../../cluster/map/partition-map.ts';
 import type { KvRequest } from '../../cluster/routing/requests.ts';
 import type { Operation } from '../../history/types.ts';
-import { dedupDigestBytes, encodeCommand } from '../../kv/command.ts';
-import {
-  unconditional,
-  type Command,
-  type Conditions,
-  type Dedup,
-  type Operation as KvOperation,
-  type Version,
-} from '../../kv/types.ts';
+import { encodeCommand } from '../../kv/command.ts';
+import { dedupDigestBytes } from '../../kv/idempotency.ts';
+import type { Command, Operation as KvOperation } from '../../kv/commands/table.ts';
+import { unconditional, type Conditions, type Dedup, type Version } from '../../kv/types.ts';
 import type { Random } from '../random.ts';
 import type { Swarm } from '../swarm.ts';
 

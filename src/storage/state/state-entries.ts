@@ -4,7 +4,7 @@
  */
 import { readU32, readU64, type Scratch, viewOf, writeBytes, writeU32, writeU64 } from '../../base/bytes.ts';
 import { CommandFormatError } from '../../kv/byte-reader.ts';
-import { dedupDigestBytes } from '../../kv/command.ts';
+import { dedupDigestBytes } from '../../kv/idempotency.ts';
 import { decodeResult, encodeResult } from '../../kv/result-codec.ts';
 import type { DueKey, RememberedAt, RememberedResult, RequestName } from '../../kv/types.ts';
 import type { PartitionId } from '../../ports/ids.ts';

@@ -16,7 +16,7 @@ import type { LocalOutcome, LocalReplicas } from '../../../src/cluster/routing/l
 import type { LeaderRequest } from '../../../src/cluster/routing/requests.ts';
 import { defaults } from '../../../src/config/config.ts';
 import { decodeCommand } from '../../../src/kv/command.ts';
-import type { TransactionCommand } from '../../../src/kv/types.ts';
+import type { TransactionCommand } from '../../../src/kv/commands/transaction.ts';
 import { silentLogger } from '../../../src/base/logger.ts';
 import type { Term } from '../../../src/raft/types.ts';
 import type { LeaderHint, NodeId, PartitionId } from '../../../src/ports/ids.ts';

@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
 import { decodeCommand, encodeCommand } from '../../../src/kv/command.ts';
-import type { Command } from '../../../src/kv/types.ts';
+import type { Command } from '../../../src/kv/commands/table.ts';
 import { joinProposals, type Proposed } from '../../../src/replica/write/join-proposals.ts';
 import type { NodeId } from '../../../src/ports/ids.ts';
 import { del, named, put } from '../../kv/partition.ts';

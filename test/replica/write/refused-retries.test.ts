@@ -1,6 +1,6 @@
 /** A leader that cannot accept writes must not report "not applied" for a request that it knows. */
 import { expect, test } from 'vitest';
-import type { Command } from '../../../src/kv/types.ts';
+import type { Command } from '../../../src/kv/commands/table.ts';
 import type { NodeId } from '../../../src/ports/ids.ts';
 import { named, put } from '../../kv/partition.ts';
 import { World } from '../world.ts';

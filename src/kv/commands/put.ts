@@ -1,0 +1,40 @@
+/** Stores a value. Encoding: operation head | u16 content type length | content type, UTF-8 | value, to the end. */
+import { writeBytes, writeU16 } from '../../base/bytes.ts';
+import { conditionFailed, conditionsHold } from '../conditions.ts';
+import { headBytes, readHead, writeHead, type OperationHead } from '../operation-head.ts';
+import { onOwnKey, ownKey, type OperationSpec } from './spec.ts';
+
+export interface PutOperation extends OperationHead {
+  readonly type: 'put';
+  readonly value: Uint8Array;
+  /** Empty for `application/octet-stream`. */
+  readonly contentType: string;
+}
+
+export const put: OperationSpec<PutOperation> = {
+  code: 1,
+  bytes: (operation) => headBytes(operation) + 2 + Buffer.byteLength(operation.contentType) + operation.value.length,
+  write(body, from, operation) {
+    const at = writeHead(body, from, operation);
+    const contentTypeBytes = body.write(operation.contentType, at + 2);
+    const valueAt = writeU16(body, contentTypeBytes, at) + contentTypeBytes;
+    writeBytes(body, operation.value, valueAt);
+    return valueAt + operation.value.length;
+  },
+  read(reader) {
+    const { key, ttlMs, conditions } = readHead(reader);
+    const contentType = reader.text(reader.u16());
+    return { type: 'put', key, contentType, ttlMs, conditions, value: reader.rest() };
+  },
+  keys: ownKey,
+  grows: () => true,
+  implies: onOwnKey('put'),
+  apply(entry, { key, value, contentType, ttlMs, conditions }) {
+    const current = entry.header(key);
+    if (!conditionsHold(conditions, current)) return conditionFailed(current);
+    const { revision, incarnation } = entry;
+    const expiresAt = entry.expiryAfter(ttlMs);
+    entry.put(key, { value, contentType, revision, incarnation, expiresAt });
+    return { type: 'put', revision, incarnation, created: current === undefined, expiresAt };
+  },
+};

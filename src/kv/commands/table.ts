@@ -1,0 +1,61 @@
+/** Every command of the state machine. A new command is one module in this folder and one row here. */
+import { CommandFormatError, type ByteReader } from '../byte-reader.ts';
+import { batchOf } from './batch.ts';
+import { remove } from './delete.ts';
+import { get } from './get.ts';
+import { put } from './put.ts';
+import type { CommandSpec, NestedOperations } from './spec.ts';
+import { sweep } from './sweep.ts';
+import { transactionOf } from './transaction.ts';
+
+/** What a batch or a transaction can contain. */
+const operations = {
+  put,
+  delete: remove,
+  get,
+};
+
+export const anyOperation: NestedOperations<Operation> = dispatch(operations);
+
+/** What a log entry can be. */
+const commands = {
+  put,
+  delete: remove,
+  batch: batchOf(anyOperation),
+  transaction: transactionOf(anyOperation),
+  sweep,
+};
+
+export const anyCommand: Omit<CommandSpec<Command>, 'code'> = dispatch(commands);
+
+export type Operation = ReturnType<(typeof operations)[keyof typeof operations]['read']>;
+export type Command = ReturnType<(typeof commands)[keyof typeof commands]['read']>;
+
+/** Selects a row by the command's `type`, or by its code when reading. */
+function dispatch<Member extends { readonly type: string }, Result>(table: {
+  readonly [Type in Member['type']]: CommandSpec<Extract<Member, { type: Type }>, Result>;
+}): Omit<CommandSpec<Member, Result>, 'code'> {
+  const rows = Object.entries(table) as [string, CommandSpec<Member, Result>][];
+  const byType = new Map(rows);
+  const byCode = new Map(rows.map(([, spec]) => [spec.code, spec]));
+  if (byCode.size !== rows.length) throw new Error('two commands share a code');
+  const specOf = ({ type }: Member) => byType.get(type) as CommandSpec<Member, Result>;
+  return {
+    bytes: (member) => specOf(member).bytes(member),
+    write(body, at, member) {
+      const spec = specOf(member);
+      body[at] = spec.code;
+      return spec.write(body, at, member);
+    },
+    read(reader: ByteReader) {
+      const code = reader.u8();
+      const spec = byCode.get(code);
+      if (spec === undefined) throw new CommandFormatError(`unknown operation ${code}`);
+      return spec.read(reader);
+    },
+    keys: (member) => specOf(member).keys(member),
+    grows: (member) => specOf(member).grows(member),
+    apply: (entry, member) => specOf(member).apply(entry, member),
+    implies: (member) => specOf(member).implies(member),
+  };
+}

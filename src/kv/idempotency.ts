@@ -1,0 +1,62 @@
+/**
+ * Applies a request at most once per name. A command or batch item carries the name in an idempotency block:
+ * u8 name length | name | 16 bytes of the request's digest.
+ */
+import { writeBytes } from '../base/bytes.ts';
+import { CommandFormatError, type ByteReader } from './byte-reader.ts';
+import type { EntryEffects } from './entry-effects.ts';
+import type { CommandResult, Dedup, RequestName } from './types.ts';
+
+/** A digest is the first 16 bytes of a SHA-256. */
+export const dedupDigestBytes = 16;
+/** A name's length is one byte. */
+export const requestNameBytesMax = 255;
+
+/** Runs `effect` and records its result, unless the name already has one. Results that decide nothing are not recorded. */
+export function runOnce<Result extends CommandResult>(
+  entry: EntryEffects,
+  { name, digest }: Dedup,
+  effect: () => Result,
+): { readonly result: Result | { readonly type: 'key_reused' }; readonly replayed: boolean } {
+  const before = entry.remembered(name);
+  if (before === undefined) {
+    const result = effect();
+    if (result.type !== 'wrong_epoch' && result.type !== 'result_too_large') {
+      entry.remember(name, { digest, at: entry.logTime, result });
+    }
+    return { result, replayed: false };
+  }
+  if (Buffer.compare(before.digest, digest) !== 0) return { result: { type: 'key_reused' }, replayed: false };
+  // The same request has the same type of result.
+  return { result: before.result as Result, replayed: true };
+}
+
+export function dedupBytes({ name }: Dedup): number {
+  return 1 + name.length + dedupDigestBytes;
+}
+
+export function writeDedup(body: Buffer, at: number, { name, digest }: Dedup): number {
+  if (name.length < 1 || digest.length !== dedupDigestBytes) {
+    throw new CommandFormatError(
+      `an idempotency key needs at least one byte, and its digest exactly ${dedupDigestBytes} bytes`,
+    );
+  }
+  const digestAt = writeName(body, at, name);
+  writeBytes(body, digest, digestAt);
+  return digestAt + dedupDigestBytes;
+}
+
+export function writeName(body: Buffer, at: number, name: RequestName): number {
+  if (name.length > requestNameBytesMax) {
+    throw new CommandFormatError(`an idempotency key must not exceed ${requestNameBytesMax} bytes`);
+  }
+  body[at] = name.length;
+  writeBytes(body, name, at + 1);
+  return at + 1 + name.length;
+}
+
+/** Returns undefined for a name length of 0. */
+export function readDedup(reader: ByteReader): Dedup | undefined {
+  const length = reader.u8();
+  return length === 0 ? undefined : { name: reader.bytes(length), digest: reader.bytes(dedupDigestBytes) };
+}
