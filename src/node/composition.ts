@@ -19,7 +19,7 @@ import { clusterTag } from '../service/watch/cursor.ts';
 import { HistoryLeases } from '../service/watch/history-leases.ts';
 import { WatchHub } from '../service/watch/hub.ts';
 import { Router } from '../cluster/routing/router.ts';
-import { collectStatus, type StatusReports } from '../cluster/admin/status.ts';
+import { collectStatus, statusRpc, type StatusReports } from '../cluster/admin/status.ts';
 import type { NodeFacade } from '../service/node-facade.ts';
 import type { NodeReadings } from '../metrics/ports.ts';
 import type { PeerStatistics } from '../transport/tcp-transport.ts';
@@ -35,7 +35,8 @@ import { GroupHost } from './groups/group-host.ts';
 import { MergeSpacing } from './merge-spacing.ts';
 import { MetadataHost } from './metadata-host.ts';
 import { verifyIncarnation } from './lifecycle/incarnations.ts';
-import { PeerRequests } from './peer-requests.ts';
+import { registerLeaving } from './lifecycle/leaving.ts';
+import { RpcServer } from '../rpc/server.ts';
 import type { MergeCycle } from '../storage/leveldb/merge-cycle.ts';
 import type { RebuildNote } from '../storage/directory/set-aside.ts';
 import { isSuperseded, Rebuilding } from './quarantine/rebuilding.ts';
@@ -125,14 +126,14 @@ export async function composeNode(parts: NodeParts): Promise<ComposedNode> {
 
   // The transport calls into what is made from it; nothing can arrive before all of it stands.
   let host: GroupHost | undefined;
-  let requests: PeerRequests | undefined;
+  let requests: RpcServer | undefined;
   let metadata: MetadataHost | undefined;
   const transport = await parts.startTransport({
     self: { nodeId, incarnation, nonce, clusterId: formed.phase === 'formed' ? formed.clusterId : undefined },
     handlers: {
       onMessage: (from, partition, message) => host?.receive(from, partition, message),
       onRequest: (from, kind, payload, lane) =>
-        requests?.answer(from, kind, payload, lane) ?? Promise.reject(new Error('the node is starting')),
+        requests?.onRequest(from, kind, payload, lane) ?? Promise.reject(new Error('the node is starting')),
       // Hints only: what Raft relies on is answers and silence.
       onPeerUp: (peer) => {
         logger.info({ peer }, 'peer connected');
@@ -189,7 +190,7 @@ export async function composeNode(parts: NodeParts): Promise<ComposedNode> {
   });
   const hosted = host;
   const reachable: Pick<Transport, 'request' | 'connected'> = {
-    request: (to, kind, payload, timeoutMs) => transport.request(to, kind, payload, timeoutMs),
+    request: (to, kind, payload, timeoutMs, lane) => transport.request(to, kind, payload, timeoutMs, lane),
     connected: (peer) => transport.connected(peer) && !hosted.isLeaving(peer),
   };
   const ports = { nodeId, map, hints, replicas: host, transport: reachable, clock, limits: config.limits };
@@ -259,20 +260,13 @@ export async function composeNode(parts: NodeParts): Promise<ComposedNode> {
     limits: config.limits,
     onWaiting: (reason) => logger.info(`bootstrap: ${reason}`),
   });
-  const nonceOf = (peer: NodeId): string | undefined => identity.peer(peer)?.nonce;
-  const peerRequests = new PeerRequests({
-    history,
-    router,
-    transfers,
-    host,
-    formation,
-    metadata: metadataHost,
-    disks,
-    merges,
-    changes,
-    nonceOf,
-  });
-  requests = peerRequests;
+  const server = new RpcServer();
+  for (const subsystem of [router, transfers, host, formation, metadataHost, disks, merges, changes, history]) {
+    subsystem?.register(server);
+  }
+  server.register(statusRpc, () => hosted.statuses());
+  registerLeaving(server, identity, (peer) => hosted.peerLeaving(peer));
+  requests = server;
   connect();
   const { replicationFactor } = bootstrap;
   const { rebuild, onWhole = () => undefined } = parts;
@@ -329,7 +323,7 @@ export async function composeNode(parts: NodeParts): Promise<ComposedNode> {
       halted = true;
       facade.shutDown();
       // Whoever asks from now on hears that nothing is begun here; nobody waits for what is under way.
-      void peerRequests.drain();
+      void server.drain();
       hosted.halt();
     },
     async close() {
@@ -337,7 +331,7 @@ export async function composeNode(parts: NodeParts): Promise<ComposedNode> {
       formation.stop();
       metadataHost.stop();
       // Nobody is answered any more: who waits has to ask others.
-      if (!halted) await drained(peerRequests, clock, config.limits.drainTimeoutMs);
+      if (!halted) await drained(server, clock, config.limits.drainTimeoutMs);
       await hosted.stop();
       disks.stop();
       await transport.close();
@@ -346,7 +340,7 @@ export async function composeNode(parts: NodeParts): Promise<ComposedNode> {
 }
 
 /** What peers asked is answered, and the answers are on their way. */
-async function drained(requests: PeerRequests, clock: Clock, timeoutMs: number): Promise<void> {
+async function drained(requests: RpcServer, clock: Clock, timeoutMs: number): Promise<void> {
   const pause = (ms: number): Promise<void> => new Promise((resolve) => void clock.after(ms, resolve));
   await Promise.race([requests.drain(), pause(timeoutMs)]);
   await pause(1);

@@ -12,6 +12,8 @@ import type { Logger } from '../base/logger.ts';
 import type { NodeId } from '../ports/ids.ts';
 import type { Transport } from '../ports/transport.ts';
 import type { MergeCycle } from '../storage/leveldb/merge-cycle.ts';
+import { notification, tryCall } from '../rpc/rpc.ts';
+import type { RpcRegistry } from '../rpc/server.ts';
 
 export interface MergeSpacingOptions {
   readonly nodeId: NodeId;
@@ -22,8 +24,8 @@ export interface MergeSpacingOptions {
   readonly logger: Logger;
 }
 
-/** What a node tells the others. */
-export const mergeRequest = 'merge';
+/** Announces the start of a compaction. */
+const mergeRpc = notification('merge', () => ({}));
 
 /** Whose merges begin within this part of a cycle of each other are in step. */
 const inStep = 1 / 8;
@@ -49,12 +51,13 @@ export class MergeSpacing {
     options.cycle.onBegan(() => this.#begun());
   }
 
-  /** Serves a peer's word: a merge has begun there. */
-  heard(from: NodeId): Promise<null> {
-    const position = this.#options.cycle.position();
-    // Beyond 1 the own merge is late, and about to begin.
-    if (position !== undefined) this.#heard.set(from, { position: Math.min(position, 1), cycle: this.#cycle });
-    return Promise.resolve(null);
+  register(server: RpcRegistry): void {
+    server.register(mergeRpc, (_request, from) => {
+      const position = this.#options.cycle.position();
+      // Beyond 1, this node's own compaction is late and about to begin.
+      if (position !== undefined) this.#heard.set(from, { position: Math.min(position, 1), cycle: this.#cycle });
+      return null;
+    });
   }
 
   #begun(): void {
@@ -83,7 +86,7 @@ export class MergeSpacing {
     const { nodeId, members, transport } = this.#options;
     for (const peer of members()) {
       if (peer === nodeId || !transport.connected(peer)) continue;
-      transport.request(peer, mergeRequest, {}, requestTimeoutMs).catch(() => undefined);
+      void tryCall(transport, peer, mergeRpc, {}, requestTimeoutMs);
     }
   }
 }

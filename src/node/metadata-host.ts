@@ -17,7 +17,9 @@ import type { Clock } from '../ports/clock.ts';
 import type { IdentityStore } from '../ports/identity.ts';
 import type { NodeId, PartitionId } from '../ports/ids.ts';
 import type { Transport } from '../ports/transport.ts';
-import { seenAnswer, seenRequest } from './lifecycle/incarnations.ts';
+import { memberSeenRpc, seenAnswer } from './lifecycle/incarnations.ts';
+import { joinStateRpc } from '../cluster/metadata/join-messages.ts';
+import type { RpcRegistry } from '../rpc/server.ts';
 
 export interface MetadataHostOptions {
   readonly config: Config;
@@ -111,17 +113,16 @@ export class MetadataHost {
     if (this.#controller.leads()) this.#exchange.announce(peer);
   }
 
-  /** Serves a peer's request; undefined for a kind that is not one of these. */
-  handle(kind: string, payload: unknown, from: NodeId): Promise<unknown> | undefined {
+  register(server: RpcRegistry): void {
     const { identity } = this.#options;
-    if (kind === 'map.since' || kind === 'map.newer')
-      return Promise.resolve(this.#exchange.handle(kind, payload, from));
-    if (kind === seenRequest) return Promise.resolve(seenAnswer(identity, from));
-    if (kind === 'join.state') {
+    this.#exchange.register(server);
+    this.#members.register(server);
+    this.control.register(server);
+    server.register(memberSeenRpc, (_request, from) => seenAnswer(identity, from));
+    server.register(joinStateRpc, () => {
       const { incarnation } = identity.identity();
-      return Promise.resolve({ phase: 'member', clusterId: clusterIdOf(identity), incarnation });
-    }
-    return this.#members.handle(kind, payload) ?? this.control.handle(kind, payload);
+      return { phase: 'member', clusterId: clusterIdOf(identity), incarnation };
+    });
   }
 
   /** The stored copy is only where the next start begins: it may be a little old. */

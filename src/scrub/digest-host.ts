@@ -9,6 +9,7 @@ import type { Replica } from '../replica/replica.ts';
 import { DigestRounds } from './digest-rounds.ts';
 import { DigestTakings } from './digest-takings.ts';
 import { stepDown } from './step-down.ts';
+import type { RpcRegistry } from '../rpc/server.ts';
 
 export interface DigestHostOptions {
   readonly config: Pick<Config, 'scrub' | 'raft'>;
@@ -44,7 +45,7 @@ export class DigestHost {
     this.#rounds = new DigestRounds({
       ...options,
       limits,
-      request: (to, kind, payload, timeoutMs) => transport.request(to, kind, payload, timeoutMs),
+      request: (...request) => transport.request(...request),
       led: () => [...replicas()].filter((replica) => replica.leader()?.nodeId === nodeId),
       takeOwn: (replica, index) => this.#takings.take(replica, index),
       onLeaderDiffers: (replica, heirs, reason) => this.#leaderDiffers(replica, heirs, reason),
@@ -56,8 +57,8 @@ export class DigestHost {
     this.#rounds.start();
   }
 
-  handle(from: NodeId, kind: string, payload: unknown): Promise<unknown> {
-    return Promise.resolve(this.#takings.handle(from, kind, payload));
+  register(server: RpcRegistry): void {
+    this.#takings.register(server);
   }
 
   /** The replica here is no more. */

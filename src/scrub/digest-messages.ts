@@ -1,13 +1,12 @@
 /**
- * What a leader and its members say to each other when they compare their states, and its checks. Carried by `Transport.request`, with these
- * kinds. None of it is Raft: nothing is decided by it but that a replica doubts itself.
+ * What a leader and its members say to each other when they compare their states, and its checks.
+ * None of it is Raft: nothing is decided by it but that a replica doubts itself.
  */
 import type { ReplicaId } from '../raft/types.ts';
 import type { BetweenReplicas } from '../ports/ids.ts';
 import { idOf, isBetweenReplicas, isBytesUpTo, isCount, isFields, isReplicaId, type Fields } from '../rpc/shapes.ts';
 import type { StateDigest } from '../ports/storage.ts';
-
-export type DigestRequest = 'digest.begin' | 'digest.result' | 'digest.end' | 'digest.differs';
+import type { Rpc } from '../rpc/rpc.ts';
 
 /** Stands in every request. `index`: at which all are compared. It is all of 'digest.begin' and 'digest.result'. */
 export type DigestId = BetweenReplicas;
@@ -50,13 +49,44 @@ export type DigestEndAnswer = { readonly type: 'ended' } | DigestRefused;
 
 export type DigestDiffersAnswer = { readonly type: 'believed' } | DigestRefused;
 
-export type DigestAnswer = DigestBeginAnswer | DigestResultAnswer | DigestEndAnswer | DigestDiffersAnswer;
-
 /** SHA-256 has 32; room for another one. */
 const sumBytesMax = 64;
 /** More than a group ever has. */
 const holdersMax = 1000;
 const textCharactersMax = 500;
+
+const malformedReply = refusedDigest('malformed request');
+
+/** Only this call starts work. A stopping node still serves the others, so that a running job can finish. */
+export const digestBeginRpc: Rpc<DigestId, DigestBeginAnswer> = {
+  name: 'digest.begin',
+  decodeRequest: decodeDigestId,
+  decodeResponse: decodeDigestBeginAnswer,
+  malformedReply,
+  shutdownReply: () => refusedDigest('the node is shutting down'),
+};
+
+export const digestResultRpc: Rpc<DigestId, DigestResultAnswer> = {
+  name: 'digest.result',
+  decodeRequest: decodeDigestId,
+  encodeResponse: encodeDigestResult,
+  decodeResponse: decodeDigestResultAnswer,
+  malformedReply,
+};
+
+export const digestEndRpc: Rpc<DigestEnd, DigestEndAnswer> = {
+  name: 'digest.end',
+  decodeRequest: decodeDigestEnd,
+  decodeResponse: decodeDigestEndAnswer,
+  malformedReply,
+};
+
+export const digestDiffersRpc: Rpc<DigestDiffers, DigestDiffersAnswer> = {
+  name: 'digest.differs',
+  decodeRequest: decodeDigestDiffers,
+  decodeResponse: decodeDigestDiffersAnswer,
+  malformedReply,
+};
 
 export function decodeDigestId(payload: unknown): DigestId | undefined {
   return isFields(payload) && isBetweenReplicas(payload) ? idOf(payload) : undefined;
@@ -97,6 +127,11 @@ export function decodeDigestResultAnswer(answer: unknown): DigestResultAnswer | 
   if (!isCount(term) || !isCount(version) || !isBytesUpTo(sum, sumBytesMax)) return undefined;
   if (!isCount(records) || !isCount(bytes) || (miscounted !== null && typeof miscounted !== 'string')) return undefined;
   return { type, term, version, sum, records, bytes, miscounted: miscounted?.slice(0, textCharactersMax) };
+}
+
+function decodeDigestEndAnswer(answer: unknown): DigestEndAnswer | undefined {
+  if (!isFields(answer)) return undefined;
+  return answer['type'] === 'ended' ? { type: 'ended' } : decodeRefused(answer);
 }
 
 export function decodeDigestDiffersAnswer(answer: unknown): DigestDiffersAnswer | undefined {

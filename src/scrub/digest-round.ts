@@ -11,10 +11,10 @@ import type { ScrubConfig } from '../config/config.ts';
 import { membersOf } from '../raft/configuration.ts';
 import type { Configuration, LogIndex, ReplicaId, Term } from '../raft/types.ts';
 import {
-  decodeDigestBeginAnswer,
-  decodeDigestResultAnswer,
+  digestBeginRpc,
+  digestEndRpc,
+  digestResultRpc,
   type DigestId,
-  type DigestRequest,
   type DigestResultAnswer,
 } from './digest-messages.ts';
 import type { TakingStanding } from './digest-taking.ts';
@@ -22,6 +22,7 @@ import { isMajority, verdictOf, type TakenDigest, type Verdict } from './digest-
 import type { Clock } from '../ports/clock.ts';
 import type { NodeId, PartitionId } from '../ports/ids.ts';
 import type { StateDigest } from '../ports/storage.ts';
+import { tryCall, type Caller, type Rpc } from '../rpc/rpc.ts';
 
 /** A group as its leader has it. */
 export interface LedGroup {
@@ -43,7 +44,7 @@ export interface OwnTaking {
 export interface RoundPorts {
   readonly clock: Clock;
   readonly limits: Pick<ScrubConfig, 'timeoutMs' | 'askEveryMs' | 'askTimeoutMs' | 'silenceMs'>;
-  readonly request: (to: NodeId, kind: DigestRequest, payload: unknown, timeoutMs: number) => Promise<unknown>;
+  readonly request: Caller['request'];
   /** Undefined when this node does not lead it. */
   readonly group: () => LedGroup | undefined;
   readonly takeOwn: (index: LogIndex) => OwnTaking | 'busy' | 'passed';
@@ -145,7 +146,7 @@ export class DigestRound {
   }
 
   async #begin(member: Member): Promise<'begun' | 'later' | 'left_out'> {
-    const answer = await this.#request(member, 'digest.begin', member.id, decodeDigestBeginAnswer);
+    const answer = await this.#request(member, digestBeginRpc, member.id);
     if (answer === undefined) return this.#leaveOut(member, 'the digest request failed');
     member.heardAt = this.#now();
     switch (answer.type) {
@@ -163,7 +164,7 @@ export class DigestRound {
 
   async #ask(member: Member): Promise<void> {
     const { silenceMs } = this.#ports.limits;
-    const answer = await this.#request(member, 'digest.result', member.id, decodeDigestResultAnswer);
+    const answer = await this.#request(member, digestResultRpc, member.id);
     if (answer !== undefined) {
       member.heardAt = this.#now();
       member.standing = answer;
@@ -178,22 +179,17 @@ export class DigestRound {
   }
 
   /** Undefined when there is no answer, or none that makes sense. */
-  async #request<Answer>(
+  #request<Request, Answer>(
     { node }: Member,
-    kind: DigestRequest,
-    payload: unknown,
-    decode: (answer: unknown) => Answer | undefined,
+    rpc: Rpc<Request, Answer>,
+    request: Request,
   ): Promise<Answer | undefined> {
-    try {
-      return decode(await this.#ports.request(node, kind, payload, this.#ports.limits.askTimeoutMs));
-    } catch {
-      return undefined;
-    }
+    return tryCall(this.#ports, node, rpc, request, this.#ports.limits.askTimeoutMs);
   }
 
   /** Who is not told of it ends by itself after a while. */
   #tellEnd(members: readonly Member[], compared: boolean): void {
-    for (const member of members) void this.#request(member, 'digest.end', { ...member.id, compared }, () => undefined);
+    for (const member of members) void this.#request(member, digestEndRpc, { ...member.id, compared });
   }
 
   #membersOf({ self, term, lastIndex, configuration }: LedGroup): Member[] {

@@ -6,12 +6,13 @@ import { unreachable } from '../base/assert.ts';
 import type { ScrubConfig } from '../config/config.ts';
 import type { Logger } from '../base/logger.ts';
 import type { LogIndex, ReplicaId } from '../raft/types.ts';
-import { decodeDigestDiffersAnswer, type DigestDiffers, type DigestRequest } from './digest-messages.ts';
+import { digestDiffersRpc, type DigestDiffers } from './digest-messages.ts';
 import { DigestRound, type LedGroup, type OwnTaking, type RoundOutcome } from './digest-round.ts';
 import type { Clock } from '../ports/clock.ts';
 import type { NodeId, PartitionId } from '../ports/ids.ts';
 import type { Replica } from '../replica/replica.ts';
 import { reasonOf } from './digest-takings.ts';
+import { tryCall, type Caller } from '../rpc/rpc.ts';
 
 export interface DigestRoundsOptions {
   readonly clock: Clock;
@@ -19,7 +20,7 @@ export interface DigestRoundsOptions {
   readonly random: () => number;
   readonly limits: ScrubConfig;
   readonly logger: Logger;
-  readonly request: (to: NodeId, kind: DigestRequest, payload: unknown, timeoutMs: number) => Promise<unknown>;
+  readonly request: Caller['request'];
   /** Those that this node leads, as far as it knows. */
   readonly led: () => readonly Replica[];
   readonly takeOwn: (replica: Replica, index: LogIndex) => OwnTaking | 'busy' | 'passed';
@@ -183,11 +184,8 @@ export class DigestRounds {
   }
 
   async #tellOdd(to: NodeId, differs: DigestDiffers): Promise<void> {
-    const { request, limits, logger } = this.#options;
-    const answer = await request(to, 'digest.differs', differs, limits.askTimeoutMs).then(
-      decodeDigestDiffersAnswer,
-      () => undefined,
-    );
+    const { limits, logger } = this.#options;
+    const answer = await tryCall(this.#options, to, digestDiffersRpc, differs, limits.askTimeoutMs);
     if (answer?.type === 'believed') return;
     const { partition, to: replicaId } = differs;
     const reason = answer?.reason ?? 'no response';

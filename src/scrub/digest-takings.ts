@@ -8,12 +8,11 @@ import type { ScrubConfig } from '../config/config.ts';
 import type { LogIndex, ReplicaId } from '../raft/types.ts';
 import { ByteRate } from '../base/byte-rate.ts';
 import {
-  decodeDigestDiffers,
-  decodeDigestEnd,
-  decodeDigestId,
-  encodeDigestResult,
+  digestBeginRpc,
+  digestDiffersRpc,
+  digestEndRpc,
+  digestResultRpc,
   refusedDigest,
-  type DigestAnswer,
   type DigestBeginAnswer,
   type DigestDiffers,
   type DigestDiffersAnswer,
@@ -29,6 +28,7 @@ import type { Clock } from '../ports/clock.ts';
 import type { NodeId, PartitionId } from '../ports/ids.ts';
 import type { Storage } from '../ports/storage.ts';
 import type { Replica } from '../replica/replica.ts';
+import type { RpcRegistry } from '../rpc/server.ts';
 
 export interface DigestTakingsOptions {
   readonly clock: Clock;
@@ -82,9 +82,11 @@ export class DigestTakings {
     return taking;
   }
 
-  /** Answers whatever a peer sends. */
-  handle(from: NodeId, kind: string, payload: unknown): unknown {
-    return this.#stopped ? refusedDigest('the node is shutting down') : this.#answer(from, kind, payload);
+  register(server: RpcRegistry): void {
+    server.register(digestBeginRpc, (id, from) => this.#refusal(id, from) ?? this.#begin(id));
+    server.register(digestResultRpc, (id, from) => this.#refusal(id, from) ?? this.#result(id));
+    server.register(digestEndRpc, (end, from) => this.#refusal(end, from) ?? this.#end(end));
+    server.register(digestDiffersRpc, (differs, from) => this.#refusal(differs, from) ?? this.#differs(differs));
   }
 
   /** The replica here is no more. */
@@ -101,35 +103,15 @@ export class DigestTakings {
     await taking?.ended;
   }
 
-  #answer(from: NodeId, kind: string, payload: unknown): DigestAnswer | object {
-    switch (kind) {
-      case 'digest.begin':
-        return this.#checked(from, decodeDigestId(payload), (id) => this.#begin(id));
-      case 'digest.result':
-        return encodeDigestResult(this.#checked(from, decodeDigestId(payload), (id) => this.#result(id)));
-      case 'digest.end':
-        return this.#checked(from, decodeDigestEnd(payload), (end) => this.#end(end));
-      case 'digest.differs':
-        return this.#checked(from, decodeDigestDiffers(payload), (differs) => this.#differs(differs));
-      default:
-        return refusedDigest(`unknown request kind ${JSON.stringify(kind)}`);
-    }
-  }
-
-  /** Only for the replica that lives here, by who may lead it. */
-  #checked<Asked extends DigestId, Answer>(
-    node: NodeId,
-    asked: Asked | undefined,
-    answer: (asked: Asked) => Answer,
-  ): Answer | DigestRefused {
-    if (asked === undefined) return refusedDigest('malformed request');
-    const { partition, from, to, term } = asked;
+  /** A request must address the replica on this node, and come from a node that may be its leader. */
+  #refusal({ partition, from, to, term }: DigestId, node: NodeId): DigestRefused | undefined {
+    if (this.#stopped) return refusedDigest('the node is shutting down');
     const replica = this.#options.replica(partition);
     if (replica?.replicaId !== to || replica.removed) return refusedDigest(`replica ${to} is not on this node`);
     if (replica.hostOf(from) !== node) return refusedDigest(`replica ${from} is not hosted on ${node}`);
     const { term: current } = replica.status();
     if (term < current) return refusedDigest(`term ${term} is stale: the current term is ${current}`);
-    return answer(asked);
+    return undefined;
   }
 
   #begin(id: DigestId): DigestBeginAnswer {

@@ -18,6 +18,7 @@ import { SnapshotReceiver } from './snapshot-receiver.ts';
 import { SnapshotSender } from './snapshot-sender.ts';
 import type { PartitionMap } from '../cluster/map/partition-map.ts';
 import type { DiskWatch } from '../node/admission/disk-watch.ts';
+import type { RpcRegistry } from '../rpc/server.ts';
 
 export interface SnapshotHostOptions {
   readonly config: Config;
@@ -59,7 +60,7 @@ export class SnapshotHost {
     this.#sender = new SnapshotSender({
       clock,
       limits: { ...config.snapshots, bytesPerSecondMax: config.placement.moveBytesPerSecondMax },
-      request: (to, kind, payload, timeoutMs) => transport.request(to, kind, payload, timeoutMs, 'bulk'),
+      request: (...request) => transport.request(...request),
       openSnapshot: (partition) => storage.openSnapshot(partition),
       foundingConfiguration: (partition) =>
         encodeConfiguration(foundingConfiguration(map.partition(partition)?.replicas ?? [])),
@@ -102,8 +103,8 @@ export class SnapshotHost {
     });
   }
 
-  handle(from: NodeId, kind: string, payload: unknown): Promise<unknown> {
-    return this.#receiver.handle(from, kind, payload);
+  register(server: RpcRegistry): void {
+    this.#receiver.register(server);
   }
 
   /** Leadership was lost: the next leader sends what is needed. */

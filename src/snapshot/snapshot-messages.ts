@@ -1,6 +1,6 @@
 /**
  * What the two ends of a snapshot transfer say to each other, and its checks: nothing has vouched yet for the shape of
- * what a peer sends. Carried by `Transport.request`, with these kinds.
+ * what a peer sends.
  *
  * Safety: a snapshot is known by (from, term, index). One leader's state at one index is one sequence of records, so a
  * part that was staged under the same three can be gone on from, and nothing else can.
@@ -8,9 +8,8 @@
 import type { MachineState } from '../kv/types.ts';
 import type { SnapshotId } from '../ports/snapshot.ts';
 import type { LogIndex, Term } from '../raft/types.ts';
-import { idOf, isBetweenReplicas, isBytesUpTo, isCount, isFields, type Fields } from '../rpc/shapes.ts';
-
-export type SnapshotRequest = 'snapshot.begin' | 'snapshot.chunk' | 'snapshot.end';
+import { idOf, isBetweenReplicas, isBytes, isBytesUpTo, isCount, isFields, type Fields } from '../rpc/shapes.ts';
+import type { Rpc } from '../rpc/rpc.ts';
 
 /** 'snapshot.begin'. */
 export interface SnapshotBegin extends SnapshotId {
@@ -67,6 +66,25 @@ export type EndAnswer = { readonly type: 'installed' } | { readonly type: 'not_n
 const configurationBytesMax = 64 * 1024;
 const reasonCharactersMax = 500;
 
+export const snapshotBeginRpc = snapshotRpc('snapshot.begin', decodeBegin, decodeBeginAnswer);
+export const snapshotChunkRpc = snapshotRpc('snapshot.chunk', decodeChunk, decodeChunkAnswer);
+export const snapshotEndRpc = snapshotRpc('snapshot.end', decodeEnd, decodeEndAnswer);
+
+function snapshotRpc<Request, Response>(
+  name: string,
+  decodeRequest: (payload: unknown) => Request | undefined,
+  decodeResponse: (payload: unknown) => Response | undefined,
+): Rpc<Request, Response | SnapshotRefused> {
+  return {
+    name,
+    lane: 'bulk',
+    decodeRequest,
+    decodeResponse,
+    malformedReply: malformed(name),
+    shutdownReply: shuttingDown,
+  };
+}
+
 export function decodeBegin(payload: unknown): SnapshotBegin | undefined {
   if (!isFields(payload) || !isBetweenReplicas(payload)) return undefined;
   const { snapshotTerm, configurationIndex, configuration, machineState } = payload as Fields;
@@ -89,20 +107,27 @@ export interface ChunkLimits {
   readonly recordsBytesMax: number;
 }
 
-export function decodeChunk(payload: unknown, limits: ChunkLimits): SnapshotChunk | undefined {
+/** The receiver checks sizes, because the limits depend on its configuration. */
+export function isWithin(
+  limits: ChunkLimits,
+  { after, last, records }: Partial<Pick<SnapshotChunk, 'after' | 'records'>> & Pick<SnapshotEnd, 'last'>,
+): boolean {
+  const nameBytes = Math.max(after?.length ?? 0, last?.length ?? 0);
+  return nameBytes <= limits.nameBytesMax && (records?.length ?? 0) <= limits.recordsBytesMax;
+}
+
+function decodeChunk(payload: unknown): SnapshotChunk | undefined {
   if (!isFields(payload) || !isBetweenReplicas(payload)) return undefined;
   const { sequence, after, last, records } = payload as Fields;
-  if (!isCount(sequence) || !isBytesUpTo(last, limits.nameBytesMax)) return undefined;
-  if (after !== null && !isBytesUpTo(after, limits.nameBytesMax)) return undefined;
-  if (!isBytesUpTo(records, limits.recordsBytesMax) || records.length === 0) return undefined;
+  if (!isCount(sequence) || !isBytes(last) || (after !== null && !isBytes(after))) return undefined;
+  if (!isBytes(records) || records.length === 0) return undefined;
   return { ...idOf(payload), sequence, after, last, records };
 }
 
-export function decodeEnd(payload: unknown, { nameBytesMax }: ChunkLimits): SnapshotEnd | undefined {
+function decodeEnd(payload: unknown): SnapshotEnd | undefined {
   if (!isFields(payload) || !isBetweenReplicas(payload)) return undefined;
   const { last, keys, bytes } = payload as Fields;
-  if (last !== null && !isBytesUpTo(last, nameBytesMax)) return undefined;
-  if (!isCount(keys) || !isCount(bytes)) return undefined;
+  if ((last !== null && !isBytes(last)) || !isCount(keys) || !isCount(bytes)) return undefined;
   return { ...idOf(payload), last, keys, bytes };
 }
 
@@ -128,6 +153,14 @@ export function decodeEndAnswer(answer: unknown): EndAnswer | undefined {
 
 export function refused(reason: string): SnapshotRefused {
   return { type: 'refused', reason: reason.slice(0, reasonCharactersMax) };
+}
+
+export function malformed(name: string): SnapshotRefused {
+  return refused(`malformed: ${name}`);
+}
+
+export function shuttingDown(): SnapshotRefused {
+  return refused('the node is shutting down');
 }
 
 function decodeRefused({ type, reason }: Fields): SnapshotRefused | undefined {

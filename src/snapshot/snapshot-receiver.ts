@@ -16,10 +16,13 @@ import type { Clock } from '../ports/clock.ts';
 import type { NodeId, PartitionId } from '../ports/ids.ts';
 import { configurationOf, SnapshotReception, type SnapshotStaging } from './snapshot-reception.ts';
 import {
-  decodeBegin,
-  decodeChunk,
-  decodeEnd,
+  isWithin,
+  malformed,
   refused,
+  shuttingDown,
+  snapshotBeginRpc,
+  snapshotChunkRpc,
+  snapshotEndRpc,
   type BeginAnswer,
   type ChunkAnswer,
   type ChunkLimits,
@@ -29,6 +32,7 @@ import {
   type SnapshotEnd,
   type SnapshotRefused,
 } from './snapshot-messages.ts';
+import type { RpcRegistry } from '../rpc/server.ts';
 
 export interface SnapshotReceiverOptions {
   readonly clock: Clock;
@@ -55,26 +59,17 @@ export class SnapshotReceiver {
     this.#options = options;
   }
 
-  /** Answers whatever a peer sends; rejects only for a bug. */
-  handle(from: NodeId, kind: string, payload: unknown): Promise<BeginAnswer | ChunkAnswer | EndAnswer> {
-    if (this.#stopped) return Promise.resolve(refused('the node is shutting down'));
+  register(server: RpcRegistry): void {
     const { limits } = this.#options;
-    switch (kind) {
-      case 'snapshot.begin': {
-        const begin = decodeBegin(payload);
-        return begin === undefined ? malformed(kind) : this.#begin(from, begin);
-      }
-      case 'snapshot.chunk': {
-        const chunk = decodeChunk(payload, limits);
-        return chunk === undefined ? malformed(kind) : this.#chunk(from, chunk);
-      }
-      case 'snapshot.end': {
-        const end = decodeEnd(payload, limits);
-        return end === undefined ? malformed(kind) : this.#end(from, end);
-      }
-      default:
-        return malformed(kind);
-    }
+    server.register(snapshotBeginRpc, (begin, from) => (this.#stopped ? shuttingDown() : this.#begin(from, begin)));
+    server.register(snapshotChunkRpc, (chunk, from) => {
+      if (this.#stopped) return shuttingDown();
+      return isWithin(limits, chunk) ? this.#chunk(from, chunk) : malformed(snapshotChunkRpc.name);
+    });
+    server.register(snapshotEndRpc, (end, from) => {
+      if (this.#stopped) return shuttingDown();
+      return isWithin(limits, end) ? this.#end(from, end) : malformed(snapshotEndRpc.name);
+    });
   }
 
   /** For metrics and for people. `bytesStaged`: of records, as they travel. */
@@ -120,7 +115,7 @@ export class SnapshotReceiver {
 
   /** The answer, when nothing is to be staged. */
   #judge(node: NodeId, begin: SnapshotBegin, older: SnapshotReception | undefined): BeginAnswer | undefined {
-    if (this.#stopped) return refused('the node is shutting down');
+    if (this.#stopped) return shuttingDown();
     if (older?.supersedes(node, begin)) return refused('a snapshot of a later term or index is being received');
     const wanted = this.#options.wants({ ...idOf(begin), node });
     switch (wanted.type) {
@@ -257,10 +252,6 @@ export class SnapshotReceiver {
     }
     return taken >= transfersMax;
   }
-}
-
-function malformed(kind: string): Promise<SnapshotRefused> {
-  return Promise.resolve(refused(`malformed: ${kind}`));
 }
 
 function noSuchTransfer(): SnapshotRefused {

@@ -6,17 +6,17 @@ import type { LogIndex, ReplicaId, Term } from '../raft/types.ts';
 import type { ByteRate } from '../base/byte-rate.ts';
 import type { HeldSnapshot } from './held-snapshot.ts';
 import type { Clock } from '../ports/clock.ts';
-import type { NodeId, PartitionId, ReplicaDescriptor } from '../ports/ids.ts';
+import type { PartitionId, ReplicaDescriptor } from '../ports/ids.ts';
 import type { SnapshotId } from '../ports/snapshot.ts';
 import {
-  decodeBeginAnswer,
-  decodeChunkAnswer,
-  decodeEndAnswer,
+  snapshotBeginRpc,
+  snapshotChunkRpc,
+  snapshotEndRpc,
   type SnapshotBegin,
   type SnapshotChunk,
   type SnapshotEnd,
-  type SnapshotRequest,
 } from './snapshot-messages.ts';
+import { call, type Caller, type Rpc } from '../rpc/rpc.ts';
 
 /** Who needs a snapshot of what, and who leads and so sends it. */
 export interface SnapshotTarget {
@@ -39,15 +39,13 @@ export type SnapshotOutcome =
   | { readonly type: 'unreadable'; readonly error: unknown }
   | { readonly type: 'cancelled' };
 
-export interface TransferPorts {
+export interface TransferPorts extends Caller {
   readonly clock: Clock;
   readonly limits: SnapshotConfig & {
     /** Of all transfers of this node together. */
     readonly bytesPerSecondMax: number;
   };
   readonly rate: ByteRate;
-  /** `Transport.request` on the bulk lane. */
-  readonly request: (to: NodeId, kind: SnapshotRequest, payload: unknown, timeoutMs: number) => Promise<unknown>;
   /** Body of the configuration that the group was founded with: a newcomer can't know it. */
   readonly foundingConfiguration: (partition: PartitionId) => Uint8Array;
   /** Hears how many bytes of records a receiver has staged. */
@@ -123,7 +121,7 @@ export class SnapshotTransfer {
       configuration: configuration?.body ?? this.#ports.foundingConfiguration(this.#target.partition),
       machineState,
     };
-    const answer = await this.#ask('snapshot.begin', begin, decodeBeginAnswer);
+    const answer = await this.#ask(snapshotBeginRpc, begin);
     switch (answer.type) {
       case 'go':
         // The receiver may have been started anew, or hold a chunk whose answer was lost: it says what it has.
@@ -161,7 +159,7 @@ export class SnapshotTransfer {
     assert(done || last !== undefined, 'a part of a snapshot without records is the last');
     if (last === undefined) return { type: 'next', next: { sequence, after, done: true } };
     const chunk: SnapshotChunk = { ...this.#id, sequence, after, last, records };
-    const answer = await this.#ask('snapshot.chunk', chunk, decodeChunkAnswer);
+    const answer = await this.#ask(snapshotChunkRpc, chunk);
     if (answer.type !== 'staged') return { type: 'over', outcome: answer };
     this.#held.bytesSent += records.length;
     onStaged(records.length);
@@ -188,25 +186,23 @@ export class SnapshotTransfer {
   async #end(last: Uint8Array | null): Promise<SnapshotOutcome> {
     const { keys, bytes } = this.#held.machineState;
     const end: SnapshotEnd = { ...this.#id, last, keys, bytes };
-    const answer = await this.#ask('snapshot.end', end, decodeEndAnswer);
+    const answer = await this.#ask(snapshotEndRpc, end);
     return answer.type === 'installed' ? { type: 'installed', index: this.#id.index } : answer;
   }
 
-  async #ask<Answer extends { readonly type: string }>(
-    kind: SnapshotRequest,
-    payload: SnapshotBegin | SnapshotChunk | SnapshotEnd,
-    decode: (answer: unknown) => Answer | undefined,
+  async #ask<Request, Answer>(
+    rpc: Rpc<Request, Answer>,
+    request: Request,
   ): Promise<Answer | { readonly type: 'failed'; readonly reason: string } | { readonly type: 'cancelled' }> {
     if (this.#isCancelled()) return { type: 'cancelled' };
-    const { request, limits } = this.#ports;
-    let answer: unknown;
+    let answer: Answer | undefined;
     try {
-      answer = await request(this.#target.to.nodeId, kind, payload, limits.chunkTimeoutMs);
+      answer = await call(this.#ports, this.#target.to.nodeId, rpc, request, this.#ports.limits.chunkTimeoutMs);
     } catch (failure) {
-      return { type: 'failed', reason: `${kind}: ${reasonOf(failure)}` };
+      return { type: 'failed', reason: `${rpc.name}: ${reasonOf(failure)}` };
     }
     if (this.#isCancelled()) return { type: 'cancelled' };
-    return decode(answer) ?? { type: 'failed', reason: `${kind}: malformed response` };
+    return answer ?? { type: 'failed', reason: `${rpc.name}: malformed response` };
   }
 }
 

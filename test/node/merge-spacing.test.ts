@@ -1,10 +1,11 @@
 /** Nodes whose merges begin at the same time come apart, and stay so. */
 import { describe, expect, test } from 'vitest';
 import { silentLogger } from '../../src/base/logger.ts';
-import { MergeSpacing, mergeRequest } from '../../src/node/merge-spacing.ts';
+import { MergeSpacing } from '../../src/node/merge-spacing.ts';
 import type { NodeId } from '../../src/ports/ids.ts';
 import { MergeCycle } from '../../src/storage/leveldb/merge-cycle.ts';
 import { LevelModel } from '../storage/level-model.ts';
+import { serve } from '../rpc/serve.ts';
 
 const batchBytes = 10;
 /** Four full memtables. */
@@ -34,9 +35,9 @@ class SpacedNode {
       transport: {
         connected: () => world.isConnected,
         request: (to, kind) => {
-          expect([to === nodeId, kind]).toEqual([false, mergeRequest]);
+          expect([to === nodeId, kind]).toEqual([false, 'merge']);
           const peer = world.nodes.find((node) => node.nodeId === to);
-          return peer?.spacing.heard(nodeId) ?? Promise.reject(new Error('nobody there'));
+          return peer ? serve(peer.spacing, kind, {}, nodeId) : Promise.reject(new Error('nobody there'));
         },
       },
       members: () => [...world.nodes.map((node) => node.nodeId), 'gone' as NodeId],

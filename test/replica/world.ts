@@ -14,6 +14,7 @@ import { Replica } from '../../src/replica/replica.ts';
 import { SnapshotReceiver } from '../../src/snapshot/snapshot-receiver.ts';
 import { SnapshotSender } from '../../src/snapshot/snapshot-sender.ts';
 import { type MemoryStorage, openMemoryStorage } from '../../src/storage/memory-storage.ts';
+import { serve } from '../rpc/serve.ts';
 
 const partition = 1 as PartitionId;
 
@@ -240,7 +241,7 @@ export class World {
     const receiver = this.snapshots.get(to)?.receiver;
     if (receiver === undefined || this.cut.has(from) || this.cut.has(to)) throw new Error('not connected');
     this.onRequest(kind);
-    return receiver.handle(from, kind, payload);
+    return serve(receiver, kind, payload, from);
   }
 
   #ask(ask: (answer: (outcome: ReplicaOutcome) => void) => void): Asked {

@@ -8,6 +8,7 @@ import type { Replica } from '../../src/replica/replica.ts';
 import { openMemoryStorage, type MemoryStorage } from '../../src/storage/memory-storage.ts';
 import { VirtualClock } from '../cluster/virtual-clock.ts';
 import { append, entries, hardState, logWrite, p1, p2, put, settled, stateOf } from '../storage/building.ts';
+import { serveNow } from '../rpc/serve.ts';
 
 const [n1, n2] = ['n1', 'n2'] as NodeId[] as [NodeId, NodeId];
 const [leader, here, third] = [1, 2, 3] as ReplicaId[] as [ReplicaId, ReplicaId, ReplicaId];
@@ -65,7 +66,7 @@ class World {
     from = n1,
   ): { readonly type: string; readonly reason?: string; readonly sum?: Buffer } {
     const id = { partition: p1, from: leader, to: here, term: 5 as Term, index: 10 as LogIndex };
-    return this.takings.handle(from, `digest.${kind}`, { ...id, ...more }) as ReturnType<World['ask']>;
+    return serveNow(this.takings, `digest.${kind}`, { ...id, ...more }, from) as ReturnType<World['ask']>;
   }
 
   /** Asks now and then, for so long at most. */

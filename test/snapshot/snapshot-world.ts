@@ -3,13 +3,13 @@ import { defaults } from '../../src/config/config.ts';
 import { encodeConfiguration } from '../../src/raft/configuration.ts';
 import type { Configuration, ReplicaId, Term } from '../../src/raft/types.ts';
 import type { NodeId, PartitionId } from '../../src/ports/ids.ts';
-import type { SnapshotRequest } from '../../src/snapshot/snapshot-messages.ts';
 import type { InstallOutcome, SnapshotWanted, StagedSnapshot } from '../../src/ports/snapshot.ts';
 import { SnapshotReceiver, type SnapshotReceiverOptions } from '../../src/snapshot/snapshot-receiver.ts';
 import { SnapshotSender } from '../../src/snapshot/snapshot-sender.ts';
 import type { SnapshotOutcome, SnapshotTarget } from '../../src/snapshot/snapshot-transfer.ts';
 import { VirtualClock } from '../cluster/virtual-clock.ts';
 import { Source, Staging } from './snapshot-fakes.ts';
+import { serve } from '../rpc/serve.ts';
 
 export const p1 = 1 as PartitionId;
 export const n1 = 'n1' as NodeId;
@@ -87,7 +87,7 @@ export class Receiving {
 
 export interface Sent {
   readonly to: NodeId;
-  readonly kind: SnapshotRequest;
+  readonly kind: string;
   readonly payload: Readonly<Record<string, unknown>>;
   readonly at: number;
 }
@@ -162,7 +162,7 @@ export class World {
         const deliver = async () => {
           // As the bulk lane has it: what was sent is what the sender's memory holds, and the receiver is only lent it.
           const lent = structuredClone(payload);
-          const answer = await this.node(to).receiver.handle(from, kind, lent);
+          const answer = await serve(this.node(to).receiver, kind, lent, from);
           for (const part of Object.values(lent)) if (part instanceof Uint8Array) part.fill(0xdb);
           if (fate !== 'answer_lost') this.clock.after(1, () => resolve(answer));
         };

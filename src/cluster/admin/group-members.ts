@@ -16,6 +16,7 @@ import type { PartitionId } from '../../ports/ids.ts';
 import { isUnanswered, type LeaderQuestions, type Question, type Unanswered } from '../routing/leader-questions.ts';
 import { isBytes, isCount, isFields, isNodeId, type Fields } from '../../rpc/shapes.ts';
 import type { LocalReplicas } from '../routing/local-replicas.ts';
+import type { RpcRegistry } from '../../rpc/server.ts';
 
 /** One member as its leader sees it. */
 export interface MemberProgress {
@@ -95,11 +96,9 @@ export class GroupMembers {
     return answer.done ? { type: 'appended' } : { type: 'refused', detail: answer.detail };
   }
 
-  /** Serves a peer's request; undefined for a kind that is not one of these. */
-  handle(kind: string, request: unknown): Promise<unknown> | undefined {
-    if (kind === this.#view.kind) return this.#ports.questions.handle(this.#view, request);
-    if (kind === this.#change.kind) return this.#ports.questions.handle(this.#change, request);
-    return undefined;
+  register(server: RpcRegistry): void {
+    this.#ports.questions.register(server, this.#view);
+    this.#ports.questions.register(server, this.#change);
   }
 
   async #confirmedView(partition: PartitionId, deadlineAt: number): Promise<EncodedView | undefined> {

@@ -29,16 +29,11 @@ import {
   type Next,
 } from '../routing/leader-search.ts';
 import { LeaderWatch } from '../routing/leader-watch.ts';
-import {
-  decodeTransfer,
-  decodeTransferAnswer,
-  encodeTransfer,
-  encodeTransferAnswer,
-  malformedTransfer,
-  type TransferAnswer,
-} from './transfer-messages.ts';
+import { transferRpc, type TransferAnswer } from './transfer-messages.ts';
 import type { LocalLeaderships, TransferOutcome } from './transfer-types.ts';
 import type { LocalReplicas } from '../routing/local-replicas.ts';
+import { call } from '../../rpc/rpc.ts';
+import type { RpcRegistry } from '../../rpc/server.ts';
 
 export interface TransferPorts extends Knowledge {
   readonly replicas: LocalReplicas & LocalLeaderships;
@@ -83,16 +78,15 @@ export class LeaderTransfers {
     return this.#deadlines.bound(this.#travel(move), wish.deadlineAt, () => giveUp(move));
   }
 
-  /** Serves a peer's 'transfer' request, by this node's own replica alone: who asked looks on by itself. */
-  async handleTransfer(payload: unknown): Promise<unknown> {
-    const asked = decodeTransfer(payload);
-    if (asked === undefined) return malformedTransfer;
+  /** Serves a transfer from this node's own replica only. The caller continues the search for the leader. */
+  register(server: RpcRegistry): void {
     const { clock, limits } = this.#ports;
-    const deadlineAt = clock.monotonicMs() + Math.min(asked.remainingMs, limits.requestTimeoutMsMax);
-    const move = this.#prepare({ ...asked, deadlineAt });
-    if (move.type === 'not_found') return encodeTransferAnswer(move);
-    const answer = this.#deadlines.bound<TransferAnswer>(this.#moveOrPoint(move), deadlineAt, () => giveUp(move));
-    return encodeTransferAnswer(await answer);
+    server.register(transferRpc, (asked) => {
+      const deadlineAt = clock.monotonicMs() + Math.min(asked.remainingMs, limits.requestTimeoutMsMax);
+      const move = this.#prepare({ ...asked, deadlineAt });
+      if (move.type === 'not_found') return move;
+      return this.#deadlines.bound<TransferAnswer>(this.#moveOrPoint(move), deadlineAt, () => giveUp(move));
+    });
   }
 
   /** Told by the local replica whenever it learns of another leader or loses the one it knew. */
@@ -199,21 +193,15 @@ export class LeaderTransfers {
     const leftMs = Math.ceil(move.deadlineAt - clock.monotonicMs());
     const remainingMs = Math.max(1, leftMs - limits.forwardReturnMs);
     move.begun = true;
-    let payload: unknown;
+    let answer: TransferAnswer | undefined;
     try {
-      payload = await transport.request(
-        hint.nodeId,
-        'transfer',
-        encodeTransfer({ partition: id, to: move.to, remainingMs }),
-        leftMs,
-      );
+      answer = await call(transport, hint.nodeId, transferRpc, { partition: id, to: move.to, remainingMs }, leftMs);
     } catch (failure) {
       hints.drop(id, hint);
       if (!neverSent(failure)) return unknown(move, `the connection to ${hint.nodeId} was lost before it responded`);
       move.begun = false;
       return afterFailure(hint);
     }
-    const answer = decodeTransferAnswer(payload, { partition: id, to: move.to });
     if (answer === undefined) return unknown(move, `${hint.nodeId} sent an invalid response`);
     return this.#answered(move, hint, answer);
   }

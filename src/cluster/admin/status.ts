@@ -6,6 +6,7 @@ import { memberNodes, type MapNode, type PartitionMap } from '../map/partition-m
 import { isCount, isFields, isNodeId, isPartitionId } from '../../rpc/shapes.ts';
 import type { ClusterStatus, KeyLocation, NodeState, PartitionStatus, ReplicaStatus } from './status-types.ts';
 import type { PartitionDescriptor } from '../map/descriptors.ts';
+import { tryCall, type Rpc } from '../../rpc/rpc.ts';
 
 /** What each node says of its replicas; a node that could not be asked is absent. */
 export type StatusReports = ReadonlyMap<NodeId, readonly ReplicaStatus[]>;
@@ -26,26 +27,35 @@ export async function collectStatus(ports: StatusPorts): Promise<StatusReports> 
   const others = memberNodes(map).filter((node) => node.nodeId !== nodeId);
   await Promise.all(
     others.map(async (node) => {
-      try {
-        const answer = await transport.request(node.nodeId, 'status', null, statusTimeoutMs);
-        const report = decodeStatus(answer, node.nodeId);
-        if (report !== undefined) reports.set(node.nodeId, report);
-      } catch {
-        // Unreachable: told by its absence.
-      }
+      const report = await tryCall(transport, node.nodeId, statusRpc, null, statusTimeoutMs);
+      if (report !== undefined)
+        reports.set(
+          node.nodeId,
+          report.map((replica) => ({ ...replica, nodeId: node.nodeId })),
+        );
     }),
   );
   return reports;
 }
 
-/** Serves a peer's 'status' request: plain values that msgpack carries. */
-export function encodeStatus(replicas: readonly ReplicaStatus[]): unknown {
+/** The caller attributes a report to the node that it asked, whatever node the report names. */
+type ReportedReplica = Omit<ReplicaStatus, 'nodeId'>;
+
+/** Asks a node for the status of its replicas. */
+export const statusRpc: Rpc<null, readonly ReportedReplica[]> = {
+  name: 'status',
+  decodeRequest: () => null,
+  encodeResponse: encodeStatus,
+  decodeResponse: decodeStatus,
+};
+
+export function encodeStatus(replicas: readonly ReportedReplica[]): unknown {
   return replicas.map((replica) => ({ ...replica, leader: replica.leader ?? null }));
 }
 
-function decodeStatus(answer: unknown, nodeId: NodeId): readonly ReplicaStatus[] | undefined {
+function decodeStatus(answer: unknown): readonly ReportedReplica[] | undefined {
   if (!Array.isArray(answer)) return undefined;
-  const replicas = answer.map((fields) => decodeReplica(fields, nodeId));
+  const replicas = answer.map(decodeReplica);
   return replicas.every((replica) => replica !== undefined) ? replicas : undefined;
 }
 
@@ -53,7 +63,7 @@ const roles: readonly unknown[] = ['leader', 'follower', 'learner'];
 const states: readonly unknown[] = ['ok', 'snapshot', 'in_doubt', 'stopped'];
 const counts = ['term', 'lastIndex', 'commitIndex', 'appliedIndex', 'keys', 'bytes'] as const;
 
-function decodeReplica(fields: unknown, nodeId: NodeId): ReplicaStatus | undefined {
+function decodeReplica(fields: unknown): ReportedReplica | undefined {
   if (!isFields(fields)) return undefined;
   const { partition, role, state, leader, followers } = fields;
   const [term, lastIndex, commitIndex, appliedIndex, keys, bytes] = counts.map((name) => fields[name]);
@@ -63,7 +73,6 @@ function decodeReplica(fields: unknown, nodeId: NodeId): ReplicaStatus | undefin
   if (!Array.isArray(followers) || !followers.every(isFollower)) return undefined;
   return {
     partition,
-    nodeId,
     role: role as ReplicaStatus['role'],
     state: state as ReplicaStatus['state'],
     term,

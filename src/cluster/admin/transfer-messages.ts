@@ -2,6 +2,7 @@
 import type { LeaderHint, NodeId, PartitionId } from '../../ports/ids.ts';
 import { isCount, isFields, isNodeId, isPartitionId, isTerm, type Fields } from '../../rpc/shapes.ts';
 import type { TransferOutcome } from './transfer-types.ts';
+import type { Rpc } from '../../rpc/rpc.ts';
 
 export interface TransferRequest {
   readonly partition: PartitionId;
@@ -15,8 +16,15 @@ export type TransferAnswer =
   | TransferOutcome
   | { readonly type: 'not_leader'; readonly partition: PartitionId; readonly hint: LeaderHint | undefined };
 
-/** Says that a request was not understood; `decodeTransferAnswer` takes it for no answer. */
-export const malformedTransfer: Fields = { type: 'malformed' };
+export const transferRpc: Rpc<TransferRequest, TransferAnswer> = {
+  name: 'transfer',
+  encodeRequest: encodeTransfer,
+  decodeRequest: decodeTransfer,
+  encodeResponse: encodeTransferAnswer,
+  decodeResponse: decodeTransferAnswer,
+  // A stopping node will soon lead nothing, so the caller continues its search for the leader.
+  shutdownReply: ({ partition }) => ({ type: 'not_leader', partition, hint: undefined }),
+};
 
 export function encodeTransfer({ partition, to, remainingMs }: TransferRequest): Fields {
   return { partition, to, remainingMs };
@@ -28,13 +36,6 @@ export function decodeTransfer(payload: unknown): TransferRequest | undefined {
   const { partition, to, remainingMs } = payload;
   if (!isPartitionId(partition) || !isNodeId(to) || !isCount(remainingMs)) return undefined;
   return { partition, to, remainingMs };
-}
-
-/** The answer of a node that stops: it begins nothing, and soon leads nothing. Whoever asked looks on for the leader. */
-export function refuseTransfer(payload: unknown): Fields {
-  const asked = decodeTransfer(payload);
-  if (asked === undefined) return malformedTransfer;
-  return encodeTransferAnswer({ type: 'not_leader', partition: asked.partition, hint: undefined });
 }
 
 export function encodeTransferAnswer(answer: TransferAnswer): Fields {

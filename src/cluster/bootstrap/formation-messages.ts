@@ -1,5 +1,6 @@
 /** What founders tell each other, and its checks. */
-import { isFields } from '../../rpc/shapes.ts';
+import { fieldsOf, isFields } from '../../rpc/shapes.ts';
+import type { Rpc } from '../../rpc/rpc.ts';
 
 /** The answer to 'formation.state': what is durable at that founder. `clusterId` is null exactly when it is unformed. */
 export type FounderState = {
@@ -21,9 +22,26 @@ export interface PrepareRequest {
 
 export type PrepareAnswer = { readonly type: 'prepared' } | { readonly type: 'refused'; readonly reason: string };
 
+/** Asks an initial member for its durable state. The caller sends its own member list for comparison. */
+export const formationStateRpc: Rpc<{ readonly founding: string | undefined }, FounderState> = {
+  name: 'formation.state',
+  decodeRequest(payload) {
+    const { founding } = fieldsOf(payload);
+    return { founding: typeof founding === 'string' ? founding : undefined };
+  },
+  decodeResponse: decodeFounderState,
+};
+
+export const formationPrepareRpc: Rpc<PrepareRequest, PrepareAnswer> = {
+  name: 'formation.prepare',
+  decodeRequest: decodePrepare,
+  decodeResponse: decodePrepareAnswer,
+  malformedReply: { type: 'refused', reason: 'malformed request' },
+};
+
 const hex32 = /^[0-9a-f]{32}$/;
 
-export function decodeFounderState(payload: unknown): FounderState | undefined {
+function decodeFounderState(payload: unknown): FounderState | undefined {
   if (!isFields(payload)) return undefined;
   const { phase, clusterId, founding, nonce } = payload;
   if (typeof founding !== 'string' || !isHex32(nonce)) return undefined;
@@ -32,14 +50,14 @@ export function decodeFounderState(payload: unknown): FounderState | undefined {
   return { phase, clusterId, founding, nonce };
 }
 
-export function decodePrepare(payload: unknown): PrepareRequest | undefined {
+function decodePrepare(payload: unknown): PrepareRequest | undefined {
   if (!isFields(payload)) return undefined;
   const { clusterId, founding, nonce } = payload;
   if (!isHex32(clusterId) || typeof founding !== 'string' || !isHex32(nonce)) return undefined;
   return { clusterId, founding, nonce };
 }
 
-export function decodePrepareAnswer(payload: unknown): PrepareAnswer | undefined {
+function decodePrepareAnswer(payload: unknown): PrepareAnswer | undefined {
   if (!isFields(payload)) return undefined;
   const { type, reason } = payload;
   if (type === 'prepared') return { type };

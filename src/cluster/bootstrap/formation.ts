@@ -26,15 +26,15 @@ import type { FormationState, IdentityStore } from '../../ports/identity.ts';
 import type { NodeId } from '../../ports/ids.ts';
 import type { Transport } from '../../ports/transport.ts';
 import {
-  decodeFounderState,
-  decodePrepare,
-  decodePrepareAnswer,
+  formationPrepareRpc,
+  formationStateRpc,
   type FounderState,
   type PrepareRequest,
 } from './formation-messages.ts';
 import { judge, refusal, type Verdict } from './formation-rules.ts';
 import { foundingDifference } from './founding.ts';
-import { isFields } from '../../rpc/shapes.ts';
+import { tryCall, type Rpc } from '../../rpc/rpc.ts';
+import type { RpcRegistry } from '../../rpc/server.ts';
 
 export interface FormationPorts {
   readonly store: Pick<IdentityStore, 'identity' | 'saveFormation'>;
@@ -61,9 +61,6 @@ export type FormationResult =
 
 /** After a round that settled nothing: look again at once, or after a pause. */
 type Next = 'again' | 'wait';
-
-/** The requests of this protocol, as `Transport.request` kinds. */
-export type FormationRequest = 'formation.state' | 'formation.prepare';
 
 export class Formation {
   readonly #ports: FormationPorts;
@@ -99,14 +96,16 @@ export class Formation {
     this.#endPause();
   }
 
-  /** Answers another founder; never throws. Nothing is awaited between looking at the own state and changing it. */
-  handle(kind: FormationRequest, payload: unknown, from: NodeId): unknown {
-    if (kind === 'formation.state') {
-      this.#compareLists(payload, from);
+  /** Safety: the handlers await nothing between reading this node's state and changing it. */
+  register(server: RpcRegistry): void {
+    server.register(formationStateRpc, ({ founding }, from) => {
+      this.#compareLists(founding, from);
       return this.#ownState();
-    }
-    const refusal = this.#maybePrepare(payload, from);
-    return refusal === undefined ? { type: 'prepared' } : { type: 'refused', reason: refusal };
+    });
+    server.register(formationPrepareRpc, (request, from) => {
+      const reason = this.#maybePrepare(request, from);
+      return reason === undefined ? { type: 'prepared' } : { type: 'refused', reason };
+    });
   }
 
   /** One look at all founders, and whatever follows from it. */
@@ -115,7 +114,7 @@ export class Formation {
     const question = { founding: this.#ownState().founding };
     await Promise.all(
       this.#others.map(async (nodeId) => {
-        const state = decodeFounderState(await this.#ask(nodeId, 'formation.state', question));
+        const state = await this.#ask(nodeId, formationStateRpc, question);
         if (state !== undefined) states.set(nodeId, state);
       }),
     );
@@ -153,7 +152,7 @@ export class Formation {
     const answers = await Promise.all(
       unprepared.map(async ({ nodeId, nonce }) => {
         const request: PrepareRequest = { clusterId, founding, nonce };
-        return { nodeId, answer: decodePrepareAnswer(await this.#ask(nodeId, 'formation.prepare', request)) };
+        return { nodeId, answer: await this.#ask(nodeId, formationPrepareRpc, request) };
       }),
     );
     const missing = answers.find(({ answer }) => answer?.type !== 'prepared');
@@ -164,16 +163,14 @@ export class Formation {
   }
 
   /** Who asks says its list, too: of two founders that differ, the one that is asked first would not learn why the other left. */
-  #compareLists(payload: unknown, from: NodeId): void {
-    if (!isFields(payload) || typeof payload['founding'] !== 'string' || !this.#others.includes(from)) return;
-    const difference = foundingDifference(this.#ownState().founding, payload['founding']);
+  #compareLists(founding: string | undefined, from: NodeId): void {
+    if (founding === undefined || !this.#others.includes(from)) return;
+    const difference = foundingDifference(this.#ownState().founding, founding);
     if (difference !== undefined) this.#refused = refusal(from, difference);
   }
 
   /** Makes this founder prepared when that is safe; returns why not otherwise. */
-  #maybePrepare(payload: unknown, from: NodeId): string | undefined {
-    const request = decodePrepare(payload);
-    if (request === undefined) return 'malformed request';
+  #maybePrepare(request: PrepareRequest, from: NodeId): string | undefined {
     if (from !== this.#coordinator) return `${from} is not the coordinator, ${this.#coordinator} is`;
     const { store } = this.#ports;
     if (request.nonce !== store.identity().nonce) return 'the request was sent before this node restarted';
@@ -205,13 +202,8 @@ export class Formation {
     return { ...formation, nonce };
   }
 
-  /** The raw answer; undefined when there is none. */
-  async #ask(nodeId: NodeId, kind: FormationRequest, payload: unknown): Promise<unknown> {
-    try {
-      return await this.#ports.transport.request(nodeId, kind, payload, this.#ports.limits.formationRequestTimeoutMs);
-    } catch {
-      return undefined;
-    }
+  #ask<Request, Response>(to: NodeId, rpc: Rpc<Request, Response>, request: Request): Promise<Response | undefined> {
+    return tryCall(this.#ports.transport, to, rpc, request, this.#ports.limits.formationRequestTimeoutMs);
   }
 
   #report(reason: string): void {

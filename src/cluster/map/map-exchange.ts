@@ -8,9 +8,11 @@ import type { Clock } from '../../ports/clock.ts';
 import type { NodeId } from '../../ports/ids.ts';
 import type { Transport } from '../../ports/transport.ts';
 import type { LiveMap } from './live-map.ts';
-import { decodeMapChange, encodeMapChange } from './records.ts';
+import { decodeMapChange, encodeMapChange, type MapChange } from './records.ts';
 import { memberNodes } from './partition-map.ts';
-import { isCount, isFields } from '../../rpc/shapes.ts';
+import { fieldsOf, isCount } from '../../rpc/shapes.ts';
+import { notification, tryCall, type Rpc } from '../../rpc/rpc.ts';
+import type { RpcRegistry } from '../../rpc/server.ts';
 
 export interface MapExchangePorts {
   readonly nodeId: NodeId;
@@ -22,7 +24,26 @@ export interface MapExchangePorts {
   readonly onPoll: () => void;
 }
 
-export type MapRequest = 'map.since' | 'map.newer';
+interface AtEpoch {
+  readonly epoch: number;
+}
+
+/** Fetches the records that are newer than the epoch. */
+const mapSinceRpc: Rpc<AtEpoch, MapChange | null> = {
+  name: 'map.since',
+  decodeRequest: decodeEpoch,
+  encodeResponse: (change) => change && encodeMapChange(change),
+  decodeResponse: decodeMapChange,
+  malformedReply: null,
+};
+
+/** Announces the epoch of the sender's map. */
+const mapNewerRpc = notification('map.newer', decodeEpoch);
+
+function decodeEpoch(payload: unknown): AtEpoch | undefined {
+  const { epoch } = fieldsOf(payload);
+  return isCount(epoch) ? { epoch } : undefined;
+}
 
 export class MapExchange {
   readonly #ports: MapExchangePorts;
@@ -57,7 +78,7 @@ export class MapExchange {
     if (this.#stopped || map.epoch === map.founding.epoch) return;
     for (const { nodeId: peer } of memberNodes(map)) {
       if (peer === nodeId || (only !== undefined && peer !== only) || !transport.connected(peer)) continue;
-      transport.request(peer, 'map.newer', { epoch: map.epoch }, limits.mapTimeoutMs).catch(() => undefined);
+      void tryCall(transport, peer, mapNewerRpc, { epoch: map.epoch }, limits.mapTimeoutMs);
     }
   }
 
@@ -66,16 +87,15 @@ export class MapExchange {
     if (this.#unasked.delete(peer)) void this.#ask(peer);
   }
 
-  /** Serves a peer's request. */
-  handle(kind: MapRequest, payload: unknown, from: NodeId): unknown {
-    const epoch = isFields(payload) ? payload['epoch'] : undefined;
-    if (!isCount(epoch)) return null;
-    const { map } = this.#ports;
-    if (kind === 'map.since') return encodeMapChange(map.changesSince(epoch));
-    if (epoch <= map.epoch) return null;
-    if (this.#ports.transport.connected(from)) void this.#ask(from);
-    else this.#unasked.add(from);
-    return null;
+  register(server: RpcRegistry): void {
+    const { map, transport } = this.#ports;
+    server.register(mapSinceRpc, ({ epoch }) => map.changesSince(epoch));
+    server.register(mapNewerRpc, ({ epoch }, from) => {
+      if (epoch <= map.epoch) return null;
+      if (transport.connected(from)) void this.#ask(from);
+      else this.#unasked.add(from);
+      return null;
+    });
   }
 
   #poll(): void {
@@ -88,12 +108,8 @@ export class MapExchange {
 
   async #ask(peer: NodeId): Promise<void> {
     const { map, transport, limits } = this.#ports;
-    try {
-      const answer = await transport.request(peer, 'map.since', { epoch: map.epoch }, limits.mapTimeoutMs);
-      const change = decodeMapChange(answer);
-      if (change !== undefined && !this.#stopped) map.take(change);
-    } catch {
-      // It is asked again, or another one, when the next poll is due.
-    }
+    // After a failure, the next poll asks again.
+    const change = await tryCall(transport, peer, mapSinceRpc, { epoch: map.epoch }, limits.mapTimeoutMs);
+    if (change && !this.#stopped) map.take(change);
   }
 }

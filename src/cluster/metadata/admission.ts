@@ -16,19 +16,14 @@ import type { GroupMembers } from '../admin/group-members.ts';
 import { isUnanswered } from '../routing/leader-questions.ts';
 import type { LiveMap } from '../map/live-map.ts';
 import type { NodeAddition } from '../admin/change-types.ts';
-import {
-  decodeAdmissionAnswer,
-  decodeJoinState,
-  encodeAdmission,
-  type JoinState,
-  type Tombstone,
-} from './join-messages.ts';
+import { joinAdmitRpc, joinStateRpc, type JoinState, type Tombstone } from './join-messages.ts';
 import { allPartitions, placementOf, placementWithout } from './placements.ts';
 import { memberNodes } from '../map/partition-map.ts';
 import { incarnationOf, type MoveRecord, type NodeRecord, type Revised } from '../map/records.ts';
 import type { MetadataState } from './state.ts';
 import { removeUnlistedLearner } from './unlisted-learners.ts';
 import type { MetadataWriter, RecordChange } from './writer.ts';
+import { tryCall } from '../../rpc/rpc.ts';
 
 export interface AdmissionPorts {
   readonly nodeId: NodeId;
@@ -231,16 +226,9 @@ export class Admission {
       map: map.changesSince(0),
       tombstones,
     };
-    try {
-      const answer = await transport.request(nodeId, 'join.admit', encodeAdmission(admission), this.#left(deadlineAt));
-      const decoded = decodeAdmissionAnswer(answer);
-      if (decoded?.type === 'refused') {
-        logger.warn({ peer: nodeId, reason: decoded.reason }, 'node rejected its admission');
-      }
-      return decoded?.type === 'admitted';
-    } catch {
-      return false;
-    }
+    const answer = await tryCall(transport, nodeId, joinAdmitRpc, admission, this.#left(deadlineAt));
+    if (answer?.type === 'refused') logger.warn({ peer: nodeId, reason: answer.reason }, 'node rejected its admission');
+    return answer?.type === 'admitted';
   }
 
   async #letIn({ record, revision }: Revised<NodeRecord>, deadlineAt: number): Promise<void> {
@@ -264,11 +252,7 @@ export class Admission {
       if (clock.monotonicMs() >= endsAt) return undefined;
       await new Promise<void>((resolve) => void clock.after(limits.stepMs, resolve));
     }
-    try {
-      return decodeJoinState(await transport.request(nodeId, 'join.state', null, this.#left(deadlineAt)));
-    } catch {
-      return undefined;
-    }
+    return tryCall(transport, nodeId, joinStateRpc, null, this.#left(deadlineAt));
   }
 
   #left(deadlineAt: number): number {

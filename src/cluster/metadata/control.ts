@@ -23,6 +23,7 @@ import {
   type LeaveRequest,
 } from './leaving-out.ts';
 import { metadataPartition } from '../map/records.ts';
+import type { RpcRegistry } from '../../rpc/server.ts';
 
 interface Asked extends Fields {
   readonly change: ClusterChange;
@@ -88,12 +89,10 @@ export class Control {
     return { type: 'not_yet', detail: 'no leader of the metadata group responded in time' };
   }
 
-  /** Serves a peer's request; undefined for a kind that is not one of these. */
-  handle(kind: string, request: unknown): Promise<unknown> | undefined {
-    if (kind === this.#change.kind) return this.#questions.handle(this.#change, request);
-    if (kind === this.#leave.kind) return this.#questions.handle(this.#leave, request);
-    if (kind === this.#operations.kind) return this.#questions.handle(this.#operations, request);
-    return undefined;
+  register(server: RpcRegistry): void {
+    this.#questions.register(server, this.#change);
+    this.#questions.register(server, this.#leave);
+    this.#questions.register(server, this.#operations);
   }
 }
 

@@ -4,8 +4,7 @@ import type { Configuration } from '../../raft/types.ts';
 import type { PartitionId } from '../../ports/ids.ts';
 import { isBytes, isCount, isFields, isPartitionId, type Fields } from '../../rpc/shapes.ts';
 import { decodeMapChange, encodeMapChange, type MapChange } from '../map/records.ts';
-
-export type JoinRequest = 'join.state' | 'join.admit';
+import type { Rpc } from '../../rpc/rpc.ts';
 
 /** What a node that may be about to join says of itself. */
 export type JoinState =
@@ -32,6 +31,20 @@ export interface Tombstone {
 }
 
 export type AdmissionAnswer = { readonly type: 'admitted' } | { readonly type: 'refused'; readonly reason: string };
+
+export const joinStateRpc: Rpc<null, JoinState> = {
+  name: 'join.state',
+  decodeRequest: () => null,
+  decodeResponse: decodeJoinState,
+};
+
+export const joinAdmitRpc: Rpc<Admission, AdmissionAnswer> = {
+  name: 'join.admit',
+  encodeRequest: encodeAdmission,
+  decodeRequest: decodeAdmission,
+  decodeResponse: decodeAdmissionAnswer,
+  malformedReply: { type: 'refused', reason: 'the admission is malformed' },
+};
 
 /** Undefined when malformed. */
 export function decodeJoinState(answer: unknown): JoinState | undefined {

@@ -10,6 +10,9 @@ import type { CommandResult, KeyValue, RangePage, ValueRecord } from '../../kv/t
 import type { PartitionId } from '../../ports/ids.ts';
 import { isBytes, isCount, isFields, isNodeId, isPartitionId, isTerm, type Fields } from '../../rpc/shapes.ts';
 import type { KvOutcome, KvRequest, Origin } from './requests.ts';
+import type { Rpc } from '../../rpc/rpc.ts';
+import { keyHash } from '../map/hash.ts';
+import type { PartitionMap } from '../map/partition-map.ts';
 
 export interface ForwardedRequest {
   readonly request: KvRequest;
@@ -17,6 +20,19 @@ export interface ForwardedRequest {
   readonly hops: number;
   /** What is left of its caller's time. */
   readonly remainingMs: number;
+}
+
+/** Runs a client request on another node. The map is used to check that a write stays within one partition. */
+export function forwardRpc(map: Pick<PartitionMap, 'partitionOf'>): Rpc<ForwardedRequest, KvOutcome> {
+  const partitionOf = (key: Uint8Array): PartitionId => map.partitionOf(keyHash(key)).id;
+  return {
+    name: 'forward',
+    encodeRequest: encodeForward,
+    decodeRequest: (payload) => decodeForward(payload, partitionOf),
+    encodeResponse: encodeOutcome,
+    decodeResponse: (payload, { request }) => decodeOutcome(payload, request.type),
+    shutdownReply: () => ({ type: 'shutting_down' }),
+  };
 }
 
 export function encodeForward({ request, hops, remainingMs }: ForwardedRequest): Fields {
@@ -35,10 +51,7 @@ export function encodeForward({ request, hops, remainingMs }: ForwardedRequest):
  * Undefined when malformed. A write's body is decoded, too: once in the log, a command that can't be read would stop
  * every replica, and one with a key of another partition would be applied by the wrong one (safety).
  */
-export function decodeForward(
-  payload: unknown,
-  partitionOf: (key: Uint8Array) => PartitionId,
-): ForwardedRequest | undefined {
+function decodeForward(payload: unknown, partitionOf: (key: Uint8Array) => PartitionId): ForwardedRequest | undefined {
   if (!isFields(payload)) return undefined;
   const { type, key, body, hops, remainingMs } = payload;
   if (!isCount(hops) || hops === 0 || !isCount(remainingMs)) return undefined;
@@ -84,9 +97,6 @@ function isCommandOf(body: Buffer, key: Uint8Array, partitionOf: (key: Uint8Arra
     throw error;
   }
 }
-
-/** Says that a forwarded request was not understood; `decodeOutcome` takes it for no outcome. */
-export const malformedForward: Fields = { type: 'malformed' };
 
 /** Results and records travel in the bytes in which they are kept. */
 export function encodeOutcome(outcome: KvOutcome): Fields {

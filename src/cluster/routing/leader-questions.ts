@@ -10,7 +10,9 @@ import { bestHint, type Knowledge } from './best-leader.ts';
 import { Deadlines } from './deadlines.ts';
 import { afterFailure, beginSearch, peerToAsk, refute, type LeaderSearch, type Next } from './leader-search.ts';
 import { LeaderWatch } from './leader-watch.ts';
-import { isCount, isFields, isNodeId, isPartitionId, isTerm, type Fields } from '../../rpc/shapes.ts';
+import { fieldsOf, isCount, isFields, isNodeId, isPartitionId, isTerm, type Fields } from '../../rpc/shapes.ts';
+import { tryCall, type Rpc } from '../../rpc/rpc.ts';
+import type { RpcRegistry } from '../../rpc/server.ts';
 
 export interface LeaderQuestionsPorts extends Knowledge {
   readonly clock: Clock;
@@ -23,7 +25,7 @@ export interface LeaderQuestionsPorts extends Knowledge {
 
 /** A kind of question, what travels of it and of its answer as msgpack, and who answers it on the leader. */
 export interface Question<Payload extends Fields, Answer extends Fields> {
-  /** Of `Transport.request`. */
+  /** The name of the peer call. */
   readonly kind: string;
   /** Undefined when malformed. */
   decodePayload(fields: Fields): Payload | undefined;
@@ -83,21 +85,19 @@ export class LeaderQuestions {
     );
   }
 
-  /** Serves a peer's request of the question's kind, by this node's own replica alone: who asked looks on by itself. */
-  async handle<Payload extends Fields, Answer extends Fields>(
+  /** Serves the question from this node's own replica only. The caller continues the search for the leader. */
+  register<Payload extends Fields, Answer extends Fields>(
+    server: RpcRegistry,
     question: Question<Payload, Answer>,
-    request: unknown,
-  ): Promise<unknown> {
-    const asked = isFields(request) ? request : {};
-    const { partition, remainingMs, payload } = asked;
-    const decoded = isFields(payload) ? question.decodePayload(payload) : undefined;
-    if (!isPartitionId(partition) || !isCount(remainingMs) || decoded === undefined) return { type: 'malformed' };
+  ): void {
     const { clock, limits, replicas, nodeId } = this.#ports;
-    const deadlineAt = clock.monotonicMs() + Math.min(remainingMs, limits.requestTimeoutMsMax);
-    const answer = await question.answer(partition, decoded, deadlineAt);
-    if (answer !== undefined) return { type: 'answer', answer };
-    const known = replicas.leader(partition);
-    return { type: 'not_leader', hint: known === undefined || known.nodeId === nodeId ? null : { ...known } };
+    server.register(rpcOf(question), async ({ partition, payload, remainingMs }): Promise<LeaderResponse<Answer>> => {
+      const deadlineAt = clock.monotonicMs() + Math.min(remainingMs, limits.requestTimeoutMsMax);
+      const answer = await question.answer(partition, payload, deadlineAt);
+      if (answer !== undefined) return { type: 'answer', answer };
+      const known = replicas.leader(partition);
+      return { type: 'not_leader', hint: known === undefined || known.nodeId === nodeId ? null : { ...known } };
+    });
   }
 
   async #search<Payload extends Fields, Answer extends Fields>(
@@ -144,19 +144,51 @@ export class LeaderQuestions {
     const leftMs = Math.ceil(deadlineAt - clock.monotonicMs());
     const remainingMs = Math.max(1, leftMs - limits.forwardReturnMs);
     search.handedOver = true;
-    let response: unknown;
-    try {
-      response = await transport.request(hint.nodeId, question.kind, { partition, payload, remainingMs }, leftMs);
-    } catch {
+    const response = await tryCall(
+      transport,
+      hint.nodeId,
+      rpcOf(question),
+      { partition, payload, remainingMs },
+      leftMs,
+    );
+    if (response === undefined) {
       hints.drop(partition, hint);
       return afterFailure(hint);
     }
-    const fields = isFields(response) ? response : {};
-    const answer =
-      fields['type'] === 'answer' && isFields(fields['answer']) ? question.decodeAnswer(fields['answer']) : undefined;
-    if (answer !== undefined) return answer;
-    return refute(hints, search, { wrong: hint, newer: decodeHint(fields['hint']) });
+    if (response.type === 'answer') return response.answer;
+    return refute(hints, search, { wrong: hint, newer: response.hint ?? undefined });
   }
+}
+
+interface LeaderRequest<Payload> {
+  readonly partition: PartitionId;
+  readonly payload: Payload;
+  readonly remainingMs: number;
+}
+
+type LeaderResponse<Answer> =
+  | { readonly type: 'answer'; readonly answer: Answer }
+  | { readonly type: 'not_leader'; readonly hint: LeaderHint | null };
+
+function rpcOf<Payload extends Fields, Answer extends Fields>(
+  question: Question<Payload, Answer>,
+): Rpc<LeaderRequest<Payload>, LeaderResponse<Answer>> {
+  return {
+    name: question.kind,
+    decodeRequest(request) {
+      const { partition, remainingMs, payload } = fieldsOf(request);
+      const decoded = isFields(payload) ? question.decodePayload(payload) : undefined;
+      if (!isPartitionId(partition) || !isCount(remainingMs) || decoded === undefined) return undefined;
+      return { partition, payload: decoded, remainingMs };
+    },
+    // A malformed response counts as `not_leader`, so that the search moves on.
+    decodeResponse(response) {
+      const { type, answer, hint } = fieldsOf(response);
+      const decoded = type === 'answer' && isFields(answer) ? question.decodeAnswer(answer) : undefined;
+      if (decoded !== undefined) return { type: 'answer', answer: decoded };
+      return { type: 'not_leader', hint: decodeHint(hint) ?? null };
+    },
+  };
 }
 
 function unanswered({ handedOver }: Search): Unanswered {

@@ -15,7 +15,7 @@ import type { LeaderHint, PartitionId } from '../../ports/ids.ts';
 import type { Transport } from '../../ports/transport.ts';
 import { bestHint, guessLeader, type Knowledge } from './best-leader.ts';
 import { Deadlines } from './deadlines.ts';
-import { decodeForward, decodeOutcome, encodeForward, encodeOutcome, malformedForward } from './forwarding.ts';
+import { forwardRpc, type ForwardedRequest } from './forwarding.ts';
 import { keyHash } from '../map/hash.ts';
 import { beginJourney, giveUp, type Journey } from './journey.ts';
 import {
@@ -35,6 +35,8 @@ import { TurnsAnswers } from './turns-answers.ts';
 import type { PartitionDescriptor } from '../map/descriptors.ts';
 import type { LocalOutcome, RoutedReplicas } from './local-replicas.ts';
 import type { Asker, KvOutcome, KvRequest, LeaderRequest, RequestOptions } from './requests.ts';
+import { call, type Rpc } from '../../rpc/rpc.ts';
+import type { RpcRegistry } from '../../rpc/server.ts';
 
 export type RouterLimits = Pick<
   LimitsConfig,
@@ -59,12 +61,14 @@ export class Router {
   readonly #deadlines: Deadlines;
   readonly #watch: LeaderWatch;
   readonly #stale: StaleReads;
+  readonly #forwardRpc: Rpc<ForwardedRequest, KvOutcome>;
   readonly #turnsAnswers = new TurnsAnswers<KvOutcome>();
 
   constructor(ports: RouterPorts) {
     this.#ports = ports;
     this.#deadlines = new Deadlines(ports.clock, ports.limits.deadlineSweepMs);
     this.#stale = new StaleReads(ports);
+    this.#forwardRpc = forwardRpc(ports.map);
     this.#watch = new LeaderWatch(ports.clock, ports.limits.leaderRetryDelayMs);
   }
 
@@ -109,14 +113,12 @@ export class Router {
     }
   }
 
-  /** Serves a peer's 'forward' request; returns what its `Transport.request` is answered. */
-  async handleForward(payload: unknown): Promise<unknown> {
-    const { map } = this.#ports;
-    const forwarded = decodeForward(payload, (key) => map.partitionOf(keyHash(key)).id);
-    if (forwarded === undefined) return malformedForward;
+  register(server: RpcRegistry): void {
     const { clock, limits } = this.#ports;
-    const deadlineAt = clock.monotonicMs() + Math.min(forwarded.remainingMs, limits.requestTimeoutMsMax);
-    return encodeOutcome(await this.execute(forwarded.request, { route: 'forward', deadlineAt, hops: forwarded.hops }));
+    server.register(this.#forwardRpc, ({ request, hops, remainingMs }) => {
+      const deadlineAt = clock.monotonicMs() + Math.min(remainingMs, limits.requestTimeoutMsMax);
+      return this.execute(request, { route: 'forward', deadlineAt, hops });
+    });
   }
 
   /** Told by the local replica whenever it learns of another leader or loses the one it knew. */
@@ -193,16 +195,15 @@ export class Router {
     const leftMs = Math.ceil(options.deadlineAt - clock.monotonicMs());
     const remainingMs = Math.max(1, leftMs - limits.forwardReturnMs);
     journey.mayApply = request.type === 'write';
-    let answer: unknown;
+    let outcome: KvOutcome | undefined;
     try {
-      const payload = encodeForward({ request, hops: options.hops + 1, remainingMs });
-      answer = await transport.request(hint.nodeId, 'forward', payload, leftMs);
+      const forwarded = { request, hops: options.hops + 1, remainingMs };
+      outcome = await call(transport, hint.nodeId, this.#forwardRpc, forwarded, leftMs);
     } catch (failure) {
       // Safety: `refusal` is reported only for a request that cannot have been applied (see `giveUp`).
       if (isCongestion(failure)) journey.refusal = congested(journey.partition.id, hint.nodeId);
       return this.#forwardFailed(journey, hint, failure);
     }
-    const outcome = decodeOutcome(answer, request.type);
     if (outcome === undefined) {
       return this.#lost(journey, hint, `${hint.nodeId} sent an invalid response`);
     }

@@ -7,10 +7,11 @@ import type { Clock } from '../../ports/clock.ts';
 import type { NodeId, PartitionId } from '../../ports/ids.ts';
 import type { Transport } from '../../ports/transport.ts';
 import { askingOrder, type Knowledge } from './best-leader.ts';
-import { decodeOutcome, encodeForward } from './forwarding.ts';
+import { forwardRpc } from './forwarding.ts';
 import { congested, isCongestion } from './leader-search.ts';
 import type { PartitionDescriptor } from '../map/descriptors.ts';
 import type { KvOutcome, KvRequest, RequestOptions, StaleValue } from './requests.ts';
+import { call } from '../../rpc/rpc.ts';
 
 export interface StaleReadsPorts extends Knowledge {
   readonly clock: Clock;
@@ -58,16 +59,16 @@ export class StaleReads {
     request: StaleRequest,
     { hops, leftMs }: { readonly hops: number; readonly leftMs: number },
   ): Promise<StaleValue | 'congested' | undefined> {
-    const { transport, limits } = this.#ports;
+    const { map, transport, limits } = this.#ports;
     const timeoutMs = Math.min(leftMs, limits.staleReadTimeoutMs);
     // Whatever it has: too stale for the caller may still be the freshest there is.
-    const payload = encodeForward({
+    const forwarded = {
       request: { ...request, stalenessMsMax: Infinity },
       hops: hops + 1,
       remainingMs: Math.max(1, timeoutMs - limits.forwardReturnMs),
-    });
+    };
     try {
-      const outcome = decodeOutcome(await transport.request(nodeId, 'forward', payload, timeoutMs), 'stale');
+      const outcome = await call(transport, nodeId, forwardRpc(map), forwarded, timeoutMs);
       return outcome?.type === 'stale_value' ? outcome : undefined;
     } catch (failure) {
       // It is gone, or does not answer: the next one may.

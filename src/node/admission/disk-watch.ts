@@ -8,7 +8,7 @@
  *
  * A word that is not repeated is forgotten: whoever is dead, or cannot be heard and so acknowledges nothing either, holds up nobody.
  */
-import { isCount, isFields } from '../../rpc/shapes.ts';
+import { fieldsOf, isCount } from '../../rpc/shapes.ts';
 import type { StorageConfig } from '../../config/config.ts';
 import type { Logger } from '../../base/logger.ts';
 import type { Clock } from '../../ports/clock.ts';
@@ -16,6 +16,8 @@ import type { NodeId } from '../../ports/ids.ts';
 import type { DiskSpace } from '../../ports/storage.ts';
 import type { Transport } from '../../ports/transport.ts';
 import { DiskFullError, inMiB } from '../../storage/directory/disk-space.ts';
+import { notification, tryCall } from '../../rpc/rpc.ts';
+import type { RpcRegistry } from '../../rpc/server.ts';
 
 export interface DiskWatchOptions {
   readonly nodeId: NodeId;
@@ -36,8 +38,11 @@ export interface DiskWatchOptions {
   readonly logger: Logger;
 }
 
-/** What a node tells the others. */
-export const diskRequest = 'disk';
+/** Announces low disk space, or with `null` that there is enough again. */
+const diskRpc = notification('disk', (payload) => {
+  const { freeBytes } = fieldsOf(payload);
+  return isCount(freeBytes) || freeBytes === null ? { freeBytes } : undefined;
+});
 
 export class DiskWatch {
   readonly #options: DiskWatchOptions;
@@ -69,14 +74,15 @@ export class DiskWatch {
     this.#cancel();
   }
 
-  /** Serves a peer's word. */
-  heard(from: NodeId, payload: unknown): Promise<null> {
-    const freeBytes = isFields(payload) ? payload['freeBytes'] : undefined;
-    if (isCount(freeBytes)) {
-      this.#toldAt.set(from, this.#options.clock.monotonicMs());
-      this.#setLow(from, freeBytes);
-    } else if (freeBytes === null) this.#setWell(from);
-    return Promise.resolve(null);
+  register(server: RpcRegistry): void {
+    server.register(diskRpc, ({ freeBytes }, from) => {
+      if (freeBytes === null) this.#setWell(from);
+      else {
+        this.#toldAt.set(from, this.#options.clock.monotonicMs());
+        this.#setLow(from, freeBytes);
+      }
+      return null;
+    });
   }
 
   /** Why so many bytes of another node's are not taken in; undefined when this one will not be low behind them. */
@@ -128,7 +134,7 @@ export class DiskWatch {
     for (const peer of members()) {
       if (peer === nodeId || !transport.connected(peer)) continue;
       // Whoever did not hear it hears the next one, or forgets the last.
-      transport.request(peer, diskRequest, { freeBytes }, limits.diskToldMs).catch(() => undefined);
+      void tryCall(transport, peer, diskRpc, { freeBytes }, limits.diskToldMs);
     }
   }
 

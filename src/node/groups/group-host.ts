@@ -37,6 +37,7 @@ import { SnapshotHost } from '../../snapshot/snapshot-host.ts';
 import { StalledWrites } from '../admission/stalled-writes.ts';
 import { TermStamps } from './term-stamps.ts';
 import type { WriteAdmission } from '../admission/write-admission.ts';
+import type { RpcRegistry } from '../../rpc/server.ts';
 
 export interface GroupHostOptions {
   readonly config: Config;
@@ -238,14 +239,9 @@ export class GroupHost implements RoutedReplicas, LocalLeaderships, LocalChanges
     return this.#hosted.replica(partition);
   }
 
-  /** What a node that sends a snapshot asks. */
-  handleSnapshot(from: NodeId, kind: string, payload: unknown): Promise<unknown> {
-    return this.#snapshots.handle(from, kind, payload);
-  }
-
-  /** What a node asks that leads a partition of which a replica lives here, to compare their states. */
-  handleDigest(from: NodeId, kind: string, payload: unknown): Promise<unknown> {
-    return this.#digests.handle(from, kind, payload);
+  register(server: RpcRegistry): void {
+    this.#snapshots.register(server);
+    this.#digests.register(server);
   }
 
   receive(sender: NodeId, partition: PartitionId, message: PeerMessage): void {

@@ -8,6 +8,8 @@ import type { Clock } from '../../ports/clock.ts';
 import type { NodeId, PartitionId } from '../../ports/ids.ts';
 import type { Transport } from '../../ports/transport.ts';
 import type { Replica } from '../../replica/replica.ts';
+import { tryCall } from '../../rpc/rpc.ts';
+import { leavingRpc } from './leaving.ts';
 
 export type LeadingReplica = Pick<Replica, 'partition' | 'heir' | 'transferLeadership'>;
 
@@ -67,5 +69,5 @@ function maybeMove(replica: LeadingReplica, attempts: Map<PartitionId, Attempt>,
 
 /** A peer that does not answer soon is not there, or will notice by itself. */
 async function tellPeers({ transport, peers, nonce, attemptMs }: HandOverOptions): Promise<void> {
-  await Promise.allSettled(peers.map((peer) => transport.request(peer, 'leaving', { nonce }, attemptMs)));
+  await Promise.all(peers.map((peer) => tryCall(transport, peer, leavingRpc, { nonce }, attemptMs)));
 }

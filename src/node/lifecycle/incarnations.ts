@@ -6,11 +6,12 @@
  * old copy is told apart by its number, and two copies started from one state by their nonces.
  */
 import { givenUpNonce } from '../../cluster/map/records.ts';
-import { isCount, isFields } from '../../rpc/shapes.ts';
+import { fieldsOf, isCount } from '../../rpc/shapes.ts';
 import type { IdentityStore, PeerIncarnation } from '../../ports/identity.ts';
 import type { NodeId } from '../../ports/ids.ts';
 import type { Hello } from '../../ports/transport.ts';
 import type { OpenIdentity } from '../../storage/directory/identity.ts';
+import type { Rpc } from '../../rpc/rpc.ts';
 
 /**
  * Why the sender of `hello` is refused; undefined when it is who it was, or newer. A newer start is durable on return,
@@ -52,27 +53,42 @@ export function verifyIncarnation(
   return undefined;
 }
 
-/** A request between nodes: which start of me have you seen? Asked by whoever may have an old copy of its own disk (`old-copy.ts`). */
-export const seenRequest = 'member.seen';
+export interface SeenAnswer {
+  /** The newest start of the caller that the peer has seen. */
+  readonly seen: PeerIncarnation | null;
+  /** The peer's own directory was copied too, after it last met the caller. */
+  readonly copied?: true;
+}
+
+/** Asked by a node that checks whether its data directory is stale (`old-copy.ts`). */
+export const memberSeenRpc: Rpc<{ readonly clusterId: string | null }, SeenAnswer> = {
+  name: 'member.seen',
+  decodeRequest(payload) {
+    const { clusterId } = fieldsOf(payload);
+    return { clusterId: typeof clusterId === 'string' ? clusterId : null };
+  },
+  decodeResponse(payload) {
+    const { seen, copied } = fieldsOf(payload);
+    const { incarnation, nonce } = fieldsOf(seen);
+    return {
+      seen: isCount(incarnation) ? { incarnation, nonce: typeof nonce === 'string' ? nonce : '' } : null,
+      ...(copied === true && { copied }),
+    };
+  },
+};
 
 /** Only an identity on a real disk can have been copied. */
 type Witness = Pick<IdentityStore, 'peer'> & Partial<Pick<OpenIdentity, 'wasCopiedSinceMeeting'>>;
 
-export function seenAnswer(identity: Witness, from: NodeId): object {
+export function seenAnswer(identity: Witness, from: NodeId): SeenAnswer {
   const seen = identity.peer(from) ?? null;
   return identity.wasCopiedSinceMeeting?.(from) === true ? { seen, copied: true } : { seen };
 }
 
-/** Whether the peer's own directory was copied too, after it last met this node. */
-export function wasCopiedToo(answer: unknown): boolean {
-  return isFields(answer) && answer['copied'] === true;
-}
-
 /** In words, which start of this node `peer` has seen that this start does not come after; undefined when there is none. */
-export function laterStart(own: PeerIncarnation, peer: NodeId, answer: unknown): string | undefined {
-  const seen = isFields(answer) && isFields(answer['seen']) ? answer['seen'] : {};
+export function laterStart(own: PeerIncarnation, peer: NodeId, { seen }: SeenAnswer): string | undefined {
+  if (seen === null || seen.incarnation < own.incarnation) return undefined;
   const { incarnation, nonce } = seen;
-  if (!isCount(incarnation) || incarnation < own.incarnation) return undefined;
   if (incarnation === own.incarnation && nonce === own.nonce) return undefined;
   if (nonce === givenUpNonce) return `${peer} declared this node lost in a forced recovery`;
   return incarnation > own.incarnation

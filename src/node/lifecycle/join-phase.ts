@@ -8,7 +8,8 @@ import type { Config } from '../../config/config.ts';
 import type { Logger } from '../../base/logger.ts';
 import { parseFounding } from '../../cluster/bootstrap/founding.ts';
 import {
-  decodeAdmission,
+  joinAdmitRpc,
+  joinStateRpc,
   type Admission,
   type AdmissionAnswer,
   type JoinState,
@@ -19,6 +20,7 @@ import type { Clock } from '../../ports/clock.ts';
 import type { IdentityStore } from '../../ports/identity.ts';
 import type { Storage } from '../../ports/storage.ts';
 import type { NodeTransport, TransportBinding } from '../composition.ts';
+import { RpcServer } from '../../rpc/server.ts';
 
 export interface JoinPhaseOptions {
   readonly config: Pick<Config, 'clusterName'>;
@@ -46,16 +48,15 @@ export async function awaitAdmission(options: JoinPhaseOptions): Promise<void> {
   });
   const fail = (error: unknown): void => failed?.(error instanceof Error ? error : new Error(String(error)));
   let underWay: { readonly asked: string; readonly answer: Promise<AdmissionAnswer> } | undefined;
-  const answer = (kind: string, payload: unknown): Promise<unknown> => {
-    if (kind === 'join.state') return Promise.resolve(ownState(options));
-    if (kind !== 'join.admit') return Promise.reject(new Error('this node is waiting to be added to the cluster'));
+  const server = new RpcServer('this node is waiting to be added to the cluster');
+  server.register(joinStateRpc, () => ownState(options));
+  server.register(joinAdmitRpc, (admission) => {
     // A repeat is answered as the first was, anything else as what it is not.
-    const asked = admissionName(payload);
-    if (underWay !== undefined && underWay.asked !== asked)
-      return Promise.resolve(refused('another admission is already in progress'));
+    const asked = admissionName(admission);
+    if (underWay !== undefined && underWay.asked !== asked) return refused('another admission is already in progress');
     underWay ??= {
       asked,
-      answer: admit(options, payload).then(
+      answer: admit(options, admission).then(
         (answered) => {
           if (answered.type === 'admitted') admitted?.();
           else underWay = undefined;
@@ -68,12 +69,12 @@ export async function awaitAdmission(options: JoinPhaseOptions): Promise<void> {
       ),
     };
     return underWay.answer;
-  };
+  });
   const transport = await startTransport({
     self: { nodeId, incarnation, nonce, clusterId: undefined },
     handlers: {
       onMessage: () => undefined,
-      onRequest: (_from, kind, payload) => answer(kind, payload),
+      onRequest: (...request) => server.onRequest(...request),
       onPeerUp: () => undefined,
       onPeerDown: () => undefined,
       onPeerRefused: () => undefined,
@@ -92,9 +93,8 @@ export async function awaitAdmission(options: JoinPhaseOptions): Promise<void> {
 }
 
 /** Who lets it in, into which stay. */
-function admissionName(payload: unknown): string {
-  const admission = decodeAdmission(payload);
-  return admission === undefined ? '' : [admission.nonce, admission.clusterId, admission.stay].join(' ');
+function admissionName({ nonce, clusterId, stay }: Admission): string {
+  return [nonce, clusterId, stay].join(' ');
 }
 
 /** Let in, it still listens for a moment: whoever took it for one that waits would have it let in once more, as an emptied one. */
@@ -104,9 +104,7 @@ function ownState({ identity }: JoinPhaseOptions): JoinState {
   return { phase: 'joining', nonce, clusterName };
 }
 
-async function admit({ identity, storage, logger }: JoinPhaseOptions, payload: unknown): Promise<AdmissionAnswer> {
-  const admission = decodeAdmission(payload);
-  if (admission === undefined) return refused('the admission is malformed');
+async function admit({ identity, storage, logger }: JoinPhaseOptions, admission: Admission): Promise<AdmissionAnswer> {
   const { nonce, clusterId, founding, stay, map } = admission;
   if (nonce !== identity.identity().nonce) return refused('the request was sent before this node restarted');
   const list = parseFounding(founding);

@@ -17,12 +17,13 @@ import { parseFounding } from '../../cluster/bootstrap/founding.ts';
 import { LiveMap } from '../../cluster/map/live-map.ts';
 import { decodeMapChange } from '../../cluster/map/records.ts';
 import { buildPartitionMap } from '../../cluster/map/partition-map.ts';
-import { isFields } from '../../rpc/shapes.ts';
 import type { Clock } from '../../ports/clock.ts';
 import type { IdentityStore, PeerIncarnation } from '../../ports/identity.ts';
 import type { NodeId } from '../../ports/ids.ts';
 import { hostAndPort, type NodeTransport, type TransportBinding } from '../composition.ts';
-import { laterStart, seenAnswer, seenRequest, verifyIncarnation, wasCopiedToo } from './incarnations.ts';
+import { laterStart, memberSeenRpc, seenAnswer, verifyIncarnation } from './incarnations.ts';
+import { tryCall } from '../../rpc/rpc.ts';
+import { RpcServer } from '../../rpc/server.ts';
 
 export interface Member {
   readonly nodeId: NodeId;
@@ -48,6 +49,7 @@ export interface OldCopyOptions {
 
 /** A peer that is there and can't answer is itself about to start. */
 const retryMs = 50;
+const startingReason = 'this node is about to start';
 const liveCopyReason = 'it was copied from a node that had not stopped cleanly, so it may lack acknowledged writes';
 
 /** All other members, as far as this node's disk knows; none before it has taken part in the founding. */
@@ -102,14 +104,16 @@ export async function findOldCopy(options: OldCopyOptions): Promise<string | und
     logger.info({ unheard: [...unheard] }, 'some members did not respond to the check for a stale data directory');
     finish(undefined);
   };
+  const server = new RpcServer(startingReason);
+  server.register(memberSeenRpc, (request, from) => {
+    if (isForeign(request.clusterId)) throw new Error(startingReason);
+    return seenAnswer(identity, from);
+  });
   const transport = await startTransport({
     self: { nodeId, incarnation, nonce, clusterId: undefined },
     handlers: {
       onMessage: () => undefined,
-      onRequest: (from, kind, payload) =>
-        kind === seenRequest && !(isFields(payload) && isForeign(payload['clusterId']))
-          ? Promise.resolve(seenAnswer(identity, from))
-          : Promise.reject(new Error('this node is about to start')),
+      onRequest: (...request) => server.onRequest(...request),
       onPeerUp: (peer) => void ask(peer),
       onPeerDown: () => undefined,
       onPeerRefused: () => undefined,
@@ -121,16 +125,16 @@ export async function findOldCopy(options: OldCopyOptions): Promise<string | und
   });
   ask = async (peer) => {
     while (!over && unheard.has(peer) && transport.connected(peer)) {
-      try {
-        const answer = await transport.request(peer, seenRequest, { clusterId }, limits.oldCopyWaitMs);
-        unheard.delete(peer);
-        const later = laterStart(options.lastRun ?? { incarnation, nonce }, peer, answer);
-        isUnverified &&= !wasCopiedToo(answer);
-        if (later === undefined) maybeFinish();
-        else finish(later);
-      } catch {
+      const answer = await tryCall(transport, peer, memberSeenRpc, { clusterId }, limits.oldCopyWaitMs);
+      if (answer === undefined) {
         await new Promise<void>((resolve) => void clock.after(retryMs, resolve));
+        continue;
       }
+      unheard.delete(peer);
+      const later = laterStart(options.lastRun ?? { incarnation, nonce }, peer, answer);
+      isUnverified &&= answer.copied !== true;
+      if (later === undefined) maybeFinish();
+      else finish(later);
     }
   };
   const cancelWait = clock.after(limits.oldCopyWaitMs, () => {

@@ -8,15 +8,9 @@ import type { Clock } from '../../ports/clock.ts';
 import type { NodeId, PartitionId } from '../../ports/ids.ts';
 import type { Transport } from '../../ports/transport.ts';
 import { askingOrder, type Knowledge } from '../../cluster/routing/best-leader.ts';
-import {
-  changesRequest,
-  decodeChanges,
-  decodeQuestion,
-  encodeChanges,
-  encodeQuestion,
-  type ChangesAnswer,
-  type ChangesQuestion,
-} from './changes-messages.ts';
+import { changesRpc, type ChangesAnswer, type ChangesQuestion } from './changes-messages.ts';
+import { tryCall } from '../../rpc/rpc.ts';
+import type { RpcRegistry } from '../../rpc/server.ts';
 
 /** The replicas of this node. */
 export interface LocalChanges {
@@ -62,14 +56,13 @@ export class ChangeSource {
     return tooOld ?? { type: 'nobody' };
   }
 
-  /** Serves a peer's question. */
-  async handle(payload: unknown): Promise<unknown> {
-    const question = decodeQuestion(payload);
-    if (question === undefined) return { type: 'malformed' };
-    const { pageBytesMax, pollMs } = this.#ports.limits;
-    const bytesMax = Math.min(question.bytesMax, pageBytesMax);
-    const waitMs = Math.min(question.waitMs, pollMs);
-    return encodeChanges(await this.#here({ ...question, bytesMax, waitMs }));
+  register(server: RpcRegistry): void {
+    server.register(changesRpc, (question) => {
+      const { pageBytesMax, pollMs } = this.#ports.limits;
+      const bytesMax = Math.min(question.bytesMax, pageBytesMax);
+      const waitMs = Math.min(question.waitMs, pollMs);
+      return this.#here({ ...question, bytesMax, waitMs });
+    });
   }
 
   /** This node first, as it costs nothing; then the leader, which has everything; then whoever else is in reach. */
@@ -108,14 +101,8 @@ export class ChangeSource {
     });
   }
 
-  async #ask(nodeId: NodeId, question: ChangesQuestion): Promise<ChangesAnswer | undefined> {
+  #ask(nodeId: NodeId, question: ChangesQuestion): Promise<ChangesAnswer | undefined> {
     const { transport, limits } = this.#ports;
-    const timeoutMs = question.waitMs + limits.pollReturnMs;
-    try {
-      return decodeChanges(await transport.request(nodeId, changesRequest, encodeQuestion(question), timeoutMs));
-    } catch {
-      // It is gone, or does not answer: the next one may.
-      return undefined;
-    }
+    return tryCall(transport, nodeId, changesRpc, question, question.waitMs + limits.pollReturnMs);
   }
 }

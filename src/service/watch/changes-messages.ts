@@ -4,8 +4,7 @@ import { revisionOf } from '../../kv/revision.ts';
 import type { ChangePoint, ChangesOutcome, EntryChanges } from '../../replica/change-log.ts';
 import type { PartitionId } from '../../ports/ids.ts';
 import { isBytes, isCount, isFields, isPartitionId, type Fields } from '../../rpc/shapes.ts';
-
-export const changesRequest = 'changes';
+import type { Rpc } from '../../rpc/rpc.ts';
 
 export interface ChangesQuestion {
   readonly partition: PartitionId;
@@ -17,6 +16,15 @@ export interface ChangesQuestion {
 
 /** `not_here`: the node has no replica of it that could tell. */
 export type ChangesAnswer = ChangesOutcome | { readonly type: 'not_here' };
+
+export const changesRpc: Rpc<ChangesQuestion, ChangesAnswer> = {
+  name: 'changes',
+  encodeRequest: encodeQuestion,
+  decodeRequest: decodeQuestion,
+  encodeResponse: encodeChanges,
+  decodeResponse: decodeChanges,
+  shutdownReply: () => ({ type: 'not_here' }),
+};
 
 export function encodeQuestion({ partition, after, bytesMax, waitMs }: ChangesQuestion): Fields {
   return { partition, ...after, bytesMax, waitMs };

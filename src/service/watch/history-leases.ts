@@ -11,8 +11,13 @@ import type { NodeId, PartitionId } from '../../ports/ids.ts';
 import type { Transport } from '../../ports/transport.ts';
 import type { PartitionMap } from '../../cluster/map/partition-map.ts';
 import { isCount, isPartitionId } from '../../rpc/shapes.ts';
+import { notification, tryCall } from '../../rpc/rpc.ts';
+import type { RpcRegistry } from '../../rpc/server.ts';
 
-export const historyLeaseRequest = 'history.lease';
+/** Malformed leases are ignored. */
+const historyLeaseRpc = notification('history.lease', (payload) =>
+  Array.isArray(payload) ? payload.filter(isLease) : undefined,
+);
 
 /** Leaves a client 30 s, even if its node is lost just before a renewal. */
 const leaseMs = 40_000;
@@ -57,21 +62,26 @@ export class HistoryLeases {
       }
     }
     for (const [nodeId, leases] of byNode) {
-      if (nodeId === self) this.grant(leases);
+      if (nodeId === self) this.#grant(leases);
       else if (transport.connected(nodeId)) {
         // An older node rejects the request. Any other failure is repaired by the next renewal.
-        transport.request(nodeId, historyLeaseRequest, leases, renewMs).catch(() => undefined);
+        void tryCall(transport, nodeId, historyLeaseRpc, leases, renewMs);
       }
     }
   }
 
-  /** Serves a request. Ignores malformed leases. */
-  grant(payload: unknown): void {
-    if (!Array.isArray(payload)) return;
+  register(server: RpcRegistry): void {
+    server.register(historyLeaseRpc, (leases) => {
+      this.#grant(leases);
+      return null;
+    });
+  }
+
+  #grant(leases: readonly Lease[]): void {
     this.#expire();
     const period = this.#current(this.#granted.at(-1));
     if (period !== this.#granted.at(-1)) this.#granted.push(period);
-    for (const lease of payload.filter(isLease)) maybeLower(period, lease);
+    for (const lease of leases) maybeLower(period, lease);
   }
 
   /** The index after which the log should be kept: the lowest of all leases and `otherPin`. */

@@ -5,6 +5,7 @@ import type { ChangeResult, ConfigurationChange, LogIndex, ReplicaId, Term } fro
 import { viewOf } from '../metadata/move-world.ts';
 import { QuestionsWorld } from '../routing/questions-world.ts';
 import { failure, limits, partition } from '../routing/router-world.ts';
+import { serve } from '../../rpc/serve.ts';
 
 const view: GroupView = viewOf({
   voters: { 1: 'n1', 2: 'n2', 5: 'n3' },
@@ -75,7 +76,7 @@ describe('a view', () => {
     const world = new QuestionsWorld();
     world.elect('n2', 3);
     const { members, replica } = world.node('n1');
-    expect(await members.handle('group.view', { partition, remainingMs: 100, payload: {} })).toMatchObject({
+    expect(await serve(members, 'group.view', { partition, remainingMs: 100, payload: {} })).toMatchObject({
       type: 'not_leader',
     });
     expect(replica.executed).toEqual([]);
@@ -169,12 +170,8 @@ describe('a change', () => {
   test.each(malformed)('that is malformed, %j, changes nothing', async (payload) => {
     const { members, groups } = led().node('n2');
     groups.result = appended;
-    const answer = await members.handle('group.change', { partition, remainingMs: 100, payload });
+    const answer = await serve(members, 'group.change', { partition, remainingMs: 100, payload });
     expect(answer).toEqual({ type: 'malformed' });
     expect(groups.changed).toEqual([]);
   });
-});
-
-test('other requests are none of its business', () => {
-  expect(led().node('n2').members.handle('group.dissolve', {})).toBeUndefined();
 });

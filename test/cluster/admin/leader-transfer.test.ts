@@ -3,6 +3,7 @@ import { describe, expect, test } from 'vitest';
 import type { TransferOutcome } from '../../../src/cluster/admin/transfer-types.ts';
 import { failure, hint, limits, partition } from '../routing/router-world.ts';
 import { TransferWorld } from './transfer-world.ts';
+import { serve } from '../../rpc/serve.ts';
 
 const never = new Promise<never>(() => undefined);
 
@@ -222,7 +223,7 @@ describe('a node that holds no replica', () => {
     const world = new TransferWorld();
     const { transfers, hints } = world.node('n4');
     hints.learn(partition, hint('n2', 3));
-    const answer = await transfers.handleTransfer({ partition, to: 'n3', remainingMs: 100 });
+    const answer = await serve(transfers, 'transfer', { partition, to: 'n3', remainingMs: 100 });
     expect(answer).toEqual({ type: 'not_leader', partition, hint: hint('n2', 3) });
     expect(world.asked).toEqual([]);
   });
@@ -375,19 +376,19 @@ describe('what peers say is checked', () => {
     const world = new TransferWorld();
     world.elect('n1', 3);
     const { transfers } = world.node('n1');
-    for (const payload of wrong) expect(await transfers.handleTransfer(payload)).toEqual({ type: 'malformed' });
+    for (const payload of wrong) expect(await serve(transfers, 'transfer', payload)).toEqual({ type: 'malformed' });
     expect(world.begun()).toEqual([]);
-    const strange = await transfers.handleTransfer({ ...good, to: 'n9' });
+    const strange = await serve(transfers, 'transfer', { ...good, to: 'n9' });
     expect(strange).toMatchObject({ type: 'not_found' });
     world.clock.after(10, () => world.elect('n2', 4));
-    const answer = await world.clock.until(transfers.handleTransfer(good), 1000);
+    const answer = await world.clock.until(serve(transfers, 'transfer', good), 1000);
     expect(answer.outcome).toEqual(done('n2', 4));
   });
 
   test('a peer that grants more time than any request may have is not believed', async () => {
     const world = new TransferWorld();
     world.elect('n1', 3);
-    const answer = world.node('n1').transfers.handleTransfer({ ...good, remainingMs: 1e9 });
+    const answer = serve(world.node('n1').transfers, 'transfer', { ...good, remainingMs: 1e9 });
     const { outcome, tookMs } = await world.clock.until(answer, limits.requestTimeoutMsMax + 1000);
     expect(outcome).toMatchObject({ type: 'unknown' });
     expect(tookMs).toBeLessThanOrEqual(limits.requestTimeoutMsMax + limits.deadlineSweepMs);

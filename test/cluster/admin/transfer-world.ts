@@ -8,6 +8,7 @@ import type { TransferStanding } from '../../../src/replica/options.ts';
 import type { LeaderHint, NodeId, PartitionId } from '../../../src/ports/ids.ts';
 import { failure, hint, limits, onePartition, overTheWire, partition, type Fault } from '../routing/router-world.ts';
 import { VirtualClock } from '../virtual-clock.ts';
+import { serve } from '../../rpc/serve.ts';
 
 /** A replica that answers as its own state says, or as a test makes it. */
 class FakeReplica implements LocalReplicas, LocalLeaderships {
@@ -121,7 +122,7 @@ export class TransferWorld {
     if (this.down.has(to)) throw failure(false);
     this.asked.push(`${from}>${to}`);
     const deliver = async (): Promise<unknown> =>
-      overTheWire(await this.node(to).transfers.handleTransfer(overTheWire(payload)));
+      overTheWire(await serve(this.node(to).transfers, 'transfer', overTheWire(payload)));
     return this.fault(deliver, to, payload);
   }
 }

@@ -5,6 +5,7 @@ import { canonicalFounding } from '../../../src/cluster/bootstrap/founding.ts';
 import type { NodeId } from '../../../src/ports/ids.ts';
 import { bootstrap } from './founders.ts';
 import { FoundingWorld, type CrashPoint } from './founding-world.ts';
+import { serveNow } from '../../rpc/serve.ts';
 
 const names = ['n1', 'n2', 'n3'] as const;
 
@@ -289,11 +290,11 @@ describe('what peers say is checked', () => {
     const world = new FoundingWorld(bootstrap(3));
     world.start('n2');
     await world.clock.advance(10);
-    const formation = world.founder('n2').process?.formation;
-    const state = formation?.handle('formation.state', null, 'n1' as NodeId) as { nonce: string; founding: string };
+    const formation = world.founder('n2').process?.formation ?? expect.unreachable();
+    const state = serveNow(formation, 'formation.state', null, 'n1' as NodeId) as { nonce: string; founding: string };
     const good = { clusterId: 'a'.repeat(32), founding: state.founding, nonce: state.nonce };
     const prepare = (payload: unknown, from = 'n1'): unknown =>
-      formation?.handle('formation.prepare', payload, from as NodeId);
+      serveNow(formation, 'formation.prepare', payload, from as NodeId);
     expect(prepare(null)).toEqual({ type: 'refused', reason: 'malformed request' });
     expect(prepare({ ...good, clusterId: 'short' })).toEqual({ type: 'refused', reason: 'malformed request' });
     expect(prepare(good, 'n3')).toEqual({ type: 'refused', reason: 'n3 is not the coordinator, n1 is' });

@@ -1,11 +1,12 @@
 /** Founders with disks, processes that crash, and a network that a test may slow down, cut or play tricks with. */
 import { decode, encode } from '@msgpack/msgpack';
-import { Formation, type FormationRequest, type FormationResult } from '../../../src/cluster/bootstrap/formation.ts';
+import { Formation, type FormationResult } from '../../../src/cluster/bootstrap/formation.ts';
 import { canonicalFounding } from '../../../src/cluster/bootstrap/founding.ts';
 import type { BootstrapConfig } from '../../../src/config/config.ts';
 import type { FormationState, IdentityStore, NodeIdentity } from '../../../src/ports/identity.ts';
 import type { NodeId } from '../../../src/ports/ids.ts';
 import { VirtualClock } from '../virtual-clock.ts';
+import { serveNow } from '../../rpc/serve.ts';
 
 /** Where a founder dies: around the fsync of a phase, the first time it gets there. */
 export interface CrashPoint {
@@ -122,7 +123,7 @@ export class FoundingWorld {
         wallMs: () => this.clock.wallMs(),
         after: (delayMs, callback) => this.clock.after(delayMs, () => process().alive && callback()),
       },
-      transport: { request: (to, kind, payload) => this.#carry(founder, to, kind as FormationRequest, payload) },
+      transport: { request: (to, kind, payload) => this.#carry(founder, to, kind, payload) },
       founding: canonicalFounding(bootstrap),
       founders: bootstrap.nodes.map(({ nodeId }) => nodeId as NodeId),
       drawClusterId: () => hex32(`c${++this.#ids}`),
@@ -149,12 +150,12 @@ export class FoundingWorld {
     return true;
   }
 
-  async #carry(from: Founder, to: NodeId, kind: FormationRequest, payload: unknown): Promise<unknown> {
+  async #carry(from: Founder, to: NodeId, kind: string, payload: unknown): Promise<unknown> {
     const sent = from.process;
     const answer = await this.wire(async () => {
       const { process } = this.founder(to);
       if (!process?.alive) throw new Error('connection refused');
-      return decode(encode(process.formation.handle(kind, decode(encode(payload)), from.nodeId)));
+      return decode(encode(serveNow(process.formation, kind, decode(encode(payload)), from.nodeId)));
     });
     if (!sent?.alive) throw new Error('the asker is dead');
     return answer;

@@ -1,13 +1,14 @@
 /** How nodes come by the newest map: by word from whoever leads the metadata group, and by asking now and then. */
 import { describe, expect, test } from 'vitest';
 import { LiveMap } from '../../../src/cluster/map/live-map.ts';
-import { MapExchange, type MapRequest } from '../../../src/cluster/map/map-exchange.ts';
+import { MapExchange } from '../../../src/cluster/map/map-exchange.ts';
 import { buildPartitionMap } from '../../../src/cluster/map/partition-map.ts';
 import type { NodeId } from '../../../src/ports/ids.ts';
 import { bootstrap } from '../bootstrap/founders.ts';
 import { nodeRecord, ofNodes, ofPartitions, partitionRecord } from '../metadata/samples.ts';
 import { failure, overTheWire } from '../routing/router-world.ts';
 import { VirtualClock } from '../virtual-clock.ts';
+import { serveNow } from '../../rpc/serve.ts';
 
 const limits = { mapPollMs: 5000, mapTimeoutMs: 2000 };
 const all = ['n1', 'n2', 'n3', 'n4'];
@@ -52,8 +53,7 @@ class World {
   async #carry(from: NodeId, to: NodeId, kind: string, payload: unknown): Promise<unknown> {
     if (this.down.has(to)) throw failure(false);
     this.asked.push(`${from}>${to} ${kind}`);
-    const deliver = (): unknown =>
-      overTheWire(this.node(to).exchange.handle(kind as MapRequest, overTheWire(payload), from));
+    const deliver = (): unknown => overTheWire(serveNow(this.node(to).exchange, kind, overTheWire(payload), from));
     return this.fault(deliver, kind);
   }
 }
@@ -91,7 +91,7 @@ describe('a word of a newer map', () => {
     const { exchange } = world.node('n2');
     exchange.peerUp('n1' as NodeId);
     world.down.add('n1');
-    exchange.handle('map.newer', { epoch: 9 }, 'n1' as NodeId);
+    serveNow(exchange, 'map.newer', { epoch: 9 }, 'n1' as NodeId);
     await world.clock.advance(0);
     world.down.delete('n1');
     exchange.peerUp('n3' as NodeId);
@@ -216,8 +216,8 @@ describe('what peers say is checked', () => {
       const world = new World();
       const { exchange, map } = world.node('n1');
       map.take(change);
-      expect(exchange.handle('map.since', payload, 'n2' as NodeId)).toBeNull();
-      expect(exchange.handle('map.newer', payload, 'n2' as NodeId)).toBeNull();
+      expect(serveNow(exchange, 'map.since', payload, 'n2' as NodeId)).toBeNull();
+      expect(serveNow(exchange, 'map.newer', payload, 'n2' as NodeId)).toBeNull();
       await world.clock.advance(0);
       expect(world.asked).toEqual([]);
     },

@@ -15,6 +15,7 @@ import { failure, hint, limits, onePartition, overTheWire } from '../routing/rou
 import { VirtualClock } from '../virtual-clock.ts';
 import { addition } from './admission-world.ts';
 import { id, names } from './samples.ts';
+import { serve } from '../../rpc/serve.ts';
 
 const plan: PlanSummary = {
   moves: [
@@ -103,8 +104,7 @@ class World {
 
   #carry(to: NodeId, kind: string, payload: unknown): Promise<unknown> {
     return this.fault(async () => {
-      const answer = this.control(to).handle(kind, overTheWire(payload));
-      if (answer === undefined) throw new Error(`unexpected request ${kind}`);
+      const answer = serve(this.control(to), kind, overTheWire(payload));
       return overTheWire(await answer);
     });
   }
@@ -173,7 +173,7 @@ describe('a change', () => {
   test.each(malformed)('that is malformed, %j, reaches nobody', async (payload) => {
     const world = new World();
     const request = { partition: 0, remainingMs: 100, payload };
-    expect(await world.control('n2').handle('cluster.change', request)).toEqual({ type: 'malformed' });
+    expect(await serve(world.control('n2'), 'cluster.change', request)).toEqual({ type: 'malformed' });
     expect(world.asked).toEqual([]);
   });
 
@@ -219,8 +219,4 @@ describe('moves under way', () => {
     world.fault = () => Promise.resolve({ type: 'answer', answer });
     expect(await world.operationsAt('n1')).toMatchObject({ type: 'no_leader' });
   });
-});
-
-test('other requests are none of its business', () => {
-  expect(new World().control('n2').handle('cluster.dissolve', {})).toBeUndefined();
 });

@@ -1,6 +1,6 @@
 /** Questions that only a partition's leader answers, asked from any node, and asked again until one does. */
 import { describe, expect, test } from 'vitest';
-import { QuestionsWorld } from './questions-world.ts';
+import { QuestionsWorld, serveQuestion } from './questions-world.ts';
 import { failure, hint, limits, partition } from './router-world.ts';
 
 const never = new Promise<never>(() => undefined);
@@ -213,7 +213,7 @@ describe('what peers say is checked', () => {
     const world = new QuestionsWorld();
     world.elect('n1', 3);
     const { questions, double, answered } = world.node('n1');
-    expect(await questions.handle(double, request)).toEqual({ type: 'malformed' });
+    expect(await serveQuestion(questions, double, request)).toEqual({ type: 'malformed' });
     expect(answered).toEqual([]);
   });
 
@@ -221,7 +221,7 @@ describe('what peers say is checked', () => {
     const world = new QuestionsWorld();
     world.elect('n1', 3);
     const { questions, double, answered } = world.node('n1');
-    await questions.handle(double, { partition, remainingMs: 2 ** 50, payload });
+    await serveQuestion(questions, double, { partition, remainingMs: 2 ** 50, payload });
     expect(answered).toEqual([{ of: 1, leftMs: limits.requestTimeoutMsMax }]);
   });
 
@@ -229,12 +229,12 @@ describe('what peers say is checked', () => {
     const world = new QuestionsWorld();
     const { questions, double, replica } = world.node('n1');
     const request = { partition, remainingMs: 100, payload };
-    expect(await questions.handle(double, request)).toEqual({ type: 'not_leader', hint: null });
+    expect(await serveQuestion(questions, double, request)).toEqual({ type: 'not_leader', hint: null });
     replica.knows = hint('n2', 3);
-    expect(await questions.handle(double, request)).toEqual({ type: 'not_leader', hint: hint('n2', 3) });
+    expect(await serveQuestion(questions, double, request)).toEqual({ type: 'not_leader', hint: hint('n2', 3) });
     double.answer = () => Promise.resolve(undefined);
     replica.knows = hint('n1', 4);
-    expect(await questions.handle(double, request)).toEqual({ type: 'not_leader', hint: null });
+    expect(await serveQuestion(questions, double, request)).toEqual({ type: 'not_leader', hint: null });
     expect(world.asked).toEqual([]);
   });
 });

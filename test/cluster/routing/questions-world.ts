@@ -16,6 +16,7 @@ import {
   type Fault,
 } from './router-world.ts';
 import { VirtualClock } from '../virtual-clock.ts';
+import { serve } from '../../rpc/serve.ts';
 
 interface Doubled extends Fields {
   readonly by: string;
@@ -137,10 +138,17 @@ export class QuestionsWorld {
     const { questions, members, double } = this.node(to);
     const deliver = async (): Promise<unknown> => {
       const request = overTheWire(payload);
-      const answer = kind === double.kind ? questions.handle(double, request) : members.handle(kind, request);
-      if (answer === undefined) throw new Error(`unexpected request ${kind}`);
+      const answer = kind === double.kind ? serveQuestion(questions, double, request) : serve(members, kind, request);
       return overTheWire(await answer);
     };
     return this.fault(deliver, to, payload);
   }
+}
+
+export function serveQuestion<Payload extends Fields, Answer extends Fields>(
+  questions: LeaderQuestions,
+  question: Question<Payload, Answer>,
+  request: unknown,
+): Promise<unknown> {
+  return serve({ register: (server) => questions.register(server, question) }, question.kind, request);
 }

@@ -12,6 +12,7 @@ import type { LeaderHint, NodeId, PartitionId } from '../../../src/ports/ids.ts'
 import type { RequestFailure } from '../../../src/ports/transport.ts';
 import { bootstrap } from '../bootstrap/founders.ts';
 import { VirtualClock } from '../virtual-clock.ts';
+import { serve } from '../../rpc/serve.ts';
 
 export const limits: RouterLimits = {
   hopsMax: 1,
@@ -159,7 +160,7 @@ export class World {
     if (this.down.has(to)) throw failure(false);
     this.asked.push(`${from}>${to}`);
     const deliver = async (): Promise<unknown> =>
-      overTheWire(await this.node(to).router.handleForward(overTheWire(payload)));
+      overTheWire(await serve(this.node(to).router, 'forward', overTheWire(payload)));
     return this.fault(deliver, to, payload);
   }
 }

@@ -4,6 +4,7 @@ import type { KvOutcome, KvRequest } from '../../../src/cluster/routing/requests
 import { decodeCommand, stampCommand, stampedTime } from '../../../src/kv/command.ts';
 import type { PartitionId } from '../../../src/ports/ids.ts';
 import { failure, hint, limits, partition, read, success, World, write } from './router-world.ts';
+import { serve } from '../../rpc/serve.ts';
 
 const never = new Promise<never>(() => undefined);
 
@@ -456,7 +457,7 @@ describe('a range of one partition', () => {
     world.elect('n1', 3);
     const { router, replica } = world.node('n1');
     const base = { type: 'range', partition, range: { ...range }, hops: 1, remainingMs: 100 };
-    expect(await router.handleForward({ ...base, ...wrong })).toEqual({ type: 'malformed' });
+    expect(await serve(router, 'forward', { ...base, ...wrong })).toEqual({ type: 'malformed' });
     expect(replica.executed).toEqual([]);
   });
 });
@@ -466,7 +467,12 @@ describe('what peers say is checked', () => {
     const world = new World({ requestTimeoutMsMax: 3000 });
     world.elect('n1', 3);
     world.node('n1').replica.answer = () => never;
-    const answer = world.node('n1').router.handleForward({ type: 'read', key: read.key, hops: 1, remainingMs: 1e9 });
+    const answer = serve(world.node('n1').router, 'forward', {
+      type: 'read',
+      key: read.key,
+      hops: 1,
+      remainingMs: 1e9,
+    });
     const { outcome, tookMs } = await world.clock.until(answer, 10_000);
     expect(outcome).toMatchObject({ type: 'no_leader' });
     expect(tookMs).toBeLessThanOrEqual(3000 + limits.deadlineSweepMs);
@@ -517,8 +523,8 @@ describe('what peers say is checked', () => {
       { ...base, body: Buffer.from('garbage') },
       { ...base, key: Buffer.from('other') },
     ];
-    for (const payload of wrong) expect(await router.handleForward(payload)).toEqual({ type: 'malformed' });
+    for (const payload of wrong) expect(await serve(router, 'forward', payload)).toEqual({ type: 'malformed' });
     expect(replica.executed).toEqual([]);
-    expect(await router.handleForward(base)).toMatchObject({ type: 'done' });
+    expect(await serve(router, 'forward', base)).toMatchObject({ type: 'done' });
   });
 });

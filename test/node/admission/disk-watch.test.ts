@@ -5,6 +5,7 @@ import { DiskWatch } from '../../../src/node/admission/disk-watch.ts';
 import type { NodeId } from '../../../src/ports/ids.ts';
 import { DiskFullError } from '../../../src/storage/directory/disk-space.ts';
 import { VirtualClock } from '../../cluster/virtual-clock.ts';
+import { serve } from '../../rpc/serve.ts';
 
 const MiB = 1024 * 1024;
 const limits = {
@@ -163,9 +164,9 @@ describe('its own disk', () => {
 describe("another node's disk", () => {
   test('is low by its word, and well by its word', async () => {
     const world = await World.start();
-    expect(await world.watch.heard(n2, { freeBytes: 90 * MiB })).toBeNull();
+    expect(await serve(world.watch, 'disk', { freeBytes: 90 * MiB }, n2)).toBeNull();
     expect(world.watch.low.get(n2)).toMatch(/^n2 has 90 MiB left on its disk/);
-    await world.watch.heard(n2, { freeBytes: null });
+    await serve(world.watch, 'disk', { freeBytes: null }, n2);
     expect(world.low()).toEqual([]);
     expect(world.logged).toHaveLength(2);
     expect([world.told, world.changes]).toEqual([[], []]);
@@ -173,22 +174,23 @@ describe("another node's disk", () => {
 
   test('is well again when nothing is heard of it any more: it may be dead', async () => {
     const world = await World.start();
-    await world.watch.heard(n2, { freeBytes: 90 * MiB });
+    await serve(world.watch, 'disk', { freeBytes: 90 * MiB }, n2);
     await world.clock.advance(limits.diskToldMs - 1);
-    await world.watch.heard(n3, { freeBytes: 90 * MiB });
+    await serve(world.watch, 'disk', { freeBytes: 90 * MiB }, n3);
     expect(world.low()).toEqual([n2, n3]);
     await world.clock.advance(limits.diskCheckMs);
     expect(world.low()).toEqual([n3]);
-    await world.watch.heard(n3, { freeBytes: 80 * MiB });
+    await serve(world.watch, 'disk', { freeBytes: 80 * MiB }, n3);
     await world.clock.advance(limits.diskToldMs - 1);
     expect(world.low()).toEqual([n3]);
   });
 
   test('stays what it was by a word that makes no sense', async () => {
     const world = await World.start();
-    await world.watch.heard(n2, { freeBytes: 90 * MiB });
-    for (const word of [{ freeBytes: -1 }, { freeBytes: 'none' }, {}, null, 7]) await world.watch.heard(n2, word);
-    for (const word of [{ freeBytes: -1 }, {}, null]) await world.watch.heard(n3, word);
+    await serve(world.watch, 'disk', { freeBytes: 90 * MiB }, n2);
+    for (const word of [{ freeBytes: -1 }, { freeBytes: 'none' }, {}, null, 7])
+      await serve(world.watch, 'disk', word, n2);
+    for (const word of [{ freeBytes: -1 }, {}, null]) await serve(world.watch, 'disk', word, n3);
     expect(world.low()).toEqual([n2]);
   });
 });

@@ -3,6 +3,7 @@ import { buildPartitionMap } from '../../../src/cluster/map/partition-map.ts';
 import { HistoryLeases } from '../../../src/service/watch/history-leases.ts';
 import type { LogIndex } from '../../../src/raft/types.ts';
 import type { NodeId, PartitionId } from '../../../src/ports/ids.ts';
+import { serveNow } from '../../rpc/serve.ts';
 
 const [p1, p2] = [1 as PartitionId, 2 as PartitionId];
 
@@ -33,9 +34,9 @@ test('a crowd of watchers costs one message per peer, unless one needs older his
 
 test('the lowest unexpired pin wins', () => {
   const { world, leases } = setUp();
-  leases.grant([[p1, 10]]);
+  serveNow(leases, 'history.lease', [[p1, 10]]);
   world.nowMs = 40_000;
-  leases.grant([[p1, 20]]);
+  serveNow(leases, 'history.lease', [[p1, 20]]);
   expect([5, 15].map((other) => leases.pinnedIndex(p1, other as LogIndex))).toEqual([5, 10]);
   world.nowMs = 45_000;
   expect(leases.pinnedIndex(p1, undefined)).toBe(20);
@@ -43,6 +44,6 @@ test('the lowest unexpired pin wins', () => {
 
 test('malformed leases are ignored', () => {
   const { leases } = setUp();
-  for (const payload of [null, 'x', [null, [p1], [p1, -1], [p1, '3']]]) leases.grant(payload);
+  for (const payload of [null, 'x', [null, [p1], [p1, -1], [p1, '3']]]) serveNow(leases, 'history.lease', payload);
   expect(leases.pinnedIndex(p1, undefined)).toBeUndefined();
 });
