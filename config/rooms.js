@@ -67,18 +67,7 @@ export const rooms = {
     packages: ['node:', 'commander'],
   },
   sim: {
-    values: [
-      'storage',
-      'transport',
-      'cluster',
-      'snapshot',
-      'scrub',
-      'service',
-      'node',
-      'history',
-      'seeded-bugs',
-      ...core,
-    ],
+    values: ['storage', 'transport', 'cluster', 'snapshot', 'scrub', 'service', 'node', 'history', ...core],
     packages: ['node:'],
   },
   /** Passes the code that runs a node to the command line, which does not import it. */
@@ -86,7 +75,6 @@ export const rooms = {
   /** The launcher runs before anything is built. */
   flotilla: { values: [], packages: ['node:'] },
   interned: { values: [], packages: [] },
-  'seeded-bugs': { values: [], packages: [] },
 };
 
 /** Rooms without I/O, clock, chance or waiting: the simulator relies on it, and so does every replica agreeing. */

@@ -1,7 +1,7 @@
 import { readdirSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
 import { BaseSequencer, type TestSpecification } from 'vitest/node';
-import { defineConfig, type TestProjectInlineConfiguration } from 'vitest/config';
+import { defineConfig, type Plugin, type TestProjectInlineConfiguration } from 'vitest/config';
 import StuckReporter from './stuck-reporter.ts';
 import SummaryReporter from './summary-reporter.ts';
 
@@ -27,7 +27,7 @@ const long = [
 const serial = /^(process\/(crash|bad-input)|cluster\/planner-scale)$/;
 
 /**
- * These leave child processes, environment variables or seeded bugs behind, so each gets a process of its own. The
+ * These leave child processes, environment variables or patched modules behind, so each gets a process of its own. The
  * others share workers, which saves half a second of module loading per file.
  */
 const isolated = /^([^/]+|(cli|process|release)\/[^/]+|history\/cli|sim\/(simulation|short-run)|storage\/install)$/;
@@ -61,8 +61,19 @@ class Sequencer extends BaseSequencer {
   }
 }
 
+/** Serves `<path>?patched=<base64url>` as that module with the given text. `test/seeded/story.ts` uses it. */
+const patchedModules: Plugin = {
+  name: 'patched-modules',
+  enforce: 'pre',
+  load(id) {
+    const text = /\?patched=([\w-]+)/.exec(id)?.[1];
+    return text === undefined ? undefined : Buffer.from(text, 'base64url').toString();
+  },
+};
+
 export default defineConfig({
   root,
+  plugins: [patchedModules],
   test: {
     // These catch hangs. They do not judge speed, which varies threefold between machines.
     testTimeout: 120_000,

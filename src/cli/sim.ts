@@ -1,9 +1,10 @@
 /** `flotilla sim` and `flotilla mutants`: the simulated world from a terminal. */
 import { createHash } from 'node:crypto';
-import { pairsInAll, runCampaign, type Campaign } from '../sim/campaign.ts';
-import { minimize } from '../sim/minimize.ts';
-import { plant, seededBugs, type SeededBug } from '../sim/planting.ts';
-import { simulate, type Happened, type SimulationReport } from '../sim/simulation.ts';
+import { pairsInAll, runCampaign, type Campaign, type CampaignOptions, type Failure } from '../sim/campaign.ts';
+import { installMutant } from '../sim/mutants/install.ts';
+import { seededBugs, type SeededBug } from '../sim/mutants/mutants.ts';
+import { BrokenMutantError, isCrash } from '../sim/mutants/patch.ts';
+import type { Happened, SimulationReport } from '../sim/simulation.ts';
 import { faultKinds, type FaultKind, type Swarm } from '../sim/swarm.ts';
 import { checkoutCommit, commandName } from './installation.ts';
 import { version } from './version.ts';
@@ -57,17 +58,31 @@ const progressEveryMs = 5000;
 const seedsPerCommit = 100_000;
 const mutantSeedsMax = 2000;
 const mutantMsMax = 120_000;
+/** Differs from 1, which a script that passes `--bug` takes for a caught bug. */
+const brokenMutantExitCode = 70;
 
-/** Exit code 1 when a promise was broken. */
+/** Exits with code 1 on a violation. */
 export async function runSim(words: SimWords): Promise<void> {
-  if (words.seed === undefined) return runSeeds(words);
-  const { seed } = words;
-  plant(words.bug);
+  try {
+    await (words.seed === undefined ? runSeeds(words) : runSeed(words.seed, words));
+  } catch (error) {
+    if (!isBrokenMutant(error)) throw error;
+    process.stderr.write(`flotilla: the patch of ${words.bug} is broken: ${error.message}\n`);
+    process.exitCode = brokenMutantExitCode;
+  }
+}
+
+async function runSeed(seed: number, words: SimWords): Promise<void> {
+  if (words.bug !== undefined) await installMutant(words.bug);
+  // Imported only now, so that they load the patched modules.
+  const { simulate } = await import('../sim/simulation.ts');
+  const { minimize } = await import('../sim/minimize.ts');
   const swarm = swarmOf(words);
   const startedAt = performance.now();
   const report = await simulate({ seed, swarm, ...(words.trace === true ? { print: say } : {}) });
   printReport(report, performance.now() - startedAt);
   if (report.violation === undefined) return;
+  if (words.bug !== undefined) rejectCrash({ seed, violation: report.violation });
   process.exitCode = 1;
   printViolation(report.violation, commandFor(seed, words));
   if (words.minimize !== true) return;
@@ -96,6 +111,7 @@ async function runSeeds(words: SimWords): Promise<void> {
   printSummary(campaign);
   const { failure } = campaign;
   if (failure === undefined) return;
+  if (words.bug !== undefined) rejectCrash(failure);
   process.exitCode = 1;
   printViolation(failure.violation, commandFor(failure.seed, words));
 }
@@ -111,29 +127,45 @@ export async function runMutants(words: {
   say(
     `starting at seed ${firstSeed}, ${buildName()}, at most ${mutantSeedsMax} seeds and ${mutantMsMax / 1000} s per bug`,
   );
-  const missed: string[] = [];
+  const workers = words.workers === undefined ? {} : { workers: words.workers };
+  let caught = 0;
   for (const bug of bugs) {
-    const { failure, runs, idle, realMs } = await runCampaign({
-      firstSeed,
-      bug,
-      seedsMax: mutantSeedsMax,
-      realMsMax: mutantMsMax,
-      ...(words.workers === undefined ? {} : { workers: words.workers }),
-    });
+    if (await catchMutant(bug, { firstSeed, ...workers })) caught += 1;
+  }
+  say(`${caught} of ${bugs.length} caught`);
+  if (caught < bugs.length) process.exitCode = 1;
+}
+
+/** Prints one line about the bug, and returns whether it was caught. */
+async function catchMutant(bug: SeededBug, options: Pick<CampaignOptions, 'firstSeed' | 'workers'>): Promise<boolean> {
+  const name = bug.padEnd(34);
+  try {
+    const limits = { seedsMax: mutantSeedsMax, realMsMax: mutantMsMax };
+    const { failure, runs, idle, realMs } = await runCampaign({ ...options, ...limits, bug });
     const time = `${(realMs / 1000).toFixed(1)} s`;
     if (failure === undefined) {
-      missed.push(bug);
-      say(`MISSED  ${bug.padEnd(34)} ${runs + idle} seeds, ${time}`);
-    } else {
-      const { judge, message } = failure.violation;
-      const nth = failure.seed - firstSeed + 1;
-      say(
-        `caught  ${bug.padEnd(34)} ${judge.padEnd(20)} seed ${failure.seed} (attempt ${nth}), ${time}: ${message.split('\n', 1)[0]}`,
-      );
+      say(`MISSED  ${name} ${runs + idle} seeds, ${time}`);
+      return false;
     }
+    rejectCrash(failure);
+    const { judge, message } = failure.violation;
+    const seed = `seed ${failure.seed} (attempt ${failure.seed - options.firstSeed + 1})`;
+    say(`caught  ${name} ${judge.padEnd(20)} ${seed}, ${time}: ${message.split('\n', 1)[0]}`);
+    return true;
+  } catch (error) {
+    if (!isBrokenMutant(error)) throw error;
+    say(`BROKEN  ${name} ${error.message}`);
+    return false;
   }
-  say(`${bugs.length - missed.length} of ${bugs.length} caught`);
-  if (missed.length > 0) process.exitCode = 1;
+}
+
+function rejectCrash({ seed, violation: { judge, message } }: Failure): void {
+  if (isCrash(judge)) throw new BrokenMutantError(`seed ${seed} crashed with ${judge}: ${message}`);
+}
+
+/** An error from a worker thread keeps its name but loses its class. */
+function isBrokenMutant(error: unknown): error is Error {
+  return error instanceof Error && error.name === BrokenMutantError.name;
 }
 
 function swarmOf(words: SimWords): Partial<Swarm> {

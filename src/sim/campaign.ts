@@ -1,11 +1,11 @@
 /** Many seeds, on all processors: until they are through, the time is over, or the first one failed. */
 import { availableParallelism } from 'node:os';
 import { Worker } from 'node:worker_threads';
-import type { SeededBug } from '../seeded-bugs.ts';
 import { isBusy } from './busy.ts';
+import type { SeededBug } from './mutants/mutants.ts';
 import type { Happened } from './simulation.ts';
 import { faultKinds, type FaultKind, type Swarm } from './swarm.ts';
-import type { Finished, Task } from './worker.ts';
+import type { Finished, Task, WorkerData } from './worker.ts';
 
 export interface CampaignOptions {
   readonly firstSeed: number;
@@ -55,9 +55,11 @@ export function runCampaign(options: CampaignOptions): Promise<Campaign> {
   return new Promise((resolve, reject) => {
     const startedAt = performance.now();
     const tally = new Tally(startedAt);
+    const workerData: WorkerData = { bug: options.bug };
     const workers = Array.from(
       { length: options.workers ?? availableParallelism() },
-      () => new Worker(new URL('worker.js', import.meta.url), { resourceLimits: { maxYoungGenerationSizeMb } }),
+      () =>
+        new Worker(new URL('worker.js', import.meta.url), { workerData, resourceLimits: { maxYoungGenerationSizeMb } }),
     );
     let nextSeed = options.firstSeed;
     let underWay = 0;
@@ -69,7 +71,7 @@ export function runCampaign(options: CampaignOptions): Promise<Campaign> {
     const handOut = (worker: Worker): boolean => {
       const enough = nextSeed >= options.firstSeed + options.seedsMax || tally.failure !== undefined;
       if (enough || performance.now() - startedAt > options.realMsMax) return false;
-      const task: Task = { seed: nextSeed, bug: options.bug, swarm: options.swarm ?? {} };
+      const task: Task = { seed: nextSeed, swarm: options.swarm ?? {} };
       nextSeed += 1;
       underWay += 1;
       worker.postMessage(task);

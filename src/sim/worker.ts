@@ -1,12 +1,16 @@
 /** A thread of a campaign: runs the seeds that it is handed, one after the other. */
-import { parentPort } from 'node:worker_threads';
-import { plant, type SeededBug } from '../seeded-bugs.ts';
-import { simulate, type SimulationReport } from './simulation.ts';
+import { parentPort, workerData } from 'node:worker_threads';
+import { installMutant } from './mutants/install.ts';
+import type { SeededBug } from './mutants/mutants.ts';
+import type { SimulationReport } from './simulation.ts';
 import type { Swarm } from './swarm.ts';
+
+export interface WorkerData {
+  readonly bug: SeededBug | undefined;
+}
 
 export interface Task {
   readonly seed: number;
-  readonly bug: SeededBug | undefined;
   readonly swarm: Partial<Swarm>;
 }
 
@@ -16,6 +20,10 @@ export type Finished = Omit<SimulationReport, 'history' | 'violation'> & {
   readonly realMs: number;
 };
 
+const { bug } = workerData as WorkerData;
+if (bug !== undefined) await installMutant(bug);
+const { simulate } = await import('./simulation.ts');
+
 parentPort?.on('message', (task: Task) => {
   // From within a promise: where nothing was awaited yet, Node would run its ticks before what follows from promises (scheduler.ts).
   void Promise.resolve(task)
@@ -23,11 +31,9 @@ parentPort?.on('message', (task: Task) => {
     .then((finished) => parentPort?.postMessage(finished));
 });
 
-async function run({ seed, bug, swarm }: Task): Promise<Finished> {
-  plant(bug);
+async function run({ seed, swarm }: Task): Promise<Finished> {
   const startedAt = performance.now();
   const { history: _, violation, ...report } = await simulate({ seed, swarm });
-  plant(undefined);
   return {
     ...report,
     violation: violation && { judge: violation.judge, message: violation.message },

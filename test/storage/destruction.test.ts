@@ -2,9 +2,8 @@
  * What a removed replica had stored goes in many batches over two databases, and the power may go between any two: the group is there as it was,
  * or its id is dead, for good; what is left goes at the next start. A later replica of the partition sees none of it.
  */
-import { afterEach, describe, expect, test } from 'vitest';
+import { describe, expect, test } from 'vitest';
 import { defaults } from '../../src/config/config.ts';
-import { plant } from '../../src/seeded-bugs.ts';
 import type { ReplicaId } from '../../src/raft/types.ts';
 import type { RemovedReplica } from '../../src/ports/storage.ts';
 import type { DatabaseName } from '../../src/storage/database.ts';
@@ -36,8 +35,6 @@ const manual = { automatic: false, after: atOnce };
 const automatic = { automatic: true };
 const keys = Array.from({ length: 300 }, (_, number) => `key ${number}`);
 const values = Object.fromEntries(keys.map((key) => [key, 'old']));
-
-afterEach(() => plant(undefined));
 
 function atOnce(_delayMs: number, callback: () => void): () => void {
   const waiting = setImmediate(callback);

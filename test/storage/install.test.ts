@@ -2,12 +2,12 @@
  * A snapshot is installed in two databases, and the power may go between any two batches: what opens then is the state before or
  * the state after, whole, and can go on from there. Batches become durable when told.
  */
-import { afterEach, describe, expect, test, vi } from 'vitest';
+import { describe, expect, test, vi } from 'vitest';
 import { defaults } from '../../src/config/config.ts';
-import { plant } from '../../src/seeded-bugs.ts';
 import type { DatabaseName } from '../../src/storage/database.ts';
 import { groupKey, indexKey, nodePartition, RecordKind, valueKey, type Area } from '../../src/storage/format/keys.ts';
 import { openMemoryStorage, type MemoryStorage } from '../../src/storage/memory-storage.ts';
+import { importWithBug } from '../seeded/story.ts';
 import {
   append,
   bodies,
@@ -37,8 +37,6 @@ const keys = ['a', 'b', 'c', 'x', 'y'];
 const oldValues = { a: 'old', b: 'old', x: 'old' };
 const newValues = { a: 'new', c: 'new', y: 'new' };
 
-afterEach(() => plant(undefined));
-
 /** Entries 1 to 12 and the state at 10, with a configuration: the snapshot's side. */
 async function transferOf(values: Readonly<Record<string, string>>): Promise<Transfer> {
   const source = await openMemoryStorage({ automatic: true, config });
@@ -50,8 +48,8 @@ async function transferOf(values: Readonly<Record<string, string>>): Promise<Tra
 }
 
 /** Entries 1 to `last` of term 1, applied up to 6: what an install is to replace. */
-async function targetWith(last: number): Promise<MemoryStorage> {
-  const target = await openMemoryStorage({ automatic: true, config });
+async function targetWith(last: number, open = openMemoryStorage): Promise<MemoryStorage> {
+  const target = await open({ automatic: true, config });
   await append(target, logWrite(p1, { hardState: hardState(1), entries: entries(1, last, 1) }));
   const writes = Object.entries(oldValues).map(([key, text]) => put(key, text));
   target.stageState(p1, writes, stateOf(oldValues, 6), configurationOf(2));
@@ -398,8 +396,8 @@ describe('sweeping', () => {
 });
 
 test('install-state-before-index: the power goes before the log is written, and the state is ahead of its log', async () => {
-  const told = async (): Promise<string> => {
-    const target = await targetWith(8);
+  const told = async (open: typeof openMemoryStorage): Promise<string> => {
+    const target = await targetWith(8, open);
     const transfer = await transferOf(newValues);
     await completing(target, 'state', stage(target, p1, transfer));
     target.appendLog(installOf(p1, transfer), () => undefined);
@@ -407,9 +405,11 @@ test('install-state-before-index: the power goes before the log is written, and 
     if (target.batchUnderWay('state')) await target.completeBatch('state');
     return target.crash().then(tell, (error: unknown) => (error as Error).message);
   };
-  const without = await told();
-  plant('install-state-before-index');
-  expect([without, await told()]).toEqual([
+  const patched = await importWithBug(
+    'install-state-before-index',
+    () => import('../../src/storage/memory-storage.ts'),
+  );
+  expect([await told(openMemoryStorage), await told(patched.openMemoryStorage)]).toEqual([
     '6 of 2: old old - old -, log 1-8 term 1',
     'partition 1: applied up to 10, but the log holds 1 to 8',
   ]);

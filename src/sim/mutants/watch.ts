@@ -1,0 +1,42 @@
+/** Seeded bugs in watches. */
+import type { Mutant } from './patch.ts';
+
+export const watchMutants = {
+  'watch-gap-at-leader-change': {
+    description: 'When entries are read for watchers, those with an earlier term than the last one are skipped.',
+    edits: [
+      {
+        file: 'replica/change-log',
+        find: 'found.flatMap(',
+        replace: 'found.filter(({ term }) => term === last.term).flatMap(',
+      },
+    ],
+  },
+  'watch-repeats-after-resume': {
+    description: "A resumed watch starts at the cursor's own entry, which was already delivered.",
+    edits: [
+      {
+        file: 'service/watch/hub',
+        find: 'from?.positions.get(partition) ??',
+        replace:
+          '((at) => at && { ...at, index: Math.max(0, at.index - 1), done: 0 })(from?.positions.get(partition)) ??',
+      },
+    ],
+  },
+  'watch-over-snapshot': {
+    description: 'A watch silently skips the entries that a snapshot replaced.',
+    edits: [
+      {
+        file: 'replica/change-log',
+        find: 'const from = (after.index + 1)',
+        replace: 'const from = Math.max(after.index + 1, firstIndex())',
+      },
+    ],
+  },
+  'watch-presumes-outcome': {
+    description:
+      'Watch events are derived from the command instead of its recorded outcome, so failed conditional writes and ' +
+      'retries produce events.',
+    edits: [{ file: 'replica/change-log', find: 'storage.keptChanges(partition, entry.index)', replace: 'undefined' }],
+  },
+} satisfies Record<string, Mutant>;

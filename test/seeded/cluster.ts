@@ -1,0 +1,107 @@
+/** Stories for the seeded bugs in membership changes and the node lifecycle. */
+import { expect } from 'vitest';
+import { nextStep } from '../../src/cluster/metadata/move.ts';
+import type { ReplicaId } from '../../src/raft/types.ts';
+import { openMemoryStorage } from '../../src/storage/memory-storage.ts';
+import { AdmissionWorld } from '../cluster/metadata/admission-world.ts';
+import { fourNodes } from '../cluster/metadata/controller-world.ts';
+import { FakeGroup, promotionLagMax, viewOf } from '../cluster/metadata/move-world.ts';
+import { names } from '../cluster/metadata/samples.ts';
+import { JoinWorld, p1 as joined } from '../node/lifecycle/join-world.ts';
+import { append, bytes, hardState, logWrite, p1 } from '../storage/building.ts';
+import { staleRead, startDamageable, turnBit } from '../node/damaged-replicas.ts';
+import type { Story } from './story.ts';
+
+export const stories: readonly Story[] = [
+  {
+    bug: 'emptied-let-in-unpurged',
+    title: 'a node that has forgotten its votes is let in while it is a voter',
+    run: async () => {
+      const world = await AdmissionWorld.start();
+      const joiner = await world.asked('n3');
+      await world.step();
+      return joiner.admissions.length > 0 && world.group(1).hosts().includes('n3');
+    },
+    without: false,
+    planted: true,
+  },
+  {
+    bug: 'emptied-not-buried',
+    title: 'let in again, a node does not know which of its replicas are dead',
+    run: async () => {
+      const world = await JoinWorld.start();
+      await world.admit();
+      return (await world.storage.crash({ automatic: true })).dead(joined).through;
+    },
+    without: 5,
+    planted: 0,
+  },
+  {
+    bug: 'destroyed-without-tombstone',
+    title: 'what was removed is as if it had never been',
+    run: async () => {
+      const storage = await openMemoryStorage({ automatic: true });
+      await append(storage, logWrite(p1, { hardState: hardState(1), entries: [] }));
+      await storage.destroyGroup(p1, { replicaId: 1 as ReplicaId, configuration: bytes('without 1') });
+      return (await storage.crash()).dead(p1).through;
+    },
+    without: 1,
+    planted: 0,
+  },
+  {
+    bug: 'directory-before-group',
+    title: 'a change of voters that may yet be undone is taken for done',
+    run: () => {
+      const outgoing = { 1: 'n1', 2: 'n2', 3: 'n3' };
+      const view = viewOf({ voters: { 1: 'n1', 2: 'n2', 4: 'n4' }, outgoing, committed: false });
+      return nextStep(view, names('n1', 'n2', 'n4'), { promotionLagMax, isLow: () => false }).type;
+    },
+    without: 'wait',
+    planted: 'done',
+  },
+  {
+    bug: 'source-leaves-first',
+    title: 'while it is moved a group bears the loss of one node less',
+    run: () => {
+      const group = new FakeGroup(['n1', 'n2', 'n3']);
+      group.quick = true;
+      const next = () => nextStep(group.view(), names('n1', 'n2', 'n4'), { promotionLagMax, isLow: () => false });
+      for (let step = next(); step.type === 'change'; step = next()) group.apply(step.change);
+      return `${group.hosts().join(' ')}, ${group.fewestVoters} at the least`;
+    },
+    without: 'n1 n2 n4, 3 at the least',
+    planted: 'n1 n2 n4, 2 at the least',
+  },
+  {
+    bug: 'retired-before-empty',
+    title: 'nobody is left to tell a drained node what it still has to destroy',
+    run: async () => {
+      const world = await fourNodes();
+      world.clinging.add('n3');
+      await world.remove('n3');
+      await world.rest();
+      return world.standing('n3');
+    },
+    without: 'draining',
+    planted: 'removed',
+  },
+  {
+    bug: 'in-doubt-until-restart',
+    title: 'a replica whose records can not be believed makes a majority again',
+    run: async () => {
+      const nodes = await startDamageable();
+      nodes.node('n2').kill();
+      await nodes.run(50);
+      turnBit(nodes, 'n3');
+      await staleRead(nodes, 'n3', 'key-7');
+      for (const name of ['n1', 'n3']) {
+        nodes.node(name).kill();
+        nodes.node(name).start();
+      }
+      await nodes.run(5000);
+      return nodes.leaders();
+    },
+    without: [],
+    planted: expect.stringMatching(/is in doubt, and sends a/),
+  },
+];
