@@ -1,6 +1,6 @@
 /**
  * Regenerates the tables in docs/configuration.md (`npm run docs`). Descriptions and defaults come from src/config/config.ts,
- * ranges from src/config/config-schema.ts. The text above the marker is edited in the page itself.
+ * ranges from src/config/schema.ts. The text above the marker is edited in the page itself.
  */
 import { readFileSync, writeFileSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
@@ -125,7 +125,7 @@ function withUnit(value, { expected }) {
 if (process.argv[1] === fileURLToPath(import.meta.url)) {
   const importBuilt = (file) => import(new URL(`../dist/${file}`, import.meta.url).href);
   const { defaults } = await importBuilt('config/config.js');
-  const { configKeys } = await importBuilt('config/config-schema.js');
+  const { configKeys } = await importBuilt('config/schema.js');
   const [page, source] = [pageFile, sourceFile].map((file) => readFileSync(file, 'utf8'));
   writeFileSync(pageFile, renderPage({ page, source, defaults, configKeys }));
 }

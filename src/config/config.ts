@@ -1,7 +1,7 @@
 /**
  * The types, descriptions and defaults of a node's settings. The comments here are published in docs/configuration.md.
  *
- * To add a setting, declare it with a comment, give it a value in `defaults` and a range in `config/config-schema.ts`, and
+ * To add a setting, declare it with a comment, give it a value in `defaults` and a range in `config/schema.ts`, and
  * run `npm run docs`. A setting whose default depends on others describes it in a `default` tag instead.
  */
 

@@ -3,12 +3,12 @@
  * setting records its source, for error messages and `flotilla config`.
  */
 import { defaults, type Config } from './config.ts';
-import { checkKeys, checkTogether } from './config-checks.ts';
-import { Draft, type Setting } from './config-draft.ts';
-import { readEnvironment, type Environment } from './config-environment.ts';
-import { readConfigFile } from './config-file.ts';
-import { configKeys, configSchema, environmentName, isSection } from './config-schema.ts';
-import { readValue } from './config-values.ts';
+import { checkKeys, checkTogether } from './checks.ts';
+import { Draft, type Setting } from './draft.ts';
+import { readEnvironment, type Environment } from './environment.ts';
+import { readConfigFile } from './file.ts';
+import { configKeys, configSchema, environmentName, isSection } from './schema.ts';
+import { readValue } from './values.ts';
 
 /** One value given on the command line. */
 export interface Flag {

@@ -1,4 +1,4 @@
-import { configKeys, configSchema, environmentName } from './config-schema.ts';
+import { configKeys, configSchema, environmentName } from './schema.ts';
 
 /** A "did you mean" clause naming the closest setting or variable. Empty if none is similar. */
 export function suggestion(name: string): string {

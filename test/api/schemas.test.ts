@@ -3,8 +3,8 @@ import { Ajv } from 'ajv';
 import { expect, test } from 'vitest';
 import { hostPortPattern, nodeIdPattern, plainHttpUrlPattern } from '../../src/api/member-fields.ts';
 import { requestSchemas, schemas, type SchemaName } from '../../src/api/schemas.ts';
-import { toJsonSchema } from '../../src/config/config-checks.ts';
-import { configSchema } from '../../src/config/config-schema.ts';
+import { toJsonSchema } from '../../src/config/checks.ts';
+import { configSchema } from '../../src/config/schema.ts';
 import { schemaOptions } from '../../src/http/parse/json-body.ts';
 import { defaults } from '../../src/config/config.ts';
 

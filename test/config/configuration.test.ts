@@ -3,7 +3,7 @@ import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import { configKeys, environmentName } from '../../src/config/config-schema.ts';
+import { configKeys, environmentName } from '../../src/config/schema.ts';
 import {
   loadConfiguration,
   type ConfigurationInput,

@@ -4,7 +4,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect, it, onTestFinished } from 'vitest';
 import { pageFile, renderPage, sourceFile } from '../../config/settings-reference.js';
-import { configKeys } from '../../src/config/config-schema.ts';
+import { configKeys } from '../../src/config/schema.ts';
 import { loadConfiguration } from '../../src/config/configuration.ts';
 import { defaults } from '../../src/config/config.ts';
 

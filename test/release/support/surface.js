@@ -136,7 +136,7 @@ async function commands(build, words = []) {
 }
 
 async function settings(build) {
-  const { configKeys, environmentName } = await load(build, 'config/config-schema.js');
+  const { configKeys, environmentName } = await load(build, 'config/schema.js');
   return [...configKeys].flatMap(([path, { check }]) =>
     (check.enum ?? [check.type]).map((accepted) => `${path} ${environmentName(path)} ${accepted}`),
   );

@@ -1,5 +1,5 @@
 /** Picks the settings out of the environment. Other software sets `FLOTILLA_` variables too, so none is an error. */
-import { configKeys, environmentName } from './config-schema.ts';
+import { configKeys, environmentName } from './schema.ts';
 import { suggestion } from './nearest-key.ts';
 
 export type Environment = Readonly<Record<string, string | undefined>>;

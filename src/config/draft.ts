@@ -1,5 +1,5 @@
-import type { Problem } from './config-checks.ts';
-import { configKeys, configSchema, isSection } from './config-schema.ts';
+import type { Problem } from './checks.ts';
+import { configKeys, configSchema, isSection } from './schema.ts';
 import { suggestion } from './nearest-key.ts';
 
 /** One key of the result. */

@@ -1,7 +1,7 @@
 /** Reads a configuration file: a JSON object that may have comments and trailing commas. */
 import { readFileSync } from 'node:fs';
 import { getNodeValue, parseTree, printParseErrorCode, visit, type JSONVisitor } from 'jsonc-parser';
-import type { Problem } from './config-checks.ts';
+import type { Problem } from './checks.ts';
 import { decodeText } from '../base/text-encoding.ts';
 
 export type ConfigFile =

@@ -1,7 +1,7 @@
 /** What makes a configuration sound: each key by itself (ajv, from the schema), then keys against each other. */
 import { Ajv, type ErrorObject } from 'ajv';
 import { defaults, type Config } from './config.ts';
-import { configKeys, configSchema, founderFields, isSection, type Schema } from './config-schema.ts';
+import { configKeys, configSchema, founderFields, isSection, type Schema } from './schema.ts';
 
 /** One thing wrong. `expected` is undefined for a key that doesn't exist. */
 export interface Problem {

@@ -1,5 +1,5 @@
 /** Converts the text of a flag, a variable or a quoted value in the file to the type of its setting. */
-import type { Leaf } from './config-schema.ts';
+import type { Leaf } from './schema.ts';
 
 /** Returns undefined if the text is not of that type. Ranges are checked later. */
 export function readValue({ reads }: Leaf, given: string): unknown {
