@@ -1,7 +1,9 @@
 /** What makes a configuration sound: each key by itself (ajv, from the schema), then keys against each other. */
 import { Ajv, type ErrorObject } from 'ajv';
 import { defaults, type Config } from './config.ts';
-import { configKeys, configSchema, founderFields, isSection, type Schema } from './schema.ts';
+import { isSection, type Schema } from './declaration.ts';
+import { configKeys, configSchema } from './schema.ts';
+import { memberFields } from './sections/bootstrap.ts';
 
 /** One thing wrong. `expected` is undefined for a key that doesn't exist. */
 export interface Problem {
@@ -25,19 +27,6 @@ export function checkKeys(candidate: Readonly<Record<string, unknown>>): Problem
   return [...new Map(problems.map((problem) => [problem.path, problem])).values()];
 }
 
-/** Keys that have no default and can't be done without. */
-const required = new Set([
-  'nodeId',
-  'dataDir',
-  'http',
-  'peer',
-  'host',
-  'port',
-  'partitions',
-  'replicationFactor',
-  'nodes',
-]);
-
 /** As ajv reads it; without the keys that a candidate leaves as they are trusted to be. */
 export function toJsonSchema(
   schema: Schema,
@@ -53,7 +42,9 @@ export function toJsonSchema(
   return {
     type: 'object',
     properties: Object.fromEntries(properties),
-    required: Object.keys(schema.properties).filter((name) => required.has(name)),
+    required: Object.entries(schema.properties)
+      .filter(([, child]) => !isSection(child) && child.required)
+      .map(([name]) => name),
   };
 }
 
@@ -68,7 +59,7 @@ function toProblem(error: ErrorObject): Problem {
   const within = (name: unknown): string => (parent === '' ? String(name) : `${parent}.${String(name)}`);
   if (error.keyword === 'additionalProperties') {
     const path = within(error.params['additionalProperty']);
-    return { path, expected: `only ${Object.keys(founderFields).join(', ')} here`, found: path.split('.').at(-1) };
+    return { path, expected: `only ${Object.keys(memberFields).join(', ')} here`, found: path.split('.').at(-1) };
   }
   if (error.keyword === 'required') {
     const path = within(error.params['missingProperty']);
@@ -86,8 +77,8 @@ function dotted(instancePath: string): string {
 }
 
 function expectation(path: string): string {
-  const founderField = /^bootstrap\.nodes\[\d+\]\.(\w+)/.exec(path)?.[1];
-  if (founderField !== undefined) return founderFields[founderField]?.expected ?? 'a known field';
+  const memberField = /^bootstrap\.nodes\[\d+\]\.(\w+)/.exec(path)?.[1];
+  if (memberField !== undefined) return memberFields[memberField]?.expected ?? 'a known field';
   const [first = '', second = ''] = path.split(/[.[]/);
   return (configKeys.get(`${first}.${second}`) ?? configKeys.get(first))?.expected ?? 'an object';
 }

@@ -2,12 +2,13 @@
  * Merges a node's configuration: flags override the environment, which overrides the file and then the defaults. Each
  * setting records its source, for error messages and `flotilla config`.
  */
-import { defaults, type Config } from './config.ts';
+import type { Config } from './config.ts';
 import { checkKeys, checkTogether } from './checks.ts';
+import { isSection } from './declaration.ts';
 import { Draft, type Setting } from './draft.ts';
 import { readEnvironment, type Environment } from './environment.ts';
 import { readConfigFile } from './file.ts';
-import { configKeys, configSchema, environmentName, isSection } from './schema.ts';
+import { configKeys, configSchema, environmentName } from './schema.ts';
 import { readValue } from './values.ts';
 
 /** One value given on the command line. */
@@ -55,9 +56,11 @@ export function loadConfiguration(input: ConfigurationInput): ConfigurationResul
   if (draft.has('join') && !bootstrapKeys.some((path) => draft.has(path))) delete result['bootstrap'];
   for (const problem of checkKeys(result)) draft.add(problem);
   if (draft.hasProblems()) return bad(draft);
-  for (const problem of checkTogether(result as unknown as Config)) draft.add(problem);
+  // Adding and deleting properties left `result` as a hash table in V8. A copy has fast properties again.
+  const config = { ...result } as unknown as Config;
+  for (const problem of checkTogether(config)) draft.add(problem);
   if (draft.hasProblems()) return bad(draft);
-  return { type: 'ok', config: toConfig(result), settings: draft.settings(), notices: draft.notices };
+  return { type: 'ok', config, settings: draft.settings(), notices: draft.notices };
 }
 
 function bad(draft: Draft): ConfigurationResult {
@@ -65,7 +68,7 @@ function bad(draft: Draft): ConfigurationResult {
 }
 
 function addDefaults(draft: Draft): void {
-  for (const path of configKeys.keys()) draft.set(path, valueAt(defaults, path), 'default');
+  for (const [path, declaration] of configKeys) draft.set(path, declaration.default, 'default');
 }
 
 /** Returns false if the file could not be parsed. */
@@ -98,8 +101,7 @@ function addFlag(draft: Draft, { name, path, text }: Flag): void {
 }
 
 function isSectionName(name: string): boolean {
-  const schema = Object.hasOwn(configSchema.properties, name) ? configSchema.properties[name] : undefined;
-  return schema !== undefined && isSection(schema);
+  return Object.entries(configSchema.properties).some(([key, schema]) => key === name && isSection(schema));
 }
 
 interface GivenValue {
@@ -109,10 +111,10 @@ interface GivenValue {
 }
 
 function addValue(draft: Draft, { path, given, source }: GivenValue): void {
-  const leaf = configKeys.get(path);
-  if (leaf === undefined) return draft.add({ path, expected: undefined, found: undefined, source });
-  const value = typeof given === 'string' ? readValue(leaf, given) : given;
-  if (value === undefined) return draft.add({ path, expected: leaf.expected, found: given, source });
+  const declaration = configKeys.get(path);
+  if (declaration === undefined) return draft.add({ path, expected: undefined, found: undefined, source });
+  const value = typeof given === 'string' ? readValue(declaration, given) : given;
+  if (value === undefined) return draft.add({ path, expected: declaration.expected, found: given, source });
   if (typeof value === 'string' && value !== value.trim()) {
     draft.notices.push(`${path} ${JSON.stringify(value)} begins or ends with whitespace and is used as is (${source})`);
   }
@@ -181,14 +183,6 @@ function reachable(draft: Draft, listener: 'http' | 'peer', scheme: string): str
 
 function isWildcard(host: string): boolean {
   return host === '0.0.0.0' || host === '::';
-}
-
-function toConfig(checked: Record<string, unknown>): Config {
-  return checked as unknown as Config;
-}
-
-function valueAt(root: unknown, path: string): unknown {
-  return path.split('.').reduce<unknown>((value, name) => (isPlainObject(value) ? value[name] : undefined), root);
 }
 
 function isPlainObject(value: unknown): value is Record<string, unknown> {

@@ -1,5 +1,6 @@
 import type { Problem } from './checks.ts';
-import { configKeys, configSchema, isSection } from './schema.ts';
+import { isSection } from './declaration.ts';
+import { configKeys, configSchema } from './schema.ts';
 import { suggestion } from './nearest-key.ts';
 
 /** One key of the result. */

@@ -1,8 +1,8 @@
 /** Converts the text of a flag, a variable or a quoted value in the file to the type of its setting. */
-import type { Leaf } from './schema.ts';
+import type { Format } from './declaration.ts';
 
 /** Returns undefined if the text is not of that type. Ranges are checked later. */
-export function readValue({ reads }: Leaf, given: string): unknown {
+export function readValue({ reads }: Format, given: string): unknown {
   // Environment files with CRLF and mounted secrets leave line endings on their values.
   const text = given.trim();
   switch (reads) {

@@ -1,0 +1,118 @@
+/**
+ * The functions that declare settings. A declaration is the only source of a setting's type, default, validation and
+ * entry in docs/configuration.md. The function gives the type and unit.
+ */
+
+export const KiB = 1024;
+export const MiB = 1024 * KiB;
+export const GiB = 1024 * MiB;
+export const minuteMs = 60_000;
+export const hourMs = 60 * minuteMs;
+export const dayMs = 24 * hourMs;
+
+/** What every declaration states, whatever its type. */
+type Options<Value> = Default<Value> & {
+  /** Markdown for the reference. */
+  readonly description: string;
+  /** Operators need this setting, so the reference lists it first. Other settings are internal. */
+  readonly public?: true;
+};
+
+type Default<Value> =
+  | { readonly default: Value }
+  | {
+      /** Describes a default that depends on other settings. `derive` in configuration.ts computes it. */
+      readonly defaultText: string;
+      /** It is an error if the setting has neither a given nor a derived value. */
+      readonly required?: true;
+    };
+
+/** Both bounds are inclusive. */
+type IntegerOptions = Options<number> & { readonly range: readonly [min: number, max: number] };
+
+/** The values that a setting accepts. */
+export interface Format {
+  /** How `readValue` converts the text of a flag or variable. */
+  readonly reads: 'text' | 'path' | 'choice' | 'number' | 'boolean' | 'list' | 'json';
+  /** Completes "expected …" in an error. */
+  readonly expected: string;
+  /** The JSON schema of the value. */
+  readonly check: Readonly<Record<string, unknown>>;
+  readonly unit?: 'bytes' | 'milliseconds';
+}
+
+export interface Declaration<Value = unknown> extends Format {
+  readonly description: string;
+  readonly public?: true;
+  readonly default?: Value;
+  readonly defaultText?: string;
+  readonly required?: true;
+}
+
+export interface Section<Properties = Readonly<Record<string, Schema>>> {
+  readonly description: string;
+  readonly properties: Properties;
+}
+
+export type Schema = Declaration | Section<{ readonly [name: string]: Schema }>;
+
+/** The type of the values that a setting or section takes. */
+export type ValueOf<Declared> =
+  Declared extends Section<infer Properties>
+    ? { readonly [Name in keyof Properties]: ValueOf<Properties[Name]> }
+    : Declared extends Declaration<infer Value>
+      ? Value
+      : never;
+
+export function section<Properties extends Section['properties']>(
+  description: string,
+  properties: Properties,
+): Section<Properties> {
+  return { description, properties };
+}
+
+export function isSection(schema: Schema): schema is Section {
+  return 'properties' in schema;
+}
+
+/** A setting with its own format. The caller must make sure that `format.check` accepts only values of type `Value`. */
+export function setting<Value = string>(format: Format, options: Options<NoInfer<Value>>): NoInfer<Declaration<Value>> {
+  return { ...format, ...options };
+}
+
+export function integer(options: IntegerOptions): Declaration<number> {
+  return integerIn(undefined, options);
+}
+
+export function bytes(options: IntegerOptions): Declaration<number> {
+  return integerIn('bytes', options);
+}
+
+export function milliseconds(options: IntegerOptions): Declaration<number> {
+  return integerIn('milliseconds', options);
+}
+
+function integerIn(unit: Format['unit'], { range, ...options }: IntegerOptions): Declaration<number> {
+  const [minimum, maximum] = range;
+  const expected = `a whole number from ${minimum} to ${maximum}${unit ? ` ${unit}` : ''}`;
+  const check = { type: 'integer', minimum, maximum };
+  return setting<number>({ reads: 'number', expected, check, ...(unit && { unit }) }, options);
+}
+
+export function positiveNumber({ max, ...options }: Options<number> & { readonly max: number }): Declaration<number> {
+  const check = { type: 'number', exclusiveMinimum: 0, maximum: max };
+  return setting<number>({ reads: 'number', expected: `a number above 0, up to ${max}`, check }, options);
+}
+
+export function boolean(options: Options<boolean>): Declaration<boolean> {
+  return setting<boolean>({ reads: 'boolean', expected: 'true or false', check: { type: 'boolean' } }, options);
+}
+
+/** Words must be lower case, because input is converted to lower case before it is checked. */
+export function oneOf<Value extends string | number>(
+  values: readonly Value[],
+  options: Options<NoInfer<Value>>,
+): NoInfer<Declaration<Value>> {
+  const reads = typeof values[0] === 'number' ? 'number' : 'choice';
+  return setting<Value>({ reads, expected: `one of ${values.join(', ')}`, check: { enum: values } }, options);
+}

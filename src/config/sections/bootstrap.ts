@@ -1,0 +1,55 @@
+import { integer, oneOf, section, setting, type Format } from '../declaration.ts';
+import { hostPort, httpUrl, labels, name } from '../formats.ts';
+
+/** One initial member of a new cluster. */
+export interface FounderConfig {
+  readonly nodeId: string;
+  /** The `host:port` that other nodes connect to. */
+  readonly peer: string;
+  /** The URL that clients connect to, without a trailing slash. */
+  readonly http: string;
+  readonly labels?: Readonly<Record<string, string>>;
+}
+
+/** The fields of an entry in `bootstrap.nodes`. They are not settings: the list is always given as a whole. */
+export const memberFields: Readonly<Record<string, Format>> = { nodeId: name, peer: hostPort, http: httpUrl, labels };
+
+const members: Format = {
+  reads: 'json',
+  expected: '1 to 256 initial members, each { "nodeId", "peer": "host:port", "http": "http://host:port", "labels"? }',
+  check: {
+    type: 'array',
+    minItems: 1,
+    maxItems: 256,
+    items: {
+      type: 'object',
+      required: ['nodeId', 'peer', 'http'],
+      additionalProperties: false,
+      properties: Object.fromEntries(Object.entries(memberFields).map(([field, { check }]) => [field, check])),
+    },
+  },
+};
+
+export const bootstrap = section('Creates a new cluster. A node has either this section or `join`.', {
+  partitions: integer({
+    defaultText: '12 in a single-node store',
+    required: true,
+    range: [1, 4096],
+    public: true,
+    description: 'Number of partitions. It cannot be changed after the cluster is created.',
+  }),
+  replicationFactor: oneOf<number>([1, 3, 5, 7], {
+    defaultText: '1 in a single-node store',
+    required: true,
+    public: true,
+    description:
+      'Replicas per partition, at most the number of initial members. It cannot be changed later, even when nodes ' +
+      'join.',
+  }),
+  nodes: setting<readonly FounderConfig[]>(members, {
+    defaultText: 'this node in a single-node store',
+    required: true,
+    public: true,
+    description: 'The initial members, including this node. Give every initial member the same `bootstrap` section.',
+  }),
+});

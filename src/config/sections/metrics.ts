@@ -1,0 +1,18 @@
+import { integer, milliseconds, minuteMs, section } from '../declaration.ts';
+
+const description = 'The `/metrics` endpoint.';
+
+export const metrics = section(description, {
+  partitionsMax: integer({
+    default: 512,
+    range: [0, 4097],
+    description:
+      'A node with more partitions than this exports no per-partition metrics. Each partition adds about ten time ' +
+      'series.',
+  }),
+  loopSampleMs: milliseconds({
+    default: 100,
+    range: [10, minuteMs],
+    description: 'Interval between samples of event loop lag. A sample costs about a microsecond.',
+  }),
+});
