@@ -12,7 +12,7 @@
  */
 import { assert } from '../base/assert.ts';
 import { appended, emptyList } from '../base/lists.ts';
-import type { Completion, Entry, HardState, LogIndex, Message, Persist, SnapshotPoint, Term } from './types.ts';
+import type { Entry, HardState, LogIndex, Message, Persist, SnapshotPoint, Term } from './types.ts';
 
 interface HandOut {
   readonly hardState: HardState;
@@ -157,7 +157,7 @@ export class Durability {
    * The oldest outstanding hand-out is durable. Returns the replies that may go now: none when the term has moved on
    * or a truncation has overtaken them. (They would then be stale; a lost message is repaired, a false one is not.)
    */
-  completed({ sequence, messagesAfterPersist }: Completion, currentTerm: Term): readonly Message[] {
+  completed({ sequence, messagesAfterPersist }: Persist, currentTerm: Term): readonly Message[] {
     assert(
       this.#isOutstanding() && sequence === this.#completedSequence + 1,
       () => `completion ${sequence} out of order`,

@@ -59,7 +59,6 @@ import { breaksSilence, wake } from './quiescence.ts';
 import { transferLeadership } from './transfer.ts';
 import {
   type ChangeResult,
-  type Completion,
   type ConfigurationAt,
   type ConfigurationChange,
   type Entry,
@@ -203,7 +202,7 @@ export class Raft implements RaftCore {
     evict(this.#member);
   }
 
-  persisted(persist: Completion): readonly Message[] {
+  persisted(persist: Persist): readonly Message[] {
     const member = this.#member;
     const released = member.durability.completed(persist, member.hardState.currentTerm);
     if (member.role.name === 'candidate' && member.durability.holds(member.hardState))

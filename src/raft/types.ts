@@ -249,9 +249,6 @@ export interface RaftLimits {
   readonly logCacheBytesMax: number;
 }
 
-/** What the core has to hear again of a `Persist` once it is durable. */
-export type Completion = Pick<Persist, 'sequence' | 'messagesAfterPersist'>;
-
 /** What must be written, in this order within one atomic batch: truncate, append, hard state. Completions are FIFO. */
 export interface Persist {
   /** Counts this replica's hand-outs: 1, 2, 3, ... */
@@ -389,7 +386,7 @@ export interface RaftCore {
    */
   holdCommitted(isHeld: boolean): void;
   /** What `persist` names is durable. Returns the replies that may go now: none when a later term or truncation has overtaken it. */
-  persisted(persist: Completion): readonly Message[];
+  persisted(persist: Persist): readonly Message[];
   /** The member behind `replica` was started anew: a leader no longer relies on what the earlier start had acknowledged. */
   peerRestarted(replica: ReplicaId): void;
   /** Everything up to `index` is in the state machine. */

@@ -4,7 +4,6 @@ import type { LogIndex, Message, RaftLimits, ReplicaId, RoleName, Term } from '.
 import type { ChangePoint } from './change-log.ts';
 import type { CompactionLimits } from './compaction.ts';
 import type { JoinLimits } from './write/join-proposals.ts';
-import type { Answer } from './write/log-writes.ts';
 import type { SweepLimits } from './expiry/sweeper.ts';
 import type { Clock } from '../ports/clock.ts';
 import type { LeaderHint, NodeId, PartitionId, ReplicaDescriptor } from '../ports/ids.ts';
@@ -50,8 +49,6 @@ export interface ReplicaOptions {
   readonly campaignsFirst: boolean;
   /** Asks the node for a `drive` in this or the next loop turn. The same for all of a node: one for each would be one more object to look into at each turn. */
   readonly wake: (replica: Driven) => void;
-  /** Has the answer to a durable write leave in the node's next turn, without a `drive` of the replica; never, if there is no turn any more. */
-  readonly answerAhead: (answer: Answer) => void;
   readonly onLeader: (hint: LeaderHint | undefined) => void;
   /** Its role, or the term of it, has changed: heard before `onLeader`. */
   readonly onRole?: ((role: RoleName) => void) | undefined;

@@ -38,7 +38,6 @@ import { configurationOf } from './founding.ts';
 import { LinearizableReads } from './read/linearizable-reads.ts';
 import { LogClock, type TermTime } from './expiry/log-clock.ts';
 import { LogSizes } from './log-sizes.ts';
-import { LogWrites } from './write/log-writes.ts';
 import { MemberHosts } from './member-hosts.ts';
 import type {
   Driven,
@@ -98,8 +97,8 @@ export class Replica implements Driven {
   // The mailbox.
   #messages: Message[] = emptyList();
   #proposals: Proposed[] = emptyList();
-  /** Given to the log's disk. Those that are durable are mail. */
-  readonly #logWrites = new LogWrites();
+  /** Log writes that have completed, oldest first. */
+  #durable: Persist[] = emptyList();
   #ticks = 0;
   /** See `RaftCore`: what may be left in the mailbox until something else comes. Two of three answers to a leader's write are of that kind. */
   #settledIndex: LogIndex | undefined;
@@ -131,7 +130,6 @@ export class Replica implements Driven {
   readonly #state: StateReader;
   readonly #epoch: number;
   readonly #wakeOne: ReplicaOptions['wake'];
-  readonly #answerAhead: ReplicaOptions['answerAhead'];
   readonly #storage: Storage;
   readonly #transport: ReplicaOptions['transport'];
   readonly #limits: ReplicaLimits;
@@ -163,7 +161,6 @@ export class Replica implements Driven {
     this.replicaId = self.replicaId;
     this.#options = options;
     this.#wakeOne = options.wake;
-    this.#answerAhead = options.answerAhead;
     this.#storage = storage;
     this.#transport = options.transport;
     this.#limits = options.limits;
@@ -443,7 +440,7 @@ export class Replica implements Driven {
 
   #hasMail(): boolean {
     if (this.#messages.length > 0 || this.#proposals.length > 0 || this.#hasRareMail) return true;
-    return this.#logWrites.hasDurable;
+    return this.#durable.length > 0;
   }
 
   #wake(): void {
@@ -548,10 +545,6 @@ export class Replica implements Driven {
     return result;
   }
 
-  get isStopped(): boolean {
-    return this.#stopped;
-  }
-
   get leads(): boolean {
     return this.#leads;
   }
@@ -636,7 +629,7 @@ export class Replica implements Driven {
 
   #takeMail(): void {
     // First, as some of it may have waited: a message may ask whether all is durable.
-    if (this.#logWrites.hasDurable) this.#takeDurable();
+    if (this.#durable.length > 0) this.#takeDurable();
     if (this.#messages.length > 0) this.#takeMessages();
     // After the messages: what a leader sent before it died does not bring it back.
     if (this.#hasRareMail) this.#takeRareMail();
@@ -680,9 +673,11 @@ export class Replica implements Driven {
 
   /** One batch of the disk may complete what several turns gave it: of their answers the last one speaks for those before it. */
   #takeDurable(): void {
+    const durable = this.#durable;
+    this.#durable = emptyList();
     let released: Message[] = emptyList();
-    while (this.#logWrites.hasDurable) {
-      for (const message of this.#raft.persisted(this.#logWrites.takeDurable())) {
+    for (const persist of durable) {
+      for (const message of this.#raft.persisted(persist)) {
         if (isCovered(released.at(-1), message)) released.pop();
         released = appended(released, message);
       }
@@ -839,16 +834,10 @@ export class Replica implements Driven {
     const { partition } = this;
     const { install, hardState, truncateFrom, entries, compactThrough } = persist;
     const installed = install === undefined ? undefined : this.#onInstalled;
-    const message = this.#logWrites.begin(persist);
-    const to = message && this.#hosts.hostOf(message.to);
     this.#storage.appendLog({ partition, install, hardState, truncateFrom, entries, compactThrough }, () => {
-      // Of several that become durable together, the last one's answer speaks for all.
-      const goesAhead =
-        message !== undefined && to !== undefined && !this.#stopped && this.#logWrites.isNewest(persist);
-      this.#logWrites.durable(persist, goesAhead);
+      this.#durable = appended(this.#durable, persist);
       installed?.();
-      if (goesAhead) this.#answerAhead({ from: this, to, message });
-      else if (this.#waitsForOwnDisk || entries.length === 0) this.#wake();
+      if (this.#waitsForOwnDisk || entries.length === 0) this.#wake();
     });
   }
 

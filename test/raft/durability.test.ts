@@ -18,6 +18,6 @@ test('hand-outs that a truncation overtook count up to it and release nothing; t
     expect([durability.completed(persist, inTerm(2)), durability.durableIndex]).toEqual([[], 1]);
   }
   expect([durability.completed(replacing, inTerm(2)), durability.durableIndex]).toMatchObject([[{ index: 2 }], 2]);
-  const neverHandedOut = { sequence: 5, messagesAfterPersist: [] };
+  const neverHandedOut = { ...replacing, sequence: 5 };
   expect(() => durability.completed(neverHandedOut, inTerm(2))).toThrow('completion 5 out of order');
 });

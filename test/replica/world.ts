@@ -118,7 +118,6 @@ export class World {
       },
       campaignsFirst: self.replicaId === 1,
       wake: () => void this.#dirty.add(nodeId),
-      answerAhead: ({ to, message }) => this.#sent({ from: nodeId, to, message }),
       onLeader: (hint) => {
         this.leaders.set(nodeId, hint);
         if (hint?.nodeId !== nodeId) snapshots.sender.cancelPartition(partition);

@@ -24,7 +24,6 @@ import type { KvOutcome, LeaderRequest, StaleValue } from '../../cluster/routing
 import type { NodeReadings } from '../../metrics/ports.ts';
 import { StorageDamage } from '../../storage/damage.ts';
 import { DigestHost } from '../../scrub/digest-host.ts';
-import { DiskAnswers } from '../admission/disk-answers.ts';
 import type { DiskWatch } from '../admission/disk-watch.ts';
 import { DriveLoop } from './drive-loop.ts';
 import { handOver } from '../lifecycle/hand-over.ts';
@@ -95,7 +94,6 @@ export class GroupHost implements RoutedReplicas, LocalLeaderships, LocalChanges
   /** Nodes that said that they are about to stop: they are sent no requests, and asked to lead nothing. */
   readonly #leaving = new Set<NodeId>();
   readonly #wake = (replica: Driven): void => this.#loop.wake(replica);
-  readonly #answers: DiskAnswers;
   #tickedAt = 0;
   readonly #ticker: Driven = {
     isWaiting: false,
@@ -181,7 +179,6 @@ export class GroupHost implements RoutedReplicas, LocalLeaderships, LocalChanges
       endsOne: (error) => this.#endsOne(error),
       schedule,
     });
-    this.#answers = new DiskAnswers(transport, this.#wake);
     this.#stamps = new TermStamps({
       incarnation: options.incarnation,
       transport,
@@ -599,7 +596,6 @@ export class GroupHost implements RoutedReplicas, LocalLeaderships, LocalChanges
       onFailure: (error) => this.#failed(error),
       campaignsFirst: partition.preferredLeader === nodeId,
       wake: this.#wake,
-      answerAhead: this.#answers.add,
       onLeader: (hint) => this.#leaderChanged(partition.id, hint),
       onRole: (role) => {
         if (role === 'candidate') this.#elections.started += 1;
