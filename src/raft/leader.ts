@@ -79,20 +79,6 @@ export function committedBound(member: Member, role: Leader): LogIndex {
   return Math.max(member.commitIndex, role.termStartIndex) as LogIndex;
 }
 
-/**
- * The log's end, once all of it is committed: whoever answers that it holds that much can't have anything committed by it, and there is nothing left to send to it.
- * Undefined where such an answer may still change something.
- */
-export function settledIndex({ log, commitIndex, quiesced }: Member, role: Leader): LogIndex | undefined {
-  return commitIndex === log.lastIndex && role.transfer === undefined && !quiesced ? commitIndex : undefined;
-}
-
-/** Whether something may be committed as soon as the own disk has it: others hold it already, or nobody else votes. */
-export function waitsForOwnDisk({ commitIndex, membership }: Member, role: Leader): boolean {
-  for (const { matchIndex } of role.progress) if (matchIndex > commitIndex) return true;
-  return membership.voterPeers.length === 0;
-}
-
 export function tickLeader(member: Member, role: Leader): void {
   member.durability.tick();
   if (maybeGiveWay(member, role)) return;

@@ -38,10 +38,8 @@ import {
   readIndex,
   readIndexWith,
   repeatReads,
-  settledIndex,
   snapshotEnded,
   tickLeader,
-  waitsForOwnDisk,
 } from './leader.ts';
 import { RaftLog } from './log.ts';
 import {
@@ -154,16 +152,6 @@ export class Raft implements RaftCore {
   committedBound(): LogIndex | undefined {
     const { role } = this.#member;
     return role.name === 'leader' ? committedBound(this.#member, role) : undefined;
-  }
-
-  get settledIndex(): LogIndex | undefined {
-    const { role } = this.#member;
-    return role.name === 'leader' ? settledIndex(this.#member, role) : undefined;
-  }
-
-  get waitsForOwnDisk(): boolean {
-    const { role } = this.#member;
-    return role.name !== 'leader' || waitsForOwnDisk(this.#member, role);
   }
 
   hasReady(): boolean {

@@ -358,13 +358,6 @@ export interface RaftCore {
   ticksToSpare(): number;
   /** So many of them at once. */
   passTicks(count: number): void;
-  /**
-   * A follower's answer that it holds all up to exactly this entry changes nothing now: it may be given later, but before the next tick. Undefined where any answer
-   * may change something.
-   */
-  readonly settledIndex: LogIndex | undefined;
-  /** False while no completion of entries can change anything: it may be given later in the same way. */
-  readonly waitsForOwnDisk: boolean;
   /** Starts a (pre-)election at once instead of waiting for the timeout. Does nothing on a leader. */
   campaign(): void;
   propose(kind: EntryKind, body: Uint8Array): ProposeResult;

@@ -100,9 +100,6 @@ export class Replica implements Driven {
   /** Log writes that have completed, oldest first. */
   #durable: Persist[] = emptyList();
   #ticks = 0;
-  /** See `RaftCore`: what may be left in the mailbox until something else comes. Two of three answers to a leader's write are of that kind. */
-  #settledIndex: LogIndex | undefined;
-  #waitsForOwnDisk = true;
   /** Some of the mail that stands below has come. */
   #hasRareMail = false;
 
@@ -251,8 +248,7 @@ export class Replica implements Driven {
     if (this.#messages.length >= this.#limits.mailboxMessagesMax) return;
     if (!this.#hosts.accepts(message.from, sender)) return;
     this.#messages = appended(this.#messages, message);
-    const canWait = message.type === 'AppendEntriesResponse' && message.success && message.index === this.#settledIndex;
-    if (!canWait) this.#wake();
+    this.#wake();
   }
 
   /** The node of another member was started anew. */
@@ -602,8 +598,6 @@ export class Replica implements Driven {
     }
     this.#advanced = false;
     this.#quietTicks = this.#ticksToSpare();
-    this.#settledIndex = this.#raft.settledIndex;
-    this.#waitsForOwnDisk = this.#raft.waitsForOwnDisk;
     // Only when it has said all: to whom it hands over, and who was left out with it.
     if (this.#raft.removed && !this.#removed && !this.#raft.hasReady()) {
       this.#removed = true;
@@ -628,7 +622,7 @@ export class Replica implements Driven {
   }
 
   #takeMail(): void {
-    // First, as some of it may have waited: a message may ask whether all is durable.
+    // First, because the response to a message can depend on whether the log is durable.
     if (this.#durable.length > 0) this.#takeDurable();
     if (this.#messages.length > 0) this.#takeMessages();
     // After the messages: what a leader sent before it died does not bring it back.
@@ -837,7 +831,7 @@ export class Replica implements Driven {
     this.#storage.appendLog({ partition, install, hardState, truncateFrom, entries, compactThrough }, () => {
       this.#durable = appended(this.#durable, persist);
       installed?.();
-      if (this.#waitsForOwnDisk || entries.length === 0) this.#wake();
+      this.#wake();
     });
   }
 

@@ -14,33 +14,14 @@ async function ledByN1(): Promise<World> {
   return world;
 }
 
-/** Turns that each replica takes from now on. */
-function countTurns(world: World): Record<string, number> {
-  const turns: Record<string, number> = {};
-  for (const name of names) {
-    const replica = world.node(name);
-    const drive = replica.drive.bind(replica);
-    turns[name] = 0;
-    replica.drive = () => {
-      turns[name] = (turns[name] ?? 0) + 1;
-      drive();
-    };
-  }
-  return turns;
-}
-
-test('a write takes two turns of the leader', async () => {
+test('the leader records an acknowledgement that arrives after the commit without waiting for a tick', async () => {
   const world = await ledByN1();
-  const turns = countTurns(world);
   world.stalled.add('n3' as NodeId);
   const written = world.put('n1', 'a', 'second');
   await world.settle();
   expect(written.outcomes).toMatchObject([{ type: 'result' }]);
   world.stalled.clear();
   await world.settle();
-  expect(turns.n1).toBe(2);
-  // What was left in their mailboxes is taken at a tick: all is known to be everywhere, and the group may fall silent.
-  await world.ticks(4);
   const { lastIndex, progress } = world.node('n1').status();
   expect(progress.map(({ matchIndex }) => matchIndex)).toEqual([lastIndex, lastIndex]);
 });
