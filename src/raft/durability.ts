@@ -109,9 +109,8 @@ export class Durability {
     this.#compactThrough = through;
   }
 
-  /** So many ticks have gone by. */
-  tick(count = 1): void {
-    if (this.#isOutstanding()) this.#waitedTicks += count;
+  tick(): void {
+    if (this.#isOutstanding()) this.#waitedTicks += 1;
   }
 
   /** For so many ticks the disk has not completed what it was given; 0 when nothing is under way. */

@@ -1,5 +1,4 @@
 /** Elections (paper 5.2, 5.4.1) with pre-vote (thesis 9.6) and leader stickiness (thesis 4.2.3). */
-import { assert } from '../base/assert.ts';
 import {
   becomeCandidate,
   becomeFollower,
@@ -82,19 +81,6 @@ export function tickElection(member: Member): void {
   becomeFollower(member, member.hardState.currentTerm, noReplica);
   restartElectionTimer(member);
   askForPreVotes(member);
-}
-
-/** So many ticks in a row do nothing but bring the election timeout of a follower nearer; 0 for all others. */
-export function ticksToSpare(member: Member): number {
-  if (member.role.name !== 'follower' || member.quiesced) return 0;
-  return Math.max(0, patience(member) - member.electionElapsed - 1);
-}
-
-/** Ticks in a row, no more than `ticksToSpare`: as if `tickElection` had been called so often. */
-export function passTicks(member: Member, count: number): void {
-  assert(count <= ticksToSpare(member), () => `${count} ticks are more than do nothing`);
-  member.durability.tick(count);
-  member.electionElapsed += count;
 }
 
 /**

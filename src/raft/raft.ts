@@ -19,10 +19,8 @@ import {
   isLeaderAlive,
   isVoter,
   leavesItToOthers,
-  passTicks,
   refusePreVote,
   tickElection,
-  ticksToSpare,
 } from './election.ts';
 import { handleAppendEntries, handleHeartbeat, refuseOldLeader } from './follower.ts';
 import { installSnapshot } from './install.ts';
@@ -105,15 +103,6 @@ export class Raft implements RaftCore {
     if (role.name === 'leader') tickLeader(this.#member, role);
     else tickElection(this.#member);
     this.#invariants.check(this.#member);
-  }
-
-  ticksToSpare(): number {
-    return ticksToSpare(this.#member);
-  }
-
-  passTicks(count: number): void {
-    // None of the invariants is about time.
-    passTicks(this.#member, count);
   }
 
   campaign(): void {
@@ -288,12 +277,6 @@ export class Raft implements RaftCore {
     const result = transferLeadership(member, member.role, to);
     this.#invariants.check(member);
     return result;
-  }
-
-  /** Leadership is on its way to another member. */
-  get isHandingOver(): boolean {
-    const { role } = this.#member;
-    return role.name === 'leader' && role.transfer !== undefined;
   }
 
   toldToTakeOver(replica: ReplicaId): boolean {

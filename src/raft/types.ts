@@ -354,10 +354,6 @@ export interface RaftOptions {
 export interface RaftCore {
   step(message: Message): void;
   tick(): void;
-  /** So many ticks in a row would come to nothing if no message came between them: they may be given later, but before the next message. */
-  ticksToSpare(): number;
-  /** So many of them at once. */
-  passTicks(count: number): void;
   /** Starts a (pre-)election at once instead of waiting for the timeout. Does nothing on a leader. */
   campaign(): void;
   propose(kind: EntryKind, body: Uint8Array): ProposeResult;

@@ -74,9 +74,6 @@ function isCovered(message: Message | undefined, next: Message): boolean {
   return message.success && next.success && message.to === next.to && message.index <= next.index;
 }
 
-/** Its log is still looked at every so many ticks: it may have grown too long. */
-const ticksCountedMax = 3;
-
 const notLeader: ReplicaOutcome = { type: 'not_leader' };
 
 export class Replica implements Driven {
@@ -90,9 +87,6 @@ export class Replica implements Driven {
   #growsOld = false;
   /** The state's disk has enough to do: see `#maybeHold`. */
   #committedHeld = false;
-  /** So many ticks to come only have to be counted, and so many were. */
-  #quietTicks = 0;
-  #countedTicks = 0;
 
   // The mailbox.
   #messages: Message[] = emptyList();
@@ -369,20 +363,11 @@ export class Replica implements Driven {
     return best === undefined ? { type: 'nobody_now' } : { type: 'heir', nodeId: best.nodeId };
   }
 
-  /**
-   * A follower that hears from its leader has nothing to do at most ticks, and a leader may be a tick late: so they are counted, and made up for when it has its next
-   * turn, as if they had come then. With many groups each look at one of them is one into cold memory.
-   */
+  /** Runs a tick at once if the mailbox is empty, and otherwise in the next turn, after the mail. */
   tick(): void {
     if (this.#stopped) return;
     // Nobody says when there is room again.
     if (this.#committedHeld) this.#wake();
-    if (this.#quietTicks > 0) {
-      this.#quietTicks -= 1;
-      this.#countedTicks += 1;
-      return;
-    }
-    this.#makeUpForTicks();
     // A silent group costs nothing, unless somebody waits for an answer by a deadline.
     const isIdle = this.#raft.quiesced && !this.#writesWait && !this.#readsWait;
     if (isIdle && !this.#sweepsNow()) return;
@@ -391,21 +376,6 @@ export class Replica implements Driven {
     this.#takeTicks();
     this.#noteTerm();
     if (this.#raft.hasReady()) this.#wake();
-    else this.#quietTicks = this.#ticksToSpare();
-  }
-
-  /**
-   * A follower's before any mail is taken: it was quiet until then, and an election timeout begins anew with what a leader says. A leader's join the ticks of its
-   * turn, behind the mail: a group that has work does not fall silent.
-   */
-  #makeUpForTicks(): void {
-    if (this.#countedTicks === 0) return;
-    if (this.leads) this.#ticks += this.#countedTicks;
-    else {
-      this.#raft.passTicks(this.#countedTicks);
-      this.#maybeCompact();
-    }
-    this.#countedTicks = 0;
   }
 
   #hasReady(): boolean {
@@ -422,16 +392,6 @@ export class Replica implements Driven {
     if (isFull === this.#committedHeld) return;
     this.#committedHeld = isFull;
     this.#raft.holdCommitted(isFull);
-  }
-
-  #ticksToSpare(): number {
-    if (!this.#leaderSeen || this.#writesWait || this.#readsWait) return 0;
-    return this.leads ? this.#ticksALeaderMayBeLate() : Math.min(this.#raft.ticksToSpare(), ticksCountedMax);
-  }
-
-  /** One, as heartbeats come several to an election timeout; but a transfer has its end at a tick, and so has what grows old. */
-  #ticksALeaderMayBeLate(): number {
-    return this.#raft.quiesced || this.#raft.isHandingOver || this.#growsOld ? 0 : 1;
   }
 
   #hasMail(): boolean {
@@ -572,7 +532,6 @@ export class Replica implements Driven {
   /** One turn. Throws what stops the node: a broken invariant, a damaged record, a command of unknown version. */
   drive(): void {
     if (this.#stopped) return;
-    this.#makeUpForTicks();
     this.#takeMail();
     for (let round = 0; this.#hasReady(); round += 1) {
       if (round === this.#limits.readiesPerTurnMax) {
@@ -597,7 +556,6 @@ export class Replica implements Driven {
       this.changes.wake();
     }
     this.#advanced = false;
-    this.#quietTicks = this.#ticksToSpare();
     // Only when it has said all: to whom it hands over, and who was left out with it.
     if (this.#raft.removed && !this.#removed && !this.#raft.hasReady()) {
       this.#removed = true;

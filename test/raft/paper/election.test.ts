@@ -49,22 +49,6 @@ test('a leader sends heartbeats to everyone at each interval', () => {
   ]);
 });
 
-test('ticks that a follower can be spared end right before its election timeout, and others have none', () => {
-  const member = new TestMember();
-  const spare = member.raft.ticksToSpare();
-  expect(spare).toBeGreaterThan(2);
-  member.tick(spare - 2);
-  member.raft.passTicks(2);
-  expect(member.raft.ticksToSpare()).toBe(0);
-  expect(member.settle().messages).toEqual([]);
-  member.tick();
-  expect(member.settle().messages.map(({ type }) => type)).toEqual(['PreVoteRequest', 'PreVoteRequest']);
-  expect(member.raft.ticksToSpare()).toBe(0);
-  const leader = new TestMember();
-  leader.becomeLeader();
-  expect(leader.raft.ticksToSpare()).toBe(0);
-});
-
 describe('heartbeats', () => {
   const everyTwoTicks = { heartbeatTicks: 2, electionTicksMin: 40, electionTicksMax: 79 };
 
