@@ -10,7 +10,7 @@
 /** What the pure modules may use of `base/`. */
 const pure = ['base/assert', 'base/bytes', 'base/lists'];
 /** Open to every module that is not pure. */
-const shared = ['base', 'config/config', 'ports', 'interned'];
+const shared = ['base', 'config/config', 'ports'];
 const core = ['raft', 'kv', 'replica', 'rpc', ...shared];
 
 /** @type {Record<string, Room>} */
@@ -20,7 +20,7 @@ export const rooms = {
   config: { values: ['base', 'api/member-fields'], packages: ['node:', 'ajv', 'jsonc-parser'] },
   net: { values: shared, packages: ['node:'] },
   rpc: { values: ['raft/types', 'kv/types', ...shared] },
-  raft: { values: [...pure, 'interned'] },
+  raft: { values: pure },
   kv: { values: pure },
   replica: { values: core, packages: ['node:'] },
   storage: {
@@ -74,7 +74,6 @@ export const rooms = {
   main: { values: ['cli', 'node', 'http', 'metrics', ...shared], packages: ['node:'] },
   /** The launcher runs before anything is built. */
   flotilla: { values: [], packages: ['node:'] },
-  interned: { values: [], packages: [] },
 };
 
 /** Rooms without I/O, clock, chance or waiting: the simulator relies on it, and so does every replica agreeing. */

@@ -3,7 +3,6 @@
  * `follower.ts` and `leader.ts` hold the rules of the roles; all other files of this folder only compute.
  */
 import { assert } from '../base/assert.ts';
-import { Interned } from '../interned.ts';
 import { appended } from '../base/lists.ts';
 import type { Durability } from './durability.ts';
 import type { RaftLog } from './log.ts';
@@ -272,21 +271,14 @@ export function appendOwn(member: Member, kind: EntryKind, body: Uint8Array): En
   return entry;
 }
 
-const hardStates = new Interned<HardState>();
-
-/** An equal one, which others may have as well. */
-export function hardStateOf(state: HardState): HardState {
-  return hardStates.get(`${state.currentTerm} ${state.votedFor}`, () => state);
-}
-
 export function castVote(member: Member, candidate: ReplicaId): void {
-  member.hardState = hardStateOf({ currentTerm: member.hardState.currentTerm, votedFor: candidate });
+  member.hardState = { currentTerm: member.hardState.currentTerm, votedFor: candidate };
 }
 
 function enterTerm(member: Member, term: Term): void {
   if (term === member.hardState.currentTerm) return;
   assert(term > member.hardState.currentTerm, 'terms never go back');
-  member.hardState = hardStateOf({ currentTerm: term, votedFor: noReplica });
+  member.hardState = { currentTerm: term, votedFor: noReplica };
   member.durability.forgetHeld();
 }
 

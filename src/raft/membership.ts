@@ -1,6 +1,5 @@
 /** Who is in the group: the configurations of the log, newest last, and the newest as one member sees it. */
 import { assert } from '../base/assert.ts';
-import { Interned } from '../interned.ts';
 import { decodeConfiguration, membersOf } from './configuration.ts';
 import {
   type Configuration,
@@ -20,15 +19,7 @@ export interface Membership {
   readonly voterPeers: readonly ReplicaId[];
 }
 
-const memberships = new Interned<Membership>();
-
 export function membershipOf(configuration: Configuration, self: ReplicaId): Membership {
-  const { voters, votersOutgoing, learners, replicaIdMax, incarnation, hosts } = configuration;
-  const name = JSON.stringify([self, voters, votersOutgoing, learners, replicaIdMax, incarnation, [...hosts]]);
-  return memberships.get(name, () => newMembership(configuration, self));
-}
-
-function newMembership(configuration: Configuration, self: ReplicaId): Membership {
   const voters = new Set([...configuration.voters, ...configuration.votersOutgoing]);
   const peers = [...new Set([...voters, ...configuration.learners])].filter((id) => id !== self);
   return { configuration, peers, voterPeers: peers.filter((id) => voters.has(id)) };

@@ -3,7 +3,6 @@
  * randomness of its own. The rules of the roles are in `election.ts`, `follower.ts` and `leader.ts`.
  */
 import { assert, unreachable } from '../base/assert.ts';
-import { Interned } from '../interned.ts';
 import { emptyList } from '../base/lists.ts';
 import { Durability } from './durability.ts';
 import {
@@ -44,7 +43,6 @@ import {
   adoptConfiguration,
   becomeFollower,
   findProgress,
-  hardStateOf,
   leaderOf,
   type Member,
   restartElectionTimer,
@@ -356,8 +354,7 @@ export class Raft implements RaftCore {
 }
 
 function newMember(options: RaftOptions): Member {
-  const { replicaId, configuration, appliedIndex, limits, random } = options;
-  const hardState = hardStateOf(options.hardState);
+  const { replicaId, configuration, hardState, appliedIndex, limits, random } = options;
   assert(limits.electionTicksMin > limits.heartbeatTicks, 'a leader is heard within the election timeout');
   assert(limits.electionTicksMax >= limits.electionTicksMin, 'election timeouts form a range');
   assert(limits.inflightMessagesMax > 0 && limits.inflightBytesMax > 0, 'the window lets something through');
@@ -575,11 +572,8 @@ function evict(member: Member): void {
   log.evict(Math.min(durability.durableIndex, isCommittedHeld(member) ? commitIndex : applyingIndex) as LogIndex);
 }
 
-const leaderships = new Interned<Leadership>();
-
 function leadershipOf(member: Member): Leadership {
-  const leadership = { role: member.role.name, term: member.hardState.currentTerm, leader: leaderOf(member) };
-  return leaderships.get(`${leadership.role} ${leadership.term} ${leadership.leader}`, () => leadership);
+  return { role: member.role.name, term: member.hardState.currentTerm, leader: leaderOf(member) };
 }
 
 function isAnnounced(announced: Leadership, member: Member): boolean {

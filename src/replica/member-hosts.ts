@@ -1,23 +1,13 @@
 /** Where the members of a group live, as far as one member knows: by the configuration, and by who wrote to it. */
-import { Interned } from '../interned.ts';
 import type { Configuration, ReplicaId } from '../raft/types.ts';
 import type { NodeId, ReplicaDescriptor } from '../ports/ids.ts';
 
 /** Replicas that no configuration here names yet (or any more) and that wrote to us: so many can be answered. */
 const strangersMax = 64;
 
-type Hosts = ReadonlyMap<ReplicaId, NodeId>;
-
-/** It is looked into for each message. */
-const tables = new Interned<Hosts>();
-
-function shared(hosts: Hosts): Hosts {
-  return tables.get(JSON.stringify([...hosts].sort(([one], [other]) => one - other)), () => hosts);
-}
-
 export class MemberHosts {
   /** Of all configurations seen: one that was left out may still have to be told so. */
-  #named: Hosts;
+  readonly #named: Map<ReplicaId, NodeId>;
   readonly #strangers = new Map<ReplicaId, NodeId>();
 
   readonly #givenOut: () => ReplicaId;
@@ -25,12 +15,14 @@ export class MemberHosts {
   /** `givenOut`: the highest id that a configuration known to be committed has given to anyone. */
   constructor(members: readonly ReplicaDescriptor[], givenOut: () => ReplicaId) {
     this.#givenOut = givenOut;
-    this.#named = shared(new Map(members.map(({ replicaId, nodeId }) => [replicaId, nodeId])));
+    this.#named = new Map(members.map(({ replicaId, nodeId }) => [replicaId, nodeId]));
   }
 
   learn({ hosts }: Configuration): void {
-    this.#named = shared(new Map([...this.#named, ...(hosts as Hosts)]));
-    for (const replicaId of hosts.keys()) this.#strangers.delete(replicaId);
+    for (const [replicaId, nodeId] of hosts) {
+      this.#named.set(replicaId, nodeId as NodeId);
+      this.#strangers.delete(replicaId);
+    }
   }
 
   /**
@@ -43,7 +35,7 @@ export class MemberHosts {
     if (named === sender) return true;
     if (named !== undefined) {
       if (replicaId <= this.#givenOut()) return false;
-      this.#named = shared(new Map([...this.#named, [replicaId, sender]]));
+      this.#named.set(replicaId, sender);
       return true;
     }
     const stranger = this.#strangers.get(replicaId);

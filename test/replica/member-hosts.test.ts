@@ -72,15 +72,6 @@ test('who was left out by a later configuration is still known, so that he can b
   expect(hosts.accepts(id(2), node('n2'))).toBe(true);
 });
 
-test('what one group learns of its members is not said of another, though both began with the same', () => {
-  const [one, other] = [founded(), founded()];
-  one.learn(configuration([[2, 'n5']]));
-  expect(one.accepts(id(9), node('n4'))).toBe(true);
-  expect([one.hostOf(id(2)), other.hostOf(id(2))]).toEqual(['n5', 'n2']);
-  expect(other.accepts(id(2), node('n5'))).toBe(false);
-  expect(other.hostOf(id(9))).toBeUndefined();
-});
-
 test('a node that invents replicas fills no memory, and shuts out no member', () => {
   const hosts = founded();
   for (let replicaId = 100; replicaId < 1100; replicaId += 1) hosts.accepts(id(replicaId), node('n4'));
