@@ -1,5 +1,6 @@
 import { fileURLToPath } from 'node:url';
 import tseslint from 'typescript-eslint';
+import { importCyclesRule } from './import-cycles.js';
 import { pureRooms, roomsRule } from './rooms.js';
 
 const root = fileURLToPath(new URL('..', import.meta.url));
@@ -80,7 +81,11 @@ export default tseslint.config(
       'no-console': 'error',
     },
   },
-  { files: ['src/**'], plugins: { rooms: { rules: { imports: roomsRule } } }, rules: { 'rooms/imports': 'error' } },
+  {
+    files: ['src/**'],
+    plugins: { rooms: { rules: { imports: roomsRule, cycles: importCyclesRule } } },
+    rules: { 'rooms/imports': 'error', 'rooms/cycles': 'error' },
+  },
   {
     files: pureRooms.map((room) => `src/${room}/**`),
     rules: {

@@ -18,7 +18,9 @@ const untyped = new ESLint({
 /** The rules that a file with this content at this place would break. */
 async function broken(eslint: ESLint, path: string, code: string): Promise<string[]> {
   const [result] = await eslint.lintText(code, { filePath: `${root}${path}` });
-  return (result?.messages ?? []).map((message) => message.ruleId ?? message.message);
+  const rules = (result?.messages ?? []).map((message) => message.ruleId ?? message.message);
+  // A forbidden import of a higher layer often closes a cycle as well.
+  return rules.includes('rooms/imports') ? rules.filter((rule) => rule !== 'rooms/cycles') : rules;
 }
 
 const uses = (source: string): string => `import { thing } from '${source}';\nthing();\n`;
@@ -103,6 +105,22 @@ describe('the rooms', () => {
     for (const path of ['src/storage/group-commit.ts', 'src/node/node.ts', 'src/http/application.ts']) {
       expect(await broken(untyped, path, usesType('../metrics/ports.ts'))).toEqual([]);
     }
+  });
+});
+
+describe('import cycles', () => {
+  // machine.ts imports command.ts, which imports byte-reader.ts.
+  it.each([
+    uses('./machine.ts'),
+    "import './machine.ts';\n",
+    "export { thing } from './machine.ts';\n",
+    "import { type Thing } from './machine.ts';\nexport type Same = Thing;\n",
+  ])('are refused: %s', async (code) => {
+    expect(await broken(untyped, 'src/kv/byte-reader.ts', code)).toEqual(['rooms/cycles']);
+  });
+
+  it('are allowed for types, which are erased', async () => {
+    expect(await broken(untyped, 'src/kv/byte-reader.ts', usesType('./machine.ts'))).toEqual([]);
   });
 });
 

@@ -1,6 +1,6 @@
 /** What is wrong with the operations on one key in any order, and can be told without a search. */
 import { wrongExpiry } from './due-times.ts';
-import { isRefused, Kind, type Known, type Puts } from './register.ts';
+import { isRefused, Kind, type Known, type Puts } from './known.ts';
 import type { Operation } from './types.ts';
 
 export interface Contradiction {

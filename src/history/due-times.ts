@@ -3,7 +3,7 @@
  * time at which it is due, and nobody is shown it from that time on.
  */
 import type { Contradiction } from './contradictions.ts';
-import { Kind, type Known, type Puts } from './register.ts';
+import { Kind, type Known, type Puts } from './known.ts';
 import type { Operation } from './types.ts';
 
 /**

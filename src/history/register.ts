@@ -5,44 +5,11 @@
 import { assert } from '../base/assert.ts';
 import { contradiction, type Contradiction } from './contradictions.ts';
 import { dueTimes } from './due-times.ts';
-import type { DeleteOutput, GetOutput, Operation, PutOutput, RefusedOutput } from './types.ts';
+import { Before, isRefused, Kind, type Known, type Puts } from './known.ts';
+import type { DeleteOutput, GetOutput, Operation, PutOutput } from './types.ts';
 
 /** Stands for a value, or a rank, where there is none. */
 export const none = -1;
-
-/** What an answered operation asks of the state it meets, and does to it. */
-export const Kind = {
-  /** A get that found nothing, a delete that deleted nothing, a condition that failed as there was nothing. */
-  seesAbsence: 0,
-  seesValue: 1,
-  writes: 2,
-  removes: 3,
-  /** A condition that failed: its answer names the revision that was there, and not the value. */
-  seesRevision: 4,
-} as const;
-export type Kind = (typeof Kind)[keyof typeof Kind];
-
-/** What a put's `created`, and a condition that held, say of the state before it. */
-export const Before = { any: 0, absent: 1, present: 2 } as const;
-export type Before = (typeof Before)[keyof typeof Before];
-
-/** An answered operation. */
-export interface Known {
-  readonly operation: Operation;
-  readonly call: number;
-  readonly return: number;
-  readonly kind: Kind;
-  readonly before: Before;
-  /** A number for each value ever put, or `none`. */
-  value: number;
-  readonly revision: number | undefined;
-  /** The rank of the revision that must have been there, or `none`: then `before` says all. */
-  requires: number;
-  /** The log's time when it was answered, the greatest number where that is not known: what is due by then may be gone. */
-  readonly at: number;
-  /** The position of its revision among all that were answered, or `none`. */
-  rank: number;
-}
 
 /** Writes of unknown outcome that are as good as each other, in the order of their calls: the first is always there first. */
 export interface Pool {
@@ -82,18 +49,6 @@ export function prepare(operations: readonly Operation[]): Prepared {
   const dueAt = dueTimes(byCall, puts);
   const pools = poolsOf(byCall, known, puts);
   return { type: 'ready', register: { known, pools, values: puts.size, rankIsOfPut, dueAt } };
-}
-
-/** The puts of one value. */
-export interface Puts {
-  /** The value's number. */
-  readonly value: number;
-  count: number;
-  /** The first by call, and the first whose revision nobody was told. */
-  readonly first: Operation;
-  firstWithoutRevision: Operation | undefined;
-  /** When the last one returned, Infinity while one may still take effect. */
-  returned: number;
 }
 
 function mayTakeEffect({ op, outcome }: Operation): boolean {
@@ -144,10 +99,6 @@ function knownFrom(operation: Operation, puts: ReadonlyMap<string, Puts>): Known
   const at = operation.at ?? Number.MAX_VALUE;
   const unranked = { rank: none, requires: none };
   return { operation, call: operation.call, return: returned, kind, before, value, revision, at, ...unranked };
-}
-
-export function isRefused(output: Operation['output']): output is RefusedOutput {
-  return output !== null && 'refused' in output;
 }
 
 function putOutput(output: Operation['output']): PutOutput {

@@ -31,7 +31,8 @@
  *    answered operation that finds nothing, for the reason of rule 2: it may always go later.
  */
 import { Amounts, Memory } from './memory.ts';
-import { Before, deletesPool, Kind, none, unreadPutsPool, type Known, type Pool, type Register } from './register.ts';
+import { Before, Kind, type Known } from './known.ts';
+import { deletesPool, none, unreadPutsPool, type Pool, type Register } from './register.ts';
 import type { Operation } from './types.ts';
 
 export type Verdict = 'linearizable' | 'impossible' | 'undecided';

@@ -1,0 +1,55 @@
+/**
+ * A lint rule against import cycles at run time, where the order of loading decides what is defined. `import type` is
+ * erased and `import()` runs after loading, so neither counts. `import { type X }` does: the compiler keeps it.
+ */
+import { readFileSync, statSync } from 'node:fs';
+import { dirname, relative, resolve } from 'node:path';
+import ts from 'typescript';
+
+/** @type {import('eslint').Rule.RuleModule} */
+export const importCyclesRule = {
+  meta: { type: 'problem', schema: [], messages: { cycle: 'Import cycle: {{cycle}}.' } },
+  create(context) {
+    const { filename, cwd } = context;
+    const visited = new Set();
+    /** @param {any} node */
+    const check = (node) => {
+      if (node.importKind === 'type' || node.exportKind === 'type' || !node.source?.value.startsWith('.')) return;
+      const path = findPath(resolve(dirname(filename), node.source.value), filename, visited);
+      if (path === undefined) return;
+      const cycle = [filename, ...path].map((file) => relative(cwd, file)).join(' -> ');
+      context.report({ node, messageId: 'cycle', data: { cycle } });
+    };
+    return { ImportDeclaration: check, ExportNamedDeclaration: check, ExportAllDeclaration: check };
+  },
+};
+
+/** @param {string} from @param {string} to @param {Set<string>} visited @returns {string[] | undefined} */
+function findPath(from, to, visited) {
+  if (from === to) return [to];
+  if (visited.has(from)) return undefined;
+  visited.add(from);
+  for (const next of importsOf(from)) {
+    const path = findPath(next, to, visited);
+    if (path !== undefined) return [from, ...path];
+  }
+  return undefined;
+}
+
+/** Checked against the modification time, because an editor keeps the rule loaded. */
+const cache = new Map();
+
+/** @param {string} file @returns {string[]} */
+function importsOf(file) {
+  const modifiedAt = statSync(file, { throwIfNoEntry: false })?.mtimeMs;
+  if (modifiedAt === undefined) return [];
+  if (cache.get(file)?.modifiedAt !== modifiedAt) {
+    const { statements } = ts.createSourceFile(file, readFileSync(file, 'utf8'), ts.ScriptTarget.Latest);
+    const imports = statements
+      .filter((/** @type {any} */ node) => node.moduleSpecifier?.text.startsWith('.'))
+      .filter((/** @type {any} */ node) => !node.isTypeOnly && !node.importClause?.isTypeOnly)
+      .map((/** @type {any} */ node) => resolve(dirname(file), node.moduleSpecifier.text));
+    cache.set(file, { modifiedAt, imports });
+  }
+  return cache.get(file).imports;
+}
