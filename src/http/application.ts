@@ -6,7 +6,7 @@ import type { Exchange } from './server/exchange.ts';
 import { failure } from './failure.ts';
 import type { FrontContext } from './front-context.ts';
 import { base64KeyPrefix, handleKey, keyPrefix, methodNotAllowed } from './routes/handlers.ts';
-import { memoryBudgetOf, RequestMemory } from './memory-budget.ts';
+import { memoryBudgetOf, RequestMemory } from '../service/memory-budget.ts';
 import { routeNotFound, setSlashHint } from './route-hints.ts';
 import { batchRoute } from './routes/batch.ts';
 import { clusterRoutes } from './routes/cluster.ts';

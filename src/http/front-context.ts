@@ -1,5 +1,5 @@
 /** What every handler of the front works with. */
-import type { NodeFacade } from '../service/node-facade.ts';
+import type { NodeFacade } from '../service/admin-service.ts';
 import type { Config } from '../config/config.ts';
 import type { Logger } from '../base/logger.ts';
 import type { FrontMetrics } from '../metrics/ports.ts';

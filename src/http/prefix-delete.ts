@@ -13,7 +13,7 @@ import { failure, type Failure } from './failure.ts';
 import type { FrontContext } from './front-context.ts';
 import { parseQuery, parseTimeout } from './parse/key-options.ts';
 import { outcomeFailure } from './outcome-failure.ts';
-import { successor } from '../service/scan.ts';
+import { successor } from '../service/scan/merge.ts';
 import { parseBounds } from './parse/scan-query.ts';
 import { splitTarget } from './parse/target.ts';
 

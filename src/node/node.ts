@@ -2,7 +2,7 @@
 import { randomBytes } from 'node:crypto';
 import type { Config } from '../config/config.ts';
 import type { Logger } from '../base/logger.ts';
-import type { NodeFacade } from '../service/node-facade.ts';
+import type { NodeFacade } from '../service/admin-service.ts';
 import type { NodeReadings, StorageMeter } from '../metrics/ports.ts';
 import { LogDivergence } from '../raft/divergence.ts';
 import type { NodeId } from '../ports/ids.ts';

@@ -9,7 +9,7 @@ import { decodeCommand } from '../../src/kv/command.ts';
 import type { PartitionId } from '../../src/ports/ids.ts';
 import { expectJson, expectProblem } from '../http/expect-answer.ts';
 import { send } from '../http/http-client.ts';
-import { localOrigin, onePartition } from '../http/local-facade.ts';
+import { localOrigin, onePartition } from '../http/fake-node.ts';
 import { startFront } from '../http/start-front.ts';
 import { ok, refusal, startStub, type StubAnswer } from './stub-node.ts';
 

@@ -4,7 +4,7 @@ import { congested } from '../../src/cluster/routing/leader-search.ts';
 import { expectProblem } from './expect-answer.ts';
 import { RawConnection } from './http-client.ts';
 import { get, put, startServer } from './json-requests.ts';
-import { onePartition, otherOrigin } from './local-facade.ts';
+import { onePartition, otherOrigin } from './fake-node.ts';
 
 const size = 256 * 1024;
 const large = 'x'.repeat(size);

@@ -5,7 +5,7 @@ import type { ErrorCode } from '../../src/api/errors.ts';
 import type { TransferOutcome } from '../../src/cluster/admin/transfer-types.ts';
 import { expectJson, expectProblem } from './expect-answer.ts';
 import { RawConnection, send, type Answer } from './http-client.ts';
-import { onePartition } from './local-facade.ts';
+import { onePartition } from './fake-node.ts';
 import { startFront, type Front } from './start-front.ts';
 
 const partition = onePartition;

@@ -3,7 +3,7 @@ import { expect, it, onTestFinished } from 'vitest';
 import { expectProblem } from './expect-answer.ts';
 import { RawConnection } from './http-client.ts';
 import { get, put, startServer } from './json-requests.ts';
-import { onePartition } from './local-facade.ts';
+import { onePartition } from './fake-node.ts';
 
 const size = 256 * 1024;
 const large = 'x'.repeat(size - 1000);

@@ -4,7 +4,7 @@ import type { OperationStatus } from '../../src/cluster/admin/change-types.ts';
 import type { NodeId, PartitionId } from '../../src/ports/ids.ts';
 import { expectJson, expectProblem } from './expect-answer.ts';
 import { send, type Answer } from './http-client.ts';
-import { LocalFacade } from './local-facade.ts';
+import { LocalFacade } from './fake-node.ts';
 import { startFront, type Front } from './start-front.ts';
 
 const operations = '/v1/cluster/operations';

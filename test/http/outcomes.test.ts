@@ -6,7 +6,7 @@ import type { NodeId } from '../../src/ports/ids.ts';
 import { decodeCommand } from '../../src/kv/command.ts';
 import { expectJson, expectProblem } from './expect-answer.ts';
 import { RawConnection, send } from './http-client.ts';
-import { onePartition, oneTerm, otherOrigin } from './local-facade.ts';
+import { onePartition, oneTerm, otherOrigin } from './fake-node.ts';
 import { startFront, type Front } from './start-front.ts';
 
 const partition = onePartition;

@@ -4,7 +4,7 @@ import type { KvOutcome } from '../../src/cluster/routing/requests.ts';
 import { decodeCommand } from '../../src/kv/command.ts';
 import { anyCommand } from '../../src/kv/commands/table.ts';
 import { del, get, put, resultsOf, startServer } from './json-requests.ts';
-import { onePartition as partition } from './local-facade.ts';
+import { onePartition as partition } from './fake-node.ts';
 
 const named = { 'Idempotency-Key': 'once' };
 const failing = (type: 'no_leader' | 'unknown' | 'in_progress' | 'disk_full'): KvOutcome => {

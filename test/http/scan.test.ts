@@ -2,7 +2,7 @@
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { expectJson, expectProblem } from './expect-answer.ts';
 import { send, type Answer } from './http-client.ts';
-import { onePartition } from './local-facade.ts';
+import { onePartition } from './fake-node.ts';
 import { startFront, type Front } from './start-front.ts';
 
 let front: Front;

@@ -3,7 +3,7 @@ import { defaults, type Config, type LimitsConfig } from '../../src/config/confi
 import { startHttp, type HttpServer } from '../../src/http/server/server.ts';
 import { silentLogger, type Logger } from '../../src/base/logger.ts';
 import { Metrics } from '../../src/metrics/metrics.ts';
-import { LocalFacade } from './local-facade.ts';
+import { LocalFacade } from './fake-node.ts';
 
 export interface Front {
   readonly baseUrl: string;

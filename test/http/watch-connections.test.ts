@@ -5,7 +5,7 @@ import type { WatchSink } from '../../src/service/watch/watcher.ts';
 import type { Change } from '../../src/kv/changes.ts';
 import { expectProblem } from './expect-answer.ts';
 import { RawConnection, send } from './http-client.ts';
-import { onePartition } from './local-facade.ts';
+import { onePartition } from './fake-node.ts';
 import { startFront, type Front } from './start-front.ts';
 import { WatchClient } from './watch-client.ts';
 

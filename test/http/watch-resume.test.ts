@@ -5,7 +5,7 @@ import type { WatchOutcome } from '../../src/service/watch/hub.ts';
 import type { PartitionId } from '../../src/ports/ids.ts';
 import { expectProblem } from './expect-answer.ts';
 import { send } from './http-client.ts';
-import { LocalFacade, onePartition } from './local-facade.ts';
+import { LocalFacade, onePartition } from './fake-node.ts';
 import { startFront, type Front } from './start-front.ts';
 
 let front: Front;

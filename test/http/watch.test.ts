@@ -7,7 +7,7 @@ import type { Change } from '../../src/kv/changes.ts';
 import type { PartitionId } from '../../src/ports/ids.ts';
 import { expectJson, expectProblem } from './expect-answer.ts';
 import { send } from './http-client.ts';
-import { onePartition } from './local-facade.ts';
+import { onePartition } from './fake-node.ts';
 import { startFront, type Front } from './start-front.ts';
 import { WatchClient } from './watch-client.ts';
 

@@ -1,7 +1,7 @@
 /** Reads a request body into memory, never more of it than is allowed. */
 import type { Exchange } from '../server/exchange.ts';
 import { failure, type Failure } from '../failure.ts';
-import type { RequestMemory } from '../memory-budget.ts';
+import type { RequestMemory } from '../../service/memory-budget.ts';
 
 /** `aborted`: the client went away before the body was whole. */
 export type BodyResult = { readonly type: 'body'; readonly bytes: Buffer } | { readonly type: 'aborted' } | Failure;

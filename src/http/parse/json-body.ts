@@ -6,7 +6,7 @@ import { readBody, type BodyResult } from './body.ts';
 import type { Exchange } from '../server/exchange.ts';
 import { failure, type Failure } from '../failure.ts';
 import { checkJsonLimits } from './json-limits.ts';
-import type { RequestMemory } from '../memory-budget.ts';
+import type { RequestMemory } from '../../service/memory-budget.ts';
 
 /** `aborted`: the client went away before the body was whole. */
 export type JsonResult<T> = { readonly type: 'json'; readonly value: T } | { readonly type: 'aborted' } | Failure;

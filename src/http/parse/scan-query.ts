@@ -4,7 +4,7 @@ import type { IncomingHttpHeaders } from 'node:http';
 import type { Config } from '../../config/config.ts';
 import { failure, type Failure } from '../failure.ts';
 import { parseQuery, parseSwitch, parseTimeout } from './key-options.ts';
-import { prefixEnd, successor, type ScanQuery } from '../../service/scan.ts';
+import { prefixEnd, successor, type ScanQuery } from '../../service/scan/merge.ts';
 
 export interface ScanCall {
   readonly type: 'scan';

@@ -1,16 +1,16 @@
 /** Many operations in one request, each with a status of its own. */
 import type { JsonOperation } from '../../api/schemas.ts';
-import { runBatch, type BatchFailure, type BatchPorts, type BatchResult } from '../../service/batch.ts';
+import { runBatch, type BatchFailure, type BatchPorts, type BatchResult } from '../../service/batch/run.ts';
 import type { Config } from '../../config/config.ts';
 import type { Operation } from '../../kv/commands/table.ts';
-import { dedupOf } from '../dedup.ts';
+import { dedupOf } from '../../service/idempotency.ts';
 import type { Exchange } from '../server/exchange.ts';
 import { failure, type Failure } from '../failure.ts';
 import { perServer, type FrontContext } from '../front-context.ts';
 import { readJson } from '../parse/json-body.ts';
 import { failedInJson, parseOperation, resultInJson, type JsonResult } from '../parse/json-operations.ts';
 import { parseRequestOptions, type KeyOptions } from '../parse/key-options.ts';
-import { bytesToEncode, type RequestMemory } from '../memory-budget.ts';
+import { bytesToEncode, type RequestMemory } from '../../service/memory-budget.ts';
 import { outcomeFailure } from '../outcome-failure.ts';
 import { splitTarget } from '../parse/target.ts';
 import { at } from './transaction.ts';

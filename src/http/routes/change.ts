@@ -8,7 +8,7 @@ import type { Exchange } from '../server/exchange.ts';
 import { failure, type Failure } from '../failure.ts';
 import type { FrontContext } from '../front-context.ts';
 import { parseQuery, parseSwitch, parseTimeout } from '../parse/key-options.ts';
-import type { RequestMemory } from '../memory-budget.ts';
+import type { RequestMemory } from '../../service/memory-budget.ts';
 import { unavailable, unknownOutcome } from '../outcome-failure.ts';
 import { splitTarget } from '../parse/target.ts';
 

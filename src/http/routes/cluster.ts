@@ -1,7 +1,7 @@
 /** What the node knows of its cluster: members, partitions, and where a key lives. */
 import { metadataPartition } from '../../cluster/map/records.ts';
 import type { PartitionStatus } from '../../cluster/admin/status-types.ts';
-import type { NodeFacade } from '../../service/node-facade.ts';
+import type { NodeFacade } from '../../service/admin-service.ts';
 import { failure } from '../failure.ts';
 import { keyInJson, parsePathKey } from '../parse/key.ts';
 import { leaderRoute } from './leader.ts';

@@ -7,7 +7,7 @@ import { failure, type Failure } from '../failure.ts';
 import type { FrontContext } from '../front-context.ts';
 import { readJson } from '../parse/json-body.ts';
 import { parseTimeout } from '../parse/key-options.ts';
-import type { RequestMemory } from '../memory-budget.ts';
+import type { RequestMemory } from '../../service/memory-budget.ts';
 import { unavailable, unknownOutcome } from '../outcome-failure.ts';
 import { maybeRefuseQuery } from './no-query.ts';
 import type { Route } from './route.ts';

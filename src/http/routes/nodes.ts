@@ -6,7 +6,7 @@ import type { Exchange } from '../server/exchange.ts';
 import { failure } from '../failure.ts';
 import type { FrontContext } from '../front-context.ts';
 import { readJson } from '../parse/json-body.ts';
-import type { RequestMemory } from '../memory-budget.ts';
+import type { RequestMemory } from '../../service/memory-budget.ts';
 import { percentDecode } from '../parse/target.ts';
 import { changeCluster, parseChangeCall, readBareCall } from './change.ts';
 import type { Route } from './route.ts';

@@ -15,7 +15,7 @@ import {
   timeOfDay,
   type KeyCall,
 } from './key-call.ts';
-import { freeBytesPerRequest, memoryBudgetOf, RequestMemory } from '../memory-budget.ts';
+import { freeBytesPerRequest, memoryBudgetOf, RequestMemory } from '../../service/memory-budget.ts';
 
 type ReadOutcome = Extract<KvOutcome, { type: 'value' | 'stale_value' }>;
 

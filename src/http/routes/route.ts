@@ -2,7 +2,7 @@
 import type { Operation } from '../../metrics/ports.ts';
 import type { Exchange } from '../server/exchange.ts';
 import type { FrontContext } from '../front-context.ts';
-import type { RequestMemory } from '../memory-budget.ts';
+import type { RequestMemory } from '../../service/memory-budget.ts';
 
 export interface Route {
   /** A whole path; ending in a slash, one with a variable rest; with `{id}` in it, one with a variable segment there. */

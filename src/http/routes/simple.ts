@@ -18,7 +18,7 @@ import { parseJsonKey, parseJsonValue, valueInJson } from '../parse/json-operati
 import { execute, type KeyCall } from './key-call.ts';
 import { linearizable, parseIdempotencyKey, parseQuery, parseTimeout } from '../parse/key-options.ts';
 import { checkKeyBytes, keyInJson, parsePathKey } from '../parse/key.ts';
-import { bytesToEncode, type RequestMemory } from '../memory-budget.ts';
+import { bytesToEncode, type RequestMemory } from '../../service/memory-budget.ts';
 import { answerRead } from './read-key.ts';
 import { setSlashHint } from '../route-hints.ts';
 import { percentDecode, splitTarget } from '../parse/target.ts';

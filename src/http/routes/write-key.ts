@@ -6,7 +6,7 @@ import type { DeleteOperation } from '../../kv/commands/delete.ts';
 import type { PutOperation } from '../../kv/commands/put.ts';
 import { checkDeclaredBody, readBody, type BodyResult } from '../parse/body.ts';
 import { storedContentType } from '../parse/content-type.ts';
-import { dedupOf } from '../dedup.ts';
+import { dedupOf } from '../../service/idempotency.ts';
 import type { Exchange } from '../server/exchange.ts';
 import { failure } from '../failure.ts';
 import {
@@ -21,7 +21,7 @@ import {
   type KeyCall,
 } from './key-call.ts';
 import { keyInJson } from '../parse/key.ts';
-import { freeBytesPerRequest, memoryBudgetOf, RequestMemory } from '../memory-budget.ts';
+import { freeBytesPerRequest, memoryBudgetOf, RequestMemory } from '../../service/memory-budget.ts';
 
 type WriteOutcome = Extract<KvOutcome, { type: 'done' }>;
 

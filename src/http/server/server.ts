@@ -3,7 +3,7 @@ import { createServer, type IncomingMessage, type Server, type ServerResponse } 
 import { Server as NetServer, type AddressInfo, type Socket } from 'node:net';
 import type { ErrorCode } from '../../api/errors.ts';
 import { assert } from '../../base/assert.ts';
-import type { NodeFacade } from '../../service/node-facade.ts';
+import type { NodeFacade } from '../../service/admin-service.ts';
 import type { Config } from '../../config/config.ts';
 import type { Logger } from '../../base/logger.ts';
 import type { FrontMetrics, FrontReadings } from '../../metrics/ports.ts';
@@ -17,7 +17,7 @@ import { failure } from '../failure.ts';
 import { maybeHandleFast } from './fast-path.ts';
 import type { FrontContext } from '../front-context.ts';
 import { allowAll, checkAdmission, checkCluster, checkRequest } from './gate.ts';
-import { LoopLag } from '../loop-lag.ts';
+import { LoopLag } from '../../service/loop-lag.ts';
 import { RequestIds } from './request-ids.ts';
 import { RequestWatch } from './request-watch.ts';
 import { cursorAllowanceBytes, refuse } from '../watch-resume.ts';

@@ -4,7 +4,7 @@
  * then say what the groups themselves do.
  */
 import type { ClusterChange } from '../../cluster/admin/change-types.ts';
-import type { NodeFacade } from '../../service/node-facade.ts';
+import type { NodeFacade } from '../../service/admin-service.ts';
 import type { NodeId, PartitionId } from '../../ports/ids.ts';
 import type { Random } from '../random.ts';
 import type { SimNode } from '../world/sim-node.ts';

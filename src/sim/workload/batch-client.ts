@@ -2,8 +2,8 @@
  * A client's batch, run on a node by the same code as `POST /v1/batch`. A batch with an idempotency key is resent whole
  * after a failure, and sometimes after a success, as if the response had been lost.
  */
-import { mayApply, runBatch, type BatchResult } from '../../service/batch.ts';
-import type { NodeFacade } from '../../service/node-facade.ts';
+import { mayApply, runBatch, type BatchResult } from '../../service/batch/run.ts';
+import type { NodeFacade } from '../../service/admin-service.ts';
 import { outputOf, type Told } from './answers.ts';
 import { patienceMs, repeatsMax, retryPauseMs, wayMsMax, wayMsMin, type AttemptOptions } from './attempt.ts';
 import { BatchJudge } from '../checkers/batch-judge.ts';

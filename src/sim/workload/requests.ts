@@ -6,7 +6,7 @@
  * whoever is linearizable as a whole is so on each key, so this never refuses too much. What it leaves out, that the keys change
  * together, `transaction-judge.ts` checks.
  */
-import type { DedupOf } from '../../service/batch-plan.ts';
+import type { DedupOf } from '../../service/batch/plan.ts';
 import { keyHash } from '../../cluster/map/hash.ts';
 import type { PartitionMap } from '../../cluster/map/partition-map.ts';
 import type { KvRequest } from '../../cluster/routing/requests.ts';

@@ -3,7 +3,7 @@
  * range, all with the scan's interval: each was read at some moment within it. What it gives has to be in order, each key once.
  */
 import { defaults } from '../../config/config.ts';
-import { scan, ScanFailure, type ScanItem } from '../../service/scan.ts';
+import { scan, ScanFailure, type ScanItem } from '../../service/scan/merge.ts';
 import type { PartitionMap } from '../../cluster/map/partition-map.ts';
 import type { KvOutcome, KvRequest } from '../../cluster/routing/requests.ts';
 import type { Operation } from '../../history/types.ts';

@@ -6,7 +6,7 @@ import { silentLogger } from '../../base/logger.ts';
 import { assert } from '../../base/assert.ts';
 import type { PartitionDescriptor } from '../../cluster/map/descriptors.ts';
 import type { KvOutcome, KvRequest, RequestOptions } from '../../cluster/routing/requests.ts';
-import type { NodeFacade } from '../../service/node-facade.ts';
+import type { NodeFacade } from '../../service/admin-service.ts';
 import {
   composeNode,
   EmptiedDirectory,

@@ -6,7 +6,7 @@ import { ListenError, startHttp } from '../../../src/http/server/server.ts';
 import { silentLogger } from '../../../src/base/logger.ts';
 import { expectJson, expectProblem } from '../expect-answer.ts';
 import { RawConnection, send } from '../http-client.ts';
-import { LocalFacade } from '../local-facade.ts';
+import { LocalFacade } from '../fake-node.ts';
 import { frontConfig, startFront, type Front } from '../start-front.ts';
 
 let front: Front;

@@ -1,7 +1,7 @@
 /** What a write is refused for before its body is read: only where it would be refused here for certain. */
 import { expect, test } from 'vitest';
 import type { LiveMap } from '../../../src/cluster/map/live-map.ts';
-import { Facade, type FacadeOptions } from '../../../src/node/facade.ts';
+import { Facade, type FacadeOptions } from '../../../src/node/admin.ts';
 import { HostedReplicas } from '../../../src/node/groups/hosted-replicas.ts';
 import type { WriteAdmission } from '../../../src/node/admission/write-admission.ts';
 import type { NodeId, PartitionId } from '../../../src/ports/ids.ts';

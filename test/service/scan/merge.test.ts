@@ -1,12 +1,12 @@
 /** The merge behind a scan: every key once, in order, whatever the partitions' pieces are like. */
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
-import type { KvOutcome } from '../../src/cluster/routing/requests.ts';
-import { KeyHeap } from '../../src/service/key-heap.ts';
-import { prefixEnd, scan, ScanFailure, type ScanPorts, type ScanQuery } from '../../src/service/scan.ts';
-import type { KeyRange } from '../../src/kv/types.ts';
-import type { NodeId, PartitionId } from '../../src/ports/ids.ts';
-import type { Term } from '../../src/raft/types.ts';
+import type { KvOutcome } from '../../../src/cluster/routing/requests.ts';
+import { KeyHeap } from '../../../src/service/scan/key-heap.ts';
+import { prefixEnd, scan, ScanFailure, type ScanPorts, type ScanQuery } from '../../../src/service/scan/merge.ts';
+import type { KeyRange } from '../../../src/kv/types.ts';
+import type { NodeId, PartitionId } from '../../../src/ports/ids.ts';
+import type { Term } from '../../../src/raft/types.ts';
 
 const all: ScanQuery = { from: Buffer.alloc(0), to: undefined, reverse: false, keysOnly: false };
 const limits = { scanBytesMax: 1e9, scanPieceKeysMax: 1000, scanPiecesAtOnce: 4, contentTypeBytesMax: 255 };

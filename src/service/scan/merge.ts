@@ -8,9 +8,9 @@
  * Memory: a partition holds at most one page and a quarter. A value larger than a page is *oversized*. Once oversized
  * values total `scanBytesMax`, partitions fetch only their next key, and the value when the merge reaches that key.
  */
-import type { KvOutcome } from '../cluster/routing/requests.ts';
-import type { KeyRange, KeyValue } from '../kv/types.ts';
-import type { PartitionId } from '../ports/ids.ts';
+import type { KvOutcome } from '../../cluster/routing/requests.ts';
+import type { KeyRange, KeyValue } from '../../kv/types.ts';
+import type { PartitionId } from '../../ports/ids.ts';
 import { KeyHeap } from './key-heap.ts';
 
 /** `from` <= key < `to`, by their bytes; without `to` there is no upper end. */

@@ -1,11 +1,11 @@
 /** A scan bounds the bytes that it has read from partitions and not yet delivered. */
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
-import { scan, type ScanPorts } from '../../src/service/scan.ts';
-import { defaults } from '../../src/config/config.ts';
-import type { KeyValue } from '../../src/kv/types.ts';
-import type { PartitionId } from '../../src/ports/ids.ts';
-import { localOrigin } from '../http/local-facade.ts';
+import { scan, type ScanPorts } from '../../../src/service/scan/merge.ts';
+import { defaults } from '../../../src/config/config.ts';
+import type { KeyValue } from '../../../src/kv/types.ts';
+import type { PartitionId } from '../../../src/ports/ids.ts';
+import { localOrigin } from '../../http/fake-node.ts';
 
 const MB = 1_000_000;
 const filler = Buffer.alloc(MB);

@@ -23,7 +23,7 @@ import type {
 import type { ClusterStatus, KeyLocation, PartitionStatus, Readiness } from '../cluster/admin/status-types.ts';
 import type { TransferOutcome } from '../cluster/admin/transfer-types.ts';
 import type { Asker, KvOutcome, KvRequest, RequestOptions } from '../cluster/routing/requests.ts';
-import type { NodeFacade } from '../service/node-facade.ts';
+import type { NodeFacade } from '../service/admin-service.ts';
 import type { WatchCall, WatchHub, WatchOutcome } from '../service/watch/hub.ts';
 import type { DiskWatch } from './admission/disk-watch.ts';
 import type { GroupHost } from './groups/group-host.ts';

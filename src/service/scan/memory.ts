@@ -1,7 +1,7 @@
 /** Counts a scan's read-ahead against the node's memory budget. */
-import type { KvOutcome } from '../cluster/routing/requests.ts';
-import type { KeyValue } from '../kv/types.ts';
-import type { RequestMemory } from './memory-budget.ts';
+import type { KvOutcome } from '../../cluster/routing/requests.ts';
+import type { KeyValue } from '../../kv/types.ts';
+import type { RequestMemory } from '../memory-budget.ts';
 
 /** Reserves the peak of the bytes that were read and not yet consumed, up to the scan's own limit on them. */
 export class ScanMemory {

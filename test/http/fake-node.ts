@@ -12,7 +12,7 @@ import type {
 import type { ClusterStatus, KeyLocation, PartitionStatus, Readiness } from '../../src/cluster/admin/status-types.ts';
 import type { TransferOutcome } from '../../src/cluster/admin/transfer-types.ts';
 import type { Asker, KvOutcome, KvRequest, Origin, RequestOptions } from '../../src/cluster/routing/requests.ts';
-import type { NodeFacade } from '../../src/service/node-facade.ts';
+import type { NodeFacade } from '../../src/service/admin-service.ts';
 import { asBuffer } from '../../src/base/bytes.ts';
 import type { WatchCall, WatchOutcome } from '../../src/service/watch/hub.ts';
 import type { WatchSink } from '../../src/service/watch/watcher.ts';

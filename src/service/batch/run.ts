@@ -5,14 +5,14 @@
  * operation is sent only after the log has recorded its predecessors on that key, so the recorded operations of a key
  * are always a prefix of those requested. A retry replays that prefix and continues after it.
  */
-import { assert } from '../base/assert.ts';
-import { encodeCommand } from '../kv/command.ts';
-import type { Operation } from '../kv/commands/table.ts';
-import type { OperationResult } from '../kv/types.ts';
-import type { PartitionId } from '../ports/ids.ts';
-import { planOperations, planSteps, type DedupOf, type PlannedOperation } from './batch-plan.ts';
-import { ReadQueue, type ReadSlots } from './batch-reads.ts';
-import type { KvOutcome, KvRequest } from '../cluster/routing/requests.ts';
+import { assert } from '../../base/assert.ts';
+import { encodeCommand } from '../../kv/command.ts';
+import type { Operation } from '../../kv/commands/table.ts';
+import type { OperationResult } from '../../kv/types.ts';
+import type { PartitionId } from '../../ports/ids.ts';
+import { planOperations, planSteps, type DedupOf, type PlannedOperation } from './plan.ts';
+import { ReadQueue, type ReadSlots } from './reads.ts';
+import type { KvOutcome, KvRequest } from '../../cluster/routing/requests.ts';
 
 /** The values read exceed the limit of one batch, or the memory that the node has left. */
 export type ReadRefusal = { readonly type: 'reads_too_large' } | { readonly type: 'out_of_memory' };

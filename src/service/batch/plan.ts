@@ -1,8 +1,8 @@
 /** Splits the operations that a batch has for one partition into steps, which run one after another. */
-import { asBuffer } from '../base/bytes.ts';
-import { anyOperation, type Operation } from '../kv/commands/table.ts';
-import type { BatchItem } from '../kv/commands/batch.ts';
-import type { Dedup } from '../kv/types.ts';
+import { asBuffer } from '../../base/bytes.ts';
+import { anyOperation, type Operation } from '../../kv/commands/table.ts';
+import type { BatchItem } from '../../kv/commands/batch.ts';
+import type { Dedup } from '../../kv/types.ts';
 
 export interface PlannedOperation extends BatchItem {
   /** The index in the request. */

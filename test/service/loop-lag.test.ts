@@ -1,5 +1,5 @@
 import { afterEach, beforeEach, expect, test, vi } from 'vitest';
-import { LoopLag } from '../../src/http/loop-lag.ts';
+import { LoopLag } from '../../src/service/loop-lag.ts';
 
 let lag: LoopLag;
 let at: number;

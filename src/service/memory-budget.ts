@@ -5,9 +5,9 @@
 import { isUtf8 } from 'node:buffer';
 import type { Writable } from 'node:stream';
 import type { LimitsConfig } from '../config/config.ts';
-import type { Exchange } from './server/exchange.ts';
-import { failure, type Failure } from './failure.ts';
-import { perServer } from './front-context.ts';
+import type { Exchange } from '../http/server/exchange.ts';
+import { failure, type Failure } from '../http/failure.ts';
+import { perServer } from '../http/front-context.ts';
 
 /** Each request may hold this much outside the budget, so large requests cannot starve small ones. */
 export const freeBytesPerRequest = 64 * 1024;
