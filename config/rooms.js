@@ -35,7 +35,7 @@ export const rooms = {
   cluster: { values: core, packages: ['node:'] },
   snapshot: { values: core, types: ['metrics/ports', 'cluster/map', 'node/admission/disk-watch'], packages: ['node:'] },
   scrub: { values: core, types: ['cluster'], packages: ['node:'] },
-  service: { values: ['cluster', ...core], packages: ['node:'] },
+  service: { values: ['api/limits', 'cluster', ...core], packages: ['node:'] },
   node: {
     values: ['storage', 'transport', 'net', 'cluster', 'snapshot', 'scrub', 'service', ...core],
     types: ['metrics/ports'],
@@ -43,9 +43,10 @@ export const rooms = {
   },
   /** Works on the directory of a stopped node, and runs no replica. */
   recovery: { values: ['raft', 'kv', 'replica', 'rpc', 'storage', 'cluster', ...shared], packages: ['node:'] },
+  /** Only parses and renders. Of `kv/` it may use the vocabulary of operations, but no codec, and nothing of routing. */
   http: {
-    values: ['api', 'service', 'cluster', 'kv', 'net', 'dashboard', ...shared],
-    types: ['metrics/ports'],
+    values: ['api', 'service', 'kv/types', 'kv/conditions', 'net', 'dashboard', ...shared],
+    types: ['metrics/ports', 'cluster/admin', 'cluster/routing/requests', 'kv/changes', 'kv/commands'],
     packages: ['node:', 'express', 'ajv'],
   },
   /** Other modules count through `metrics/ports`. Only this one knows the exposition format. */

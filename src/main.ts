@@ -70,7 +70,8 @@ async function runNode({ config, notices }: NodeStart): Promise<void> {
     const counted = (metrics ??= new Metrics(config.metrics));
     const node = await starting.catch(exitForFailedStart);
     counted.followNode(() => node.readings());
-    const http = await startHttp({ node: node.facade, config, logger, metrics: counted }).catch(exitForFailedStart);
+    const { kv, admin } = node;
+    const http = await startHttp({ kv, admin, config, logger, metrics: counted }).catch(exitForFailedStart);
     const leave = async (): Promise<void> => {
       await node.handOver();
       await http.close(config.limits.drainTimeoutMs);

@@ -1,6 +1,7 @@
 /** JSON schemas (draft 7) of every JSON body that is answered, and of those that are taken. Nothing else may appear: `additionalProperties` is false throughout. */
 import { addNode, cluster, operations, partition, plan, type AddNodeBody } from './cluster-schemas.ts';
 import { errorTable } from './errors.ts';
+import { operationsMax } from './limits.ts';
 import {
   anyObject,
   base64,
@@ -179,8 +180,6 @@ export interface RequestBodies {
   };
 }
 
-/** Operations of one batch, or of one branch of a transaction. */
-export const operationsMax = 1000;
 const lifetime: JsonSchema = { type: ['string', 'number'] };
 
 /**

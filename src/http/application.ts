@@ -3,10 +3,11 @@ import type { IncomingMessage } from 'node:http';
 import express, { type Request, type Response } from 'express';
 import { assert, AssertionError } from '../base/assert.ts';
 import type { Exchange } from './server/exchange.ts';
-import { failure } from './failure.ts';
+import { failure, refusalFailure } from './failure.ts';
 import type { FrontContext } from './front-context.ts';
 import { base64KeyPrefix, handleKey, keyPrefix, methodNotAllowed } from './routes/handlers.ts';
-import { memoryBudgetOf, RequestMemory } from '../service/memory-budget.ts';
+import { RequestMemory } from '../service/memory-budget.ts';
+import { releaseWhenSent } from './response-memory.ts';
 import { routeNotFound, setSlashHint } from './route-hints.ts';
 import { batchRoute } from './routes/batch.ts';
 import { clusterRoutes } from './routes/cluster.ts';
@@ -103,15 +104,15 @@ async function serveRoute(context: FrontContext, exchange: Exchange, route: Rout
     const hint = route.path === '/set/' ? ` ${setSlashHint}` : '';
     return exchange.problem({ ...refusal, detail: refusal.detail + hint });
   }
-  const budget = memoryBudgetOf(context);
+  const budget = context.kv.memory;
   if (budget.availableBytes < 0 && countedAfterwards.includes(exchange.operation)) {
-    return exchange.problem(budget.refusal);
+    return exchange.problem(refusalFailure(budget.refusal));
   }
   const memory = new RequestMemory(budget);
   try {
     await route.answer(context, exchange, variableOf(route, splitTarget(url).path), memory);
   } finally {
-    memory.finish(exchange);
+    releaseWhenSent(memory, exchange);
   }
 }
 

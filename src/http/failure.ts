@@ -1,5 +1,6 @@
 /** A refusal on its way to becoming a problem answer. */
 import type { ErrorCode, Outcome } from '../api/errors.ts';
+import type { Refusal } from '../service/refusal.ts';
 
 export interface Failure {
   readonly type: 'failure';
@@ -20,4 +21,9 @@ export type FailureDetails = Omit<Failure, 'type' | 'code' | 'detail'>;
 
 export function failure(code: ErrorCode, detail: string, details?: FailureDetails): Failure {
   return { type: 'failure', code, detail, ...details };
+}
+
+/** Renders a refusal of the service. */
+export function refusalFailure({ code, detail }: Refusal): Failure {
+  return failure(code, detail, code === 'overloaded' ? { headers: ['Retry-After', '1'] } : undefined);
 }

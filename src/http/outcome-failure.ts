@@ -1,13 +1,16 @@
 /** What a request came to, where it is no success, as a problem. */
 import { assert, unreachable } from '../base/assert.ts';
 import type { KvOutcome } from '../cluster/routing/requests.ts';
-import { failure, type Failure } from './failure.ts';
+import type { KeyOutcome } from '../service/kv-service.ts';
+import { failure, refusalFailure, type Failure } from './failure.ts';
 
 const retryAfter = ['Retry-After', '1'] as const;
 
 /** `target` is the raw path and query, which a redirect repeats. */
-export function outcomeFailure(outcome: KvOutcome, kind: 'read' | 'write', target: string): Failure {
+export function outcomeFailure(outcome: KeyOutcome, kind: 'read' | 'write', target: string): Failure {
   switch (outcome.type) {
+    case 'refused':
+      return refusalFailure(outcome);
     case 'not_leader':
       return notLeader(outcome, target);
     case 'no_leader':

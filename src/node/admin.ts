@@ -1,12 +1,10 @@
-/** What the HTTP front may know of a node and ask of it. */
+/** Implements `AdminService` on the parts of a node. */
 import type { Clock } from '../ports/clock.ts';
 import type { IdentityStore } from '../ports/identity.ts';
 import type { NodeId, PartitionId } from '../ports/ids.ts';
-import { keyHash } from '../cluster/map/hash.ts';
 import type { LeaderHints } from '../cluster/routing/hints.ts';
 import type { LeaderTransfers } from '../cluster/admin/leader-transfer.ts';
 import type { LiveMap } from '../cluster/map/live-map.ts';
-import type { Router } from '../cluster/routing/router.ts';
 import {
   clusterStatus,
   locateKey,
@@ -22,39 +20,33 @@ import type {
 } from '../cluster/admin/change-types.ts';
 import type { ClusterStatus, KeyLocation, PartitionStatus, Readiness } from '../cluster/admin/status-types.ts';
 import type { TransferOutcome } from '../cluster/admin/transfer-types.ts';
-import type { Asker, KvOutcome, KvRequest, RequestOptions } from '../cluster/routing/requests.ts';
-import type { NodeFacade } from '../service/admin-service.ts';
-import type { WatchCall, WatchHub, WatchOutcome } from '../service/watch/hub.ts';
+import type { AdminService } from '../service/admin-service.ts';
 import type { DiskWatch } from './admission/disk-watch.ts';
 import type { GroupHost } from './groups/group-host.ts';
 import type { MetadataHost } from './metadata-host.ts';
-import type { WriteAdmission } from './admission/write-admission.ts';
 
-export interface FacadeOptions {
+export interface NodeAdminOptions {
   readonly map: LiveMap;
-  /** What this node had and has not yet again, in words. */
+  /** Describes the data that this node lost and has not yet rebuilt. */
   readonly missing: () => readonly string[];
   readonly hints: LeaderHints;
   readonly host: GroupHost;
-  readonly router: Router;
   readonly transfers: LeaderTransfers;
   readonly metadata: MetadataHost;
   readonly reports: () => Promise<StatusReports>;
   readonly identity: IdentityStore;
   readonly clock: Clock;
   readonly disks: Pick<DiskWatch, 'low'>;
-  readonly watches: WatchHub;
-  readonly admission: Pick<WriteAdmission, 'isFull'>;
 }
 
-export class Facade implements NodeFacade {
+export class NodeAdmin implements AdminService {
   readonly nodeId: NodeId;
-  readonly #options: FacadeOptions;
+  readonly #options: NodeAdminOptions;
   #clusterId: string | undefined;
   #leaving = false;
   #shuttingDown = false;
 
-  constructor(options: FacadeOptions) {
+  constructor(options: NodeAdminOptions) {
     this.#options = options;
     this.nodeId = options.identity.identity().nodeId;
   }
@@ -71,37 +63,8 @@ export class Facade implements NodeFacade {
     return this.#options.clock.monotonicMs();
   }
 
-  wallMs(): number {
-    return this.#options.clock.wallMs();
-  }
-
-  execute(request: KvRequest, options: RequestOptions): Promise<KvOutcome> {
-    if (this.#shuttingDown) return Promise.resolve({ type: 'shutting_down' });
-    return this.#options.router.execute(request, options);
-  }
-
-  perform(request: KvRequest, options: RequestOptions, asker: Asker): void {
-    if (this.#shuttingDown) asker.answer({ type: 'shutting_down' });
-    else this.#options.router.perform(request, options, asker);
-  }
-
-  refusal(key: Uint8Array): KvOutcome | undefined {
-    if (this.#shuttingDown) return { type: 'shutting_down' };
-    const { admission, host, map } = this.#options;
-    // Asked for every write, and nearly always in vain: only then is it looked where the key lies.
-    return admission.isFull ? host.refusal(map.partitionOf(keyHash(key)).id) : undefined;
-  }
-
   locate(key: Uint8Array): KeyLocation {
     return locateKey(this.#options.map, key, (partition) => this.#leader(partition));
-  }
-
-  partitions(): readonly PartitionId[] {
-    return this.#options.map.partitions.map(({ id }) => id);
-  }
-
-  nodeAddress(nodeId: NodeId): string | undefined {
-    return this.#options.map.node(nodeId)?.http;
   }
 
   async clusterStatus(): Promise<ClusterStatus> {
@@ -144,27 +107,18 @@ export class Facade implements NodeFacade {
     return this.#options.metadata.control.operations(deadlineAt);
   }
 
-  watch(call: WatchCall): Promise<WatchOutcome> {
-    return this.#options.watches.watch(call);
-  }
-
-  endWatches(): void {
-    this.#options.watches.stop();
-  }
-
   async metadataStatus(): Promise<PartitionStatus> {
     return metadataStatus(this.#options.map, await this.#options.reports());
   }
 
-  /** It is about to stop, and answers on: but whoever spreads requests over the nodes has to leave this one out. */
+  /** Fails the readiness check so that load balancers avoid this node. Requests are still served. */
   leave(): void {
     this.#leaving = true;
   }
 
-  /** From now on nothing new is begun. */
+  /** Refuses all further changes. */
   shutDown(): void {
     this.leave();
-    this.endWatches();
     this.#shuttingDown = true;
   }
 

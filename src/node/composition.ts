@@ -20,7 +20,9 @@ import { HistoryLeases } from '../service/watch/history-leases.ts';
 import { WatchHub } from '../service/watch/hub.ts';
 import { Router } from '../cluster/routing/router.ts';
 import { collectStatus, statusRpc, type StatusReports } from '../cluster/admin/status.ts';
-import type { NodeFacade } from '../service/admin-service.ts';
+import type { AdminService } from '../service/admin-service.ts';
+import type { KvBackend } from '../service/backend.ts';
+import { KvService } from '../service/kv-service.ts';
 import type { NodeReadings } from '../metrics/ports.ts';
 import type { PeerStatistics } from '../transport/tcp-transport.ts';
 import type { Clock } from '../ports/clock.ts';
@@ -30,7 +32,8 @@ import type { DiskSpace, ReplicaDoubts, Storage } from '../ports/storage.ts';
 import type { Hello, Transport, TransportHandlers } from '../ports/transport.ts';
 import type { Replica } from '../replica/replica.ts';
 import { DiskWatch } from './admission/disk-watch.ts';
-import { Facade } from './admin.ts';
+import { NodeAdmin } from './admin.ts';
+import { NodeKvBackend } from './kv-backend.ts';
 import { GroupHost } from './groups/group-host.ts';
 import { MergeSpacing } from './merge-spacing.ts';
 import { MetadataHost } from './metadata-host.ts';
@@ -100,7 +103,10 @@ export interface NodeParts {
 }
 
 export interface ComposedNode {
-  readonly facade: NodeFacade;
+  readonly kv: KvService;
+  readonly admin: AdminService;
+  /** The layer below `kv`, for the simulator and tests. */
+  readonly backend: KvBackend;
   /** Every partition hosted here knows its leader. */
   readonly ready: Promise<void>;
   /** The replica of a partition that lives here. */
@@ -276,20 +282,24 @@ export async function composeNode(parts: NodeParts): Promise<ComposedNode> {
   };
   map.onChange(checkSuperseded);
   checkSuperseded();
-  const facade = new Facade({
+  const backend = new NodeKvBackend({
+    map,
+    router,
+    watches,
+    admission: parts.admission,
+    refusal: (partition) => hosted.refusal(partition),
+  });
+  const admin = new NodeAdmin({
     map,
     missing: () => [rebuilding?.reason(), hosted.missing()].filter((reason) => reason !== undefined),
     hints,
     host,
-    router,
     transfers,
     metadata: metadataHost,
     reports,
     identity,
     clock,
     disks,
-    watches,
-    admission: parts.admission,
   });
   let halted = false;
   disks
@@ -299,15 +309,17 @@ export async function composeNode(parts: NodeParts): Promise<ComposedNode> {
     .catch(onFailure);
 
   return {
-    facade,
+    kv: new KvService({ backend, clock, limits: config.limits, frameBytesMax: config.transport.frameBytesMax }),
+    admin,
+    backend,
     ready: host.ready,
     handOver() {
-      facade.leave();
+      admin.leave();
       return hosted.handOver(nonce);
     },
     replica: (partition) => hosted.replica(partition),
     readings: () => ({
-      ready: facade.readiness().ready,
+      ready: admin.readiness().ready,
       ...hosted.readings(),
       pendingBytes: storage.pendingBytes(),
       writesUnderWay: parts.admission.underWay,
@@ -321,13 +333,15 @@ export async function composeNode(parts: NodeParts): Promise<ComposedNode> {
     }),
     halt() {
       halted = true;
-      facade.shutDown();
+      admin.shutDown();
+      backend.shutDown();
       // Whoever asks from now on hears that nothing is begun here; nobody waits for what is under way.
       void server.drain();
       hosted.halt();
     },
     async close() {
-      facade.shutDown();
+      admin.shutDown();
+      backend.shutDown();
       formation.stop();
       metadataHost.stop();
       // Nobody is answered any more: who waits has to ask others.

@@ -2,7 +2,8 @@
 import { randomBytes } from 'node:crypto';
 import type { Config } from '../config/config.ts';
 import type { Logger } from '../base/logger.ts';
-import type { NodeFacade } from '../service/admin-service.ts';
+import type { AdminService } from '../service/admin-service.ts';
+import type { KvService } from '../service/kv-service.ts';
 import type { NodeReadings, StorageMeter } from '../metrics/ports.ts';
 import { LogDivergence } from '../raft/divergence.ts';
 import type { NodeId } from '../ports/ids.ts';
@@ -47,7 +48,8 @@ export interface NodeOptions {
 }
 
 export interface RunningNode {
-  readonly facade: NodeFacade;
+  readonly kv: KvService;
+  readonly admin: AdminService;
   /** For metrics: what is known here, at once. */
   readings(): NodeReadings;
   /** Every partition hosted here knows its leader. */
@@ -167,7 +169,8 @@ async function startOn(options: NodeOptions): Promise<RunningNode> {
       isMarked = mark(config.dataDir, doubt, logger);
     });
     return {
-      facade: node.facade,
+      kv: node.kv,
+      admin: node.admin,
       readings: () => node.readings(),
       ready: node.ready,
       failed: failure.failed,

@@ -1,3 +1,4 @@
+/** The status and administration of a node and its cluster, independent of any protocol. */
 import type {
   ChangeOptions,
   ClusterChange,
@@ -6,40 +7,28 @@ import type {
 } from '../cluster/admin/change-types.ts';
 import type { ClusterStatus, KeyLocation, PartitionStatus, Readiness } from '../cluster/admin/status-types.ts';
 import type { TransferOutcome } from '../cluster/admin/transfer-types.ts';
-import type { Asker, KvOutcome, KvRequest, RequestOptions } from '../cluster/routing/requests.ts';
 import type { NodeId, PartitionId } from '../ports/ids.ts';
-import type { WatchCall, WatchOutcome } from './watch/hub.ts';
 
-/** All that the HTTP front knows of a node. */
-export interface NodeFacade {
+/** The id of the metadata group, which protocols report when a cluster change fails. */
+export { metadataPartition } from '../cluster/map/records.ts';
+
+/** A call with a `deadlineAt` responds by then. */
+export interface AdminService {
   readonly nodeId: NodeId;
   /** Undefined until the node has bootstrapped or joined a cluster; constant afterwards. */
   clusterId(): string | undefined;
   /** Monotonic ms, the clock of `deadlineAt`. */
   nowMs(): number;
-  /** Wall time, ms since 1970. */
-  wallMs(): number;
-  execute(request: KvRequest, options: RequestOptions): Promise<KvOutcome>;
-  /** The same without a promise where this node leads, for what comes by the ten thousand a second: one of the two is called, once. */
-  perform(request: KvRequest, options: RequestOptions, asker: Asker): void;
-  /** What a write of `key` would come to whatever it says, asked before its body is read; undefined: it may be done. */
-  refusal(key: Uint8Array): KvOutcome | undefined;
   locate(key: Uint8Array): KeyLocation;
-  /** All that hold keys. */
-  partitions(): readonly PartitionId[];
-  nodeAddress(nodeId: NodeId): string | undefined;
   clusterStatus(): Promise<ClusterStatus>;
   partitionStatus(): Promise<readonly PartitionStatus[]>;
   readiness(): Readiness;
-  /** Moves a partition's leadership to `to`, through whichever node leads now. Answers by `deadlineAt`. */
+  /** Asks the partition's current leader to transfer its leadership to `to`. */
   transferLeadership(partition: PartitionId, to: NodeId, deadlineAt: number): Promise<TransferOutcome>;
-  /** Through whichever node leads the metadata group. Answers by `deadlineAt`. */
+  /** Submits the change to the leader of the metadata group. */
   changeCluster(change: ClusterChange, options: ChangeOptions): Promise<ClusterChangeOutcome>;
-  /** Moves that are under way or wait. Answers by `deadlineAt`. */
+  /** The replica moves that are in flight or waiting. */
   operations(deadlineAt: number): Promise<OperationsOutcome>;
-  watch(call: WatchCall): Promise<WatchOutcome>;
-  /** All watches at this node end, each with its cursor, and none begins: the node is about to stop. */
-  endWatches(): void;
   /** The metadata group, which is not among the partitions. */
   metadataStatus(): Promise<PartitionStatus>;
 }

@@ -1,36 +1,37 @@
-/** How late the event loop is, and has been for a while: what is asked now waits at least so long, whatever is done for it. */
+/** Measures sustained event loop lag. A new request waits at least that long, however little work it needs. */
+import type { Clock } from '../ports/clock.ts';
 
-/** Looked at so often, and so many looks count: a second, or as much longer as the loop is late. */
-const lookMs = 250;
-const looks = 4;
+const sampleIntervalMs = 250;
+/** The window is one second plus the lag. */
+const samples = 4;
 
 export class LoopLag {
-  readonly #now: () => number;
-  readonly #timer: NodeJS.Timeout;
-  readonly #lagsMs = new Array<number>(looks).fill(0);
-  #lookedAt: number;
+  readonly #clock: Clock;
+  readonly #lagsMs = new Array<number>(samples).fill(0);
+  #lastingMs = 0;
+  #cancel: () => void;
 
-  /** `now`: monotonic, ms. */
-  constructor(now: () => number = () => performance.now()) {
-    this.#now = now;
-    this.#lookedAt = now();
-    this.#timer = setInterval(() => this.#look(), lookMs);
-    this.#timer.unref();
+  constructor(clock: Clock) {
+    this.#clock = clock;
+    this.#cancel = this.#schedule();
   }
 
-  /** The least of the last looks: one long turn, or one garbage collection, is no overload. */
+  /** The smallest lag in the window, because one long turn or one garbage collection is not overload. */
   get lastingMs(): number {
-    return Math.min(...this.#lagsMs);
+    return this.#lastingMs;
   }
 
   close(): void {
-    clearInterval(this.#timer);
+    this.#cancel();
   }
 
-  #look(): void {
-    const now = this.#now();
-    this.#lagsMs.shift();
-    this.#lagsMs.push(Math.max(0, now - this.#lookedAt - lookMs));
-    this.#lookedAt = now;
+  #schedule(): () => void {
+    const dueAt = this.#clock.monotonicMs() + sampleIntervalMs;
+    return this.#clock.after(sampleIntervalMs, () => {
+      this.#lagsMs.shift();
+      this.#lagsMs.push(Math.max(0, this.#clock.monotonicMs() - dueAt));
+      this.#lastingMs = Math.min(...this.#lagsMs);
+      this.#cancel = this.#schedule();
+    });
   }
 }

@@ -3,21 +3,16 @@
  * per-request limits alone would multiply by the number of requests in flight.
  */
 import { isUtf8 } from 'node:buffer';
-import type { Writable } from 'node:stream';
 import type { LimitsConfig } from '../config/config.ts';
-import type { Exchange } from '../http/server/exchange.ts';
-import { failure, type Failure } from '../http/failure.ts';
-import { perServer } from '../http/front-context.ts';
+import { refusal, type Refusal } from './refusal.ts';
 
 /** Each request may hold this much outside the budget, so large requests cannot starve small ones. */
 export const freeBytesPerRequest = 64 * 1024;
 /** The budget as a multiple of the largest per-request limit. One request counts at most nine times that limit. */
 const budgetFactor = 16;
 
-export const memoryBudgetOf = perServer(({ config }) => new MemoryBudget(config.limits));
-
 export class MemoryBudget {
-  readonly refusal: Failure;
+  readonly refusal: Refusal;
   /** Negative while responses that could no longer be refused overdraw the budget. */
   availableBytes: number;
 
@@ -27,7 +22,7 @@ export class MemoryBudget {
     const detail =
       `Large requests and responses have used up this node's budget of ${this.availableBytes} bytes. ` +
       'Retry later, or send fewer of them at once.';
-    this.refusal = failure('overloaded', detail, { headers: ['Retry-After', '1'] });
+    this.refusal = refusal('overloaded', detail);
   }
 }
 
@@ -41,7 +36,7 @@ export class RequestMemory {
     this.#budget = budget;
   }
 
-  get refusal(): Failure {
+  get refusal(): Refusal {
     return this.#budget.refusal;
   }
 
@@ -54,22 +49,15 @@ export class RequestMemory {
     return true;
   }
 
-  /** Call when the handler is done. From then on only the unsent response counts, until it is sent or dropped. */
-  finish(exchange: Exchange): void {
+  /** Whether the request holds more than its free allowance. */
+  get isCharged(): boolean {
+    return charged(this.#bytes) > 0;
+  }
+
+  /** Replaces all reservations with the size of the unsent response, even over the budget. 0 releases everything. */
+  finish(unsentBytes: number): void {
     this.#finished = true;
-    const { connection } = exchange;
-    // A direct connection has no response object. It writes to the socket, one response at a time.
-    const isDirect = connection.direct !== undefined;
-    const output: Writable = isDirect ? connection.socket : exchange.node.response;
-    // A watch outlives its handler and has a budget of its own.
-    this.#resize(exchange.answered ? output.writableLength : 0);
-    if (charged(this.#bytes) === 0) return;
-    const release = (): void => {
-      this.#resize(0);
-      forget();
-    };
-    const forget = connection.whenClosed(release);
-    output.once(isDirect ? 'drain' : 'finish', release);
+    this.#resize(unsentBytes);
   }
 
   #resize(bytes: number): void {

@@ -106,7 +106,7 @@ class IdleWorld {
     for (const [number, { nodeId }] of this.#map.nodes.entries()) {
       this.#nodes.set(nodeId, await this.#compose(nodeId, number));
     }
-    await this.#until(() => [...this.#nodes.values()].every(({ facade }) => facade.readiness().ready));
+    await this.#until(() => [...this.#nodes.values()].every(({ admin }) => admin.readiness().ready));
   }
 
   /** As in a cluster in which every partition has moved once: each has a record, and there would be a map to send. */

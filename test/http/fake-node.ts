@@ -1,6 +1,6 @@
 /**
- * A whole store behind the node's facade, one partition in plain maps: what the HTTP front is tested against where the question is what
- * the front makes of an outcome. `answerNext` puts an outcome in the place of the store's own.
+ * A node with one partition in plain maps, below the real `KvService`. It shows what the service and the HTTP server make
+ * of an outcome: `answerNext` replaces the store's own.
  */
 import type {
   ChangeOptions,
@@ -12,7 +12,12 @@ import type {
 import type { ClusterStatus, KeyLocation, PartitionStatus, Readiness } from '../../src/cluster/admin/status-types.ts';
 import type { TransferOutcome } from '../../src/cluster/admin/transfer-types.ts';
 import type { Asker, KvOutcome, KvRequest, Origin, RequestOptions } from '../../src/cluster/routing/requests.ts';
-import type { NodeFacade } from '../../src/service/admin-service.ts';
+import type { AdminService } from '../../src/service/admin-service.ts';
+import type { KvBackend } from '../../src/service/backend.ts';
+import { KvService } from '../../src/service/kv-service.ts';
+import type { Authorize } from '../../src/service/access.ts';
+import type { Config } from '../../src/config/config.ts';
+import { systemClock } from '../../src/node/clock.ts';
 import { asBuffer } from '../../src/base/bytes.ts';
 import type { WatchCall, WatchOutcome } from '../../src/service/watch/hub.ts';
 import type { WatchSink } from '../../src/service/watch/watcher.ts';
@@ -42,7 +47,7 @@ export interface SeenChange {
 
 type Answer = (request: KvRequest, store: () => KvOutcome) => KvOutcome | Promise<KvOutcome>;
 
-export class LocalFacade implements NodeFacade {
+export class FakeNode implements KvBackend, AdminService {
   readonly nodeId = 'n1' as NodeId;
   readonly seen: SeenRequest[] = [];
   readonly seenTransfers: SeenTransfer[] = [];
@@ -62,6 +67,12 @@ export class LocalFacade implements NodeFacade {
   readonly #transferAnswers: (() => TransferOutcome | Promise<TransferOutcome>)[] = [];
   #leader: NodeId = this.nodeId;
   #term: Term = oneTerm;
+
+  /** Builds a service on this node and its clock. */
+  service({ limits, transport }: Pick<Config, 'limits' | 'transport'>, authorize?: Authorize): KvService {
+    const clock = { ...systemClock, monotonicMs: () => this.nowMs(), wallMs: () => this.wallMs() };
+    return new KvService({ backend: this, clock, limits, frameBytesMax: transport.frameBytesMax }, authorize);
+  }
 
   /** Requests to come are answered so, in turn, before the store answers by itself again. */
   answerNext(answer: Answer): void {
@@ -93,7 +104,7 @@ export class LocalFacade implements NodeFacade {
   }
 
   /** What comes of a write whatever it says. */
-  refusal: NodeFacade['refusal'] = () => undefined;
+  refusal: KvBackend['refusal'] = () => undefined;
 
   /** What comes of watches. */
   watchOutcome: (call: WatchCall) => WatchOutcome = (call) => {
@@ -112,19 +123,19 @@ export class LocalFacade implements NodeFacade {
   }
 
   /** Where keys lie, as far as the front asks. */
-  partitionOf: (key: Buffer) => number = () => onePartition;
+  placement: (key: Buffer) => number = () => onePartition;
+
+  partitionOf(key: Uint8Array): PartitionId {
+    return this.placement(asBuffer(key)) as PartitionId;
+  }
 
   locate(key: Uint8Array): KeyLocation {
-    const partition = this.partitionOf(asBuffer(key)) as PartitionId;
+    const partition = this.partitionOf(key);
     return { hash: 0x1234_5678, partition, leader: this.#leader, replicas: nodeIds };
   }
 
   partitions(): readonly PartitionId[] {
     return [onePartition];
-  }
-
-  nodeAddress(): string | undefined {
-    return undefined;
   }
 
   clusterStatus(): Promise<ClusterStatus> {

@@ -287,13 +287,13 @@ describe('transaction', () => {
   });
 
   it('over keys of several partitions is refused, with the way out', async () => {
-    front.node.partitionOf = (key) => (key.toString().startsWith('far') ? 2 : 1);
+    front.node.placement = (key) => (key.toString().startsWith('far') ? 2 : 1);
     const problem = expectProblem(
       await run({ compare: [{ key: 'far', exists: true }], then: [put('a')] }),
       'cross_partition',
     );
     expect(problem.detail).toContain('{tag}');
-    front.node.partitionOf = () => 1;
+    front.node.placement = () => 1;
   });
 
   it.each<[string, unknown, Parameters<typeof expectProblem>[1], string]>([

@@ -101,7 +101,7 @@ it('batches share the limit on parallel reads, and a stalled batch does not stop
 
 it('queued reads do not each wait for a partition that has no leader', async () => {
   const { batch, node } = await startServer({ batchReadsAtOnce: 1 });
-  node.partitionOf = (key) => (key.toString() === 'down' ? 1 : 2);
+  node.placement = (key) => (key.toString() === 'down' ? 1 : 2);
   node.answerNext(() => ({ type: 'no_leader', partition: onePartition, detail: 'injected' }));
   expect((await batch([get('down'), get('down'), get('up')])).map(({ status }) => status)).toEqual([503, 503, 404]);
 });

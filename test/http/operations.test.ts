@@ -4,7 +4,7 @@ import type { OperationStatus } from '../../src/cluster/admin/change-types.ts';
 import type { NodeId, PartitionId } from '../../src/ports/ids.ts';
 import { expectJson, expectProblem } from './expect-answer.ts';
 import { send, type Answer } from './http-client.ts';
-import { LocalFacade } from './fake-node.ts';
+import { FakeNode } from './fake-node.ts';
 import { startFront, type Front } from './start-front.ts';
 
 const operations = '/v1/cluster/operations';
@@ -73,7 +73,7 @@ describe.each([
   it('shows the group that looks after the cluster under its id alone', async () => {
     const answer = await send(front.baseUrl, { path: '/v1/cluster/partitions/0' });
     expect(answer.status).toBe(200);
-    const status = await new LocalFacade().metadataStatus();
+    const status = await new FakeNode().metadataStatus();
     expect(expectJson(answer, 'partition')).toMatchObject({ id: 0, term: status.term });
     const all = expectJson(await send(front.baseUrl, { path: '/v1/cluster/partitions' }), 'partitions');
     expect((all as readonly { readonly id: number }[]).map(({ id }) => id)).toEqual([1]);

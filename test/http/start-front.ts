@@ -1,13 +1,13 @@
-/** Starts the HTTP front over a `LocalFacade`, on a free port. */
+/** Starts the HTTP front over a `FakeNode`, on a free port. */
 import { defaults, type Config, type LimitsConfig } from '../../src/config/config.ts';
 import { startHttp, type HttpServer } from '../../src/http/server/server.ts';
 import { silentLogger, type Logger } from '../../src/base/logger.ts';
 import { Metrics } from '../../src/metrics/metrics.ts';
-import { LocalFacade } from './fake-node.ts';
+import { FakeNode } from './fake-node.ts';
 
 export interface Front {
   readonly baseUrl: string;
-  readonly node: LocalFacade;
+  readonly node: FakeNode;
   readonly server: HttpServer;
   readonly metrics: Metrics;
   close(): Promise<void>;
@@ -20,11 +20,11 @@ export async function startFront(
     readonly logger?: Logger;
   } = {},
 ): Promise<Front> {
-  const node = new LocalFacade();
+  const node = new FakeNode();
   const config = frontConfig(options);
   const metrics = new Metrics(config.metrics);
   const { logger = silentLogger } = options;
-  const server = await startHttp({ node, config, logger, metrics });
+  const server = await startHttp({ kv: node.service(config), admin: node, config, logger, metrics });
   const close = (): Promise<void> => server.close(0).finally(() => metrics.close());
   return { baseUrl: server.url, node, server, metrics, close };
 }

@@ -5,7 +5,7 @@ import type { WatchOutcome } from '../../src/service/watch/hub.ts';
 import type { PartitionId } from '../../src/ports/ids.ts';
 import { expectProblem } from './expect-answer.ts';
 import { send } from './http-client.ts';
-import { LocalFacade, onePartition } from './fake-node.ts';
+import { FakeNode, onePartition } from './fake-node.ts';
 import { startFront, type Front } from './start-front.ts';
 
 let front: Front;
@@ -22,7 +22,7 @@ function largestCursor(partitions: readonly PartitionId[]): string {
 
 it.each([true, false])('accepts the largest cursor of 4,096 partitions (fast path: %s)', async (fastPath) => {
   const partitions = Array.from({ length: 4096 }, (_, at) => (at + 1) as PartitionId);
-  vi.spyOn(LocalFacade.prototype, 'partitions').mockReturnValue(partitions);
+  vi.spyOn(FakeNode.prototype, 'partitions').mockReturnValue(partitions);
   front = await startFront({ limits: { fastPath } });
   const resumed: unknown[] = [];
   front.node.watchOutcome = ({ from, begin }) => {

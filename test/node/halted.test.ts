@@ -51,14 +51,13 @@ test('it answers nothing, stale reads included, is not ready, and closes althoug
   });
   const asked = nodes
     .node(asker)
-    .facade()
-    ?.execute({ type: 'write', key, body }, { ...options, deadlineAt: nodes.now() + 20_000 });
+    .execute({ type: 'write', key, body }, { ...options, deadlineAt: nodes.now() + 20_000 });
   await nodes.run(20);
   expect(nodes.asked).toContain(`${asker}>${leader} forward`);
 
   node.halt();
   const stale = { type: 'stale', key, stalenessMsMax: 60_000 } as const;
-  expect(await facade?.execute(stale, { ...options, deadlineAt: nodes.now() + 1000 })).toEqual({
+  expect(await node.execute(stale, { ...options, deadlineAt: nodes.now() + 1000 })).toEqual({
     type: 'shutting_down',
   });
   expect(facade?.readiness().ready).toBe(false);

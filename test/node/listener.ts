@@ -3,6 +3,7 @@ import { parseCursor, type WatchTarget } from '../../src/service/watch/cursor.ts
 import type { WatchOutcome } from '../../src/service/watch/hub.ts';
 import type { WatchSink } from '../../src/service/watch/watcher.ts';
 import type { Nodes } from './world.ts';
+import { clientContext } from '../../src/sim/workload/context.ts';
 
 const all: WatchTarget = { type: 'prefix', bytes: Buffer.alloc(0) };
 
@@ -29,16 +30,16 @@ export class Listener {
   }
 
   async watch(at: string): Promise<WatchOutcome['type']> {
-    const facade = this.#nodes.node(at).facade();
-    if (facade === undefined) throw new Error(`${at} is not up`);
+    const kv = this.#nodes.node(at).kv();
+    if (kv === undefined) throw new Error(`${at} is not up`);
     this.ended = undefined;
     this.at = at;
     const from = this.cursor === undefined ? undefined : parseCursor(this.#target, this.cursor);
     if (typeof from === 'string') throw new Error(`the cursor is ${from}`);
     this.#nodes.world.scheduler.promisesMove();
-    const deadlineAt = this.#nodes.now() + 3000;
-    const watch = facade.watch({ target: this.#target, from, deadlineAt, begin: () => this.#sink() });
+    const watch = kv.watch({ target: this.#target, from, begin: () => this.#sink() }, clientContext(3000));
     const { outcome } = await this.#nodes.done(watch);
+    if (outcome.type === 'refused') throw new Error(outcome.detail);
     if (outcome.type === 'watching') this.#close = outcome.close;
     return outcome.type;
   }

@@ -193,7 +193,7 @@ describe('who can be told no more hears so', () => {
     const nodes = await Nodes.start();
     const listener = new Listener(nodes);
     await listener.watch('n3');
-    nodes.node('n3').facade()?.endWatches();
+    nodes.node('n3').kv()?.endWatches();
     expect(listener.ended).toBe('shutting_down');
     expect(await new Listener(nodes).watch('n3')).toBe('failed');
   });

@@ -1,4 +1,5 @@
 import { afterEach, beforeEach, expect, test, vi } from 'vitest';
+import { systemClock } from '../../src/node/clock.ts';
 import { LoopLag } from '../../src/service/loop-lag.ts';
 
 let lag: LoopLag;
@@ -7,7 +8,7 @@ let at: number;
 beforeEach(() => {
   vi.useFakeTimers();
   at = 0;
-  lag = new LoopLag(() => at);
+  lag = new LoopLag({ ...systemClock, monotonicMs: () => at });
 });
 afterEach(() => {
   lag.close();

@@ -1,6 +1,6 @@
 /** Reads a request body into memory, never more of it than is allowed. */
 import type { Exchange } from '../server/exchange.ts';
-import { failure, type Failure } from '../failure.ts';
+import { failure, refusalFailure, type Failure } from '../failure.ts';
 import type { RequestMemory } from '../../service/memory-budget.ts';
 
 /** `aborted`: the client went away before the body was whole. */
@@ -56,7 +56,7 @@ function collect(
       if (refusal !== undefined) return;
       received += chunk.length;
       if (received > bytesMax) refusal = tooLarge(bytesMax);
-      else if (memory?.maybeReserve(weight * chunk.length) === false) refusal = memory.refusal;
+      else if (memory?.maybeReserve(weight * chunk.length) === false) refusal = refusalFailure(memory.refusal);
       if (refusal === undefined) {
         chunks.push(chunk);
       } else {

@@ -1,8 +1,8 @@
 /** `If-Match` and `If-None-Match` (RFC 9110, sections 13.1.1 and 13.1.2) as conditions on a key's version. */
 import type { IncomingHttpHeaders } from 'node:http';
 import { noVersion, parseETag } from '../../api/etag.ts';
-import { versionsMax } from '../../kv/operation-head.ts';
 import { unconditional, type Conditions } from '../../kv/types.ts';
+import { conditionVersionsMax } from '../../service/limits.ts';
 import { failure, type Failure } from '../failure.ts';
 
 export interface ParsedConditions {
@@ -35,7 +35,8 @@ export function parseWanted(
     const detail = `${name} must be * or a comma-separated list of quoted ETags, such as "1-42".`;
     return failure('invalid_request', detail);
   }
-  if (tags.length > versionsMax) return failure('invalid_request', `${name} accepts at most ${versionsMax} ETags.`);
+  if (tags.length > conditionVersionsMax)
+    return failure('invalid_request', `${name} accepts at most ${conditionVersionsMax} ETags.`);
   // Ours are strong. A weak one never matches strongly, which is what If-Match asks for; If-None-Match takes it for the strong one.
   return tags.map(({ weak, version }) => (weak && name === 'If-Match' ? noVersion : version));
 }
@@ -45,7 +46,7 @@ function splitTags(text: string): string[] | undefined {
   const element = /[\s,]*((?:W\/)?"[^"]*")\s*(?:,[\s,]*|$)/y;
   const tags: string[] = [];
   // One tag beyond the limit is enough to refuse the list.
-  while (element.lastIndex < text.length && tags.length <= versionsMax) {
+  while (element.lastIndex < text.length && tags.length <= conditionVersionsMax) {
     const [, tag] = element.exec(text) ?? [];
     if (tag === undefined) return undefined;
     tags.push(tag);

@@ -2,7 +2,7 @@
  * Limits on the shape of a JSON body, checked before it is parsed. `JSON.parse` blocks the event loop, and its time and
  * memory depend on the number of values far more than on the number of bytes.
  */
-import { operationsMax } from '../../api/schemas.ts';
+import { operationsMax } from '../../api/limits.ts';
 import { failure, type Failure } from '../failure.ts';
 
 /** Valid requests have at most three levels. */

@@ -8,9 +8,10 @@ import { asBuffer } from '../../base/bytes.ts';
 import type { Config } from '../../config/config.ts';
 import type { Operation } from '../../kv/commands/table.ts';
 import { unconditional, type Conditions, type OperationResult } from '../../kv/types.ts';
+import { checkValue } from '../../service/limits.ts';
 import { parseWanted } from './conditions.ts';
 import { storedContentType } from './content-type.ts';
-import { failure, type Failure } from '../failure.ts';
+import { failure, refusalFailure, type Failure } from '../failure.ts';
 import { checkKeyBytes, keyInJson } from './key.ts';
 import { notText, utf8Bytes } from './utf8.ts';
 
@@ -31,10 +32,8 @@ export function parseOperation(fields: JsonOperation, limits: Limits): ParsedOpe
   if (fields.op === 'delete') return { type: 'operation', operation: { type: 'delete', key, conditions } };
   const value = parseJsonValue(fields);
   if (!Buffer.isBuffer(value)) return value;
-  if (value.length > limits.valueBytesMax) {
-    const detail = `A value has ${value.length} bytes; at most ${limits.valueBytesMax} are allowed.`;
-    return failure('value_too_large', detail);
-  }
+  const tooLarge = checkValue(value, limits.valueBytesMax);
+  if (tooLarge !== undefined) return refusalFailure(tooLarge);
   const contentType = storedContentType(fields.contentType, limits.contentTypeBytesMax);
   if (typeof contentType !== 'string') return contentType;
   const ttlMs = fields.ttl === undefined ? 0 : parseTtl(String(fields.ttl));

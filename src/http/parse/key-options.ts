@@ -7,27 +7,22 @@ import type { IncomingHttpHeaders } from 'node:http';
 import { explainDuration, parseTtl } from '../../api/ttl.ts';
 import type { Config } from '../../config/config.ts';
 import type { Conditions } from '../../kv/types.ts';
+import type { RequestContext } from '../../service/context.ts';
+import { linearizable, type Consistency } from '../../service/stale-reads.ts';
+import type { Exchange } from '../server/exchange.ts';
 import { parseConditions } from './conditions.ts';
 import { failure, type Failure } from '../failure.ts';
-import { percentDecode } from './target.ts';
+import { percentDecode, splitTarget } from './target.ts';
 
-export interface KeyOptions {
+/** It doubles as the service's context, which saves an object per request. */
+export interface KeyOptions extends RequestContext {
   readonly type: 'options';
   readonly route: 'redirect' | 'forward';
-  readonly timeoutMs: number;
   readonly hops: number;
   readonly conditions: Conditions;
   /** 0 for a key that stays. */
   readonly ttlMs: number;
-  readonly idempotencyKey: string | undefined;
   readonly consistency: Consistency;
-}
-
-/** `fallback`: linearizable, and stale where no leader answers in time. */
-export interface Consistency {
-  readonly level: 'linearizable' | 'stale' | 'fallback';
-  /** Infinity: however old. */
-  readonly stalenessMsMax: number;
 }
 
 type Settings = Pick<Config, 'routing' | 'limits'>;
@@ -43,11 +38,9 @@ const parametersOf: Readonly<Record<KeyMethod, readonly string[]>> = {
 export type KeyMethod = 'GET' | 'HEAD' | 'PUT' | 'DELETE' | 'POST';
 
 export function parseKeyOptions(
-  {
-    method,
-    headers,
-    query,
-  }: { readonly method: KeyMethod; readonly headers: IncomingHttpHeaders; readonly query: string },
+  { request: { headers }, principal }: Exchange,
+  method: KeyMethod,
+  query: string,
   settings: Settings,
 ): KeyOptions | Failure {
   const parameters = query === '' ? noParameters : parseQuery(query);
@@ -66,31 +59,44 @@ export function parseKeyOptions(
   if ('type' in consistency) return consistency;
   const route = chooseRoute(headers, values.get('route'), settings.routing);
   if (typeof route !== 'string') return route;
-  const timeoutMs = parseTimeout(headers, settings.limits);
-  if (typeof timeoutMs !== 'number') return timeoutMs;
+  const timeoutMs = parseClientTimeout(headers, settings.limits);
+  if (typeof timeoutMs === 'object') return timeoutMs;
   const hops = wholeNumber(headers['flotilla-hops'], 0);
   if (hops < 0) return failure('invalid_request', 'Flotilla-Hops must be a whole number.');
-  return { type: 'options', route, timeoutMs, hops, conditions: parsed.conditions, ttlMs, idempotencyKey, consistency };
+  const { conditions } = parsed;
+  return { type: 'options', principal, route, timeoutMs, hops, conditions, ttlMs, idempotencyKey, consistency };
 }
 
-/** Of a request that names its keys in its body. */
-export function parseRequestOptions(
-  { headers, query }: { readonly headers: IncomingHttpHeaders; readonly query: string },
-  settings: Settings,
-): KeyOptions | Failure {
+/** For a request that names its keys in its body. */
+export function parseRequestOptions(exchange: Exchange, settings: Settings): KeyOptions | Failure {
+  const { headers, url = '' } = exchange.request;
   if (headers['if-match'] !== undefined || headers['if-none-match'] !== undefined) {
     const detail =
       'This route does not support conditional headers. Use ifMatch or ifNoneMatch on each batch operation, or ' +
       'compare in a transaction.';
     return failure('invalid_request', detail);
   }
-  return parseKeyOptions({ method: 'POST', headers, query }, settings);
+  return parseKeyOptions(exchange, 'POST', splitTarget(url).query, settings);
 }
 
-/** How long the request may take, in ms. */
+/** The context of a scan, watch or prefix delete, which take only a timeout. */
+export function plainContext({ principal }: Exchange, timeoutMs: number | undefined): RequestContext {
+  return { principal, timeoutMs, idempotencyKey: undefined };
+}
+
+/** The timeout that the client set, or else the default. */
 export function parseTimeout(headers: IncomingHttpHeaders, limits: Config['limits']): number | Failure {
-  const { requestTimeoutMsDefault, requestTimeoutMsMax } = limits;
-  const timeoutMs = wholeNumber(headers['flotilla-timeout-ms'], requestTimeoutMsDefault);
+  return parseClientTimeout(headers, limits) ?? limits.requestTimeoutMsDefault;
+}
+
+/** Undefined if the client set no timeout. */
+export function parseClientTimeout(
+  headers: IncomingHttpHeaders,
+  { requestTimeoutMsMax }: Config['limits'],
+): number | undefined | Failure {
+  const sent = headers['flotilla-timeout-ms'];
+  if (sent === undefined) return undefined;
+  const timeoutMs = wholeNumber(sent, 0);
   if (timeoutMs >= 1 && timeoutMs <= requestTimeoutMsMax) return timeoutMs;
   return failure('invalid_request', `Flotilla-Timeout-Ms must be a whole number from 1 to ${requestTimeoutMsMax}.`);
 }
@@ -128,8 +134,6 @@ function checkParameters(method: KeyMethod, parameters: ReadonlyMap<string, stri
   }
   return undefined;
 }
-
-export const linearizable: Consistency = { level: 'linearizable', stalenessMsMax: Infinity };
 
 function parseConsistency(method: KeyMethod, values: ReadonlyMap<string, string>): Consistency | Failure {
   const [level, bound, fallback] = [values.get('consistency'), values.get('max_staleness'), values.get('fallback')];

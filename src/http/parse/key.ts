@@ -3,7 +3,8 @@
  * path can carry come as base64url under `/v1/kv64/`.
  */
 import { isUtf8 } from 'node:buffer';
-import { failure, type Failure } from '../failure.ts';
+import { checkKey } from '../../service/limits.ts';
+import { failure, refusalFailure, type Failure } from '../failure.ts';
 import { percentDecode } from './target.ts';
 
 export interface ParsedKey {
@@ -37,11 +38,10 @@ function withinBounds(bytes: Buffer, keyBytesMax: number): ParsedKey | Failure {
   return checkKeyBytes(bytes, keyBytesMax) ?? { type: 'key', bytes };
 }
 
-/** Undefined for a key of good length. */
+/** Applies the service's limit early, so that an invalid key is reported first and no body is read. */
 export function checkKeyBytes(bytes: Uint8Array, keyBytesMax: number): Failure | undefined {
-  if (bytes.length === 0) return failure('invalid_key', 'The key is empty. Pass a key of at least one byte.');
-  if (bytes.length <= keyBytesMax) return undefined;
-  return failure('invalid_key', `The key has ${bytes.length} bytes; at most ${keyBytesMax} are allowed.`);
+  const refusal = checkKey(bytes, keyBytesMax);
+  return refusal && refusalFailure(refusal);
 }
 
 /** How a key stands in JSON, which leaves out what is undefined: as text, or as base64 where its bytes are not UTF-8. */

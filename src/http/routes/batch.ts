@@ -1,30 +1,25 @@
 /** Many operations in one request, each with a status of its own. */
 import type { JsonOperation } from '../../api/schemas.ts';
-import { runBatch, type BatchFailure, type BatchPorts, type BatchResult } from '../../service/batch/run.ts';
+import type { BatchFailure, BatchResult } from '../../service/batch/run.ts';
 import type { Config } from '../../config/config.ts';
 import type { Operation } from '../../kv/commands/table.ts';
-import { dedupOf } from '../../service/idempotency.ts';
 import type { Exchange } from '../server/exchange.ts';
-import { failure, type Failure } from '../failure.ts';
-import { perServer, type FrontContext } from '../front-context.ts';
+import { failure, refusalFailure, type Failure } from '../failure.ts';
+import type { FrontContext } from '../front-context.ts';
 import { readJson } from '../parse/json-body.ts';
 import { failedInJson, parseOperation, resultInJson, type JsonResult } from '../parse/json-operations.ts';
-import { parseRequestOptions, type KeyOptions } from '../parse/key-options.ts';
-import { bytesToEncode, type RequestMemory } from '../../service/memory-budget.ts';
+import { parseRequestOptions } from '../parse/key-options.ts';
+import type { RequestMemory } from '../../service/memory-budget.ts';
 import { outcomeFailure } from '../outcome-failure.ts';
-import { splitTarget } from '../parse/target.ts';
 import { at } from './transaction.ts';
 import type { Route } from './route.ts';
 
 export const batchRoute: Route = { path: '/v1/batch', operation: 'batch', methods: ['POST'], answer: answerBatch };
 
-const readSlotsOf = perServer(({ config }) => ({ max: config.limits.batchReadsAtOnce, used: 0 }));
-
 async function answerBatch(context: FrontContext, exchange: Exchange, _: string, memory: RequestMemory): Promise<void> {
-  const { node, config } = context;
+  const { kv, config } = context;
   const { limits } = config;
-  const { headers, url = '' } = exchange.request;
-  const options = parseRequestOptions({ headers, query: splitTarget(url).query }, config);
+  const options = parseRequestOptions(exchange, config);
   if (options.type === 'failure') return exchange.problem(options);
   const body = await readJson(exchange, 'batch', limits, memory);
   if (body.type === 'aborted') return exchange.abandon();
@@ -32,20 +27,8 @@ async function answerBatch(context: FrontContext, exchange: Exchange, _: string,
   const operations = parseOperations(body.value.ops, limits);
   if (!Array.isArray(operations)) return exchange.problem(operations);
 
-  const { idempotencyKey } = options;
-  const results = await runBatch(operations, {
-    partitionOf: (key) => node.locate(key).partition,
-    execute: executor(context, options, headers['flotilla-timeout-ms'] === undefined),
-    maybeReserve: (value) => memory.maybeReserve(bytesToEncode(value)),
-    dedupOf: idempotencyKey === undefined ? undefined : (operation, i) => dedupOf(idempotencyKey, operation, i),
-    commandBytesMax: limits.commandBytesMax,
-    readBytesMax: limits.batchReadBytesMax,
-    readSlots: readSlotsOf(context),
-  });
-  // Clients retry a refused request, but not single operations. Only a batch without writes can still be refused.
-  const outOfMemory = results.some((result) => result.type === 'failure' && result.cause.type === 'out_of_memory');
-  if (outOfMemory && operations.every(({ type }) => type === 'get')) return exchange.problem(memory.refusal);
-
+  const outcome = await kv.batch(operations, options, memory);
+  if (outcome.type === 'refused') return exchange.problem(refusalFailure(outcome));
   const inJson = (result: BatchResult, i: number): JsonResult => {
     const { key, type } = operations[i] as Operation;
     const { partition } = result;
@@ -54,29 +37,10 @@ async function answerBatch(context: FrontContext, exchange: Exchange, _: string,
       const cause = failureOf(result.cause, type, limits, memory);
       return failedInJson(key, explainSkipped(result, cause), { partition, requestId });
     }
-    const timeOfDay = (expiresAt: number): string => new Date(node.wallMs() + expiresAt - result.logTime).toISOString();
+    const timeOfDay = (expiresAt: number): string => kv.expiryOf(expiresAt, result.logTime).toISOString();
     return resultInJson(key, result.result, { partition, requestId, timeOfDay });
   };
-  exchange.json(200, { results: results.map(inJson) });
-}
-
-/**
- * Writes of one key commit one after another, which can take longer than the default timeout on a healthy cluster. The
- * default therefore restarts with each commit, up to the maximum timeout. A timeout set by the client is kept.
- */
-function executor(
-  { node, config }: FrontContext,
-  { timeoutMs, hops }: KeyOptions,
-  isDefaultTimeout: boolean,
-): BatchPorts['execute'] {
-  const latestAt = node.nowMs() + config.limits.requestTimeoutMsMax;
-  let deadlineAt = node.nowMs() + timeoutMs;
-  return async (request) => {
-    // Never redirected: the keys may have several leaders.
-    const outcome = await node.execute(request, { route: 'forward', hops, deadlineAt });
-    if (isDefaultTimeout && outcome.type === 'done') deadlineAt = Math.min(node.nowMs() + timeoutMs, latestAt);
-    return outcome;
-  };
+  exchange.json(200, { results: outcome.results.map(inJson) });
 }
 
 function failureOf(
@@ -85,7 +49,7 @@ function failureOf(
   limits: Config['limits'],
   memory: RequestMemory,
 ): Failure {
-  if (cause.type === 'out_of_memory') return memory.refusal;
+  if (cause.type === 'out_of_memory') return refusalFailure(memory.refusal);
   if (cause.type === 'not_retained') {
     const reason = 'it exceeded the read limit or a disk was nearly full';
     return failure(

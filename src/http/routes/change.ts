@@ -1,6 +1,6 @@
 /** What the routes that change the cluster have in common: what may be asked beside the change, and what comes of it. */
 import { unreachable } from '../../base/assert.ts';
-import { metadataPartition } from '../../cluster/map/records.ts';
+import { metadataPartition } from '../../service/admin-service.ts';
 import type { ClusterChange, ClusterChangeOutcome, PlanSummary } from '../../cluster/admin/change-types.ts';
 import type { Config } from '../../config/config.ts';
 import { readBody } from '../parse/body.ts';
@@ -50,12 +50,12 @@ export async function readBareCall(
 
 /** Has the change made, or shown, and answers with its plan. */
 export async function changeCluster(
-  { node }: FrontContext,
+  { admin }: FrontContext,
   exchange: Exchange,
   { change, call }: { readonly change: ClusterChange; readonly call: ChangeCall },
 ): Promise<void> {
   const { dryRun, timeoutMs } = call;
-  const outcome = await node.changeCluster(change, { dryRun, deadlineAt: node.nowMs() + timeoutMs });
+  const outcome = await admin.changeCluster(change, { dryRun, deadlineAt: admin.nowMs() + timeoutMs });
   if (outcome.type === 'accepted') exchange.json(dryRun ? 200 : 202, { plan: planInJson(outcome.plan) });
   else exchange.problem(changeFailure(outcome, dryRun));
 }

@@ -1,7 +1,6 @@
 /** What the node knows of its cluster: members, partitions, and where a key lives. */
-import { metadataPartition } from '../../cluster/map/records.ts';
 import type { PartitionStatus } from '../../cluster/admin/status-types.ts';
-import type { NodeFacade } from '../../service/admin-service.ts';
+import { metadataPartition, type AdminService } from '../../service/admin-service.ts';
 import { failure } from '../failure.ts';
 import { keyInJson, parsePathKey } from '../parse/key.ts';
 import { leaderRoute } from './leader.ts';
@@ -18,7 +17,7 @@ export const clusterRoutes: readonly Route[] = [
     methods: reading,
     answer: async (context, exchange) => {
       if (maybeRefuseQuery(exchange)) return;
-      exchange.json(200, await context.node.clusterStatus());
+      exchange.json(200, await context.admin.clusterStatus());
     },
   },
   {
@@ -27,7 +26,7 @@ export const clusterRoutes: readonly Route[] = [
     methods: reading,
     answer: async (context, exchange) => {
       if (maybeRefuseQuery(exchange)) return;
-      exchange.json(200, await context.node.partitionStatus());
+      exchange.json(200, await context.admin.partitionStatus());
     },
   },
   ...nodeRoutes,
@@ -41,7 +40,7 @@ export const clusterRoutes: readonly Route[] = [
     methods: reading,
     answer: async (context, exchange, id) => {
       if (maybeRefuseQuery(exchange)) return;
-      const partition = await partitionOf(context.node, id);
+      const partition = await partitionOf(context.admin, id);
       if (partition === undefined) exchange.problem(failure('not_found', 'There is no partition with this id.'));
       else exchange.json(200, partition);
     },
@@ -54,15 +53,15 @@ export const clusterRoutes: readonly Route[] = [
       if (maybeRefuseQuery(exchange)) return;
       const key = parsePathKey(text, context.config.limits.keyBytesMax);
       if (key.type === 'failure') return exchange.problem(key);
-      const { hash, partition, leader, replicas } = context.node.locate(key.bytes);
+      const { hash, partition, leader, replicas } = context.admin.locate(key.bytes);
       exchange.json(200, { ...keyInJson(key.bytes), hash, partition, leader, replicas });
     },
   },
 ];
 
 /** Ids are compared as text, so that 01 or 1.0 are no second names of a partition. */
-async function partitionOf(node: NodeFacade, id: string): Promise<PartitionStatus | undefined> {
+async function partitionOf(admin: AdminService, id: string): Promise<PartitionStatus | undefined> {
   // It holds no keys and so is not among the others, but who looks after the cluster has to see it.
-  if (id === String(metadataPartition)) return node.metadataStatus();
-  return (await node.partitionStatus()).find((candidate) => String(candidate.id) === id);
+  if (id === String(metadataPartition)) return admin.metadataStatus();
+  return (await admin.partitionStatus()).find((candidate) => String(candidate.id) === id);
 }

@@ -6,13 +6,13 @@ export const dashboardRoute: Route = {
   path: '/dashboard',
   operation: 'cluster',
   methods: reading,
-  answer: async ({ node }, exchange) => {
+  answer: async ({ admin }, exchange) => {
     if (maybeRefuseQuery(exchange)) return;
     const vary = ['Vary', 'Accept'];
     if (exchange.request.headers.accept?.includes('text/html') === true) {
       return exchange.answer(303, ['Location', '/', 'Cache-Control', 'no-store', ...vary], '');
     }
-    const [cluster, partitions] = await Promise.all([node.clusterStatus(), node.partitionStatus()]);
+    const [cluster, partitions] = await Promise.all([admin.clusterStatus(), admin.partitionStatus()]);
     exchange.json(200, { cluster, partitions }, vary);
   },
 };

@@ -35,7 +35,7 @@ export function handleKey(context: FrontContext, exchange: Exchange): void {
     exchange.problem(path === keyPrefix ? emptyKey : key);
     return;
   }
-  const options = parseKeyOptions({ method, headers: request.headers, query }, context.config);
+  const options = parseKeyOptions(exchange, method, query, context.config);
   if (options.type === 'failure') {
     exchange.problem(options);
     return;

@@ -6,15 +6,15 @@ export const healthRoutes: readonly Route[] = [
     path: '/livez',
     operation: 'health',
     methods: reading,
-    answer: (context, exchange) => exchange.json(200, { status: 'ok', nodeId: context.node.nodeId }),
+    answer: (context, exchange) => exchange.json(200, { status: 'ok', nodeId: context.admin.nodeId }),
   },
   {
     path: '/readyz',
     operation: 'health',
     methods: reading,
     answer: (context, exchange) => {
-      const { ready, ...why } = context.node.readiness();
-      const body = { status: ready ? 'ready' : 'not_ready', nodeId: context.node.nodeId, ...why };
+      const { ready, ...why } = context.admin.readiness();
+      const body = { status: ready ? 'ready' : 'not_ready', nodeId: context.admin.nodeId, ...why };
       exchange.json(ready ? 200 : 503, body, ready ? [] : ['Retry-After', '1']);
     },
   },

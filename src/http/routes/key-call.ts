@@ -1,8 +1,9 @@
 /** What all requests for one key have in common. */
 import { formatETag } from '../../api/etag.ts';
 import { AssertionError } from '../../base/assert.ts';
-import type { KvOutcome, KvRequest, Origin } from '../../cluster/routing/requests.ts';
+import type { Origin } from '../../cluster/routing/requests.ts';
 import type { Version } from '../../kv/types.ts';
+import type { Caller, KeyOutcome } from '../../service/kv-service.ts';
 import type { Exchange } from '../server/exchange.ts';
 import { failure } from '../failure.ts';
 import type { FrontContext } from '../front-context.ts';
@@ -10,37 +11,31 @@ import type { KeyOptions } from '../parse/key-options.ts';
 import { outcomeFailure } from '../outcome-failure.ts';
 import { originForm } from '../parse/target.ts';
 
-export interface KeyCall {
+export interface Call {
   readonly context: FrontContext;
   readonly exchange: Exchange;
+}
+
+export interface KeyCall extends Call {
   readonly key: Buffer;
   readonly options: KeyOptions;
 }
 
-/** The deadline starts once the whole request is here: a slow upload has its own (`receiveTimeoutMs`). */
-export function execute(call: KeyCall, request: KvRequest): Promise<KvOutcome> {
-  const { node } = call.context;
-  const { route, timeoutMs, hops } = call.options;
-  return node.execute(request, { route, hops, deadlineAt: node.nowMs() + timeoutMs });
-}
-
-/** The same without a promise, for the single keys that come by the ten thousand a second. `then` answers. */
-export function perform(call: KeyCall, request: KvRequest, then: (call: KeyCall, outcome: KvOutcome) => void): void {
-  const { node } = call.context;
-  const { route, timeoutMs, hops } = call.options;
+/** Passes the outcome of a single-key operation to `respond`, and turns an exception into a 500. */
+export function callerOf(call: KeyCall, respond: (call: KeyCall, outcome: KeyOutcome) => void): Caller {
   const fail = (error: unknown): void => failed(call, error);
-  const answer = (outcome: KvOutcome): void => {
+  const answer = (outcome: KeyOutcome): void => {
     try {
-      then(call, outcome);
+      respond(call, outcome);
     } catch (error) {
       fail(error);
     }
   };
-  node.perform(request, { route, hops, deadlineAt: node.nowMs() + timeoutMs }, { answer, fail });
+  return { answer, fail };
 }
 
 /** A bug or broken I/O below: logged, and answered as such. A broken assertion stops the process. */
-export function failed({ context, exchange }: Pick<KeyCall, 'context' | 'exchange'>, error: unknown): void {
+export function failed({ context, exchange }: Call, error: unknown): void {
   if (error instanceof AssertionError) throw error;
   context.logger.error({ err: error, method: exchange.request.method }, 'request failed with an internal error');
   if (exchange.answered) return exchange.breakOff();
@@ -48,14 +43,14 @@ export function failed({ context, exchange }: Pick<KeyCall, 'context' | 'exchang
   exchange.problem(failure('internal_error', detail, { outcome: exchange.safe ? 'not_applied' : 'unknown' }));
 }
 
-export function refuse(call: KeyCall, outcome: KvOutcome): void {
+export function refuse(call: Call, outcome: KeyOutcome): void {
   const { exchange } = call;
   const kind = exchange.safe ? 'read' : 'write';
   exchange.problem(outcomeFailure(outcome, kind, originForm(exchange.request.url ?? '')));
 }
 
 /** 404. `headers`: name, value, name, value. */
-export function refuseAbsent(call: KeyCall, origin: Origin, headers: readonly string[]): void {
+export function refuseAbsent(call: Call, origin: Origin, headers: readonly string[]): void {
   const { partition } = origin;
   const details = { partition, headers: [...originHeaders(call, origin), ...headers] };
   call.exchange.problem(failure('key_not_found', 'The key does not exist.', details));
@@ -63,7 +58,7 @@ export function refuseAbsent(call: KeyCall, origin: Origin, headers: readonly st
 
 /** 412, with what the key is now: nothing of it when it is absent. */
 export function refuseCondition(
-  call: KeyCall,
+  call: Call,
   origin: Origin,
   { current, headers }: { readonly current: Version | undefined; readonly headers: readonly string[] },
 ): void {
@@ -80,13 +75,13 @@ export function refuseCondition(
   call.exchange.problem(failure('precondition_failed', detail, { partition, revision, headers: all }));
 }
 
-export function originHeaders(call: KeyCall, origin: Origin): string[] {
+export function originHeaders(call: Call, origin: Origin): string[] {
   const headers = ['Flotilla-Partition', String(origin.partition), 'Flotilla-Term', String(origin.term)];
-  if (origin.nodeId !== call.context.node.nodeId) headers.push('Flotilla-Leader', origin.nodeId);
+  if (origin.nodeId !== call.context.admin.nodeId) headers.push('Flotilla-Leader', origin.nodeId);
   return headers;
 }
 
 /** A due time of the log as a time of day, ISO 8601 with milliseconds. What is due stays due: the past is shown as it is. */
-export function timeOfDay(call: KeyCall, expiresAt: number, logTime: number): string {
-  return new Date(call.context.node.wallMs() + expiresAt - logTime).toISOString();
+export function timeOfDay(call: Call, expiresAt: number, logTime: number): string {
+  return call.context.kv.expiryOf(expiresAt, logTime).toISOString();
 }

@@ -20,7 +20,7 @@ export const leaderRoute: Route = {
 };
 
 async function moveLeader(
-  { node, config }: FrontContext,
+  { admin, config }: FrontContext,
   exchange: Exchange,
   id: string,
   memory: RequestMemory,
@@ -34,8 +34,8 @@ async function moveLeader(
   const partition = parsePartitionId(id);
   if (partition === undefined) return exchange.problem(failure('not_found', 'There is no partition with this id.'));
 
-  const deadlineAt = node.nowMs() + timeoutMs;
-  const outcome = await node.transferLeadership(partition, body.value.nodeId as NodeId, deadlineAt);
+  const deadlineAt = admin.nowMs() + timeoutMs;
+  const outcome = await admin.transferLeadership(partition, body.value.nodeId as NodeId, deadlineAt);
   if (outcome.type !== 'done') return exchange.problem(transferFailure(outcome));
   const { leader, term } = outcome;
   const headers = ['Flotilla-Partition', String(partition), 'Flotilla-Term', String(term), 'Flotilla-Leader', leader];

@@ -1,5 +1,5 @@
 /** Moves of replicas that are under way or wait. */
-import { metadataPartition } from '../../cluster/map/records.ts';
+import { metadataPartition } from '../../service/admin-service.ts';
 import type { OperationStatus } from '../../cluster/admin/change-types.ts';
 import { parseTimeout } from '../parse/key-options.ts';
 import { unavailable } from '../outcome-failure.ts';
@@ -10,11 +10,11 @@ export const operationsRoute: Route = {
   path: '/v1/cluster/operations',
   operation: 'cluster',
   methods: reading,
-  answer: async ({ node, config }, exchange) => {
+  answer: async ({ admin, config }, exchange) => {
     if (maybeRefuseQuery(exchange)) return;
     const timeoutMs = parseTimeout(exchange.request.headers, config.limits);
     if (typeof timeoutMs !== 'number') return exchange.problem(timeoutMs);
-    const outcome = await node.operations(node.nowMs() + timeoutMs);
+    const outcome = await admin.operations(admin.nowMs() + timeoutMs);
     if (outcome.type === 'operations') exchange.json(200, { operations: outcome.operations.map(operationInJson) });
     else exchange.problem(unavailable(outcome.type, outcome.detail, metadataPartition));
   },

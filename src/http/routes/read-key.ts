@@ -5,31 +5,22 @@ import type { KvOutcome, Origin } from '../../cluster/routing/requests.ts';
 import { conditionsHold } from '../../kv/conditions.ts';
 import type { ValueRecord } from '../../kv/types.ts';
 import { octetStream } from '../parse/content-type.ts';
-import {
-  failed,
-  originHeaders,
-  perform,
-  refuse,
-  refuseAbsent,
-  refuseCondition,
-  timeOfDay,
-  type KeyCall,
-} from './key-call.ts';
-import { freeBytesPerRequest, memoryBudgetOf, RequestMemory } from '../../service/memory-budget.ts';
+import { callerOf, originHeaders, refuse, refuseAbsent, refuseCondition, timeOfDay, type KeyCall } from './key-call.ts';
+import { freeBytesPerRequest, RequestMemory } from '../../service/memory-budget.ts';
+import type { KeyOutcome } from '../../service/kv-service.ts';
+import { refusalFailure } from '../failure.ts';
+import { releaseWhenSent } from '../response-memory.ts';
 
 type ReadOutcome = Extract<KvOutcome, { type: 'value' | 'stale_value' }>;
 
 /** Answers the exchange, now or later. */
 export function readKey(call: KeyCall): void {
-  const { key, options } = call;
-  const { level } = options.consistency;
-  if (level === 'linearizable') return perform(call, { type: 'read', key }, answerRead);
-  const reading = level === 'stale' ? readStale(call, options.timeoutMs) : readOrFallBack(call);
-  reading.then((outcome) => answerRead(call, outcome)).catch((error: unknown) => failed(call, error));
+  const { context, key, options } = call;
+  context.kv.get(key, options.consistency, options, callerOf(call, answerRead));
 }
 
 /** `answerValue`: how a value is told that the client wants and does not have; all headers that hold of it are given. */
-export function answerRead(call: KeyCall, outcome: KvOutcome, answerValue = answerBytes): void {
+export function answerRead(call: KeyCall, outcome: KeyOutcome, answerValue = answerBytes): void {
   const { exchange, options } = call;
   if (outcome.type !== 'value' && outcome.type !== 'stale_value') return refuse(call, outcome);
   const { record } = outcome;
@@ -52,47 +43,18 @@ function answerBytes({ context, exchange }: KeyCall, record: ValueRecord, header
   if (value.length <= freeBytesPerRequest || exchange.request.method === 'HEAD') {
     return exchange.answer(200, headers, value);
   }
-  const memory = new RequestMemory(memoryBudgetOf(context));
-  if (!memory.maybeReserve(value.length)) return exchange.problem(memory.refusal);
+  const memory = new RequestMemory(context.kv.memory);
+  if (!memory.maybeReserve(value.length)) return exchange.problem(refusalFailure(memory.refusal));
   try {
     exchange.answer(200, headers, value);
   } finally {
-    memory.finish(exchange);
+    releaseWhenSent(memory, exchange);
   }
-}
-
-function readStale({ context, key, options }: KeyCall, timeoutMs: number): Promise<KvOutcome> {
-  const { stalenessMsMax } = options.consistency;
-  const deadlineAt = context.node.nowMs() + timeoutMs;
-  return context.node.execute(
-    { type: 'stale', key, stalenessMsMax },
-    { route: 'forward', hops: options.hops, deadlineAt },
-  );
-}
-
-/** Forwarded, as who is sent to a leader that dies meanwhile has nobody to fall back to. Some of the time is kept for that. */
-async function readOrFallBack(call: KeyCall): Promise<KvOutcome> {
-  const { context, key, options } = call;
-  const { timeoutMs, hops } = options;
-  const keptMs = Math.min(context.config.limits.staleReadTimeoutMs, timeoutMs / 2);
-  const endsAt = context.node.nowMs() + timeoutMs;
-  const outcome = await context.node.execute(
-    { type: 'read', key },
-    { route: 'forward', hops, deadlineAt: endsAt - keptMs },
-  );
-  if (!isLeaderUnavailable(outcome)) return outcome;
-  const stale = await readStale(call, Math.max(1, endsAt - context.node.nowMs()));
-  return stale.type === 'stale_value' || stale.type === 'too_stale' ? stale : outcome;
-}
-
-function isLeaderUnavailable(outcome: KvOutcome): boolean {
-  if (outcome.type === 'overloaded') return outcome.congested === true;
-  return outcome.type === 'no_leader' || outcome.type === 'partition_stopped' || outcome.type === 'shutting_down';
 }
 
 /** Whose state is stale is not said to lead. */
 function originOf({ context }: KeyCall, { type, origin }: ReadOutcome): Origin {
-  return type === 'value' ? origin : { ...origin, nodeId: context.node.nodeId };
+  return type === 'value' ? origin : { ...origin, nodeId: context.admin.nodeId };
 }
 
 function consistencyHeaders(outcome: ReadOutcome): string[] {

@@ -8,15 +8,18 @@ import { explainDuration, parseTtl } from '../../api/ttl.ts';
 import { asBuffer } from '../../base/bytes.ts';
 import type { Config } from '../../config/config.ts';
 import type { ValueRecord } from '../../kv/types.ts';
+import type { KeyOutcome } from '../../service/kv-service.ts';
+import { checkValue } from '../../service/limits.ts';
+import { linearizable } from '../../service/stale-reads.ts';
 import { parseConditions } from '../parse/conditions.ts';
 import type { Exchange } from '../server/exchange.ts';
-import { failure, type Failure } from '../failure.ts';
+import { failure, refusalFailure, type Failure } from '../failure.ts';
 import type { FrontContext } from '../front-context.ts';
 import { parseJson, readJsonBytes } from '../parse/json-body.ts';
 import { memberText } from '../parse/json-member.ts';
 import { parseJsonKey, parseJsonValue, valueInJson } from '../parse/json-operations.ts';
-import { execute, type KeyCall } from './key-call.ts';
-import { linearizable, parseIdempotencyKey, parseQuery, parseTimeout } from '../parse/key-options.ts';
+import type { KeyCall } from './key-call.ts';
+import { parseIdempotencyKey, parseQuery, parseTimeout } from '../parse/key-options.ts';
 import { checkKeyBytes, keyInJson, parsePathKey } from '../parse/key.ts';
 import { bytesToEncode, type RequestMemory } from '../../service/memory-budget.ts';
 import { answerRead } from './read-key.ts';
@@ -117,14 +120,10 @@ async function setByPath(context: FrontContext, exchange: Exchange, rest: string
 
 async function set(context: FrontContext, exchange: Exchange, setting: Setting): Promise<void> {
   const { key, value, contentType, ttl } = setting;
-  const { valueBytesMax } = context.config.limits;
   const call = callFor(context, exchange, key);
   if (call.type === 'failure') return exchange.problem(call);
-  if (value.length > valueBytesMax) {
-    return exchange.problem(
-      failure('value_too_large', `The value has ${value.length} bytes; at most ${valueBytesMax} are allowed.`),
-    );
-  }
+  const tooLarge = checkValue(value, context.config.limits.valueBytesMax);
+  if (tooLarge !== undefined) return exchange.problem(refusalFailure(tooLarge));
   const ttlMs = ttl === undefined ? 0 : parseTtl(ttl);
   if (ttlMs === undefined) {
     return exchange.problem(failure('invalid_ttl', explainDuration('ttl', ttl ?? '')));
@@ -162,9 +161,12 @@ async function getByPath(
 async function get(context: FrontContext, exchange: Exchange, key: Buffer, memory: RequestMemory): Promise<void> {
   const call = callFor(context, exchange, key);
   if (call.type === 'failure') return exchange.problem(call);
-  answerRead(call, await execute(call, { type: 'read', key }), (_, record, headers) => {
+  const outcome = await new Promise<KeyOutcome>((answer, fail) => {
+    context.kv.get(key, linearizable, call.options, { answer, fail });
+  });
+  answerRead(call, outcome, (_, record, headers) => {
     if (memory.maybeReserve(bytesToEncode(record.value))) answerInJson(call, record, headers);
-    else exchange.problem(memory.refusal);
+    else exchange.problem(refusalFailure(memory.refusal));
   });
 }
 
@@ -201,6 +203,7 @@ function callFor(
   if (parsed.type === 'failure') return parsed;
   const options = {
     type: 'options',
+    principal: exchange.principal,
     route: 'forward',
     timeoutMs,
     consistency: linearizable,

@@ -2,61 +2,51 @@
 import { parseETag } from '../../api/etag.ts';
 import type { JsonComparison, JsonOperation } from '../../api/schemas.ts';
 import type { Config } from '../../config/config.ts';
-import { encodeCommand } from '../../kv/command.ts';
-import { anyCommand, type Operation } from '../../kv/commands/table.ts';
-import { transactionReadBytesMax, type Comparison, type TransactionCommand } from '../../kv/commands/transaction.ts';
+import type { Operation } from '../../kv/commands/table.ts';
+import type { Comparison, TransactionCommand } from '../../kv/commands/transaction.ts';
 import type { Exchange } from '../server/exchange.ts';
-import { dedupOf } from '../../service/idempotency.ts';
-import { failure, type Failure } from '../failure.ts';
+import { failure, refusalFailure, type Failure } from '../failure.ts';
 import type { FrontContext } from '../front-context.ts';
 import { readJson } from '../parse/json-body.ts';
 import { parseJsonKey, parseJsonValue, parseOperation, resultInJson } from '../parse/json-operations.ts';
-import { execute, originHeaders, timeOfDay, type KeyCall } from './key-call.ts';
+import { originHeaders, timeOfDay, type Call } from './key-call.ts';
 import { parseRequestOptions } from '../parse/key-options.ts';
 import type { RequestMemory } from '../../service/memory-budget.ts';
-import { splitTarget } from '../parse/target.ts';
 import { retagOverwritten } from '../transaction-etags.ts';
 import { refuseWrite, writtenHeaders } from './write-key.ts';
 import type { Route } from './route.ts';
 
-export const transactionRoute: Route = { path: '/v1/txn', operation: 'txn', methods: ['POST'], answer: runTransaction };
+export const transactionRoute: Route = {
+  path: '/v1/txn',
+  operation: 'txn',
+  methods: ['POST'],
+  answer: answerTransaction,
+};
 
 type Limits = Config['limits'];
 
-async function runTransaction(
+async function answerTransaction(
   context: FrontContext,
   exchange: Exchange,
   _: string,
   memory: RequestMemory,
 ): Promise<void> {
   const { limits } = context.config;
-  const { headers, url = '' } = exchange.request;
-  const options = parseRequestOptions({ headers, query: splitTarget(url).query }, context.config);
+  const options = parseRequestOptions(exchange, context.config);
   if (options.type === 'failure') return exchange.problem(options);
   const body = await readJson(exchange, 'transaction', limits, memory);
   if (body.type === 'aborted') return exchange.abandon();
   if (body.type === 'failure') return exchange.problem(body);
   const transaction = parseTransaction(body.value, limits);
   if (transaction.type === 'failure') return exchange.problem(transaction);
-  const [key, ...others] = anyCommand.keys(transaction).map((bytes) => Buffer.from(bytes));
-  if (key === undefined) return exchange.json(200, { succeeded: true, results: [] });
-  const refused = crossPartition(context, [key, ...others]);
-  if (refused !== undefined) return exchange.problem(refused);
 
-  const call: KeyCall = { context, exchange, key, options };
-  const { idempotencyKey } = options;
-  const dedup = idempotencyKey === undefined ? undefined : dedupOf(idempotencyKey, transaction);
-  const command = encodeCommand(transaction, dedup);
-  if (command.length > limits.commandBytesMax) {
-    const detail = `The encoded transaction has ${command.length} bytes; at most ${limits.commandBytesMax} are allowed.`;
-    return exchange.problem(failure('value_too_large', detail));
-  }
-  const outcome = await execute(call, { type: 'write', key, body: command });
-  if (outcome.type === 'done' && outcome.result.type === 'result_too_large') {
-    const detail = `The transaction would read more than ${transactionReadBytesMax} bytes of values. Read fewer keys.`;
+  const outcome = await context.kv.transaction(transaction, options);
+  if (outcome.type === 'empty') return exchange.json(200, { succeeded: true, results: [] });
+  const call: Call = { context, exchange };
+  if (outcome.type === 'refused' && outcome.origin !== undefined) {
     const { origin } = outcome;
     const headers = originHeaders(call, origin);
-    return exchange.problem(failure('value_too_large', detail, { partition: origin.partition, headers }));
+    return exchange.problem({ ...refusalFailure(outcome), partition: origin.partition, headers });
   }
   if (outcome.type !== 'done' || outcome.result.type !== 'transaction') return refuseWrite(call, outcome);
   const { succeeded, results } = outcome.result;
@@ -127,13 +117,4 @@ function parseComparison(fields: JsonComparison, limits: Limits): ParsedComparis
   }
   const { exists, revision } = fields;
   return { type: 'comparison', comparison: { key, exists, revision, version: tag?.version, value } };
-}
-
-function crossPartition({ node }: FrontContext, keys: readonly Buffer[]): Failure | undefined {
-  const partitions = new Set(keys.map((key) => node.locate(key).partition));
-  if (partitions.size === 1) return undefined;
-  const detail =
-    `The keys span ${partitions.size} partitions. Give related keys a common {tag}: in user:{42}:name only 42 is ` +
-    'hashed, so all keys with {42} share a partition.';
-  return failure('cross_partition', detail);
 }

@@ -3,12 +3,14 @@ import { formatETag } from '../../api/etag.ts';
 import { problem } from '../../api/errors.ts';
 import type { WatchEnd, WatchSink } from '../../service/watch/watcher.ts';
 import type { WatchOutcome } from '../../service/watch/hub.ts';
+import type { Refusal } from '../../service/refusal.ts';
 import type { Change } from '../../kv/changes.ts';
 import type { AnswerStream } from '../server/answer-stream.ts';
 import type { Exchange } from '../server/exchange.ts';
-import { failure, type Failure } from '../failure.ts';
+import { failure, refusalFailure, type Failure } from '../failure.ts';
 import type { FrontContext } from '../front-context.ts';
 import { outcomeFailure } from '../outcome-failure.ts';
+import { plainContext } from '../parse/key-options.ts';
 import { splitTarget } from '../parse/target.ts';
 import { asText } from '../parse/utf8.ts';
 import { parseWatch } from '../parse/watch-query.ts';
@@ -25,7 +27,7 @@ export const watchCursorRoute: Route = {
 };
 
 /** Returns the first bookmark of a watch that would start now. */
-async function answerCursor({ node, config }: FrontContext, exchange: Exchange): Promise<void> {
+async function answerCursor({ kv, config }: FrontContext, exchange: Exchange): Promise<void> {
   const { headers, url = '' } = exchange.request;
   const call = parseWatch({ headers, query: splitTarget(url).query }, config.limits);
   if (call.type === 'failure') return exchange.problem(call);
@@ -40,12 +42,12 @@ async function answerCursor({ node, config }: FrontContext, exchange: Exchange):
     queuedBytes: () => 0,
     drained: () => Promise.resolve(),
   });
-  const outcome = await node.watch({ target, from, deadlineAt: node.nowMs() + timeoutMs, begin, cursorOnly: true });
+  const outcome = await kv.watch({ target, from, begin, cursorOnly: true }, plainContext(exchange, timeoutMs));
   if (outcome.type !== 'watching') exchange.problem(refusalOf(outcome));
 }
 
 async function answerWatch(context: FrontContext, exchange: Exchange): Promise<void> {
-  const { node, config } = context;
+  const { kv, config } = context;
   const { headers, url = '' } = exchange.request;
   const call = parseWatch({ headers, query: splitTarget(url).query }, config.limits);
   if (call.type === 'failure') return exchange.problem(call);
@@ -73,7 +75,7 @@ async function answerWatch(context: FrontContext, exchange: Exchange): Promise<v
     if (format === asEvent) stream.send(`retry: ${retryMs}\n\n`);
     return sinkOf(stream, format, exchange.requestId());
   };
-  const outcome = await node.watch({ target, from, deadlineAt: node.nowMs() + timeoutMs, begin });
+  const outcome = await kv.watch({ target, from, begin }, plainContext(exchange, timeoutMs));
   if (outcome.type !== 'watching') return refuse(context, exchange, refusalOf(outcome));
   connection.whenClosed(outcome.close);
 }
@@ -81,10 +83,12 @@ async function answerWatch(context: FrontContext, exchange: Exchange): Promise<v
 /** So long a browser waits before it comes back. */
 const retryMs = 500;
 
-function refusalOf(outcome: Exclude<WatchOutcome, { type: 'watching' }>): Failure {
+function refusalOf(outcome: Exclude<WatchOutcome, { type: 'watching' }> | Refusal): Failure {
   switch (outcome.type) {
     case 'too_old':
       return expired(outcome.detail);
+    case 'refused':
+      return refusalFailure(outcome);
     case 'bad_cursor':
       return failure('invalid_request', `Invalid cursor: ${outcome.detail}.`);
     case 'too_many':

@@ -1,27 +1,27 @@
 /** PUT and DELETE of one key. */
 import { formatETag } from '../../api/etag.ts';
-import type { KvOutcome, KvRequest } from '../../cluster/routing/requests.ts';
-import { encodeCommand } from '../../kv/command.ts';
+import type { KvOutcome } from '../../cluster/routing/requests.ts';
 import type { DeleteOperation } from '../../kv/commands/delete.ts';
 import type { PutOperation } from '../../kv/commands/put.ts';
 import { checkDeclaredBody, readBody, type BodyResult } from '../parse/body.ts';
 import { storedContentType } from '../parse/content-type.ts';
-import { dedupOf } from '../../service/idempotency.ts';
 import type { Exchange } from '../server/exchange.ts';
 import { failure } from '../failure.ts';
 import {
-  execute,
+  callerOf,
   failed,
   originHeaders,
-  perform,
   refuse,
   refuseAbsent,
   refuseCondition,
   timeOfDay,
+  type Call,
   type KeyCall,
 } from './key-call.ts';
 import { keyInJson } from '../parse/key.ts';
-import { freeBytesPerRequest, memoryBudgetOf, RequestMemory } from '../../service/memory-budget.ts';
+import { freeBytesPerRequest, RequestMemory } from '../../service/memory-budget.ts';
+import type { KeyOutcome } from '../../service/kv-service.ts';
+import { releaseWhenSent } from '../response-memory.ts';
 
 type WriteOutcome = Extract<KvOutcome, { type: 'done' }>;
 
@@ -37,7 +37,7 @@ export function putKey(call: KeyCall): void {
     return exchange.problem(failure('unsupported_media_type', detail));
   }
   // Before its body is read: what is refused by the thousand has to cost little.
-  const refusal = context.node.refusal(key);
+  const refusal = context.kv.writeRefusal(key);
   if (refusal !== undefined) {
     // Who could never be served is told that instead: to ask again later is of no use.
     const never = checkDeclaredBody(exchange, limits.valueBytesMax);
@@ -62,29 +62,30 @@ function mayBeLarge({ body, request: { headers } }: Exchange): boolean {
 /** Counts the body against the node's memory budget until the write has finished. */
 async function putLarge(call: KeyCall, contentType: string): Promise<void> {
   const { exchange, context } = call;
-  const memory = new RequestMemory(memoryBudgetOf(context));
+  const memory = new RequestMemory(context.kv.memory);
   try {
     const body = await readBody(exchange, context.config.limits.valueBytesMax, memory, 1);
     if (body.type === 'aborted') return exchange.abandon();
     if (body.type === 'failure') return exchange.problem(body);
-    answerPut(call, await execute(call, putRequest(call, contentType, body.bytes)));
+    answerPut(call, await write(call, putOperation(call, contentType, body.bytes)));
   } finally {
-    memory.finish(exchange);
+    releaseWhenSent(memory, exchange);
   }
 }
 
 function putBody(call: KeyCall, contentType: string, body: BodyResult): void {
   if (body.type === 'aborted') return call.exchange.abandon();
   if (body.type === 'failure') return call.exchange.problem(body);
-  perform(call, putRequest(call, contentType, body.bytes), answerPut);
+  // The deadline starts only now. A slow upload has its own limit, `receiveTimeoutMs`.
+  call.context.kv.write(putOperation(call, contentType, body.bytes), call.options, callerOf(call, answerPut));
 }
 
-function putRequest(call: KeyCall, contentType: string, value: Buffer): KvRequest {
+function putOperation(call: KeyCall, contentType: string, value: Buffer): PutOperation {
   const { ttlMs, conditions } = call.options;
-  return writeRequest(call, { type: 'put', key: call.key, value, contentType, ttlMs, conditions });
+  return { type: 'put', key: call.key, value, contentType, ttlMs, conditions };
 }
 
-function answerPut(call: KeyCall, outcome: KvOutcome): void {
+function answerPut(call: KeyCall, outcome: KeyOutcome): void {
   if (outcome.type !== 'done' || outcome.result.type !== 'put') return refuseWrite(call, outcome);
   const { revision, incarnation, created, expiresAt } = outcome.result;
   const headers = writtenHeaders(call, outcome);
@@ -99,29 +100,24 @@ function answerPut(call: KeyCall, outcome: KvOutcome): void {
 
 /** Answers the exchange, later. */
 export function deleteKey(call: KeyCall): void {
-  const { key, options } = call;
-  perform(call, writeRequest(call, { type: 'delete', key, conditions: options.conditions }), answerDelete);
+  const { context, key, options } = call;
+  context.kv.write({ type: 'delete', key, conditions: options.conditions }, options, callerOf(call, answerDelete));
 }
 
-function answerDelete(call: KeyCall, outcome: KvOutcome): void {
+function answerDelete(call: KeyCall, outcome: KeyOutcome): void {
   if (outcome.type !== 'done' || outcome.result.type !== 'deleted') return refuseWrite(call, outcome);
   const { revision } = outcome.result;
   const body = { ...keyInJson(call.key), revision, deleted: true };
   call.exchange.json(200, body, writtenHeaders(call, outcome));
 }
 
-export function write(call: KeyCall, operation: PutOperation | DeleteOperation): Promise<KvOutcome> {
-  return execute(call, writeRequest(call, operation));
-}
-
-function writeRequest(call: KeyCall, operation: PutOperation | DeleteOperation): KvRequest {
-  const { idempotencyKey } = call.options;
-  const dedup = idempotencyKey === undefined ? undefined : dedupOf(idempotencyKey, operation);
-  return { type: 'write', key: call.key, body: encodeCommand(operation, dedup) };
+/** A write as a promise, for the handlers outside the hot path. */
+export function write({ context, options }: KeyCall, operation: PutOperation | DeleteOperation): Promise<KeyOutcome> {
+  return new Promise((answer, fail) => context.kv.write(operation, options, { answer, fail }));
 }
 
 /** What was applied, and still is no success. */
-export function refuseWrite(call: KeyCall, outcome: KvOutcome): void {
+export function refuseWrite(call: Call, outcome: KeyOutcome): void {
   if (outcome.type !== 'done') return refuse(call, outcome);
   const { result, origin } = outcome;
   switch (result.type) {
@@ -140,7 +136,7 @@ export function refuseWrite(call: KeyCall, outcome: KvOutcome): void {
   }
 }
 
-export function writtenHeaders(call: KeyCall, outcome: WriteOutcome): string[] {
+export function writtenHeaders(call: Call, outcome: WriteOutcome): string[] {
   return [...originHeaders(call, outcome.origin), ...replayedHeader(outcome)];
 }
 

@@ -5,6 +5,7 @@
 import { errorTable, problem, problemContentType, type ErrorCode } from '../../api/errors.ts';
 import { assert } from '../../base/assert.ts';
 import type { Operation } from '../../metrics/ports.ts';
+import { anonymous, type Principal } from '../../service/access.ts';
 import { AnswerStream } from './answer-stream.ts';
 import type { DirectCarrier, NodeCarrier, RequestHead, Responder } from './carrier.ts';
 import type { Connection } from './connection.ts';
@@ -34,6 +35,8 @@ export interface ExchangeHost {
 export class Exchange {
   readonly request: RequestHead;
   readonly connection: Connection;
+  /** There are no credentials yet. Authentication belongs in `checkRequest`, which every request passes. */
+  readonly principal: Principal = anonymous;
   /** Where it came with the request. */
   readonly body: Buffer | undefined;
   /** Changes nothing, whatever it meets. */

@@ -1,23 +1,16 @@
 /** What every request passes before any route sees it, whichever way in it takes. */
 import type { Config } from '../../config/config.ts';
+import type { Refusal } from '../../service/refusal.ts';
 import type { RequestHead } from './carrier.ts';
 import { isCrossSite } from './cross-site.ts';
 import type { Exchange } from './exchange.ts';
-import { failure, type Failure } from '../failure.ts';
+import { failure, refusalFailure, type Failure } from '../failure.ts';
 import { cursorInUrl } from '../watch-resume.ts';
-
-/** Whether the caller may do this. The one hook that both ways in stand behind. */
-export type Authorize = (request: RequestHead) => Failure | undefined;
-
-/** There are no credentials yet: everyone who reaches the listener may do everything. */
-export const allowAll: Authorize = () => undefined;
 
 export interface Load {
   readonly draining: boolean;
-  /** Requests under way in the node, this one included. */
-  readonly requests: number;
-  /** The event loop has been late by so much for a while, ms. */
-  readonly loopLagMs: number;
+  /** The verdict of the service's load shedder. */
+  readonly overload: Refusal | undefined;
 }
 
 const monitoringUrl = /^\/(?:livez|readyz|metrics)\/?(?:\?|$)/;
@@ -32,12 +25,7 @@ function checkLoad(limits: Config['limits'], exchange: Exchange, load: Load): Fa
   if (load.draining) {
     return failure('shutting_down', 'This node is shutting down. Try another node.', { headers: ['Retry-After', '1'] });
   }
-  if (load.requests > limits.requestsMax) {
-    return overloaded(`More than ${limits.requestsMax} requests are in flight on this node. Retry later.`);
-  }
-  if (load.loopLagMs > limits.loopLagMsMax) {
-    return overloaded(`This node's event loop is lagging by ${Math.round(load.loopLagMs)} ms. Retry later.`);
-  }
+  if (load.overload !== undefined) return refusalFailure(load.overload);
   if (exchange.connection.unanswered >= limits.pipelinedRequestsMax) {
     return overloaded(
       `More than ${limits.pipelinedRequestsMax} requests are pipelined on this connection. Send fewer at once.`,
@@ -60,7 +48,7 @@ export function checkCluster({ headers }: RequestHead, clusterId: string | undef
 }
 
 /** Whether it is well formed and allowed, asked when its turn comes. */
-export function checkRequest(limits: Config['limits'], authorize: Authorize, exchange: Exchange): Failure | undefined {
+export function checkRequest(limits: Config['limits'], exchange: Exchange): Failure | undefined {
   const { request } = exchange;
   const { headers, url = '' } = request;
   if (url.length > limits.urlBytesMax && url.length - cursorInUrl(url).length > limits.urlBytesMax) {
@@ -78,7 +66,7 @@ export function checkRequest(limits: Config['limits'], authorize: Authorize, exc
       'A page from another origin may not change data. A proxy must preserve Host or set X-Forwarded-Host.';
     return failure('cross_site_refused', detail);
   }
-  return authorize(request);
+  return undefined;
 }
 
 const notInHost = /[\s/?#@\\]/;

@@ -3,10 +3,8 @@ import { createServer, type IncomingMessage, type Server, type ServerResponse } 
 import { Server as NetServer, type AddressInfo, type Socket } from 'node:net';
 import type { ErrorCode } from '../../api/errors.ts';
 import { assert } from '../../base/assert.ts';
-import type { NodeFacade } from '../../service/admin-service.ts';
-import type { Config } from '../../config/config.ts';
-import type { Logger } from '../../base/logger.ts';
-import type { FrontMetrics, FrontReadings } from '../../metrics/ports.ts';
+import type { FrontReadings } from '../../metrics/ports.ts';
+import type { LoadShedder } from '../../service/load-shedder.ts';
 import { createApplication, type Application } from '../application.ts';
 import { answerBeforeRequest, answerBrokenRequest } from './broken-request.ts';
 import type { DirectCarrier, NodeCarrier } from './carrier.ts';
@@ -16,8 +14,7 @@ import { Exchange, type ExchangeHost } from './exchange.ts';
 import { failure } from '../failure.ts';
 import { maybeHandleFast } from './fast-path.ts';
 import type { FrontContext } from '../front-context.ts';
-import { allowAll, checkAdmission, checkCluster, checkRequest } from './gate.ts';
-import { LoopLag } from '../../service/loop-lag.ts';
+import { checkAdmission, checkCluster, checkRequest } from './gate.ts';
 import { RequestIds } from './request-ids.ts';
 import { RequestWatch } from './request-watch.ts';
 import { cursorAllowanceBytes, refuse } from '../watch-resume.ts';
@@ -47,12 +44,7 @@ export class ListenError extends Error {
 }
 
 /** Listens on `config.http`; port 0 takes a free one. Rejects with a `ListenError`. */
-export async function startHttp(options: {
-  readonly node: NodeFacade;
-  readonly config: Config;
-  readonly logger: Logger;
-  readonly metrics: FrontMetrics;
-}): Promise<HttpServer> {
+export async function startHttp(options: FrontContext): Promise<HttpServer> {
   const front = new Front(options);
   const { host } = options.config.http;
   const port = await listen(front.server, host, options.config.http.port);
@@ -95,7 +87,7 @@ class Front implements ExchangeHost {
   readonly #connections = new Map<Socket, Connection>();
   readonly #requestIds = new RequestIds();
   readonly #watch: RequestWatch;
-  readonly #lag = new LoopLag();
+  readonly #shedder: LoadShedder;
   /** Connections let in until now. */
   opened = 0;
   #requests = 0;
@@ -109,10 +101,11 @@ class Front implements ExchangeHost {
 
   constructor(context: FrontContext) {
     this.#context = context;
-    this.nodeId = context.node.nodeId;
+    this.nodeId = context.admin.nodeId;
     this.lingerTimeoutMs = context.config.limits.lingerTimeoutMs;
     this.unreadBytesMax = context.config.limits.unreadBytesMax;
     this.streamStallTimeoutMs = context.config.limits.streamStallTimeoutMs;
+    this.#shedder = context.kv.startLoadShedder();
     this.#application = createApplication(context);
     this.#watch = new RequestWatch(context.metrics.requests, context.config.limits, context.logger);
     this.server = createServer(serverOptions(context));
@@ -128,7 +121,7 @@ class Front implements ExchangeHost {
   }
 
   clusterId(): string | undefined {
-    return this.#context.node.clusterId();
+    return this.#context.admin.clusterId();
   }
 
   draining(): boolean {
@@ -180,7 +173,7 @@ class Front implements ExchangeHost {
     const closed = new Promise<void>((resolve) => NetServer.prototype.close.call(this.server, () => resolve()));
     this.#retiring = true;
     // They would last for as long as their clients like.
-    this.#context.node.endWatches();
+    this.#context.kv.endWatches();
     await this.#untilUnused();
     this.#draining = true;
     // Connections with a request under way are closed by its answer, which says so.
@@ -192,7 +185,7 @@ class Front implements ExchangeHost {
     clearTimeout(cutOff);
     this.#cancelChecks();
     this.#watch.close();
-    this.#lag.close();
+    this.#shedder.close();
     // What is left is its timer.
     this.server.close(() => undefined);
   }
@@ -318,7 +311,7 @@ class Front implements ExchangeHost {
   #accept(carrier: NodeCarrier | DirectCarrier, connection: Connection | undefined, awaitsContinue: boolean): void {
     const exchange = this.#begin(carrier, connection, awaitsContinue);
     if (exchange === undefined) return;
-    const load = { draining: this.#draining, requests: this.#requests, loopLagMs: this.#lag.lastingMs };
+    const load = { draining: this.#draining, overload: this.#shedder.check(this.#requests) };
     const refusal = checkAdmission(this.#context.config.limits, exchange, load);
     if (refusal === undefined) exchange.connection.enter(exchange);
     else refuse(this.#context, exchange, refusal);
@@ -328,16 +321,16 @@ class Front implements ExchangeHost {
     // It waited for its turn, and the client is gone: nothing of it was begun, nobody is there to be told.
     if (exchange.connection.socket.destroyed) return exchange.abandon();
     const refusal =
-      checkCluster(exchange.request, this.clusterId()) ?? checkRequest(this.#context.config.limits, allowAll, exchange);
+      checkCluster(exchange.request, this.clusterId()) ?? checkRequest(this.#context.config.limits, exchange);
     if (refusal !== undefined) return exchange.problem(refusal);
     if (!maybeHandleFast(this.#context, exchange)) this.#application(exchange);
     if (isOpenWatch(exchange)) exchange.connection.closeWithClient();
   }
 }
 
-function serverOptions({ config: { limits }, node }: FrontContext): Parameters<typeof createServer>[0] & object {
+function serverOptions({ config: { limits }, kv }: FrontContext): Parameters<typeof createServer>[0] & object {
   return {
-    maxHeaderSize: limits.headerBytesMax + cursorAllowanceBytes(node.partitions().length),
+    maxHeaderSize: limits.headerBytesMax + cursorAllowanceBytes(kv.partitionCount()),
     headersTimeout: limits.headersTimeoutMs,
     requestTimeout: limits.receiveTimeoutMs,
     keepAliveTimeout: limits.keepAliveTimeoutMs,

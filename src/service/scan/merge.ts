@@ -11,6 +11,7 @@
 import type { KvOutcome } from '../../cluster/routing/requests.ts';
 import type { KeyRange, KeyValue } from '../../kv/types.ts';
 import type { PartitionId } from '../../ports/ids.ts';
+import type { KeyBounds } from '../access.ts';
 import { KeyHeap } from './key-heap.ts';
 
 /** `from` <= key < `to`, by their bytes; without `to` there is no upper end. */
@@ -230,6 +231,11 @@ function startingAfter(range: KeyRange, key: Uint8Array): KeyRange {
 /** The lowest key above `key`. */
 export function successor(key: Uint8Array): Buffer {
   return Buffer.concat([key, Buffer.alloc(1)]);
+}
+
+/** The range of the keys that start with `prefix`. */
+export function prefixBounds(prefix: Uint8Array): KeyBounds {
+  return { from: prefix, to: prefixEnd(prefix) };
 }
 
 /** The lowest key above all that begin with `prefix`; undefined when there is none. */

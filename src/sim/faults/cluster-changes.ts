@@ -4,7 +4,7 @@
  * then say what the groups themselves do.
  */
 import type { ClusterChange } from '../../cluster/admin/change-types.ts';
-import type { NodeFacade } from '../../service/admin-service.ts';
+import type { AdminService } from '../../service/admin-service.ts';
 import type { NodeId, PartitionId } from '../../ports/ids.ts';
 import type { Random } from '../random.ts';
 import type { SimNode } from '../world/sim-node.ts';
@@ -85,7 +85,7 @@ export class ClusterChanges {
   }
 
   /** A node that was removed is told of no change any more: what its map says may be old for good (seed 7413522). */
-  async #memberAsked(): Promise<{ readonly asked: SimNode; readonly facade: NodeFacade } | undefined> {
+  async #memberAsked(): Promise<{ readonly asked: SimNode; readonly facade: AdminService } | undefined> {
     for (const asked of this.#options.nodes) {
       const facade = asked.facade();
       if (facade === undefined) continue;

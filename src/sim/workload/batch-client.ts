@@ -3,7 +3,7 @@
  * after a failure, and sometimes after a success, as if the response had been lost.
  */
 import { mayApply, runBatch, type BatchResult } from '../../service/batch/run.ts';
-import type { NodeFacade } from '../../service/admin-service.ts';
+import type { AdminService } from '../../service/admin-service.ts';
 import { outputOf, type Told } from './answers.ts';
 import { patienceMs, repeatsMax, retryPauseMs, wayMsMax, wayMsMin, type AttemptOptions } from './attempt.ts';
 import { BatchJudge } from '../checkers/batch-judge.ts';
@@ -61,7 +61,7 @@ export class BatchClient {
     });
   }
 
-  #run(node: SimNode, facade: NodeFacade): Promise<BatchResult[]> {
+  #run(node: SimNode, facade: AdminService): Promise<BatchResult[]> {
     const options = { route: 'forward', hops: 0, deadlineAt: facade.nowMs() + this.#options.timeoutMs } as const;
     return runBatch(this.#batch.operations, {
       partitionOf: (key) => facade.locate(key).partition,

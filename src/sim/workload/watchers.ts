@@ -3,12 +3,14 @@
  * then for no reason; some take nothing for a while. `WatchJudge` knows what they must have been told.
  */
 import { parseCursor, type WatchTarget } from '../../service/watch/cursor.ts';
+import type { Refusal } from '../../service/refusal.ts';
 import type { WatchOutcome } from '../../service/watch/hub.ts';
 import type { WatchSink } from '../../service/watch/watcher.ts';
 import type { Random } from '../random.ts';
 import type { SimNode } from '../world/sim-node.ts';
 import { Told } from '../checkers/watch-judge.ts';
 import type { World } from '../world/world.ts';
+import { clientContext } from './context.ts';
 
 const watchers = 3;
 const lookEveryMs = 250;
@@ -105,16 +107,16 @@ class SimWatcher {
       if (this.#stay === stay) this.#leave();
     });
     const begin = (): WatchSink => this.#sink(stay);
-    node.watch({ target: all, from, withinMs: beginsWithinMs, begin }).then((outcome) => {
+    node.watch({ target: all, from, begin }, clientContext(beginsWithinMs)).then((outcome) => {
       if (this.#stay !== stay) return;
       if (outcome?.type === 'watching') this.#close = outcome.close;
       else this.#refused(outcome);
     }, world.violated);
   }
 
-  #refused(outcome: WatchOutcome | undefined): void {
-    if (outcome?.type === 'bad_cursor')
-      this.#options.world.violated(new Error(`a cursor is refused: ${outcome.detail}`));
+  #refused(outcome: WatchOutcome | Refusal | undefined): void {
+    if (outcome?.type === 'bad_cursor' || outcome?.type === 'refused')
+      this.#options.world.violated(new Error(`a watch was refused: ${outcome.detail}`));
     // What lies between can't be told any more: it begins anew.
     if (outcome?.type === 'too_old') this.#forget();
     this.#leave();

@@ -6,7 +6,10 @@ import { silentLogger } from '../../base/logger.ts';
 import { assert } from '../../base/assert.ts';
 import type { PartitionDescriptor } from '../../cluster/map/descriptors.ts';
 import type { KvOutcome, KvRequest, RequestOptions } from '../../cluster/routing/requests.ts';
-import type { NodeFacade } from '../../service/admin-service.ts';
+import type { AdminService } from '../../service/admin-service.ts';
+import type { RequestContext } from '../../service/context.ts';
+import type { KvService, WatchRequest } from '../../service/kv-service.ts';
+import type { Refusal } from '../../service/refusal.ts';
 import {
   composeNode,
   EmptiedDirectory,
@@ -19,7 +22,7 @@ import { WriteAdmission } from '../../node/admission/write-admission.ts';
 import type { NodeId, PartitionId } from '../../ports/ids.ts';
 import type { Storage } from '../../ports/storage.ts';
 import type { TransportHandlers } from '../../ports/transport.ts';
-import type { WatchCall, WatchOutcome } from '../../service/watch/hub.ts';
+import type { WatchOutcome } from '../../service/watch/hub.ts';
 import type { Replica } from '../../replica/replica.ts';
 import { StorageDamage } from '../../storage/damage.ts';
 import { openGroupCommit } from '../../storage/group-commit.ts';
@@ -53,7 +56,6 @@ export interface SimNodeOptions {
 /** One start, from its first instruction to its end. */
 interface Start {
   over: boolean;
-  facade: NodeFacade | undefined;
   node: ComposedNode | undefined;
   /** It was asked to stop. */
   closing: boolean;
@@ -73,7 +75,6 @@ export class SimNode {
   #state: NodeState = 'down';
   #start: Start = {
     over: true,
-    facade: undefined,
     node: undefined,
     closing: false,
     storage: undefined,
@@ -106,8 +107,13 @@ export class SimNode {
   }
 
   /** Whether requests can be handed to it. A paused node takes them and is silent. */
-  facade(): NodeFacade | undefined {
-    return this.#state === 'up' ? this.#start.facade : undefined;
+  facade(): AdminService | undefined {
+    return this.#state === 'up' ? this.#start.node?.admin : undefined;
+  }
+
+  /** Undefined unless the node is up. */
+  kv(): KvService | undefined {
+    return this.#state === 'up' ? this.#start.node?.kv : undefined;
   }
 
   /** Runs on this node: now, or when its pause ends; never when its process has died until then. */
@@ -149,7 +155,6 @@ export class SimNode {
     this.starts += 1;
     const start: Start = {
       over: false,
-      facade: undefined,
       node: undefined,
       closing: false,
       storage: undefined,
@@ -310,7 +315,6 @@ export class SimNode {
       },
     });
     if (ended()) return;
-    start.facade = node.facade;
     start.node = node;
     start.storage = storage;
     void node.ready.then(() => {
@@ -354,9 +358,8 @@ export class SimNode {
   /** A request to this node: while any is under way, every event may settle promises. */
   execute(request: KvRequest, options: RequestOptions): Promise<KvOutcome> {
     const start = this.#start;
-    const { facade } = start;
-    assert(facade !== undefined, 'only a node that is up is asked');
-    return this.#counted(start, facade.execute(request, options));
+    assert(start.node !== undefined, 'only a node that is up is asked');
+    return this.#counted(start, start.node.backend.execute(request, options));
   }
 
   /** The replica of a partition that lives here, while the node is up. */
@@ -367,8 +370,8 @@ export class SimNode {
   /** Asks this node to move a leadership. Nobody waits for the answer. False when it is not up. */
   transferLeadership(partition: PartitionId, to: NodeId, timeoutMs: number): boolean {
     const start = this.#start;
-    const { facade } = start;
-    if (this.#state !== 'up' || facade === undefined) return false;
+    const facade = this.facade();
+    if (facade === undefined) return false;
     this.run(() => {
       const moved = facade.transferLeadership(partition, to, facade.nowMs() + timeoutMs);
       this.#counted(start, moved).catch((error: unknown) => {
@@ -379,13 +382,12 @@ export class SimNode {
   }
 
   /** Undefined when it is not up. From now on every event may settle promises, for as long as this start lasts. */
-  async watch(call: Omit<WatchCall, 'deadlineAt'> & { readonly withinMs: number }): Promise<WatchOutcome | undefined> {
-    const start = this.#start;
-    const { facade } = start;
-    if (this.#state !== 'up' || facade === undefined) return undefined;
-    start.requests += 1;
+  async watch(request: WatchRequest, context: RequestContext): Promise<WatchOutcome | Refusal | undefined> {
+    const kv = this.kv();
+    if (kv === undefined) return undefined;
+    this.#start.requests += 1;
     this.#options.world.scheduler.promisesMove();
-    return facade.watch({ ...call, deadlineAt: facade.nowMs() + call.withinMs });
+    return kv.watch(request, context);
   }
 
   /** Waited for by somebody: while it is under way, every event may settle promises. */

@@ -6,7 +6,7 @@ import { ListenError, startHttp } from '../../../src/http/server/server.ts';
 import { silentLogger } from '../../../src/base/logger.ts';
 import { expectJson, expectProblem } from '../expect-answer.ts';
 import { RawConnection, send } from '../http-client.ts';
-import { LocalFacade } from '../fake-node.ts';
+import { FakeNode } from '../fake-node.ts';
 import { frontConfig, startFront, type Front } from '../start-front.ts';
 
 let front: Front;
@@ -309,7 +309,8 @@ describe('listening', () => {
     const port = Number(new URL(front.baseUrl).port);
     const config = frontConfig({ config: { http: { host: '127.0.0.1', port, advertise: front.baseUrl } } });
     const { metrics } = front;
-    const second = startHttp({ node: new LocalFacade(), config, logger: silentLogger, metrics });
+    const node = new FakeNode();
+    const second = startHttp({ kv: node.service(config), admin: node, config, logger: silentLogger, metrics });
     await expect(second).rejects.toBeInstanceOf(ListenError);
     await expect(second).rejects.toMatchObject({
       code: 'EADDRINUSE',

@@ -1,7 +1,7 @@
 /** What a write is refused for before its body is read: only where it would be refused here for certain. */
 import { expect, test } from 'vitest';
 import type { LiveMap } from '../../../src/cluster/map/live-map.ts';
-import { Facade, type FacadeOptions } from '../../../src/node/admin.ts';
+import { NodeKvBackend, type NodeKvBackendOptions } from '../../../src/node/kv-backend.ts';
 import { HostedReplicas } from '../../../src/node/groups/hosted-replicas.ts';
 import type { WriteAdmission } from '../../../src/node/admission/write-admission.ts';
 import type { NodeId, PartitionId } from '../../../src/ports/ids.ts';
@@ -21,18 +21,17 @@ function node() {
     hosted.add({ partition, leads } as unknown as Replica);
   }
   let asked = led;
-  const facade = new Facade({
+  const backend = new NodeKvBackend({
     admission,
-    host: hosted,
+    refusal: (partition: PartitionId) => hosted.refusal(partition),
     map: { partitionOf: () => ({ id: asked }) } as unknown as LiveMap,
-    identity: { identity: () => ({ nodeId }) },
     watches: { stop: () => undefined },
-  } as unknown as FacadeOptions);
+  } as unknown as NodeKvBackendOptions);
   const refusal = (partition: PartitionId) => {
     asked = partition;
-    return facade.refusal(Buffer.from('key'));
+    return backend.refusal(Buffer.from('key'));
   };
-  return { admission, stalled, facade, refusal };
+  return { admission, stalled, backend, refusal };
 }
 
 test('a full node refuses what it leads, and says for how long', () => {
@@ -59,8 +58,8 @@ test('nor does one whose disk stands still for a moment: the write will wait for
 });
 
 test('a node that is shutting down says that, full or not', () => {
-  const { admission, facade, refusal } = node();
-  facade.shutDown();
+  const { admission, backend, refusal } = node();
+  backend.shutDown();
   expect(refusal(led)).toEqual({ type: 'shutting_down' });
   admission.isFull = false;
   expect(refusal(led)).toEqual({ type: 'shutting_down' });

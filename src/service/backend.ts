@@ -1,0 +1,30 @@
+/** The port through which `KvService` reaches the partitions. A node implements it; tests may replace it. */
+import type { Asker, KvOutcome, KvRequest, RequestOptions } from '../cluster/routing/requests.ts';
+import type { LimitsConfig } from '../config/config.ts';
+import type { Clock } from '../ports/clock.ts';
+import type { PartitionId } from '../ports/ids.ts';
+import type { WatchCall, WatchOutcome } from './watch/hub.ts';
+
+export interface KvBackend {
+  /** Delivers a request to its partition, and responds by the deadline. */
+  execute(request: KvRequest, options: RequestOptions): Promise<KvOutcome>;
+  /** Like `execute`, but without a promise if this node is the leader. For the single-key hot path. */
+  perform(request: KvRequest, options: RequestOptions, caller: Asker): void;
+  /** The outcome of any write of `key`, if this node is certain to refuse it now. */
+  refusal(key: Uint8Array): KvOutcome | undefined;
+  partitionOf(key: Uint8Array): PartitionId;
+  /** The data partitions, in an order that is the same on every node. */
+  partitions(): readonly PartitionId[];
+  watch(call: WatchCall): Promise<WatchOutcome>;
+  /** Ends all watches on this node and refuses new ones. */
+  endWatches(): void;
+}
+
+/** What the service's operations run on. */
+export interface ServicePorts {
+  readonly backend: KvBackend;
+  readonly clock: Clock;
+  readonly limits: LimitsConfig;
+  /** The limit on a response from another node. */
+  readonly frameBytesMax: number;
+}

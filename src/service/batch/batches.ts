@@ -1,0 +1,56 @@
+/** Runs the batches of one node, with their deadlines, their idempotency records and the limits that they share. */
+import type { Operation } from '../../kv/commands/table.ts';
+import type { ServicePorts } from '../backend.ts';
+import { deadlineOf, forwarded, type RequestContext } from '../context.ts';
+import { dedupOf } from '../idempotency.ts';
+import { bytesToEncode, type RequestMemory } from '../memory-budget.ts';
+import type { Refusal } from '../refusal.ts';
+import type { ReadSlots } from './reads.ts';
+import { runBatch, type BatchPorts, type BatchResult } from './run.ts';
+
+/** There is one result per operation, in request order. */
+export type BatchOutcome = { readonly type: 'batch'; readonly results: readonly BatchResult[] } | Refusal;
+
+export class Batches {
+  readonly #ports: ServicePorts;
+  readonly #readSlots: ReadSlots;
+
+  constructor(ports: ServicePorts) {
+    this.#ports = ports;
+    this.#readSlots = { max: ports.limits.batchReadsAtOnce, used: 0 };
+  }
+
+  async run(operations: readonly Operation[], context: RequestContext, memory: RequestMemory): Promise<BatchOutcome> {
+    const { backend, limits } = this.#ports;
+    const { idempotencyKey } = context;
+    const results = await runBatch(operations, {
+      partitionOf: (key) => backend.partitionOf(key),
+      execute: this.#executor(context),
+      maybeReserve: (value) => memory.maybeReserve(bytesToEncode(value)),
+      dedupOf: idempotencyKey === undefined ? undefined : (operation, i) => dedupOf(idempotencyKey, operation, i),
+      commandBytesMax: limits.commandBytesMax,
+      readBytesMax: limits.batchReadBytesMax,
+      readSlots: this.#readSlots,
+    });
+    // Clients retry a refused request, but not single operations. Only a batch without writes can still be refused.
+    const outOfMemory = results.some((result) => result.type === 'failure' && result.cause.type === 'out_of_memory');
+    return outOfMemory && operations.every(({ type }) => type === 'get') ? memory.refusal : { type: 'batch', results };
+  }
+
+  /**
+   * Writes of one key commit one after another, which can take longer than the default timeout on a healthy cluster.
+   * The default therefore restarts with each commit, up to the maximum timeout. A timeout set by the client is kept.
+   */
+  #executor(context: RequestContext): BatchPorts['execute'] {
+    const ports = this.#ports;
+    const latestAt = ports.clock.monotonicMs() + ports.limits.requestTimeoutMsMax;
+    let deadlineAt = deadlineOf(ports, context);
+    return async (request) => {
+      const outcome = await ports.backend.execute(request, forwarded(context, deadlineAt));
+      if (context.timeoutMs === undefined && outcome.type === 'done') {
+        deadlineAt = Math.min(deadlineOf(ports, context), latestAt);
+      }
+      return outcome;
+    };
+  }
+}

@@ -1,0 +1,173 @@
+/**
+ * The key-value operations of a node, independent of any protocol. Each method checks the limits, authorizes the keys,
+ * and then encodes the operation and sends it to the partitions. A protocol only parses requests and renders outcomes.
+ *
+ * The service reaches time and the cluster only through ports, so the simulator runs it deterministically.
+ */
+import type { KvOutcome } from '../cluster/routing/requests.ts';
+import { encodeCommand } from '../kv/command.ts';
+import type { DeleteOperation } from '../kv/commands/delete.ts';
+import type { PutOperation } from '../kv/commands/put.ts';
+import type { Operation } from '../kv/commands/table.ts';
+import type { TransactionCommand } from '../kv/commands/transaction.ts';
+import { allowAll, type AccessKind, type Authorize, type KeyBounds } from './access.ts';
+import type { ServicePorts } from './backend.ts';
+import { Batches, type BatchOutcome } from './batch/batches.ts';
+import { deadlineOf, routed, type RequestContext } from './context.ts';
+import { dedupOf } from './idempotency.ts';
+import { checkCount, checkKey, checkOperation, checkScanLimit } from './limits.ts';
+import { LoadShedder } from './load-shedder.ts';
+import { MemoryBudget, type RequestMemory } from './memory-budget.ts';
+import { deletePrefix, type PrefixDeleteOutcome, type PrefixDeleteRequest } from './prefix-delete.ts';
+import type { Refusal } from './refusal.ts';
+import { readPage, streamScan, type PageOutcome, type ScanEvent, type ScanRequest } from './scan/delivery.ts';
+import { prefixBounds } from './scan/merge.ts';
+import { readOrFallBack, readStale, type Consistency } from './stale-reads.ts';
+import { runTransaction, type TransactionOutcome } from './transaction.ts';
+import type { WatchCall, WatchOutcome } from './watch/hub.ts';
+
+export type KeyOutcome = KvOutcome | Refusal;
+
+/**
+ * Receives the outcome of a single-key operation, which uses callbacks because promises cost measurable throughput.
+ * Exactly one of the two is called, possibly before the operation returns.
+ */
+export interface Caller {
+  readonly answer: (outcome: KeyOutcome) => void;
+  /** Called for a bug or an I/O failure. */
+  readonly fail: (error: unknown) => void;
+}
+
+export type WatchRequest = Omit<WatchCall, 'deadlineAt'>;
+
+export class KvService {
+  /** The memory that all requests share. A protocol also counts its request bodies and unsent responses against it. */
+  readonly memory: MemoryBudget;
+  readonly #ports: ServicePorts;
+  readonly #policy: Authorize;
+  readonly #batches: Batches;
+
+  constructor(ports: ServicePorts, authorize: Authorize = allowAll) {
+    this.memory = new MemoryBudget(ports.limits);
+    this.#ports = ports;
+    this.#policy = authorize;
+    this.#batches = new Batches(ports);
+  }
+
+  get(key: Uint8Array, consistency: Consistency, context: RequestContext, caller: Caller): void {
+    const ports = this.#ports;
+    const refused = this.#admitKey(context, 'read', key);
+    if (refused !== undefined) return caller.answer(refused);
+    const { level } = consistency;
+    if (level === 'linearizable') return ports.backend.perform({ type: 'read', key }, routed(ports, context), caller);
+    const read = level === 'stale' ? readStale : readOrFallBack;
+    read(ports, key, consistency, context).then(caller.answer, caller.fail);
+  }
+
+  /** Puts or deletes one key. */
+  write(operation: PutOperation | DeleteOperation, context: RequestContext, caller: Caller): void {
+    const refused = this.#admitOperation(context, operation);
+    if (refused !== undefined) return caller.answer(refused);
+    const { idempotencyKey } = context;
+    const dedup = idempotencyKey === undefined ? undefined : dedupOf(idempotencyKey, operation);
+    const request = { type: 'write', key: operation.key, body: encodeCommand(operation, dedup) } as const;
+    this.#ports.backend.perform(request, routed(this.#ports, context), caller);
+  }
+
+  /** The outcome of any write of `key`, if the node is certain to refuse it now. Lets a protocol skip the body. */
+  writeRefusal(key: Uint8Array): KvOutcome | undefined {
+    return this.#ports.backend.refusal(key);
+  }
+
+  /** Each operation is atomic, but the batch is not. If one is invalid or forbidden, none is sent. */
+  async batch(operations: readonly Operation[], context: RequestContext, memory: RequestMemory): Promise<BatchOutcome> {
+    return this.#admitOperations(context, operations) ?? this.#batches.run(operations, context, memory);
+  }
+
+  /** Safety: a comparison reveals its key's state, and either branch may run, so all three lists are authorized. */
+  async transaction(transaction: TransactionCommand, context: RequestContext): Promise<TransactionOutcome> {
+    const { compare, then, otherwise } = transaction;
+    return (
+      checkList(compare, ({ key }) => this.#admitKey(context, 'read', key)) ??
+      this.#admitOperations(context, then) ??
+      this.#admitOperations(context, otherwise) ??
+      runTransaction(this.#ports, transaction, context)
+    );
+  }
+
+  async scanPage(request: ScanRequest, context: RequestContext, memory: RequestMemory): Promise<PageOutcome> {
+    return this.#admitScan(context, request) ?? readPage(this.#ports, request, context, memory);
+  }
+
+  scanStream(
+    request: ScanRequest,
+    context: RequestContext,
+    memory: RequestMemory,
+  ): { readonly type: 'stream'; readonly events: AsyncIterable<ScanEvent> } | Refusal {
+    const refused = this.#admitScan(context, request);
+    return refused ?? { type: 'stream', events: streamScan(this.#ports, request, context, memory) };
+  }
+
+  async deletePrefix(request: PrefixDeleteRequest, context: RequestContext): Promise<PrefixDeleteOutcome> {
+    return (
+      checkKey(request.prefix, this.#ports.limits.keyBytesMax) ??
+      this.#authorize(context, 'write', prefixBounds(request.prefix)) ??
+      deletePrefix(this.#ports, request, context)
+    );
+  }
+
+  /** The deadline applies only to the start of the watch. */
+  async watch(request: WatchRequest, context: RequestContext): Promise<WatchOutcome | Refusal> {
+    const { type, bytes } = request.target;
+    const refused =
+      type === 'key' ? this.#admitKey(context, 'read', bytes) : this.#authorize(context, 'read', prefixBounds(bytes));
+    return refused ?? this.#ports.backend.watch({ ...request, deadlineAt: deadlineOf(this.#ports, context) });
+  }
+
+  /** Ends all watches on this node and refuses new ones, because the node is about to stop. */
+  endWatches(): void {
+    this.#ports.backend.endWatches();
+  }
+
+  /** Starts to measure the load. The caller closes the result when it stops accepting requests. */
+  startLoadShedder(): LoadShedder {
+    return new LoadShedder(this.#ports.limits, this.#ports.clock);
+  }
+
+  partitionCount(): number {
+    return this.#ports.backend.partitions().length;
+  }
+
+  /** Converts a record's `expiresAt` to wall time, given the log time of the outcome that it came with. */
+  expiryOf(expiresAt: number, logTime: number): Date {
+    return new Date(this.#ports.clock.wallMs() + expiresAt - logTime);
+  }
+
+  #admitKey(context: RequestContext, kind: AccessKind, key: Uint8Array): Refusal | undefined {
+    return checkKey(key, this.#ports.limits.keyBytesMax) ?? this.#authorize(context, kind, key);
+  }
+
+  #admitOperation(context: RequestContext, operation: Operation): Refusal | undefined {
+    const kind = operation.type === 'get' ? 'read' : 'write';
+    return checkOperation(operation, this.#ports.limits) ?? this.#authorize(context, kind, operation.key);
+  }
+
+  #admitOperations(context: RequestContext, operations: readonly Operation[]): Refusal | undefined {
+    return checkList(operations, (operation) => this.#admitOperation(context, operation));
+  }
+
+  #admitScan(context: RequestContext, { query, limit }: ScanRequest): Refusal | undefined {
+    const refused = limit === undefined ? undefined : checkScanLimit(limit, this.#ports.limits.scanKeysMax);
+    return refused ?? this.#authorize(context, 'read', query);
+  }
+
+  /** Safety: every key and range of every operation passes here before anything is sent or replayed. */
+  #authorize({ principal }: RequestContext, kind: AccessKind, keys: Uint8Array | KeyBounds): Refusal | undefined {
+    return this.#policy(principal, kind, keys);
+  }
+}
+
+/** Returns the first refusal. */
+function checkList<Item>(items: readonly Item[], check: (item: Item) => Refusal | undefined): Refusal | undefined {
+  return items.reduce((refused, item) => refused ?? check(item), checkCount(items));
+}

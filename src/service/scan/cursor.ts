@@ -1,0 +1,35 @@
+/**
+ * A scan cursor holds a version, a digest of its query and the last key returned. It refers to no server state, so it
+ * works on any node and never expires.
+ */
+import { createHash } from 'node:crypto';
+import { refusal, type Refusal } from '../refusal.ts';
+import { successor, type ScanQuery } from './merge.ts';
+
+const cursorVersion = 1;
+const digestBytes = 8;
+
+/** The cursor that continues `query` after `key`. */
+export function formatScanCursor(query: ScanQuery, key: Uint8Array): string {
+  return Buffer.concat([Buffer.from([cursorVersion]), digestOf(query), key]).toString('base64url');
+}
+
+/** The part of `query` after the cursor. The client controls the cursor, so authorize the result and not `query`. */
+export function resumeScan(query: ScanQuery, cursor: string): ScanQuery | Refusal {
+  const bytes = Buffer.from(cursor, 'base64url');
+  const key = bytes.subarray(1 + digestBytes);
+  if (bytes.toString('base64url') !== cursor || bytes[0] !== cursorVersion || key.length === 0) {
+    const detail = "Invalid cursor. Pass the previous page's cursor unchanged, or omit it to restart the scan.";
+    return refusal('invalid_request', detail);
+  }
+  if (!bytes.subarray(1, 1 + digestBytes).equals(digestOf(query))) {
+    const detail = 'The cursor belongs to another scan: send it with the same prefix, start, end and reverse.';
+    return refusal('invalid_request', detail);
+  }
+  return query.reverse ? { ...query, to: key } : { ...query, from: successor(key) };
+}
+
+function digestOf({ from, to, reverse }: ScanQuery): Buffer {
+  const parts = [String(reverse), from.toString('hex'), to?.toString('hex') ?? '-'];
+  return createHash('sha256').update(parts.join(' ')).digest().subarray(0, digestBytes);
+}
