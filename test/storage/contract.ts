@@ -6,6 +6,7 @@ import type { PartitionId } from '../../src/ports/ids.ts';
 import type { Storage } from '../../src/ports/storage.ts';
 import { digestContract } from './digest-contract.ts';
 import { keptContract } from './kept-contract.ts';
+import { recordFamilyContract } from './record-family-contract.ts';
 import { snapshotContract } from './snapshot-contract.ts';
 import {
   append,
@@ -354,6 +355,7 @@ export function storageContract(name: string, makeHarness: () => StorageHarness)
     });
   });
   keptContract(name, makeHarness);
+  recordFamilyContract(name, makeHarness);
   snapshotContract(name, makeHarness);
   digestContract(name, makeHarness);
 }
