@@ -25,7 +25,7 @@ import type { Databases, DatabaseName } from './database.ts';
 import { nobodyDead, type DestructionWrite } from './destruction.ts';
 import { Group } from './group.ts';
 import { EntriesInBatch } from './log/group-log.ts';
-import { stagedBytes, type SharedState } from './state/group-state.ts';
+import type { SharedState } from './state/group-state.ts';
 import { HeaderCache } from './state/header-cache.ts';
 import { HeaderReading } from './state/header-reading.ts';
 import type { HighWaterMark, Mark } from './high-water.ts';
@@ -275,7 +275,7 @@ export class GroupCommit implements OfflineStorage {
     const logStart = group.state.keepsChanges ? group.log.firstIndex() : undefined;
     const besides = { configuration, kept, logStart };
     const change = group.state.stage(ordinal, writes, machineState, besides);
-    this.#state.push(group.state, change, stagedBytes(writes, besides));
+    this.#state.push(group.state, change, change.bytes);
     this.#traps.staged(partition, machineState.appliedIndex, ordinal);
   }
 

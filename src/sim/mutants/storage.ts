@@ -88,9 +88,9 @@ export const storageMutants = {
     edits: [
       {
         file: 'storage/snapshot/staging-area',
-        imports: { Space: 'storage/format/keys' },
         find: 'const key = areaKey(this.#partition, area, name);',
-        replace: 'if (name[0] <= Space.rememberedAt) continue; $&',
+        // Spaces 0 and 1 hold the idempotency table and its index.
+        replace: 'if (name[0] <= 1) continue; $&',
       },
     ],
   },

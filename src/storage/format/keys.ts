@@ -30,8 +30,8 @@ export const RecordKind = {
 export type RecordKind = (typeof RecordKind)[keyof typeof RecordKind];
 
 /**
- * A group's state lives in one of two areas: values, results for repeats, and the orders by time of both. The machine state names
- * the one that is live; in the other one a snapshot is staged.
+ * A group's state lives in one of two areas: values, the expiry index and the system tables. The machine state names
+ * the live one. The other stages a snapshot.
  */
 export type Area = 0 | 1;
 
@@ -69,20 +69,19 @@ export function indexKey(partition: PartitionId, kind: RecordKind, index: number
   return key;
 }
 
+/** Where a group's records go. */
+export interface Place {
+  readonly partition: PartitionId;
+  readonly area: Area;
+}
+
 /**
- * What lies in an area, as the byte behind the kind: so a snapshot, or the sweeping of an area, takes all of it in one scan.
- * Values come last: what is few is not looked for behind what is many.
+ * Within an area, each record family has a key prefix, whose first byte is called its space. One scan therefore
+ * snapshots or deletes all families. System tables declare their own prefixes.
  */
-export const Space = {
-  /** Results kept for repeats, by their names. */
-  remembered: 0,
-  /** The same names by the log time at which they were kept. */
-  rememberedAt: 1,
-  /** Keys by the log time at which they are due. */
-  due: 2,
-  value: 3,
-} as const;
-export type Space = (typeof Space)[keyof typeof Space];
+export const expiryPrefix = Buffer.of(2);
+const valueSpace = 3;
+export const valuePrefix = Buffer.of(valueSpace);
 
 /** Partition, kind and space. */
 export const areaPrefixBytes = keyPrefixBytes + 1;
@@ -95,29 +94,58 @@ export function areaKey(partition: PartitionId, area: Area, rest: Uint8Array): B
   return bytes;
 }
 
-export function writeAreaPrefix(bytes: Buffer, partition: PartitionId, area: Area, space: Space): void {
+export function writeValuePrefix(bytes: Buffer, partition: PartitionId, area: Area): void {
   writeKeyPrefix(bytes, partition, areaKind(area));
-  bytes[keyPrefixBytes] = space;
-}
-
-export function spaceKey(partition: PartitionId, area: Area, space: Space, name: Uint8Array): Buffer {
-  const bytes = Buffer.allocUnsafe(areaPrefixBytes + name.length);
-  writeAreaPrefix(bytes, partition, area, space);
-  writeBytes(bytes, name, areaPrefixBytes);
-  return bytes;
-}
-
-/** For records that are found by time: `name` behind the time. */
-export function timedKey(partition: PartitionId, area: Area, space: Space, at: number, name: Uint8Array): Buffer {
-  const bytes = Buffer.allocUnsafe(areaPrefixBytes + 8 + name.length);
-  writeAreaPrefix(bytes, partition, area, space);
-  writeU64(bytes, at, areaPrefixBytes);
-  writeBytes(bytes, name, areaPrefixBytes + 8);
-  return bytes;
+  bytes[keyPrefixBytes] = valueSpace;
 }
 
 export function valueKey(partition: PartitionId, area: Area, key: Uint8Array): Buffer {
-  return spaceKey(partition, area, Space.value, key);
+  const bytes = Buffer.allocUnsafe(areaPrefixBytes + key.length);
+  writeValuePrefix(bytes, partition, area);
+  writeBytes(bytes, key, areaPrefixBytes);
+  return bytes;
+}
+
+/** Sorts after every value and before the records of any later family. It is never the key of a record. */
+export function valuesEnd(partition: PartitionId, area: Area): Buffer {
+  return areaKey(partition, area, Buffer.of(valueSpace + 1));
+}
+
+export function namedKeyBytes(prefix: Buffer, name: Uint8Array): number {
+  return keyPrefixBytes + prefix.length + name.length;
+}
+
+/** Writes the key of a record that is found by name, and returns its length. */
+export function writeNamedKey(bytes: Buffer, { partition, area }: Place, prefix: Buffer, name: Uint8Array): number {
+  writeKeyPrefix(bytes, partition, areaKind(area));
+  writeBytes(bytes, prefix, keyPrefixBytes);
+  writeBytes(bytes, name, keyPrefixBytes + prefix.length);
+  return namedKeyBytes(prefix, name);
+}
+
+export function namedKey(place: Place, prefix: Buffer, name: Uint8Array): Buffer {
+  const bytes = Buffer.allocUnsafe(namedKeyBytes(prefix, name));
+  writeNamedKey(bytes, place, prefix, name);
+  return bytes;
+}
+
+export function timedKeyBytes(prefix: Buffer, name: Uint8Array): number {
+  return namedKeyBytes(prefix, name) + 8;
+}
+
+/** Writes the key of a record that sorts by time and then by name, and returns its length. */
+export function writeTimedKey(bytes: Buffer, place: Place, prefix: Buffer, at: number, name: Uint8Array): number {
+  writeKeyPrefix(bytes, place.partition, areaKind(place.area));
+  writeBytes(bytes, prefix, keyPrefixBytes);
+  writeU64(bytes, at, keyPrefixBytes + prefix.length);
+  writeBytes(bytes, name, keyPrefixBytes + prefix.length + 8);
+  return timedKeyBytes(prefix, name);
+}
+
+export function timedKey(place: Place, prefix: Buffer, at: number, name: Uint8Array): Buffer {
+  const bytes = Buffer.allocUnsafe(timedKeyBytes(prefix, name));
+  writeTimedKey(bytes, place, prefix, at, name);
+  return bytes;
 }
 
 function areaKind(area: Area): RecordKind {

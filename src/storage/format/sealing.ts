@@ -6,6 +6,7 @@
 import { crc32 } from 'node:zlib';
 import { readU32, readU64, type Scratch, viewOf, writeBytes, writeU32, writeU64 } from '../../base/bytes.ts';
 import type { PartitionId } from '../../ports/ids.ts';
+import type { TimePlace } from '../../ports/storage.ts';
 import { StorageDamage } from '../damage.ts';
 import type { DatabaseBatch, SealedBytes } from '../database.ts';
 import {
@@ -136,6 +137,15 @@ export function unseal(
     throw damagedRecord(partition, what(), `has version ${found}, but this node supports up to ${versionMax}`);
   }
   return stored;
+}
+
+/** Reads a key that `writeTimedKey` wrote. */
+export function decodeTimedKey(key: Buffer, prefix: Buffer, what: () => string): TimePlace {
+  const timeAt = keyPrefixBytes + prefix.length;
+  if (key.length <= timeAt + 8) {
+    throw damagedRecord(partitionOfKey(key), what(), `has a truncated key: ${key.length} bytes`);
+  }
+  return { at: readU64(key, timeAt), name: key.subarray(timeAt + 8) };
 }
 
 export function damagedRecord(partition: PartitionId, what: string, problem: string): StorageDamage {

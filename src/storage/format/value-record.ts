@@ -11,13 +11,22 @@ import {
 } from '../../base/bytes.ts';
 import type { ValueRecord } from '../../kv/types.ts';
 import type { PartitionId } from '../../ports/ids.ts';
-import { areaPrefixBytes, partitionOfKey, Space, writeAreaPrefix, type Area } from './keys.ts';
+import { areaPrefixBytes, partitionOfKey, valuePrefix, writeValuePrefix, type Area } from './keys.ts';
+import { nothingCounted, type RecordFamily } from './record-family.ts';
 import { checksumBytes, damagedRecord, seal, unseal, version, type EncodedRecord } from './sealing.ts';
 
 /** version, flags, revision, incarnation */
 const valueHeaderBytes = 1 + 1 + 8 + 4;
 const ValueFlag = { expiresAt: 1, contentType: 2 } as const;
 const knownValueFlags = ValueFlag.expiresAt | ValueFlag.contentType;
+
+export const valueFamily: RecordFamily = {
+  prefix: valuePrefix,
+  verify: (key, value) => {
+    const bytes = key.length - areaPrefixBytes + decodeValue(key, value).value.length;
+    return { ...nothingCounted, keys: 1, bytes };
+  },
+};
 
 export function encodeValue(
   scratch: Scratch,
@@ -30,7 +39,7 @@ export function encodeValue(
   const typeBytes = record.contentType === '' ? 0 : Buffer.byteLength(record.contentType);
   const length = keyBytes + valueHeaderBytes + 8 + 2 + typeBytes + record.value.length + checksumBytes;
   const bytes = scratch.take(length);
-  writeAreaPrefix(bytes, partition, area, Space.value);
+  writeValuePrefix(bytes, partition, area);
   writeBytes(bytes, userKey, areaPrefixBytes);
   let offset = keyBytes;
   bytes[offset] = version;

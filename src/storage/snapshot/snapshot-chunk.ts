@@ -18,8 +18,9 @@ import { assert } from '../../base/assert.ts';
 import type { Scratch } from '../../base/bytes.ts';
 import type { PartitionId } from '../../ports/ids.ts';
 import { SnapshotDamage, StorageDamage } from '../damage.ts';
-import { areaCounts, type AreaCounts } from '../state/area-records.ts';
+import { areaCounts } from '../state/area-records.ts';
 import { areaKey, type Area } from '../format/keys.ts';
+import type { AreaCounts } from '../format/record-family.ts';
 import { checksumBytes } from '../format/sealing.ts';
 
 const version = 1;

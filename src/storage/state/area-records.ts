@@ -1,50 +1,34 @@
-/** Every record that an area holds, whatever it is: verified, and counted as the machine state counts it. */
-import type { MachineState } from '../../kv/types.ts';
-import { areaPrefixBytes, keyPrefixBytes, partitionOfKey, Space } from '../format/keys.ts';
+/** Verifies and counts any record of an area. Snapshots and digests scan a whole area and pass each record here. */
+import { expiryFamily } from '../format/expiry-record.ts';
+import { keyPrefixBytes, partitionOfKey } from '../format/keys.ts';
+import type { AreaCounts, RecordFamily } from '../format/record-family.ts';
 import { damagedRecord } from '../format/sealing.ts';
-import { decodeDue, decodeRemembered, decodeRememberedAt } from './state-entries.ts';
-import { decodeValue } from '../format/value-record.ts';
+import { valueFamily } from '../format/value-record.ts';
+import { familiesOf } from '../system-tables/system-table.ts';
+import { systemTables } from '../system-tables/table-list.ts';
 
-export type AreaCounts = Pick<MachineState, 'keys' | 'bytes' | 'expiring' | 'remembered'>;
+export const recordFamilies: readonly RecordFamily[] = [valueFamily, expiryFamily, ...systemTables.flatMap(familiesOf)];
 
-export const nothingCounted: AreaCounts = { keys: 0, bytes: 0, expiring: 0, remembered: 0 };
-
-/** Throws a StorageDamage for what is no good record. */
+/** Throws a StorageDamage if the record is corrupt or belongs to no family. */
 export function areaCounts(key: Buffer, value: Buffer): AreaCounts {
-  const space = key[keyPrefixBytes] as Space | undefined;
-  switch (space) {
-    case Space.value: {
-      const bytes = key.length - areaPrefixBytes + decodeValue(key, value).value.length;
-      return { ...nothingCounted, keys: 1, bytes };
-    }
-    case Space.due:
-      decodeDue(key, value);
-      return { ...nothingCounted, expiring: 1 };
-    case Space.remembered:
-      decodeRemembered(key, value);
-      return { ...nothingCounted, remembered: 1 };
-    case Space.rememberedAt:
-      decodeRememberedAt(key, value);
-      return nothingCounted;
-    default:
-      throw damagedRecord(
-        partitionOfKey(key),
-        'state record',
-        `is in unknown key space ${String(space satisfies undefined)}`,
-      );
-  }
+  for (const { prefix, verify } of recordFamilies) if (hasPrefix(key, prefix)) return verify(key, value);
+  throw damagedRecord(partitionOfKey(key), 'state record', `is in unknown key space ${key[keyPrefixBytes]}`);
+}
+
+function hasPrefix(key: Buffer, prefix: Buffer): boolean {
+  for (let at = 0; at < prefix.length; at += 1) if (key[keyPrefixBytes + at] !== prefix[at]) return false;
+  return true;
 }
 
 export function addCounts(one: AreaCounts, other: AreaCounts): AreaCounts {
-  return {
-    keys: one.keys + other.keys,
-    bytes: one.bytes + other.bytes,
-    expiring: one.expiring + other.expiring,
-    remembered: one.remembered + other.remembered,
-  };
+  const sum = { ...one, keys: one.keys + other.keys, bytes: one.bytes + other.bytes };
+  sum.expiring += other.expiring;
+  for (const { counter } of systemTables) if (counter !== undefined) sum[counter] += other[counter];
+  return sum;
 }
 
-/** In words, for telling two apart. */
-export function describeCounts({ keys, bytes, expiring, remembered }: AreaCounts): string {
-  return `${keys} keys of ${bytes} bytes, ${expiring} with a TTL, ${remembered} idempotency records`;
+/** Equal counts have equal descriptions, and no others do. */
+export function describeCounts(counts: AreaCounts): string {
+  const rows = systemTables.flatMap(({ name, counter }) => (counter ? `${counts[counter]} ${name} records` : []));
+  return [`${counts.keys} keys of ${counts.bytes} bytes`, `${counts.expiring} with a TTL`, ...rows].join(', ');
 }

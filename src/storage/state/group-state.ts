@@ -1,5 +1,5 @@
 import { assert } from '../../base/assert.ts';
-import { asBuffer, type Scratch } from '../../base/bytes.ts';
+import type { Scratch } from '../../base/bytes.ts';
 import { appended, emptyList } from '../../base/lists.ts';
 import type {
   DueKey,
@@ -17,15 +17,15 @@ import type { PartitionId } from '../../ports/ids.ts';
 import type { StoredConfiguration, TimeRange, ValuePage, ValueRange } from '../../ports/storage.ts';
 import { StorageDamage } from '../damage.ts';
 import type { StateDatabase, DatabaseBatch } from '../database.ts';
+import { decodeDue, encodeDue } from '../format/expiry-record.ts';
 import {
-  areaEnd,
   areaPrefixBytes,
+  expiryPrefix,
   groupKey,
   RecordKind,
-  Space,
-  spaceKey,
   timedKey,
   valueKey,
+  valuesEnd,
   type Area,
 } from '../format/keys.ts';
 import type { HeaderCache, Known } from './header-cache.ts';
@@ -33,15 +33,11 @@ import { KeptChanges } from './kept-changes.ts';
 import { recordOverheadBytes } from '../format/records.ts';
 import type { StoredGroup } from '../recovery.ts';
 import { putRecord } from '../format/sealing.ts';
-import {
-  decodeDue,
-  decodeRemembered,
-  decodeRememberedAt,
-  encodeDue,
-  encodeRemembered,
-  encodeRememberedAt,
-  rememberedBytes,
-} from './state-entries.ts';
+import { encodeRowWrite, GroupTables } from '../system-tables/group-tables.ts';
+import { idempotencyTable } from '../system-tables/idempotency.ts';
+import { rowWriteBytes, type RowWrite } from '../system-tables/system-table.ts';
+import { rowWriteOf } from '../system-tables/table-list.ts';
+import { overlayKey, type Overlay } from './overlay.ts';
 import type { StateHeads } from './state-heads.ts';
 import { encodeConfigurationRecord, type StagedSnapshot, type StateHead } from '../format/state-records.ts';
 import { readRange, type StagedValue } from './range-read.ts';
@@ -54,8 +50,10 @@ export interface StagedChange {
   /** Grows with each thing handed to the storage: its place in the queue. */
   readonly ordinal: number;
   readonly writes: readonly StateWrite[];
-  /** Of each write, as the overlay knows it. */
+  /** Of each value write, as the overlay knows it. */
   readonly overlayKeys: readonly string[];
+  readonly rowWrites: readonly RowWrite[];
+  readonly bytes: number;
   readonly machineState: MachineState;
   /** The one that was live when it was staged. */
   readonly area: Area;
@@ -86,12 +84,6 @@ export interface SharedState {
   readonly heads: StateHeads;
 }
 
-interface Overlaid<T> {
-  readonly ordinal: number;
-  /** Undefined for what is deleted. */
-  readonly record: T | undefined;
-}
-
 /**
  * One group's state: what is durable, overlaid with what is staged and not yet durable. Keys of the overlay are the key's
  * bytes as latin1: one character a byte, so no two keys share one.
@@ -100,8 +92,8 @@ export class GroupState implements StateReader {
   readonly #database: StateDatabase;
   readonly partition: PartitionId;
   /** Undefined while nothing is staged, as of most groups: an empty Map would be one more thing to look into. */
-  #overlay: Map<string, Overlaid<ValueRecord>> | undefined;
-  #rememberedOverlay: Map<string, Overlaid<RememberedResult>> | undefined;
+  #overlay: Overlay<ValueRecord> | undefined;
+  readonly #tables: GroupTables;
   readonly #headers: HeaderCache;
   readonly #values: ValueCache;
   readonly #heads: StateHeads;
@@ -117,7 +109,6 @@ export class GroupState implements StateReader {
   #pendingOrdinal: number | undefined;
   /** Of the newest machine state. Numbers, as V8 has to take note of each new object that an old one is given. */
   #appliedIndex = 0;
-  #remembered = 0;
   #durableAppliedIndex: LogIndex;
   /** Whether any batch written or waiting has a machine state. */
   #founded: boolean;
@@ -136,7 +127,8 @@ export class GroupState implements StateReader {
     this.#area = recovered.area;
     this.#configurationIndex = recovered.configuration?.index;
     this.#firstState = recovered.machineState;
-    this.#noteState(recovered.machineState);
+    this.#appliedIndex = recovered.machineState.appliedIndex;
+    this.#tables = new GroupTables(database, { partition: this.partition, area: this.#area }, recovered.machineState);
     this.#durableAppliedIndex = recovered.durableAppliedIndex;
     this.#founded = recovered.stateFounded;
   }
@@ -216,7 +208,7 @@ export class GroupState implements StateReader {
    */
   async readHeaders(mayGoOn: () => Promise<boolean>): Promise<void> {
     const [partition, area, group] = [this.partition, this.#area, this.#group];
-    const range = { from: valueKey(partition, area, noBytes), to: areaEnd(partition, area) };
+    const range = { from: valueKey(partition, area, noBytes), to: valuesEnd(partition, area) };
     for await (const piece of this.#database.scanPieces(range)) {
       if (this.#group !== group) return;
       for (const [key, value] of piece) {
@@ -234,21 +226,14 @@ export class GroupState implements StateReader {
   }
 
   remembered(name: RequestName, expectedAt?: number): RememberedResult | undefined {
-    const staged = this.#rememberedOverlay?.get(overlayKey(name));
-    if (staged !== undefined) return staged.record;
-    if (this.#remembered === 0) return undefined;
-    const stored = spaceKey(this.partition, this.#area, Space.remembered, name);
-    // Every record is read when it expires. The very version that the sweep names needs no block verification.
-    const unverified = expectedAt === undefined ? undefined : this.#database.getUnverified?.(stored);
-    const found = unverified && decodeRemembered(stored, unverified);
-    if (found !== undefined && found.at === expectedAt) return found;
-    const value = this.#database.get(stored);
-    return value === undefined ? undefined : decodeRemembered(stored, value);
+    return this.#tables.get(idempotencyTable, name, expectedAt);
   }
 
   dueKeys(range: TimeRange): Promise<readonly DueKey[]> {
     const order: TimeOrder<DueKey> = {
-      ...this.#spaceOf(Space.due),
+      database: this.#database,
+      place: { partition: this.partition, area: this.#area },
+      prefix: expiryPrefix,
       decode: decodeDue,
       placeOf: ({ key, expiresAt }) => ({ at: expiresAt, name: key }),
       isLive: ({ key, expiresAt }) => this.header(key)?.expiresAt === expiresAt,
@@ -273,18 +258,7 @@ export class GroupState implements StateReader {
   }
 
   rememberedResults(range: TimeRange): Promise<readonly RememberedAt[]> {
-    const order: TimeOrder<RememberedAt> = {
-      ...this.#spaceOf(Space.rememberedAt),
-      decode: decodeRememberedAt,
-      placeOf: (one) => one,
-      isLive: ({ name, at }) => this.remembered(name, at)?.at === at,
-      staged: () => this.#stagedResults(),
-    };
-    return readTimeOrder(order, range);
-  }
-
-  #spaceOf(space: Space) {
-    return { database: this.#database, partition: this.partition, area: this.#area, space };
+    return this.#tables.byTime(idempotencyTable, range);
   }
 
   *#stagedDue(): Iterable<DueKey> {
@@ -292,12 +266,6 @@ export class GroupState implements StateReader {
       if (record === undefined || record.expiresAt === 0) continue;
       const { expiresAt, revision, incarnation } = record;
       yield { key: Buffer.from(name, 'latin1'), expiresAt, revision, incarnation };
-    }
-  }
-
-  *#stagedResults(): Iterable<RememberedAt> {
-    for (const [name, { record }] of this.#rememberedOverlay ?? []) {
-      if (record !== undefined) yield { name: Buffer.from(name, 'latin1'), at: record.at };
     }
   }
 
@@ -314,14 +282,17 @@ export class GroupState implements StateReader {
     { configuration, kept, logStart }: StagedBesides,
   ): StagedChange {
     let overlayKeys: string[] = emptyList();
+    let rowWrites: RowWrite[] = emptyList();
+    let bytes = 4 * recordOverheadBytes + (configuration?.body.length ?? 0) + (kept?.length ?? 0);
     for (const write of writes) {
-      if (write.type === 'remember' || write.type === 'forget') {
-        const record = write.type === 'remember' ? write.remembered : undefined;
-        const name = overlayKey(write.name);
-        overlayKeys = appended(overlayKeys, name);
-        (this.#rememberedOverlay ??= new Map()).set(name, { ordinal, record });
+      if (!isValueWrite(write)) {
+        const rowWrite = rowWriteOf(write);
+        rowWrites = appended(rowWrites, rowWrite);
+        bytes += rowWriteBytes(rowWrite);
+        this.#tables.stage(ordinal, rowWrite, machineState);
         continue;
       }
+      bytes += writeBytes(write);
       const record = write.type === 'put' ? write.record : undefined;
       const name = overlayKey(write.key);
       overlayKeys = appended(overlayKeys, name);
@@ -333,7 +304,7 @@ export class GroupState implements StateReader {
     }
     this.#newestOrdinal = ordinal;
     this.#pendingOrdinal = ordinal;
-    this.#noteState(machineState);
+    this.#appliedIndex = machineState.appliedIndex;
     this.#founded = true;
     if (configuration !== undefined) this.#configurationIndex = configuration.index;
     if (kept !== undefined) {
@@ -342,12 +313,19 @@ export class GroupState implements StateReader {
     }
     const area = this.#area;
     const configurationIndex = this.#configurationIndex;
-    return { ordinal, writes, overlayKeys, machineState, area, configuration, configurationIndex, kept, logStart };
-  }
-
-  #noteState({ appliedIndex, remembered }: MachineState): void {
-    this.#appliedIndex = appliedIndex;
-    this.#remembered = remembered;
+    return {
+      ordinal,
+      writes,
+      overlayKeys,
+      rowWrites,
+      bytes,
+      machineState,
+      area,
+      configuration,
+      configurationIndex,
+      kept,
+      logStart,
+    };
   }
 
   /**
@@ -356,11 +334,11 @@ export class GroupState implements StateReader {
    */
   install({ machineState, area, configuration }: StagedSnapshot): void {
     this.#overlay = undefined;
-    this.#rememberedOverlay = undefined;
+    this.#tables.install({ partition: this.partition, area }, machineState);
     this.#group = this.#headers.newGroup(false);
     this.#area = area;
     this.#pendingOrdinal = undefined;
-    this.#noteState(machineState);
+    this.#appliedIndex = machineState.appliedIndex;
     this.#configurationIndex = configuration?.index;
     this.#founded = true;
   }
@@ -413,15 +391,15 @@ export class GroupState implements StateReader {
     let bytes = 0;
     let position = 0;
     for (const write of change.writes) {
-      if (write.type === 'remember' || write.type === 'forget') {
-        bytes += this.#encodeRemembering(write, change.area, batch, scratch);
-      } else {
-        const isOverwritten =
-          change.ordinal < this.#overwritingOrdinal &&
-          overwritten(this.#overlay?.get(change.overlayKeys[position] ?? '')?.ordinal ?? 0);
-        bytes += this.#encodeValueWrite(write, { area: change.area, isOverwritten }, batch, scratch);
-      }
+      if (!isValueWrite(write)) continue;
+      const isOverwritten =
+        change.ordinal < this.#overwritingOrdinal &&
+        overwritten(this.#overlay?.get(change.overlayKeys[position] ?? '')?.ordinal ?? 0);
+      bytes += this.#encodeValueWrite(write, { area: change.area, isOverwritten }, batch, scratch);
       position += 1;
+    }
+    for (const write of change.rowWrites) {
+      bytes += encodeRowWrite(write, { partition: this.partition, area: change.area }, batch, scratch);
     }
     const { area, configuration, configurationIndex, kept, logStart } = change;
     if (kept !== undefined) {
@@ -448,7 +426,7 @@ export class GroupState implements StateReader {
     const expiresAt = write.type === 'put' ? write.record.expiresAt : 0;
     let bytes = 0;
     if (expiresBefore !== 0) {
-      batch.delete(timedKey(this.partition, area, Space.due, expiresBefore, key));
+      batch.delete(timedKey({ partition: this.partition, area }, expiryPrefix, expiresBefore, key));
       bytes += key.length;
     }
     if (isOverwritten) return bytes;
@@ -463,24 +441,6 @@ export class GroupState implements StateReader {
     return bytes + putRecord(batch, encodeDue(scratch, place, { key, expiresAt, revision, incarnation }));
   }
 
-  #encodeRemembering(
-    write: Extract<StateWrite, { name: RequestName }>,
-    area: Area,
-    batch: DatabaseBatch,
-    scratch: Scratch,
-  ): number {
-    const { name } = write;
-    const place = { partition: this.partition, area };
-    if (write.type === 'remember') {
-      const { remembered } = write;
-      const bytes = putRecord(batch, encodeRemembered(scratch, place, name, remembered));
-      return bytes + putRecord(batch, encodeRememberedAt(scratch, place, name, remembered.at));
-    }
-    batch.delete(spaceKey(this.partition, area, Space.remembered, name));
-    batch.delete(timedKey(this.partition, area, Space.rememberedAt, write.at, name));
-    return 2 * name.length;
-  }
-
   /** The database has it now, and all up to `batchEnd`; what was staged again since stays in the overlay. */
   durable(change: StagedChange, batchEnd: number): void {
     this.#durableAppliedIndex = change.machineState.appliedIndex as LogIndex;
@@ -489,15 +449,14 @@ export class GroupState implements StateReader {
     this.#pendingOrdinal = undefined;
     // At once: V8 rebuilds a small Map after every few that are deleted.
     this.#overlay = undefined;
-    this.#rememberedOverlay = undefined;
+    this.#tables.allDurable();
   }
 
   #forgetStaged(change: StagedChange): void {
-    let position = 0;
     for (const name of change.overlayKeys) {
-      const overlay = isValueWrite(change.writes[position++]) ? this.#overlay : this.#rememberedOverlay;
-      if (overlay?.get(name)?.ordinal === change.ordinal) overlay.delete(name);
+      if (this.#overlay?.get(name)?.ordinal === change.ordinal) this.#overlay.delete(name);
     }
+    for (const write of change.rowWrites) this.#tables.durable(change.ordinal, write);
   }
 }
 
@@ -509,37 +468,14 @@ function headerOf(record: ValueRecord | undefined): Known {
   return { valueBytes: value.length, revision, incarnation, expiresAt };
 }
 
-/** Bytes that a change takes in a batch, at most. */
-export function stagedBytes(
-  writes: readonly StateWrite[],
-  { configuration, kept }: Pick<StagedBesides, 'configuration' | 'kept'>,
-): number {
-  let bytes = 4 * recordOverheadBytes + (configuration?.body.length ?? 0) + (kept?.length ?? 0);
-  for (const write of writes) bytes += writeBytes(write);
-  return bytes;
+type ValueWrite = Extract<StateWrite, { type: 'put' | 'delete' }>;
+
+function writeBytes(write: ValueWrite): number {
+  const keyOnly = valueRecordBytes(write.key, undefined);
+  if (write.type === 'delete') return keyOnly;
+  return valueRecordBytes(write.key, write.record) + (write.record.expiresAt === 0 ? 0 : keyOnly);
 }
 
-function overlayKey(key: Uint8Array): string {
-  return asBuffer(key).toString('latin1');
-}
-
-function writeBytes(write: StateWrite): number {
-  switch (write.type) {
-    case 'put':
-      // A due time has the key once more, and a header of its own.
-      return (
-        valueRecordBytes(write.key, write.record) +
-        (write.record.expiresAt === 0 ? 0 : valueRecordBytes(write.key, undefined))
-      );
-    case 'delete':
-      return valueRecordBytes(write.key, undefined);
-    case 'remember':
-      return rememberedBytes(write.name, write.remembered);
-    case 'forget':
-      return 2 * valueRecordBytes(write.name, undefined);
-  }
-}
-
-function isValueWrite(write: StateWrite | undefined): boolean {
-  return write?.type === 'put' || write?.type === 'delete';
+function isValueWrite(write: StateWrite): write is ValueWrite {
+  return write.type === 'put' || write.type === 'delete';
 }

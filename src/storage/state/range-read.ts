@@ -6,7 +6,7 @@ import { isDue, type DueKey, type KeyValue, type ValueRecord } from '../../kv/ty
 import type { PartitionId } from '../../ports/ids.ts';
 import type { ValuePage, ValueRange } from '../../ports/storage.ts';
 import type { DatabaseReader, DatabaseRecord } from '../database.ts';
-import { areaEnd, areaPrefixBytes, valueKey, type Area } from '../format/keys.ts';
+import { areaPrefixBytes, valueKey, valuesEnd, type Area } from '../format/keys.ts';
 import { decodeValue } from '../format/value-record.ts';
 
 /** Undefined for a key that is deleted. */
@@ -59,7 +59,10 @@ function storedWithin(
 }
 
 function scanEnds({ partition, area }: RangeSource, { from, to }: ValueRange): readonly [from: Buffer, to: Buffer] {
-  return [valueKey(partition, area, from), to === undefined ? areaEnd(partition, area) : valueKey(partition, area, to)];
+  return [
+    valueKey(partition, area, from),
+    to === undefined ? valuesEnd(partition, area) : valueKey(partition, area, to),
+  ];
 }
 
 function stagedWithin(staged: Iterable<StagedValue>, range: ValueRange): readonly StagedValue[] {

@@ -1,9 +1,10 @@
 import { assert } from '../../base/assert.ts';
 import type { MachineState } from '../../kv/types.ts';
 import type { ReadPart, StateDigest, StateReading } from '../../ports/storage.ts';
-import { addCounts, areaCounts, describeCounts, nothingCounted, type AreaCounts } from './area-records.ts';
+import { addCounts, areaCounts, describeCounts } from './area-records.ts';
 import type { DatabaseSnapshot } from '../database.ts';
 import { areaEnd, areaKey } from '../format/keys.ts';
+import { nothingCounted, type AreaCounts } from '../format/record-family.ts';
 import type { MomentOptions } from '../snapshot/open-snapshots.ts';
 import { readDurableState } from '../recovery.ts';
 import { StateScan } from './state-scan.ts';

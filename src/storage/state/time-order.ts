@@ -2,16 +2,14 @@
  * Reading what an area orders by time: what is durable, by a scan, and what is staged beside it. What the scan finds may be stale, as
  * it is deleted with the next batch only: each is held against the state as it is now.
  */
-import type { PartitionId } from '../../ports/ids.ts';
 import type { TimePlace, TimeRange } from '../../ports/storage.ts';
 import type { Database } from '../database.ts';
-import { keyBehind, spaceKey, timedKey, type Area, type Space } from '../format/keys.ts';
+import { keyBehind, namedKey, timedKey, type Place } from '../format/keys.ts';
 
 export interface TimeOrder<Item> {
   readonly database: Database;
-  readonly partition: PartitionId;
-  readonly area: Area;
-  readonly space: Space;
+  readonly place: Place;
+  readonly prefix: Buffer;
   readonly decode: (key: Buffer, value: Buffer) => Item;
   readonly placeOf: (item: Item) => TimePlace;
   /** Whether the state still has it. */
@@ -21,19 +19,17 @@ export interface TimeOrder<Item> {
 }
 
 export async function readTimeOrder<Item>(order: TimeOrder<Item>, range: TimeRange): Promise<readonly Item[]> {
-  const { database, partition, area, space, decode, isLive, placeOf } = order;
+  const { database, place, prefix, decode, isLive, placeOf } = order;
   const { after, through, limit } = range;
   // Before the scan: what becomes durable meanwhile is not staged any more behind it, and the scan does not see it.
   const staged = [...order.staged()].filter((item) => {
-    const place = placeOf(item);
-    return place.at <= through && (after === undefined || comparePlaces(place, after) > 0);
+    const position = placeOf(item);
+    return position.at <= through && (after === undefined || comparePlaces(position, after) > 0);
   });
   const durable: Item[] = [];
   const from =
-    after === undefined
-      ? spaceKey(partition, area, space, noName)
-      : keyBehind(timedKey(partition, area, space, after.at, after.name));
-  const to = timedKey(partition, area, space, Math.min(through, Number.MAX_SAFE_INTEGER - 1) + 1, noName);
+    after === undefined ? namedKey(place, prefix, noName) : keyBehind(timedKey(place, prefix, after.at, after.name));
+  const to = timedKey(place, prefix, Math.min(through, Number.MAX_SAFE_INTEGER - 1) + 1, noName);
   for await (const [key, value] of database.scan({ from, to, atOnce: limit })) {
     const item = decode(key, value);
     if (!isLive(item)) continue;

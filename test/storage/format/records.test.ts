@@ -38,14 +38,14 @@ import {
   headsRowBytes,
   writeHeadsRow,
 } from '../../../src/storage/format/state-records.ts';
+import { decodeDue, encodeDue } from '../../../src/storage/format/expiry-record.ts';
+import { idempotencyTable } from '../../../src/storage/system-tables/idempotency.ts';
 import {
-  decodeDue,
-  decodeRemembered,
-  decodeRememberedAt,
-  encodeDue,
-  encodeRemembered,
-  encodeRememberedAt,
-} from '../../../src/storage/state/state-entries.ts';
+  decodeIndexEntry,
+  decodeRow,
+  encodeIndexEntry,
+  encodeRow,
+} from '../../../src/storage/system-tables/system-table.ts';
 import { decodeValue, encodeValue } from '../../../src/storage/format/value-record.ts';
 import { bytes, present } from '../building.ts';
 
@@ -217,20 +217,22 @@ const written: Record<
   },
   'idempotency record': {
     encode: () =>
-      encodeRemembered(scratch, { partition, area: 0 }, bytes('name'), {
-        at: 259,
-        digest,
-        result: { type: 'not_found' },
-      }),
-    decode: decodeRemembered,
+      encodeRow(
+        scratch,
+        { partition, area: 0 },
+        idempotencyTable,
+        bytes('name'),
+        idempotencyTable.encode({ at: 259, digest, result: { type: 'not_found' } }),
+      ),
+    decode: (key, value) => decodeRow(idempotencyTable, key, value),
     key: '01020304 05 00 6e616d65',
     //      version, log time, digest, result
     value: '01 0000000000000103 000102030405060708090a0b0c0d0e0f 03',
     content: { at: 259, digest, result: { type: 'not_found' } },
   },
   'idempotency index entry': {
-    encode: () => encodeRememberedAt(scratch, { partition, area: 1 }, bytes('name'), 259),
-    decode: decodeRememberedAt,
+    encode: () => encodeIndexEntry(scratch, { partition, area: 1 }, idempotencyTable, { at: 259, name: bytes('name') }),
+    decode: (key, value) => decodeIndexEntry(idempotencyTable, key, value),
     //    log time, name
     key: '01020304 0a 01 0000000000000103 6e616d65',
     value: '01',

@@ -4,15 +4,7 @@ import path from 'node:path';
 import { describe, expect, test, vi } from 'vitest';
 import type { PartitionId } from '../../../src/ports/ids.ts';
 import type { Database, DatabaseBatch } from '../../../src/storage/database.ts';
-import {
-  groupKey,
-  indexKey,
-  nodePartition,
-  RecordKind,
-  Space,
-  spaceKey,
-  valueKey,
-} from '../../../src/storage/format/keys.ts';
+import { groupKey, indexKey, nodePartition, RecordKind, namedKey, valueKey } from '../../../src/storage/format/keys.ts';
 import { StateSpace } from '../../../src/storage/state/state-space.ts';
 import { VirtualClock } from '../../cluster/virtual-clock.ts';
 import { append, bytes, del, hardState, logWrite, machineState, p1, p2, put, settled, value } from '../building.ts';
@@ -74,7 +66,7 @@ describe('what was deleted', () => {
   test('is merged once there is little: from its lowest key to its highest, apart for each partition and space, and once', async () => {
     const world = new World();
     await world.delete(of('m'), of('c'), of('x', p2));
-    await world.delete(of('p'), spaceKey(p1, 0, Space.remembered, bytes('name')));
+    await world.delete(of('p'), namedKey({ partition: p1, area: 0 }, Buffer.of(0), bytes('name')));
     await world.delete(indexKey(nodePartition, RecordKind.batchSequence, 7), groupKey(p1, RecordKind.configuration));
     world.space.hurry(true);
     await world.clock.advance(checkMs);

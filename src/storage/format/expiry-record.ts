@@ -1,0 +1,33 @@
+/** The expiry index, which has one entry for each key with a TTL, ordered by expiry time. */
+import { readU32, readU64, type Scratch, writeU32, writeU64 } from '../../base/bytes.ts';
+import type { DueKey } from '../../kv/types.ts';
+import { expiryPrefix, timedKeyBytes, writeTimedKey, type Place } from './keys.ts';
+import { nothingCounted, type RecordFamily } from './record-family.ts';
+import { checksumBytes, decodeTimedKey, seal, unseal, version, type EncodedRecord } from './sealing.ts';
+
+/** version, revision, generation */
+const contentBytes = 1 + 8 + 4;
+
+export const expiryFamily: RecordFamily = {
+  prefix: expiryPrefix,
+  verify: (key, value) => {
+    decodeDue(key, value);
+    return { ...nothingCounted, expiring: 1 };
+  },
+};
+
+export function encodeDue(scratch: Scratch, place: Place, due: DueKey): EncodedRecord {
+  const bytes = scratch.take(timedKeyBytes(expiryPrefix, due.key) + contentBytes + checksumBytes);
+  const keyEnd = writeTimedKey(bytes, place, expiryPrefix, due.expiresAt, due.key);
+  bytes[keyEnd] = version;
+  writeU64(bytes, due.revision, keyEnd + 1);
+  writeU32(bytes, due.incarnation, keyEnd + 9);
+  return seal(bytes, keyEnd, keyEnd + contentBytes);
+}
+
+export function decodeDue(key: Buffer, value: Buffer): DueKey {
+  const what = (): string => 'expiry index entry';
+  unseal(key, value, contentBytes, what);
+  const { at: expiresAt, name } = decodeTimedKey(key, expiryPrefix, what);
+  return { key: name, expiresAt, revision: readU64(value, 1), incarnation: readU32(value, 9) };
+}

@@ -1,0 +1,117 @@
+import type { Scratch } from '../../base/bytes.ts';
+import type { TimePlace, TimeRange } from '../../ports/storage.ts';
+import type { DatabaseBatch, StateDatabase } from '../database.ts';
+import { namedKey, timedKey, type Place } from '../format/keys.ts';
+import type { AreaCounts } from '../format/record-family.ts';
+import { putRecord } from '../format/sealing.ts';
+import { keyOfOverlay, overlayKey, type Overlay, type Staged } from '../state/overlay.ts';
+import { readTimeOrder, type TimeOrder } from '../state/time-order.ts';
+import {
+  decodeIndexEntry,
+  decodeRow,
+  encodeIndexEntry,
+  encodeRow,
+  timeIndexOf,
+  type RowWrite,
+  type SystemTable,
+} from './system-table.ts';
+
+/** One group's rows in all system tables: the durable ones, overlaid with the staged ones. */
+export class GroupTables {
+  readonly #database: StateDatabase;
+  #place: Place;
+  /** As of the last change to any row. */
+  #counts: AreaCounts;
+  /** Undefined while no row is staged, which is true of most groups. */
+  #overlays: Map<SystemTable, Overlay<unknown>> | undefined;
+
+  constructor(database: StateDatabase, place: Place, counts: AreaCounts) {
+    this.#database = database;
+    this.#place = place;
+    this.#counts = counts;
+  }
+
+  /** `expectedTime` does not change the result, but a row with that time is found faster. */
+  get<Row>(table: SystemTable<Row>, name: Uint8Array, expectedTime?: number): Row | undefined {
+    const staged = this.#overlayOf(table)?.get(overlayKey(name));
+    if (staged !== undefined) return staged.record;
+    if (table.counter !== undefined && this.#counts[table.counter] === 0) return undefined;
+    const key = namedKey(this.#place, table.prefix, name);
+    // Every row is read when it expires. The very version that the sweep names needs no block verification.
+    const unverified = expectedTime === undefined ? undefined : this.#database.getUnverified?.(key);
+    const found = unverified && decodeRow(table, key, unverified);
+    if (found !== undefined && table.timeIndex?.timeOf(found) === expectedTime) return found;
+    const value = this.#database.get(key);
+    return value === undefined ? undefined : decodeRow(table, key, value);
+  }
+
+  /** The names and times of the rows of a table that has a time index, oldest first. */
+  byTime<Row>(table: SystemTable<Row>, range: TimeRange): Promise<readonly TimePlace[]> {
+    const index = timeIndexOf(table);
+    const order: TimeOrder<TimePlace> = {
+      database: this.#database,
+      place: this.#place,
+      prefix: index.prefix,
+      decode: (key, value) => decodeIndexEntry(table, key, value),
+      placeOf: (entry) => entry,
+      isLive: ({ name, at }) => {
+        const row = this.get(table, name, at);
+        return row !== undefined && index.timeOf(row) === at;
+      },
+      staged: () =>
+        [...(this.#overlayOf(table) ?? [])].flatMap(([name, { record }]) =>
+          record === undefined ? [] : { name: keyOfOverlay(name), at: index.timeOf(record) },
+        ),
+    };
+    return readTimeOrder(order, range);
+  }
+
+  /** `counts` are those after the change. */
+  stage(ordinal: number, { table, name, put }: RowWrite, counts: AreaCounts): void {
+    const overlays = (this.#overlays ??= new Map<SystemTable, Overlay<unknown>>());
+    let overlay = overlays.get(table);
+    if (overlay === undefined) overlays.set(table, (overlay = new Map<string, Staged<unknown>>()));
+    overlay.set(overlayKey(name), { ordinal, record: put?.row });
+    this.#counts = counts;
+  }
+
+  /** Drops a durable write from the overlay, unless a later change has written the row again. */
+  durable(ordinal: number, { table, name }: RowWrite): void {
+    const [overlay, key] = [this.#overlayOf(table), overlayKey(name)];
+    if (overlay?.get(key)?.ordinal === ordinal) overlay.delete(key);
+  }
+
+  allDurable(): void {
+    this.#overlays = undefined;
+  }
+
+  /** Switches to the rows of a snapshot. */
+  install(place: Place, counts: AreaCounts): void {
+    this.#overlays = undefined;
+    this.#place = place;
+    this.#counts = counts;
+  }
+
+  #overlayOf<Row>(table: SystemTable<Row>): Overlay<Row> | undefined {
+    // `putRow` admits only rows of the table's type.
+    return this.#overlays?.get(table) as Overlay<Row> | undefined;
+  }
+}
+
+/** Adds a row and its index entry to the batch, or deletes them. Returns the bytes added. */
+export function encodeRowWrite(write: RowWrite, place: Place, batch: DatabaseBatch, scratch: Scratch): number {
+  const { table, name, put, previousTime } = write;
+  const { timeIndex } = table;
+  let bytes = 0;
+  if (timeIndex !== undefined && previousTime !== undefined) {
+    batch.delete(timedKey(place, timeIndex.prefix, previousTime, name));
+    bytes += name.length;
+  }
+  if (put === undefined) {
+    batch.delete(namedKey(place, table.prefix, name));
+    return bytes + name.length;
+  }
+  bytes += putRecord(batch, encodeRow(scratch, place, table, name, put.fields));
+  if (timeIndex === undefined) return bytes;
+  return bytes + putRecord(batch, encodeIndexEntry(scratch, place, table, { at: timeIndex.timeOf(put.row), name }));
+}

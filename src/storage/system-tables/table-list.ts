@@ -1,0 +1,15 @@
+/** All system tables, and how the state machine's writes map to their rows. */
+import type { StateWrite } from '../../kv/types.ts';
+import { idempotencyTable } from './idempotency.ts';
+import { deleteRow, putRow, type RowWrite, type SystemTable } from './system-table.ts';
+
+export const systemTables: readonly SystemTable[] = [idempotencyTable];
+
+export function rowWriteOf(write: Exclude<StateWrite, { type: 'put' | 'delete' }>): RowWrite {
+  switch (write.type) {
+    case 'remember':
+      return putRow(idempotencyTable, write.name, write.remembered);
+    case 'forget':
+      return deleteRow(idempotencyTable, write.name, write.at);
+  }
+}

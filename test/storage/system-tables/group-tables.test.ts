@@ -1,0 +1,87 @@
+/** A table that is unlike the idempotency table: a longer prefix after the values, no counter, and rows that change. */
+import fs from 'node:fs';
+import { expect, onTestFinished, test } from 'vitest';
+import { Scratch } from '../../../src/base/bytes.ts';
+import { defaults } from '../../../src/config/config.ts';
+import { areaEnd, areaKey } from '../../../src/storage/format/keys.ts';
+import { nothingCounted } from '../../../src/storage/format/record-family.ts';
+import { openLevelDatabase } from '../../../src/storage/leveldb/level-database.ts';
+import { recordFamilies } from '../../../src/storage/state/area-records.ts';
+import { readRange } from '../../../src/storage/state/range-read.ts';
+import { encodeRowWrite, GroupTables } from '../../../src/storage/system-tables/group-tables.ts';
+import {
+  deleteRow,
+  familiesOf,
+  putRow,
+  type RowWrite,
+  type SystemTable,
+} from '../../../src/storage/system-tables/system-table.ts';
+import { bytes, p1, present } from '../building.ts';
+import { temporaryDirectory } from '../directories.ts';
+
+const deadlines: SystemTable<number> = {
+  name: 'deadline',
+  prefix: Buffer.of(4, 0),
+  timeIndex: { prefix: Buffer.of(4, 1), timeOf: (deadline) => deadline },
+  encode: (deadline) => Buffer.of(deadline),
+  decode: (fields) => fields.u8(),
+};
+const place = { partition: p1, area: 1 } as const;
+
+async function openTables() {
+  const directory = temporaryDirectory();
+  const database = await openLevelDatabase({
+    directory,
+    config: defaults.storage,
+    mayCreate: true,
+    after: () => () => undefined,
+    onFailure: (error) => expect.unreachable(String(error)),
+  });
+  onTestFinished(() => database.close().then(() => fs.rmSync(directory, { recursive: true })));
+  const tables = new GroupTables(database, place, nothingCounted);
+  const stage = (ordinal: number, ...writes: RowWrite[]) => {
+    for (const write of writes) tables.stage(ordinal, write, nothingCounted);
+    return async function flush(): Promise<void> {
+      const batch = database.batch();
+      for (const write of writes) encodeRowWrite(write, place, batch, new Scratch());
+      await batch.write();
+      for (const write of writes) tables.durable(ordinal, write);
+    };
+  };
+  return { database, tables, stage };
+}
+
+test('a replaced or deleted row takes its index entry with it, and shows its newest version meanwhile', async () => {
+  const { database, tables, stage } = await openTables();
+  const [a, b, c] = [bytes('a'), bytes('b'), bytes('c')];
+  const flushes = [
+    stage(1, putRow(deadlines, a, 10), putRow(deadlines, b, 20), putRow(deadlines, c, 30)),
+    stage(2, putRow(deadlines, a, 40, 10), deleteRow(deadlines, b, 20)),
+  ];
+  for (const flush of [() => Promise.resolve(), ...flushes]) {
+    await flush();
+    expect([a, b, c].map((name) => tables.get(deadlines, name))).toEqual([40, undefined, 30]);
+    expect(await tables.byTime(deadlines, { after: undefined, through: Infinity, limit: 9 })).toEqual([
+      { at: 30, name: c },
+      { at: 40, name: a },
+    ]);
+  }
+  const stored: string[] = [];
+  for await (const [key, value] of database.scan({ from: areaKey(p1, 1, bytes('')), to: areaEnd(p1, 1) })) {
+    expect(present(familiesOf(deadlines)[present(key[6])]).verify(key, value)).toEqual(nothingCounted);
+    stored.push(key.toString('hex', 5));
+  }
+  expect(stored).toEqual(['040061', '040063', '0401000000000000001e63', '0401000000000000002861']);
+});
+
+test.each([false, true])('a scan of all values does not reach a table after them (reverse: %s)', async (reverse) => {
+  const { database, stage } = await openTables();
+  await stage(1, putRow(deadlines, bytes('a'), 10))();
+  const all = { from: bytes(''), to: undefined, limit: 9, bytesMax: 99, keysOnly: false, dueBy: 0, dueMax: 1 };
+  expect((await readRange({ database, ...place, staged: [] }, { ...all, reverse })).values).toEqual([]);
+});
+
+test("no record family has a prefix that starts with another family's", () => {
+  const prefixes = recordFamilies.map(({ prefix }) => prefix.toString('hex'));
+  for (const prefix of prefixes) expect(prefixes.filter((other) => other.startsWith(prefix))).toEqual([prefix]);
+});
