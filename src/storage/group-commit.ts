@@ -273,8 +273,7 @@ export class GroupCommit implements OfflineStorage {
     const group = this.#group(partition);
     const ordinal = this.#nextOrdinal();
     const logStart = group.state.keepsChanges ? group.log.firstIndex() : undefined;
-    const besides = { configuration, kept, logStart };
-    const change = group.state.stage(ordinal, writes, machineState, besides);
+    const change = group.state.stage(ordinal, writes, machineState, { configuration, kept, logStart });
     this.#state.push(group.state, change, change.bytes);
     this.#traps.staged(partition, machineState.appliedIndex, ordinal);
   }

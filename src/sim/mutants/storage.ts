@@ -34,8 +34,8 @@ export const storageMutants = {
     edits: [
       {
         file: 'storage/state/group-state',
-        find: '{ machineState: change.machineState, area,',
-        replace: '{ machineState: { ...change.machineState, appliedIndex: this.#appliedIndex }, area,',
+        find: '{ machineState, area, configurationIndex }',
+        replace: '{ machineState: { ...machineState, appliedIndex: this.#appliedIndex }, area, configurationIndex }',
       },
     ],
   },

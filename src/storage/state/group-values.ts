@@ -1,0 +1,254 @@
+import type { Scratch } from '../../base/bytes.ts';
+import type { DueKey, RecordHeader, StateWrite, ValueRecord } from '../../kv/types.ts';
+import type { PartitionId } from '../../ports/ids.ts';
+import type { TimeRange, ValuePage, ValueRange } from '../../ports/storage.ts';
+import { StorageDamage } from '../damage.ts';
+import type { DatabaseBatch, StateDatabase } from '../database.ts';
+import { decodeDue, encodeDue } from '../format/expiry-record.ts';
+import { areaPrefixBytes, expiryPrefix, timedKey, valueKey, valuesEnd, type Area, type Place } from '../format/keys.ts';
+import { putRecord } from '../format/sealing.ts';
+import { decodeValue, encodeValue, valueRecordBytes } from '../format/value-record.ts';
+import type { HeaderCache, Known } from './header-cache.ts';
+import { keyOfOverlay, overlayKey, type Overlay } from './overlay.ts';
+import { readRange, type StagedValue } from './range-read.ts';
+import { readTimeOrder, type TimeOrder } from './time-order.ts';
+import type { ValueCache } from './value-cache.ts';
+
+export type ValueWrite = Extract<StateWrite, { type: 'put' | 'delete' }>;
+
+/** Shared by all groups of the node. */
+export interface ValueCaches {
+  readonly headers: HeaderCache;
+  readonly values: ValueCache;
+}
+
+/** The value writes of one applied entry. */
+export interface StagedValues {
+  /** Position in the storage's queue. It grows with everything handed to the storage. */
+  readonly ordinal: number;
+  /** The area that was live when the writes were staged. */
+  readonly area: Area;
+  /** Includes the writes to system tables. */
+  readonly writes: readonly StateWrite[];
+  /** The overlay key of each value write. */
+  readonly overlayKeys: readonly string[];
+}
+
+/**
+ * One group's values and expiry index: the durable records, overlaid with the staged ones.
+ *
+ * A revision identifies a key's value and content type, but not its expiry time, which a later write may change alone.
+ */
+export class GroupValues {
+  readonly #database: StateDatabase;
+  readonly #partition: PartitionId;
+  readonly #headers: HeaderCache;
+  readonly #values: ValueCache;
+  #area: Area;
+  /** Identifies the live state in the caches. */
+  #cacheGroup: number;
+  /** Undefined while nothing is staged, which is true of most groups and saves them a lookup. */
+  #overlay: Overlay<ValueRecord> | undefined;
+  /** The newest change that wrote a key already in the overlay. No change staged since then is overwritten. */
+  #overwritingOrdinal = 0;
+
+  /** `isEmpty`: the group has never had a value, so every key that it gets passes through `stage`. */
+  constructor(database: StateDatabase, { partition, area }: Place, caches: ValueCaches, isEmpty: boolean) {
+    this.#database = database;
+    this.#partition = partition;
+    this.#headers = caches.headers;
+    this.#values = caches.values;
+    this.#area = area;
+    this.#cacheGroup = caches.headers.newGroup(isEmpty);
+  }
+
+  get(key: Uint8Array): ValueRecord | undefined {
+    const known = this.#headers.get(this.#cacheGroup, key);
+    const header = known === 'absent' ? undefined : known;
+    const cached = header === undefined ? undefined : this.#values.get(this.#cacheGroup, key, header);
+    if (cached !== undefined) return cached;
+    const staged = this.#overlay?.get(overlayKey(key));
+    if (staged !== undefined) return staged.record;
+    const found = known === undefined ? this.#stored(key) : this.#storedAs(key, header);
+    if (known === undefined) this.#headers.put(this.#cacheGroup, key, headerOf(found));
+    if (found !== undefined) this.#values.put(this.#cacheGroup, key, found);
+    return found;
+  }
+
+  header(key: Uint8Array): RecordHeader | undefined {
+    let known = this.#headers.get(this.#cacheGroup, key);
+    if (known === undefined) {
+      const staged = this.#overlay?.get(overlayKey(key));
+      known = headerOf(staged === undefined ? this.#stored(key) : staged.record);
+      this.#headers.put(this.#cacheGroup, key, known);
+    }
+    return known === 'absent' ? undefined : known;
+  }
+
+  async range(range: ValueRange): Promise<ValuePage> {
+    const [partition, area] = [this.#partition, this.#area];
+    const staged = [...(this.#overlay ?? [])].map(([name, { record }]): StagedValue => [keyOfOverlay(name), record]);
+    // Taken in the same turn as the overlay, so together they are the whole state of one moment.
+    const database = this.#database.snapshot();
+    try {
+      return await readRange({ database, partition, area, staged }, range);
+    } finally {
+      await database.close();
+    }
+  }
+
+  dueKeys(range: TimeRange): Promise<readonly DueKey[]> {
+    const order: TimeOrder<DueKey> = {
+      database: this.#database,
+      place: { partition: this.#partition, area: this.#area },
+      prefix: expiryPrefix,
+      decode: decodeDue,
+      placeOf: ({ key, expiresAt }) => ({ at: expiresAt, name: key }),
+      isLive: ({ key, expiresAt }) => this.header(key)?.expiresAt === expiresAt,
+      staged: () => this.#stagedDue(),
+    };
+    return readTimeOrder(order, range);
+  }
+
+  /**
+   * Loads the headers of all stored keys into the cache, as far as they fit. Awaits `mayGoOn` between chunks, and stops
+   * if it resolves to false or a snapshot has replaced the state.
+   */
+  async readHeaders(mayGoOn: () => Promise<boolean>): Promise<void> {
+    const [partition, area, group] = [this.#partition, this.#area, this.#cacheGroup];
+    const range = { from: valueKey(partition, area, noBytes), to: valuesEnd(partition, area) };
+    for await (const chunk of this.#database.scanPieces(range)) {
+      if (this.#cacheGroup !== group) return;
+      for (const [key, value] of chunk) {
+        const known = headerOf(decodeValue(key, value));
+        if (!this.#headers.learn(group, key.subarray(areaPrefixBytes), known)) return;
+      }
+      if (!(await mayGoOn())) return;
+    }
+    this.#headers.learntAll(group);
+  }
+
+  /** Makes the write visible to reads, and returns its overlay key. */
+  stage(ordinal: number, write: ValueWrite): string {
+    const record = write.type === 'put' ? write.record : undefined;
+    const name = overlayKey(write.key);
+    const overlay = (this.#overlay ??= new Map());
+    const keysBefore = overlay.size;
+    overlay.set(name, { ordinal, record });
+    if (overlay.size === keysBefore) this.#overwritingOrdinal = ordinal;
+    this.#headers.put(this.#cacheGroup, write.key, headerOf(record));
+    return name;
+  }
+
+  /**
+   * Adds the writes to a batch whose last change has the ordinal `batchEnd`, and returns the bytes added. Omits a value
+   * that a later change in the batch overwrites: the batch is atomic, so that value could never be read.
+   */
+  encode(change: StagedValues, batchEnd: number, batch: DatabaseBatch, scratch: Scratch): number {
+    const { ordinal, area } = change;
+    const partition = this.#partition;
+    let bytes = 0;
+    let position = 0;
+    for (const write of change.writes) {
+      if (!isValueWrite(write)) continue;
+      const { key, expiresBefore } = write;
+      const name = change.overlayKeys[position++] as string;
+      // Even for an omitted value: the later write knows only this write's expiry time.
+      if (expiresBefore !== 0) {
+        batch.delete(timedKey({ partition, area }, expiryPrefix, expiresBefore, key));
+        bytes += key.length;
+      }
+      const newest = ordinal < this.#overwritingOrdinal ? (this.#overlay?.get(name)?.ordinal ?? 0) : 0;
+      if (newest > ordinal && newest <= batchEnd) continue;
+      bytes += encodeWrite(write, partition, area, batch, scratch);
+    }
+    return bytes;
+  }
+
+  /** Drops durable writes from the overlay, except for keys that a later change has written again. */
+  durable({ ordinal, overlayKeys }: StagedValues): void {
+    for (const name of overlayKeys) if (this.#overlay?.get(name)?.ordinal === ordinal) this.#overlay.delete(name);
+  }
+
+  /** Cheaper than deleting each key, because V8 rebuilds a small Map after every few deletes. */
+  allDurable(): void {
+    this.#overlay = undefined;
+  }
+
+  /** Switches to the values of a snapshot. */
+  install(area: Area): void {
+    this.#overlay = undefined;
+    this.#cacheGroup = this.#headers.newGroup(false);
+    this.#area = area;
+  }
+
+  #stored(key: Uint8Array): ValueRecord | undefined {
+    const stored = valueKey(this.#partition, this.#area, key);
+    const value = this.#database.get(stored);
+    return value === undefined ? undefined : decodeValue(stored, value);
+  }
+
+  /**
+   * Reads a key whose newest header is known. Its table blocks need no verification: the record's checksum covers its
+   * content, and the header reveals a missing record or an older version.
+   */
+  #storedAs(key: Uint8Array, newest: RecordHeader | undefined): ValueRecord | undefined {
+    const database = this.#database;
+    const stored = valueKey(this.#partition, this.#area, key);
+    const value = database.getUnverified === undefined ? database.get(stored) : database.getUnverified(stored);
+    const found = value === undefined ? undefined : decodeValue(stored, value);
+    if (newest?.revision === found?.revision && newest?.expiresAt === found?.expiresAt) return found;
+    const problem = `a read found the key ${describe(found)}, but its latest write left it ${describe(newest)}`;
+    throw new StorageDamage(`partition ${this.#partition}: ${problem}`, this.#partition);
+  }
+
+  *#stagedDue(): Iterable<DueKey> {
+    for (const [name, { record }] of this.#overlay ?? []) {
+      if (record === undefined || record.expiresAt === 0) continue;
+      const { expiresAt, revision, incarnation } = record;
+      yield { key: keyOfOverlay(name), expiresAt, revision, incarnation };
+    }
+  }
+}
+
+export function isValueWrite(write: StateWrite): write is ValueWrite {
+  return write.type === 'put' || write.type === 'delete';
+}
+
+/** The size of the value and its expiry index entry in a batch, as an estimate for queue limits. */
+export function valueWriteBytes(write: ValueWrite): number {
+  if (write.type === 'delete') return valueRecordBytes(write.key, undefined);
+  const indexBytes = write.record.expiresAt === 0 ? 0 : valueRecordBytes(write.key, undefined);
+  return valueRecordBytes(write.key, write.record) + indexBytes;
+}
+
+function encodeWrite(
+  write: ValueWrite,
+  partition: PartitionId,
+  area: Area,
+  batch: DatabaseBatch,
+  scratch: Scratch,
+): number {
+  const { key } = write;
+  if (write.type === 'delete') {
+    batch.delete(valueKey(partition, area, key));
+    return key.length;
+  }
+  const bytes = putRecord(batch, encodeValue(scratch, partition, area, key, write.record));
+  const { expiresAt, revision, incarnation } = write.record;
+  if (expiresAt === 0) return bytes;
+  return bytes + putRecord(batch, encodeDue(scratch, { partition, area }, { key, expiresAt, revision, incarnation }));
+}
+
+function headerOf(record: ValueRecord | undefined): Known {
+  if (record === undefined) return 'absent';
+  const { value, revision, incarnation, expiresAt } = record;
+  return { valueBytes: value.length, revision, incarnation, expiresAt };
+}
+
+function describe(header: Pick<RecordHeader, 'revision' | 'expiresAt'> | undefined): string {
+  if (header === undefined) return 'absent';
+  return `at revision ${header.revision}${header.expiresAt === 0 ? '' : ` with expiry time ${header.expiresAt}`}`;
+}
+
+const noBytes = Buffer.alloc(0);
