@@ -21,7 +21,7 @@ import { WatchHub } from '../service/watch/hub.ts';
 import { Router } from '../cluster/routing/router.ts';
 import { collectStatus, statusRpc, type StatusReports } from '../cluster/admin/status.ts';
 import type { AdminService } from '../service/admin-service.ts';
-import type { KvBackend } from '../service/backend.ts';
+import type { ServicePorts } from '../service/backend.ts';
 import { KvService } from '../service/kv-service.ts';
 import type { NodeReadings } from '../metrics/ports.ts';
 import type { PeerStatistics } from '../transport/tcp-transport.ts';
@@ -105,8 +105,8 @@ export interface NodeParts {
 export interface ComposedNode {
   readonly kv: KvService;
   readonly admin: AdminService;
-  /** The layer below `kv`, for the simulator and tests. */
-  readonly backend: KvBackend;
+  /** What `kv` runs on, for the simulator and tests. */
+  readonly servicePorts: ServicePorts;
   /** Every partition hosted here knows its leader. */
   readonly ready: Promise<void>;
   /** The replica of a partition that lives here. */
@@ -289,6 +289,7 @@ export async function composeNode(parts: NodeParts): Promise<ComposedNode> {
     admission: parts.admission,
     refusal: (partition) => hosted.refusal(partition),
   });
+  const servicePorts = { backend, clock, limits: config.limits, frameBytesMax: config.transport.frameBytesMax };
   const admin = new NodeAdmin({
     map,
     missing: () => [rebuilding?.reason(), hosted.missing()].filter((reason) => reason !== undefined),
@@ -309,9 +310,9 @@ export async function composeNode(parts: NodeParts): Promise<ComposedNode> {
     .catch(onFailure);
 
   return {
-    kv: new KvService({ backend, clock, limits: config.limits, frameBytesMax: config.transport.frameBytesMax }),
+    kv: new KvService(servicePorts),
     admin,
-    backend,
+    servicePorts,
     ready: host.ready,
     handOver() {
       admin.leave();

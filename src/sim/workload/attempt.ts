@@ -2,8 +2,12 @@
  * One request on its way: through one node after the other, until it is settled. A request with an idempotency key whose answer is
  * lost is asked again, as it is done only once.
  */
-import type { KvOutcome } from '../../cluster/routing/requests.ts';
 import type { NodeId } from '../../ports/ids.ts';
+import type { RequestContext } from '../../service/context.ts';
+import type { KvService } from '../../service/kv-service.ts';
+import { linearizable } from '../../service/stale-reads.ts';
+import type { TransactionOutcome } from '../../service/transaction.ts';
+import { clientContext } from './context.ts';
 import type { Answered } from './answers.ts';
 import type { Random } from '../random.ts';
 import type { Asked } from './requests.ts';
@@ -58,12 +62,12 @@ export class Attempt {
     this.#asks += 1;
     const asks = this.#asks;
     scheduler.after(random.between(wayMsMin, wayMsMax), () => {
-      const facade = node.facade();
+      const kv = node.kv();
       const leftMs = this.#deadlineAt - scheduler.now();
       // What was asked before and got lost may have been done.
       if (leftMs <= 0) return this.#finish({ type: this.#repeats === 0 ? 'failed' : 'unknown' });
       // Nobody listens there: certainly nothing was done. It asks around.
-      if (facade === undefined) {
+      if (kv === undefined) {
         this.#nodes = nodes;
         return this.#again();
       }
@@ -76,12 +80,9 @@ export class Attempt {
         lost();
       });
       node.run(() => {
-        const options = {
-          route: random.chance(0.5) ? ('forward' as const) : ('redirect' as const),
-          deadlineAt: facade.nowMs() + leftMs,
-          hops: 0,
-        };
-        void node.execute(this.#asked.encode(), options).then((outcome) => {
+        const route = random.chance(0.5) ? 'forward' : 'redirect';
+        const context = { ...clientContext(leftMs, this.#asked.idempotencyKey), route } as const;
+        void node.counted(send(kv, this.#asked, context)).then((outcome) => {
           scheduler.after(random.between(wayMsMin, wayMsMax), () => {
             forget();
             giveUp();
@@ -92,7 +93,7 @@ export class Attempt {
     });
   }
 
-  #answered(outcome: KvOutcome, redirects: number): void {
+  #answered(outcome: TransactionOutcome, redirects: number): void {
     switch (outcome.type) {
       case 'value':
       case 'done':
@@ -103,6 +104,9 @@ export class Attempt {
       case 'not_leader':
         if (redirects < redirectsMax) return this.go(outcome.hint.nodeId, redirects + 1);
         return this.#again();
+      case 'refused':
+      case 'empty':
+        throw new Error(`a valid request was not sent: ${JSON.stringify(outcome)}`);
       default:
         return this.#again();
     }
@@ -119,7 +123,8 @@ export class Attempt {
   /** No answer will come: a write may have been done, or may yet be. */
   #lost(): void {
     const { scheduler, nodes, timeoutMs } = this.#options;
-    if (!this.#asked.named || this.#repeats === repeatsMax) return this.#finish({ type: 'unknown' });
+    if (this.#asked.idempotencyKey === undefined || this.#repeats === repeatsMax)
+      return this.#finish({ type: 'unknown' });
     this.#repeats += 1;
     this.#deadlineAt = scheduler.now() + timeoutMs;
     this.#nodes = nodes;
@@ -131,4 +136,12 @@ export class Attempt {
     this.#settled = true;
     this.#settle(settled);
   }
+}
+
+function send(kv: KvService, { request }: Asked, context: RequestContext): Promise<TransactionOutcome> {
+  if (request.type === 'transaction') return kv.transaction(request, context);
+  return new Promise((answer, fail) => {
+    if (request.type === 'get') kv.get(request.key, linearizable, context, { answer, fail });
+    else kv.write(request, context, { answer, fail });
+  });
 }

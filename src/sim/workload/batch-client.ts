@@ -1,21 +1,21 @@
 /**
- * A client's batch, run on a node by the same code as `POST /v1/batch`. A batch with an idempotency key is resent whole
- * after a failure, and sometimes after a success, as if the response had been lost.
+ * A client's batch. One with an idempotency key is resent whole after a failure, and sometimes after a success, as if
+ * the response had been lost.
  */
-import { mayApply, runBatch, type BatchResult } from '../../service/batch/run.ts';
-import type { AdminService } from '../../service/admin-service.ts';
+import { mayApply, type BatchResult } from '../../service/batch/run.ts';
 import { outputOf, type Told } from './answers.ts';
-import { patienceMs, repeatsMax, retryPauseMs, wayMsMax, wayMsMin, type AttemptOptions } from './attempt.ts';
+import { patienceMs, repeatsMax, retryPauseMs, type AttemptOptions } from './attempt.ts';
 import { BatchJudge } from '../checkers/batch-judge.ts';
 import type { AskedBatch } from './requests.ts';
 import type { SimNode } from '../world/sim-node.ts';
+import { clientContext } from './context.ts';
+import { callService } from './service-call.ts';
 
 const resendShare = 0.3;
 /** Steps that are refused at random. Faults alone rarely fail one step of a batch and spare the next. */
 const refusedShare = 0.1;
 /** Small enough that batches are also split by size and that reads queue. */
-const commandBytesMax = 1200;
-const readsAtOnce = 2;
+const limits = { commandBytesMax: 1200, batchReadsAtOnce: 2 };
 
 export interface BatchClientOptions extends AttemptOptions {
   readonly violated: (error: unknown) => void;
@@ -37,44 +37,24 @@ export class BatchClient {
   }
 
   send(nodes: readonly SimNode[]): void {
-    const { scheduler, random, timeoutMs, violated } = this.#options;
-    const node = random.pick(nodes);
-    scheduler.after(random.between(wayMsMin, wayMsMax), () => {
-      const facade = node.facade();
-      if (facade === undefined) return this.#retryOrFinish(true);
-      let waiting = true;
-      const end = (results?: readonly BatchResult[]): void => {
-        if (!waiting) return;
-        waiting = false;
-        forget();
-        cancel();
-        this.#received(results);
-      };
-      const forget = node.onEnd(end);
-      const cancel = scheduler.after(timeoutMs + patienceMs, end);
-      node.run(() => {
-        scheduler.promisesMove();
-        this.#run(node, facade).then((results) => {
-          scheduler.after(random.between(wayMsMin, wayMsMax), () => end(results));
-        }, violated);
-      });
-    });
-  }
-
-  #run(node: SimNode, facade: AdminService): Promise<BatchResult[]> {
-    const options = { route: 'forward', hops: 0, deadlineAt: facade.nowMs() + this.#options.timeoutMs } as const;
-    return runBatch(this.#batch.operations, {
-      partitionOf: (key) => facade.locate(key).partition,
-      execute: (request) =>
-        node.facade() === facade && !this.#options.random.chance(refusedShare)
-          ? node.execute(request, options)
-          : Promise.resolve({ type: 'shutting_down' }),
-      maybeReserve: () => true,
-      dedupOf: this.#batch.dedupOf,
-      commandBytesMax,
-      readBytesMax: Infinity,
-      readSlots: { max: readsAtOnce, used: 0 },
-    });
+    const { random, timeoutMs, violated } = this.#options;
+    const { operations, idempotencyKey } = this.#batch;
+    callService(
+      this.#options,
+      {
+        node: random.pick(nodes),
+        limits,
+        waitMs: timeoutMs + patienceMs,
+        intercept: (step) => (random.chance(refusedShare) ? undefined : step),
+        run: (kv, memory) => kv.batch(operations, clientContext(timeoutMs, idempotencyKey), memory),
+      },
+      (reply) => {
+        if (reply.type === 'unreachable') this.#retryOrFinish(true);
+        else if (reply.type === 'lost') this.#received(undefined);
+        else if (reply.result.type === 'batch') this.#received(reply.result.results);
+        else violated(new Error(`a batch was refused: ${reply.result.detail}`));
+      },
+    );
   }
 
   /** `results` is undefined if no response came. */
@@ -91,7 +71,7 @@ export class BatchClient {
       violated(violation);
     }
     const complete = results?.every(({ type }) => type === 'result') === true;
-    this.#retryOrFinish(this.#batch.dedupOf !== undefined && (!complete || random.chance(resendShare)));
+    this.#retryOrFinish(this.#batch.idempotencyKey !== undefined && (!complete || random.chance(resendShare)));
   }
 
   #retryOrFinish(retry: boolean): void {

@@ -6,15 +6,15 @@
  * whoever is linearizable as a whole is so on each key, so this never refuses too much. What it leaves out, that the keys change
  * together, `transaction-judge.ts` checks.
  */
-import type { DedupOf } from '../../service/batch/plan.ts';
 import { keyHash } from '../../cluster/map/hash.ts';
 import type { PartitionMap } from '../../cluster/map/partition-map.ts';
-import type { KvRequest } from '../../cluster/routing/requests.ts';
 import type { Operation } from '../../history/types.ts';
-import { encodeCommand } from '../../kv/command.ts';
-import { dedupDigestBytes } from '../../kv/idempotency.ts';
-import type { Command, Operation as KvOperation } from '../../kv/commands/table.ts';
-import { unconditional, type Conditions, type Dedup, type Version } from '../../kv/types.ts';
+import type { DeleteOperation } from '../../kv/commands/delete.ts';
+import type { GetOperation } from '../../kv/commands/get.ts';
+import type { PutOperation } from '../../kv/commands/put.ts';
+import type { Operation as KvOperation } from '../../kv/commands/table.ts';
+import type { TransactionCommand } from '../../kv/commands/transaction.ts';
+import { unconditional, type Conditions, type Version } from '../../kv/types.ts';
 import type { Random } from '../random.ts';
 import type { Swarm } from '../swarm.ts';
 
@@ -27,17 +27,16 @@ export interface Asked {
   readonly parts: readonly Part[];
   /** Of a transaction whose comparison fails: what it does instead. */
   readonly otherwise: readonly Part[];
-  /** Anew for each time that it is asked: the leader writes into it. */
-  readonly encode: () => KvRequest;
-  /** It may be asked again: it is done once. */
-  readonly named: boolean;
+  readonly request: GetOperation | PutOperation | DeleteOperation | TransactionCommand;
+  /** With a key, the request may be retried after a lost response. */
+  readonly idempotencyKey: string | undefined;
 }
 
 export interface AskedBatch {
   readonly what: 'batch';
   readonly parts: readonly Part[];
   readonly operations: readonly KvOperation[];
-  readonly dedupOf: DedupOf | undefined;
+  readonly idempotencyKey: string | undefined;
 }
 
 /** What of a key was told last. */
@@ -90,12 +89,8 @@ export class Requests {
     return this.#single(part, op !== 'get' && this.#random.chance(named) ? this.#name() : undefined);
   }
 
-  #single(part: Part, dedup: Dedup | undefined): Asked {
-    const key = Buffer.from(part.key);
-    const operation = this.#operation(part);
-    const encode = (): KvRequest =>
-      operation.type === 'get' ? { type: 'read', key } : { type: 'write', key, body: encodeCommand(operation, dedup) };
-    return { what: 'single', parts: [part], otherwise: [], encode, named: dedup !== undefined };
+  #single(part: Part, idempotencyKey: string | undefined): Asked {
+    return { what: 'single', parts: [part], otherwise: [], request: this.#operation(part), idempotencyKey };
   }
 
   #batch(op: Operation['op'], key: string): AskedBatch {
@@ -108,9 +103,8 @@ export class Requests {
       const next = random.chance(repeatedKeyShare) ? random.pick(parts).key : random.pick(others);
       parts.push(this.#part(random.pick(['put', 'put', 'get', 'delete']), next));
     }
-    const names = random.chance(this.#swarm.data.named) ? parts.map(() => this.#name()) : undefined;
-    const dedupOf: DedupOf | undefined = names && ((_, position) => names[position] as Dedup);
-    return { what: 'batch', parts, operations: parts.map((part) => this.#operation(part)), dedupOf };
+    const idempotencyKey = random.chance(this.#swarm.data.named) ? this.#name() : undefined;
+    return { what: 'batch', parts, operations: parts.map((part) => this.#operation(part)), idempotencyKey };
   }
 
   #transaction(): Asked {
@@ -142,16 +136,16 @@ export class Requests {
     otherwise: readonly Part[],
   ): Asked {
     const compared = { key: Buffer.from(key), exists: undefined, revision, version: undefined, value: undefined };
-    const command: Command = {
+    const request: TransactionCommand = {
       type: 'transaction',
       compare: revision === undefined ? [] : [compared],
       then: then.map((part) => this.#operation(part)),
       otherwise: otherwise.map((part) => this.#operation(part)),
     };
-    const dedup = this.#random.chance(this.#swarm.data.named) ? this.#name() : undefined;
+    const idempotencyKey = this.#random.chance(this.#swarm.data.named) ? this.#name() : undefined;
     const condition = revision === undefined ? {} : { condition: { revision: revision === 0 ? null : revision } };
     const parts = then.map((part) => (part.key === key && part.op !== 'get' ? { ...part, ...condition } : part));
-    return { what, parts, otherwise, encode: writing(key, command, dedup), named: dedup !== undefined };
+    return { what, parts, otherwise, request, idempotencyKey };
   }
 
   #seenRevision(key: string): number {
@@ -174,7 +168,7 @@ export class Requests {
     return { revision: op === 'put' && this.#random.chance(0.7) ? null : 'any' };
   }
 
-  #operation({ op, key: name, input, condition, ttl }: Part): Exclude<KvOperation, { type: 'never' }> {
+  #operation({ op, key: name, input, condition, ttl }: Part): GetOperation | PutOperation | DeleteOperation {
     const key = Buffer.from(name);
     if (op === 'get') return { type: 'get', key };
     const conditions = this.#conditions(name, condition);
@@ -197,18 +191,13 @@ export class Requests {
     return `v${this.#values}`;
   }
 
-  #name(): Dedup {
+  #name(): string {
     this.#names += 1;
-    const name = Buffer.from(`name-${this.#names}`);
-    return { name, digest: Buffer.alloc(dedupDigestBytes, name) };
+    return `name-${this.#names}`;
   }
 }
 
 /** Of a counter's value. */
 export function countOf(value: string | undefined): number {
   return value === undefined ? 0 : Number.parseInt(value, 10);
-}
-
-function writing(key: string, command: Command, dedup?: Dedup): () => KvRequest {
-  return () => ({ type: 'write', key: Buffer.from(key), body: encodeCommand(command, dedup) });
 }

@@ -1,38 +1,39 @@
 /**
- * A client that reads ranges of keys over all partitions, in pieces of a few keys. In the history a scan is one read of each key of its
- * range, all with the scan's interval: each was read at some moment within it. What it gives has to be in order, each key once.
+ * A client that scans key ranges across all partitions, as a stream or page by page. In the history a scan is one read
+ * of each key in its range, all with the scan's interval. The keys must come in order, and each only once.
  */
-import { defaults } from '../../config/config.ts';
-import { scan, ScanFailure, type ScanItem } from '../../service/scan/merge.ts';
-import type { PartitionMap } from '../../cluster/map/partition-map.ts';
-import type { KvOutcome, KvRequest } from '../../cluster/routing/requests.ts';
 import type { Operation } from '../../history/types.ts';
-import type { Random } from '../random.ts';
-import type { Scheduler } from '../world/scheduler.ts';
-import type { SimNode } from '../world/sim-node.ts';
+import type { RequestContext } from '../../service/context.ts';
+import type { KvService } from '../../service/kv-service.ts';
+import type { RequestMemory } from '../../service/memory-budget.ts';
+import { formatScanCursor, resumeScan } from '../../service/scan/cursor.ts';
+import type { ScanRequest } from '../../service/scan/delivery.ts';
+import type { ScanItem } from '../../service/scan/merge.ts';
 import type { Trace } from '../trace.ts';
 import { Violation } from '../violation.ts';
+import type { SimNode } from '../world/sim-node.ts';
+import { clientContext } from './context.ts';
+import { callService, type ServiceCallOptions } from './service-call.ts';
 
-export interface ScansOptions {
-  readonly scheduler: Scheduler;
-  readonly random: Random;
+export interface ScansOptions extends ServiceCallOptions {
   readonly trace: Trace;
   readonly nodes: readonly SimNode[];
-  readonly map: PartitionMap;
-  /** All keys of which something is said in the history. */
+  /** The keys to scan. No other key may lie between them. */
   readonly keys: readonly string[];
-  /** Between two scans on average, ms; 0 for none. */
+  /** The mean time between two scans, in ms. 0 turns the client off. */
   readonly everyMs: number;
   readonly timeoutMs: number;
-  /** A time of the history. */
+  /** The clock of the history. */
   readonly now: () => number;
   readonly done: (operations: readonly Operation[]) => void;
-  readonly violated: (error: unknown) => void;
 }
 
-/** So few that most scans take several pieces of each partition. */
+/** Small enough that most scans read each partition several times. */
 const pieceKeysMax = 4;
 const rangeKeysMax = 12;
+const pagedShare = 0.3;
+/** A scan has no overall deadline. The client gives up after this many timeouts. */
+const timeoutsMax = 20;
 
 export class Scans {
   readonly #options: ScansOptions;
@@ -48,8 +49,7 @@ export class Scans {
     const { scheduler, random, everyMs } = this.#options;
     if (everyMs === 0) return;
     scheduler.after(random.exponential(everyMs), () => {
-      if (this.#stopped) return;
-      void this.#scan().finally(() => this.start());
+      if (!this.#stopped) this.#scan();
     });
   }
 
@@ -57,68 +57,84 @@ export class Scans {
     this.#stopped = true;
   }
 
-  async #scan(): Promise<void> {
-    const { random, nodes, trace, now, done, violated } = this.#options;
+  #scan(): void {
+    const { random, nodes, trace, timeoutMs, now } = this.#options;
     const first = random.whole(0, this.#keys.length - 1);
     const keys = this.#keys.slice(first, first + random.whole(1, rangeKeysMax));
     const reverse = random.chance(0.3);
+    const query = { from: Buffer.from(keys[0] ?? ''), to: Buffer.from(`${keys.at(-1)}\0`), reverse, keysOnly: false };
+    const limit = random.chance(pagedShare) ? random.whole(1, keys.length) : undefined;
+    const read = limit === undefined ? readStream : readPages;
     const node = random.pick(nodes);
     const call = now();
     trace.note(() => `scan by ${node.nodeId} of ${keys.join(', ')}`);
-    try {
-      const items = await this.#read(node, keys, reverse);
-      const found = items.map(({ key }) => Buffer.from(key).toString());
-      trace.text(`scan ${found.join()}`);
-      const sorted = [...new Set(found)].sort(byBytes);
-      if ((reverse ? sorted.reverse() : sorted).join() !== found.join()) {
-        throw new Violation('scan', `${node.nodeId} gave the keys ${found.join(', ')}`);
-      }
-      const returned = now();
-      done(keys.map((key) => readOf(key, items[found.indexOf(key)], { call, return: returned })));
-    } catch (error) {
-      // A partition that did not answer says nothing.
-      if (!(error instanceof ScanFailure)) violated(error);
+    callService(
+      this.#options,
+      {
+        node,
+        limits: { scanBytesMax: 1, scanPieceKeysMax: random.whole(1, pieceKeysMax), scanPiecesAtOnce: 3 },
+        waitMs: timeoutsMax * timeoutMs,
+        run: (kv, memory) => read(kv, { query, limit }, clientContext(timeoutMs), memory),
+      },
+      (reply) => {
+        // A scan that failed shows nothing.
+        const items = reply.type === 'response' ? reply.result : undefined;
+        if (items !== undefined) this.#record(node, { keys, reverse, call }, items);
+        this.start();
+      },
+    );
+  }
+
+  #record(
+    node: SimNode,
+    { keys, reverse, call }: { readonly keys: readonly string[]; readonly reverse: boolean; readonly call: number },
+    items: readonly ScanItem[],
+  ): void {
+    const { trace, now, done, violated } = this.#options;
+    const found = items.map(({ key }) => Buffer.from(key).toString());
+    trace.text(`scan ${found.join()}`);
+    const sorted = [...new Set(found)].sort(byBytes);
+    if ((reverse ? sorted.reverse() : sorted).join() !== found.join()) {
+      return violated(new Violation('scan', `${node.nodeId} gave the keys ${found.join(', ')}`));
     }
+    const returned = now();
+    done(keys.map((key) => readOf(key, items[found.indexOf(key)], { call, return: returned })));
   }
+}
 
-  async #read(node: SimNode, keys: readonly string[], reverse: boolean): Promise<readonly ScanItem[]> {
-    const { map, random, timeoutMs } = this.#options;
-    const [from = '', last = ''] = [keys[0], keys.at(-1)];
-    const query = { from: Buffer.from(from), to: Buffer.from(`${last}\0`), reverse, keysOnly: false };
-    const limits = {
-      ...defaults.limits,
-      scanBytesMax: 1,
-      scanPieceKeysMax: random.whole(1, pieceKeysMax),
-      scanPiecesAtOnce: 3,
-    };
-    const partitions = map.partitions.map(({ id }) => id);
-    const items: ScanItem[] = [];
-    const ports = {
-      partitions,
-      limits,
-      frameBytesMax: defaults.transport.frameBytesMax,
-      read: (partition: (typeof partitions)[number], range: Extract<KvRequest, { type: 'range' }>['range']) =>
-        this.#ask(node, { type: 'range', partition, range }, timeoutMs),
-    };
-    for await (const found of scan(query, ports)) items.push(...found);
-    return items;
+/** Undefined if a partition did not respond. */
+async function readStream(
+  kv: KvService,
+  request: ScanRequest,
+  context: RequestContext,
+  memory: RequestMemory,
+): Promise<ScanItem[] | undefined> {
+  const stream = kv.scanStream(request, context, memory);
+  if (stream.type === 'refused') throw new Error(`a scan was refused: ${stream.detail}`);
+  const items: ScanItem[] = [];
+  for await (const event of stream.events) {
+    if (event.type === 'failed') return undefined;
+    if (event.type === 'items') items.push(...event.items);
   }
+  return items;
+}
 
-  /** A node whose process is over answers nobody. */
-  #ask(node: SimNode, request: Extract<KvRequest, { type: 'range' }>, timeoutMs: number): Promise<KvOutcome> {
-    return new Promise((resolve, reject) => {
-      const facade = node.facade();
-      const gone = (): void => reject(new ScanFailure({ type: 'shutting_down' }));
-      if (facade === undefined) return gone();
-      const forget = node.onEnd(gone);
-      node.run(() => {
-        const options = { route: 'forward', deadlineAt: facade.nowMs() + timeoutMs, hops: 0 } as const;
-        void node.execute(request, options).then((outcome) => {
-          forget();
-          resolve(outcome);
-        });
-      });
-    });
+/** Undefined if a partition did not respond. */
+async function readPages(
+  kv: KvService,
+  { query, limit }: ScanRequest,
+  context: RequestContext,
+  memory: RequestMemory,
+): Promise<ScanItem[] | undefined> {
+  const items: ScanItem[] = [];
+  for (;;) {
+    const last = items.at(-1);
+    const rest = last === undefined ? query : resumeScan(query, formatScanCursor(query, last.key));
+    const page = 'type' in rest ? rest : await kv.scanPage({ query: rest, limit }, context, memory);
+    if (page.type === 'refused') throw new Error(`a scan was refused: ${page.detail}`);
+    if (page.type === 'failed') return undefined;
+    items.push(...page.items);
+    if (!page.more) return items;
   }
 }
 

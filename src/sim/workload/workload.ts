@@ -1,6 +1,6 @@
 /**
- * Clients of a simulated cluster: each does one operation after the other through any node, goes where it is sent,
- * tries again what certainly did nothing, and records what it asked, what it was told and when.
+ * The clients of a simulated cluster. Each sends one operation at a time to the `KvService` of any node, follows
+ * redirects, retries what was certainly not applied, and records its requests and responses in the history.
  */
 import { keyHash } from '../../cluster/map/hash.ts';
 import type { PartitionMap } from '../../cluster/map/partition-map.ts';
@@ -11,6 +11,7 @@ import { BatchClient } from './batch-client.ts';
 import type { LogClockJudge } from '../checkers/log-clock-judge.ts';
 import type { Random } from '../random.ts';
 import { Requests, type Asked, type AskedBatch } from './requests.ts';
+import { PrefixDeletes } from './prefix-deletes.ts';
 import { Scans } from './scans.ts';
 import type { Scheduler } from '../world/scheduler.ts';
 import type { SimNode } from '../world/sim-node.ts';
@@ -41,6 +42,7 @@ const repeatAfterMs = 1500;
 const renewShare = 0.5;
 const renewBeforeMs = 10;
 const renewAfterMs = 60;
+const scansPerPrefixDelete = 4;
 
 export class Workload {
   readonly operations: Operation[] = [];
@@ -51,6 +53,7 @@ export class Workload {
   readonly #coldKeys: readonly string[];
   readonly #requests: Requests;
   readonly #scans: Scans;
+  readonly #prefixDeletes: PrefixDeletes;
   #stopped = false;
   #stamp = 0;
   #waiting = 0;
@@ -72,17 +75,33 @@ export class Workload {
       now: () => this.#now(),
       done: (operations) => this.operations.push(...operations),
     });
+    this.#prefixDeletes = new PrefixDeletes({
+      ...options,
+      everyMs: scansPerPrefixDelete * swarm.data.scanEveryMs,
+      timeoutMs: swarm.requestTimeoutMs,
+      now: () => this.#now(),
+      once: (request, done) => this.once('prefix', request, done),
+      begin: () => {
+        this.#waiting += 1;
+        return (operations) => {
+          this.#waiting -= 1;
+          this.operations.push(...operations);
+        };
+      },
+    });
   }
 
   start(): void {
     const { swarm } = this.#options;
     for (let client = 1; client <= swarm.clients; client += 1) this.#think(client);
     this.#scans.start();
+    this.#prefixDeletes.start();
   }
 
   /** No client begins another operation. */
   stop(): void {
     this.#scans.stop();
+    this.#prefixDeletes.stop();
     this.#stopped = true;
   }
 
@@ -173,7 +192,8 @@ export class Workload {
     this.#attempt(asked, nodes, (settled) => {
       const returned = this.#now();
       const told = this.#told(asked, settled, call, returned);
-      if (settled.type === 'answered' && asked.named) this.#maybeRepeat(process, asked, settled.answer, told);
+      if (settled.type === 'answered' && asked.idempotencyKey !== undefined)
+        this.#maybeRepeat(process, asked, settled.answer, told);
       record(told, returned);
     });
   }

@@ -7,6 +7,7 @@ import { assert } from '../../base/assert.ts';
 import type { PartitionDescriptor } from '../../cluster/map/descriptors.ts';
 import type { KvOutcome, KvRequest, RequestOptions } from '../../cluster/routing/requests.ts';
 import type { AdminService } from '../../service/admin-service.ts';
+import type { ServicePorts } from '../../service/backend.ts';
 import type { RequestContext } from '../../service/context.ts';
 import type { KvService, WatchRequest } from '../../service/kv-service.ts';
 import type { Refusal } from '../../service/refusal.ts';
@@ -114,6 +115,11 @@ export class SimNode {
   /** Undefined unless the node is up. */
   kv(): KvService | undefined {
     return this.#state === 'up' ? this.#start.node?.kv : undefined;
+  }
+
+  /** Undefined unless the node is up. Each start has its own. */
+  servicePorts(): ServicePorts | undefined {
+    return this.#state === 'up' ? this.#start.node?.servicePorts : undefined;
   }
 
   /** Runs on this node: now, or when its pause ends; never when its process has died until then. */
@@ -355,11 +361,11 @@ export class SimNode {
     };
   }
 
-  /** A request to this node: while any is under way, every event may settle promises. */
+  /** Sends a request straight to the router, for tests of the layers below the service. */
   execute(request: KvRequest, options: RequestOptions): Promise<KvOutcome> {
     const start = this.#start;
     assert(start.node !== undefined, 'only a node that is up is asked');
-    return this.#counted(start, start.node.backend.execute(request, options));
+    return this.#counted(start, start.node.servicePorts.backend.execute(request, options));
   }
 
   /** The replica of a partition that lives here, while the node is up. */

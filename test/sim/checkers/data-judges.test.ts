@@ -10,10 +10,8 @@ import { TransactionJudge } from '../../../src/sim/checkers/transaction-judge.ts
 const p1 = 1 as PartitionId;
 
 function asked(what: Asked['what']): Asked {
-  const encode = (): never => {
-    throw new Error('nobody sends it');
-  };
-  return { what, parts: [], otherwise: [], named: false, encode };
+  const request = { type: 'get', key: Buffer.from('unused') } as const;
+  return { what, parts: [], otherwise: [], request, idempotencyKey: undefined };
 }
 
 function read(key: string, value: string | null, revision = 1): Told {
