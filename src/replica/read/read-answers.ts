@@ -1,12 +1,12 @@
 /**
- * Answers reads whose turn has come: leadership was confirmed after they came, and everything committed before is applied.
+ * Answers linearizable reads once leadership is confirmed and everything committed before them is applied.
  *
- * Safety: what is due by this leader's clock is gone, but were it only answered as absent, a next leader whose clock is behind
- * could show it again, or a write that was stamped before could still meet it. So first it is taken out, as by a write.
+ * Safety: a read reports an expired key as absent only after a log entry has removed it. Otherwise a later leader with a
+ * slower clock could return the key again, or a write that was stamped earlier could still find it.
  */
 import { encodeCommand } from '../../kv/command.ts';
 import type { SweepCommand } from '../../kv/commands/sweep.ts';
-import { isDue, type KeyRange, type RangePage, type StateReader, type Version } from '../../kv/types.ts';
+import { isDue, type KeyRange, type StateReader, type Version } from '../../kv/types.ts';
 import type { ChangePoint } from '../change-log.ts';
 import type { ReplicaLimits, ReplicaOutcome } from '../options.ts';
 import type { WaitingRead } from '../pending.ts';
@@ -69,9 +69,8 @@ export class ReadAnswers {
   }
 
   /**
-   * Safety: that a value is gone because it is due is said only once an entry has taken it out: a later leader's log time may be behind,
-   * and to its entries the value would be there again. What is there after that may be another value, which came before the entry and is due by now
-   * itself: so it is looked at anew. The entry was committed after the read began, so what is applied is recent enough.
+   * The key is read again after its removal, because an earlier entry may have replaced or renewed it. The removal was
+   * committed after the read began, so the state is recent enough.
    */
   #answerKey(key: Uint8Array, read: Pick<WaitingRead<ReplicaOutcome>, 'deadlineAt' | 'answer'>): void {
     const { state, now, term } = this.#options;
@@ -80,51 +79,52 @@ export class ReadAnswers {
     if (record === undefined || !isDue(record, logTime)) {
       return read.answer({ type: 'value', term: term(), record, logTime });
     }
-    this.#takeOut([{ key, version: versionOf(record) }], read.deadlineAt, (taken) => {
-      if (taken.type === 'taken') this.#answerKey(key, read);
-      else read.answer(taken);
+    this.#removeExpired([{ key, version: versionOf(record) }], read.deadlineAt, (failure) => {
+      if (failure === undefined) this.#answerKey(key, read);
+      else read.answer(failure);
     });
   }
 
   /**
-   * The range as it was in one moment, without what was due then. Had anything touched one of those before it was taken out, the moment
-   * would not be one any more, with or without it: then the range is read anew.
+   * Returns the range as it was at one applied index. Safety: a page with expired keys is read again after their removal.
+   * Leaving them out instead would be wrong if an entry in flight still saw or renewed one and also changed another key.
+   *
+   * The loop ends: entries after the first removal are stamped at `logTime` or later, so they add no key that expires
+   * by then, and the range shrinks to the first page.
    */
-  async #readRange(range: KeyRange, deadlineAt: number): Promise<ReplicaOutcome> {
+  async #readRange(requested: KeyRange, deadlineAt: number): Promise<ReplicaOutcome> {
     const { partition, storage, clock, now, limits, term } = this.#options;
+    const logTime = now();
+    let moreAfter: Uint8Array | undefined;
     while (clock.monotonicMs() < deadlineAt) {
-      const logTime = now();
+      const range = moreAfter === undefined ? requested : through(requested, moreAfter);
       const found = await storage.values(partition, { ...range, dueBy: logTime, dueMax: limits.sweepItemsMax });
-      if (found.due.length === 0) return { type: 'values', term: term(), page: pageOf(found), logTime };
-      const due = found.due.map((one) => ({ key: one.key, version: versionOf(one) }));
-      const taken = await new Promise<Taken | ReplicaOutcome>((resolve) => this.#takeOut(due, deadlineAt, resolve));
-      if (taken.type !== 'taken') return taken;
-      if (taken.count === due.length) return { type: 'values', term: taken.term, page: pageOf(found), logTime };
+      moreAfter = found.moreAfter ?? moreAfter;
+      const { values, due } = found;
+      if (due.length === 0) return { type: 'values', term: term(), page: { values, moreAfter }, logTime };
+      const expire = due.map((one) => ({ key: one.key, version: versionOf(one) }));
+      const failure = await new Promise<ReplicaOutcome | undefined>((resolve) => {
+        this.#removeExpired(expire, deadlineAt, resolve);
+      });
+      if (failure !== undefined) return failure;
     }
     return notLeader;
   }
 
-  #takeOut(expire: SweepCommand['expire'], deadlineAt: number, done: (taken: Taken | ReplicaOutcome) => void): void {
+  #removeExpired(expire: SweepCommand['expire'], deadlineAt: number, done: (failure?: ReplicaOutcome) => void): void {
     this.#options.propose(encodeCommand({ type: 'sweep', expire, forget: [] }), deadlineAt, (outcome) => {
-      // Nothing has happened for the read itself: it may be asked again anywhere.
-      if (outcome.type !== 'result') return done(outcome.type === 'overloaded' ? outcome : notLeader);
-      const { term, logTime, result } = outcome;
-      done({ type: 'taken', count: result.type === 'swept' ? result.expired : 0, term, logTime });
+      if (outcome.type === 'result') return done();
+      // The read itself had no effect, so it may be retried on any node.
+      done(outcome.type === 'overloaded' ? outcome : notLeader);
     });
   }
 }
 
-interface Taken {
-  readonly type: 'taken';
-  readonly count: number;
-  readonly term: number;
-  readonly logTime: number;
+/** The part of a range up to and including `last`, in the direction of reading. */
+function through(range: KeyRange, last: Uint8Array): KeyRange {
+  return range.reverse ? { ...range, from: last } : { ...range, to: Buffer.concat([last, Buffer.of(0)]) };
 }
 
 function versionOf({ revision, incarnation }: Version): Version {
   return { revision, incarnation };
-}
-
-function pageOf({ values, moreAfter }: RangePage): RangePage {
-  return { values, moreAfter };
 }

@@ -1,6 +1,6 @@
 /** Ranges read from a replica: linearizable, in order, and without what is due. */
 import { describe, expect, test } from 'vitest';
-import { del, put } from '../../kv/partition.ts';
+import { del, get, put } from '../../kv/partition.ts';
 import type { NodeId } from '../../../src/ports/ids.ts';
 import { World, type Asked } from '../world.ts';
 
@@ -98,6 +98,24 @@ describe('a range', () => {
     expect(await rangeOf(world)).toBe('c=of c');
   });
 
+  test('never mixes an expiry with values from before a write that still saw the key', async () => {
+    const world = await ledByN1();
+    world.propose('n1', put('b', 'soon', { ttlMs: 20 }));
+    world.put('n1', 'c', 'old');
+    await world.settle();
+    // The transaction is stamped while b is alive, and commits after the range has found b expired.
+    world.isLost = ({ message }) => message.type === 'AppendEntriesRequest';
+    const then = [get('b'), put('c', 'new')];
+    const write = world.propose('n1', { type: 'transaction', compare: [], then, otherwise: [] });
+    await world.settle();
+    await world.advance(20);
+    const asked = await settled(world, world.range('n1'));
+    world.isLost = () => false;
+    await world.ticks(4);
+    expect(write.outcomes).toMatchObject([{ result: { results: [{ type: 'value' }, { type: 'put' }] } }]);
+    expect(shown(await settled(world, asked))).toBe('c=new');
+  });
+
   test('passes over more that is due than one entry takes out', async () => {
     const world = await ledByN1({ sweepItemsMax: 2 });
     for (const key of ['a', 'b', 'c', 'd', 'e']) world.propose('n1', put(key, 'soon', { ttlMs: 1000 }));
@@ -108,6 +126,15 @@ describe('a range', () => {
     expect(await rangeOf(world)).toBe(' … b');
     expect(await rangeOf(world, 'n1', { from: Buffer.from('c') })).toBe(' … d');
     expect(await rangeOf(world, 'n1', { from: Buffer.from('e') })).toBe('f=stays');
+  });
+
+  test('pages over expired keys in reverse too', async () => {
+    const world = await ledByN1({ sweepItemsMax: 2 });
+    for (const key of ['a', 'b', 'd']) world.propose('n1', put(key, 'soon', { ttlMs: 1000 }));
+    world.put('n1', 'c', 'stays');
+    await world.settle();
+    await world.advance(1000);
+    expect(await rangeOf(world, 'n1', { reverse: true })).toBe('c=stays … b');
   });
 
   test('is refused when too many are being read', async () => {
