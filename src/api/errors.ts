@@ -27,6 +27,8 @@ export const errorTable = {
   method_not_allowed: kind(405, 'Method not allowed', 'not_applied', false),
   /** The detail gives the reason, such as loss of quorum. */
   change_refused: kind(409, 'Cluster change rejected', 'not_applied', false),
+  /** The operation needs a feature level that the cluster has not activated. Run `flotilla upgrade finalize`. */
+  feature_not_enabled: kind(409, 'Feature not enabled', 'not_applied', false),
   /** An earlier request with this idempotency key did not complete before the deadline. */
   request_in_progress: kind(409, 'Request still in progress', 'unknown', true),
   /** The watch cannot resume because changes after its cursor are no longer available. */

@@ -24,6 +24,8 @@ import type { AdminService } from '../service/admin-service.ts';
 import type { DiskWatch } from './admission/disk-watch.ts';
 import type { GroupHost } from './groups/group-host.ts';
 import type { MetadataHost } from './metadata-host.ts';
+import type { FinalizeOutcome } from '../cluster/features/upgrade.ts';
+import type { UpgradeStatus } from '../cluster/features/upgrade-status.ts';
 
 export interface NodeAdminOptions {
   readonly map: LiveMap;
@@ -105,6 +107,16 @@ export class NodeAdmin implements AdminService {
 
   operations(deadlineAt: number): Promise<OperationsOutcome> {
     return this.#options.metadata.control.operations(deadlineAt);
+  }
+
+  upgradeStatus(): Promise<UpgradeStatus> {
+    return this.#options.metadata.upgrade.status();
+  }
+
+  finalizeUpgrade(deadlineAt: number): Promise<FinalizeOutcome> {
+    if (this.#shuttingDown)
+      return Promise.resolve({ type: 'no_leader', detail: 'this node is shutting down; try another node' });
+    return this.#options.metadata.upgrade.finalize(deadlineAt);
   }
 
   async metadataStatus(): Promise<PartitionStatus> {

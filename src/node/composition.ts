@@ -44,6 +44,7 @@ import type { MergeCycle } from '../storage/leveldb/merge-cycle.ts';
 import type { RebuildNote } from '../storage/directory/set-aside.ts';
 import { isSuperseded, Rebuilding } from './quarantine/rebuilding.ts';
 import type { WriteAdmission } from './admission/write-admission.ts';
+import { NodeLevels } from '../cluster/features/node-levels.ts';
 
 /** A transport that learns whom to connect to, and as whom. */
 export interface NodeTransport extends Transport {
@@ -56,7 +57,7 @@ export interface NodeTransport extends Transport {
 }
 
 export interface TransportBinding {
-  readonly self: Pick<NodeIdentity, 'nodeId' | 'incarnation' | 'nonce'> & { readonly clusterId: string | undefined };
+  readonly self: Pick<NodeIdentity, 'nodeId' | 'incarnation' | 'nonce'> & Pick<Hello, 'clusterId' | 'featureLevel'>;
   readonly handlers: TransportHandlers;
   readonly verifyHello: (hello: Hello) => string | undefined;
 }
@@ -75,6 +76,8 @@ export interface NodeParts {
   readonly random: () => number;
   /** Runs its callback once, after the I/O that is due now was taken in. */
   readonly schedule: (turn: () => void) => void;
+  /** The highest feature level of this build. Tests pass a lower one to stand in for an older build. */
+  readonly supportedLevel: number;
   readonly identity: IdentityStore;
   readonly storage: Storage;
   readonly disk: DiskSpace;
@@ -123,19 +126,27 @@ export interface ComposedNode {
 
 /** Resolves before the cluster is formed or has leaders. Rejects when the transport can't listen. */
 export async function composeNode(parts: NodeParts): Promise<ComposedNode> {
-  const { config, logger, clock, random, schedule, identity, storage, onFailure } = parts;
+  const { config, logger, clock, random, schedule, identity, storage, supportedLevel, onFailure } = parts;
   const { nodeId, formation: formed, incarnation, nonce } = identity.identity();
   const founding = formed.phase === 'unformed' ? foundingOf(config) : formed.founding;
   const bootstrap = bootstrapOf(founding);
   const map = new LiveMap(buildPartitionMap(bootstrap));
   map.take(decodeMapChange(identity.map()) ?? { nodes: [], partitions: [] });
 
+  const levels = new NodeLevels({ identity, supportedLevel, logger });
+
   // The transport calls into what is made from it; nothing can arrive before all of it stands.
   let host: GroupHost | undefined;
   let requests: RpcServer | undefined;
   let metadata: MetadataHost | undefined;
   const transport = await parts.startTransport({
-    self: { nodeId, incarnation, nonce, clusterId: formed.phase === 'formed' ? formed.clusterId : undefined },
+    self: {
+      nodeId,
+      incarnation,
+      nonce,
+      featureLevel: supportedLevel,
+      clusterId: formed.phase === 'formed' ? formed.clusterId : undefined,
+    },
     handlers: {
       onMessage: (from, partition, message) => host?.receive(from, partition, message),
       onRequest: (from, kind, payload, lane) =>
@@ -155,7 +166,8 @@ export async function composeNode(parts: NodeParts): Promise<ComposedNode> {
         host?.peerGone(peer);
       },
     },
-    verifyHello: (hello) => verifyIncarnation(identity, hello, (peer) => host?.peerRestarted(peer)),
+    verifyHello: (hello) =>
+      levels.refusalOf(hello) ?? verifyIncarnation(identity, hello, (peer) => host?.peerRestarted(peer)),
   });
   const members = (): NodeId[] => memberNodes(map).map((node) => node.nodeId);
   const disks = new DiskWatch({
@@ -235,6 +247,7 @@ export async function composeNode(parts: NodeParts): Promise<ComposedNode> {
     transfers,
     reports,
     identity,
+    levels,
     founding,
     replicationFactor: bootstrap.replicationFactor,
     clock,
@@ -258,6 +271,7 @@ export async function composeNode(parts: NodeParts): Promise<ComposedNode> {
   });
   const formation = new Formation({
     store: identity,
+    supportedLevel,
     transport,
     clock,
     founding,
@@ -284,6 +298,7 @@ export async function composeNode(parts: NodeParts): Promise<ComposedNode> {
   checkSuperseded();
   const backend = new NodeKvBackend({
     map,
+    levels,
     router,
     watches,
     admission: parts.admission,

@@ -7,10 +7,12 @@ import type { PartitionId } from '../ports/ids.ts';
 import type { KvBackend } from '../service/backend.ts';
 import type { WatchCall, WatchHub, WatchOutcome } from '../service/watch/hub.ts';
 import type { WriteAdmission } from './admission/write-admission.ts';
+import type { NodeLevels } from '../cluster/features/node-levels.ts';
 
 export interface NodeKvBackendOptions {
   readonly map: LiveMap;
   readonly router: Router;
+  readonly levels: NodeLevels;
   readonly watches: WatchHub;
   readonly admission: Pick<WriteAdmission, 'isFull'>;
   /** The outcome of any write to the partition, if this node leads it and is certain to refuse it. */
@@ -39,6 +41,10 @@ export class NodeKvBackend implements KvBackend {
     if (this.#shuttingDown) return { type: 'shutting_down' };
     // This runs for every put, so the key is hashed only when admission is full.
     return this.#options.admission.isFull ? this.#options.refusal(this.partitionOf(key)) : undefined;
+  }
+
+  activeLevel(): number {
+    return this.#options.levels.activeOrUnknown();
   }
 
   partitionOf(key: Uint8Array): PartitionId {

@@ -20,6 +20,9 @@ import type { Transport } from '../ports/transport.ts';
 import { memberSeenRpc, seenAnswer } from './lifecycle/incarnations.ts';
 import { joinStateRpc } from '../cluster/metadata/join-messages.ts';
 import type { RpcRegistry } from '../rpc/server.ts';
+import { LevelExchange } from '../cluster/features/level-exchange.ts';
+import type { NodeLevels } from '../cluster/features/node-levels.ts';
+import { Upgrade } from '../cluster/features/upgrade.ts';
 
 export interface MetadataHostOptions {
   readonly config: Config;
@@ -30,6 +33,7 @@ export interface MetadataHostOptions {
   readonly transfers: LeaderTransfers;
   readonly reports: () => Promise<StatusReports>;
   readonly identity: IdentityStore;
+  readonly levels: NodeLevels;
   /** The founders' list, and how many nodes hold each partition. */
   readonly founding: string;
   readonly replicationFactor: number;
@@ -46,27 +50,34 @@ export interface MetadataHostOptions {
 
 export class MetadataHost {
   readonly control: Control;
+  readonly upgrade: Upgrade;
   readonly #options: MetadataHostOptions;
   readonly #questions: LeaderQuestions;
   readonly #members: GroupMembers;
   readonly #controller: Controller;
   readonly #exchange: MapExchange;
+  readonly #levelExchange: LevelExchange;
   #savePlanned = false;
   #stopped = false;
 
   constructor(options: MetadataHostOptions) {
     this.#options = options;
-    const { config, map, state, groups, knowledge, identity, clock } = options;
+    const { config, map, state, groups, knowledge, identity, levels, clock } = options;
     const { nodeId, replicas, transport } = knowledge;
     this.#questions = new LeaderQuestions({ ...knowledge, clock, limits: config.limits });
     this.#members = new GroupMembers({ questions: this.#questions, replicas, groups });
+    const levelExchange = new LevelExchange({ ...options, transport, limits: config.limits });
+    this.#levelExchange = levelExchange;
     this.#exchange = new MapExchange({
       nodeId,
       map,
       clock,
       transport,
       limits: config.placement,
-      onPoll: options.lookAround,
+      onPoll: () => {
+        options.lookAround();
+        levelExchange.poll();
+      },
     });
     this.#controller = new Controller({
       ...options,
@@ -75,6 +86,7 @@ export class MetadataHost {
       replicas,
       writer: new MetadataWriter(replicas),
       members: this.#members,
+      levelExchange,
       cluster: {
         clusterId: () => clusterIdOf(identity),
         clusterName: config.clusterName,
@@ -82,12 +94,16 @@ export class MetadataHost {
       },
     });
     this.control = new Control(this.#questions, this.#controller);
+    this.upgrade = new Upgrade({ levels, levelExchange, questions: this.#questions, controller: this.#controller });
     map.onChange(() => {
       if (this.#controller.leads()) this.#exchange.announce();
       this.#planSave();
       options.lookAround();
     });
-    state.onApplied(() => this.#controller.wake());
+    state.onApplied(() => {
+      if (state.level?.record.phase === 'active') levels.activate(state.level.record.level);
+      this.#controller.wake();
+    });
   }
 
   start(): void {
@@ -97,6 +113,7 @@ export class MetadataHost {
   stop(): void {
     this.#stopped = true;
     this.#exchange.stop();
+    this.#levelExchange.stop();
     this.#controller.stop();
   }
 
@@ -110,18 +127,21 @@ export class MetadataHost {
 
   peerUp(peer: NodeId): void {
     this.#exchange.peerUp(peer);
+    if (this.#options.identity.identity().formation.phase === 'formed') this.#levelExchange.peerUp(peer);
     if (this.#controller.leads()) this.#exchange.announce(peer);
   }
 
   register(server: RpcRegistry): void {
-    const { identity } = this.#options;
+    const { identity, levels } = this.#options;
     this.#exchange.register(server);
+    this.#levelExchange.register(server);
+    this.upgrade.register(server);
     this.#members.register(server);
     this.control.register(server);
     server.register(memberSeenRpc, (_request, from) => seenAnswer(identity, from));
     server.register(joinStateRpc, () => {
       const { incarnation } = identity.identity();
-      return { phase: 'member', clusterId: clusterIdOf(identity), incarnation };
+      return { phase: 'member', clusterId: clusterIdOf(identity), incarnation, levels: levels.report() };
     });
   }
 

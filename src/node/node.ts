@@ -30,6 +30,7 @@ import { canRebuild, findOldCopy, otherMembers } from './lifecycle/old-copy.ts';
 import { tellOfRecoveries } from './lifecycle/recoveries.ts';
 import { planJoin, reviewQuarantined, unquarantineCommand } from './lifecycle/rejoin.ts';
 import { WriteAdmission } from './admission/write-admission.ts';
+import { supportedLevel } from '../base/feature-levels.ts';
 
 export interface NodeOptions {
   readonly config: Config;
@@ -144,6 +145,7 @@ async function startOn(options: NodeOptions): Promise<RunningNode> {
       random,
       // `setImmediate` runs after the sockets of this loop turn were read: one turn takes in all that has arrived.
       schedule: (turn) => void setImmediate(turn),
+      supportedLevel,
       identity,
       storage,
       disk,
@@ -234,7 +236,16 @@ async function joinIfNeeded(options: NodeOptions, { identity, storage, listen }:
   if (advice !== undefined) options.onWaiting(advice);
   const { awaitAdmission } = await import('./lifecycle/join-phase.ts');
   const onListening = (): Promise<void> => options.askToJoin(addresses);
-  await awaitAdmission({ config, identity, storage, startTransport: listen, clock: systemClock, logger, onListening });
+  await awaitAdmission({
+    config,
+    supportedLevel,
+    identity,
+    storage,
+    startTransport: listen,
+    clock: systemClock,
+    logger,
+    onListening,
+  });
 }
 
 /** The failures of a running node that call for quarantine. After any other, the node exits and its data stays. */

@@ -27,6 +27,14 @@ export interface PeerIncarnation {
   readonly nonce: string;
 }
 
+/** Feature levels, with `active` <= `promised`. */
+export interface StoredLevels {
+  /** A build that does not support this level refuses the directory. */
+  readonly promised: number;
+  /** Every member has promised this level, so its features may be used. */
+  readonly active: number;
+}
+
 /** The node's identity on disk. All writes are fsynced when they return. */
 export interface IdentityStore {
   identity(): NodeIdentity;
@@ -35,7 +43,10 @@ export interface IdentityStore {
   map(): unknown;
   saveMap(map: object): void;
   /** This node is a member from now on, with this incarnation at least. */
-  admit(formation: FormationState, incarnation: number): void;
-  saveFormation(state: FormationState): void;
+  admit(formation: FormationState, incarnation: number, levels: StoredLevels): void;
+  /** Stores the levels, if given, in the same write. */
+  saveFormation(state: FormationState, levels?: StoredLevels): void;
+  levels(): StoredLevels;
+  saveLevels(levels: StoredLevels): void;
   savePeer(nodeId: NodeId, seen: PeerIncarnation): void;
 }

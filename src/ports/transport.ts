@@ -74,6 +74,8 @@ export interface RequestFailure {
 export interface Hello {
   /** What the connection is for; the answer names the same. */
   readonly lane: Lane;
+  /** The highest feature level that the sender's build supports. */
+  readonly featureLevel: number;
   /** 32 hex digits; undefined while the sender is not formed. */
   readonly clusterId: string | undefined;
   readonly nodeId: NodeId;

@@ -8,6 +8,8 @@ import type {
 import type { ClusterStatus, KeyLocation, PartitionStatus, Readiness } from '../cluster/admin/status-types.ts';
 import type { TransferOutcome } from '../cluster/admin/transfer-types.ts';
 import type { NodeId, PartitionId } from '../ports/ids.ts';
+import type { FinalizeOutcome } from '../cluster/features/upgrade.ts';
+import type { UpgradeStatus } from '../cluster/features/upgrade-status.ts';
 
 /** The id of the metadata group, which protocols report when a cluster change fails. */
 export { metadataPartition } from '../cluster/map/records.ts';
@@ -29,6 +31,10 @@ export interface AdminService {
   changeCluster(change: ClusterChange, options: ChangeOptions): Promise<ClusterChangeOutcome>;
   /** The replica moves that are in flight or waiting. */
   operations(deadlineAt: number): Promise<OperationsOutcome>;
+  /** The feature levels of all members. Needs no leader. */
+  upgradeStatus(): Promise<UpgradeStatus>;
+  /** Activates this build's highest feature level. May overrun the deadline by `limits.statusTimeoutMs`. */
+  finalizeUpgrade(deadlineAt: number): Promise<FinalizeOutcome>;
   /** The metadata group, which is not among the partitions. */
   metadataStatus(): Promise<PartitionStatus>;
 }

@@ -12,6 +12,8 @@ export interface KvBackend {
   perform(request: KvRequest, options: RequestOptions, caller: Asker): void;
   /** The outcome of any write of `key`, if this node is certain to refuse it now. */
   refusal(key: Uint8Array): KvOutcome | undefined;
+  /** The feature level that clients may use. Pass it to `featureRefusal` before proposing a newer command. */
+  activeLevel(): number;
   partitionOf(key: Uint8Array): PartitionId;
   /** The data partitions, in an order that is the same on every node. */
   partitions(): readonly PartitionId[];

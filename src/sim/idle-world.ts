@@ -28,6 +28,7 @@ import { Random } from './random.ts';
 import { Scheduler } from './world/scheduler.ts';
 import { SimClock } from './world/sim-clock.ts';
 import { Trace } from './trace.ts';
+import { supportedLevel } from '../base/feature-levels.ts';
 
 export interface IdleOptions {
   readonly nodes: number;
@@ -190,6 +191,7 @@ class IdleWorld {
     const storage = await openMemoryStorage({ automatic: true, after, onFailure });
     const listener = { host: '127.0.0.1', port: 1, advertise: '127.0.0.1:1' };
     return composeNode({
+      supportedLevel,
       config: { ...defaults, nodeId, dataDir: '/none', http: listener, peer: listener, bootstrap: this.#bootstrap },
       logger: silentLogger,
       clock,

@@ -8,6 +8,8 @@ import type { LimitedLog } from './limited-log.ts';
 
 export interface TransportSelf {
   readonly nodeId: NodeId;
+  /** The highest that this build supports. */
+  readonly featureLevel: number;
   readonly incarnation: number;
   /** 32 hex digits. */
   readonly nonce: string;
@@ -28,7 +30,8 @@ export interface TransportContext {
 }
 
 export function helloTo(self: TransportSelf, { to, lane }: { readonly to: NodeId; readonly lane: Lane }): Hello {
-  return { lane, clusterId: self.clusterId, nodeId: self.nodeId, to, incarnation: self.incarnation, nonce: self.nonce };
+  const { featureLevel, clusterId, nodeId, incarnation, nonce } = self;
+  return { lane, featureLevel, clusterId, nodeId, to, incarnation, nonce };
 }
 
 /**

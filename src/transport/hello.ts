@@ -9,8 +9,6 @@ import { WireError, type WireReader } from './wire.ts';
 export const magic = 0x46_4c_4f_54;
 /** Both ends must speak the same one: it names the layout of all that follows. */
 export const protocolVersion = 4;
-/** What this build understands beyond the layout. Peers tell each other theirs; a difference is no reason to refuse. */
-export const featureLevel = 1;
 
 /** The numbers are sent: they never change. */
 const laneNumbers = { main: 1, bulk: 2 } as const satisfies Record<Lane, number>;
@@ -36,7 +34,7 @@ export function encodeHello(page: Buffer, at: number, hello: Hello): number {
   assert(hello.clusterId !== noCluster, 'the cluster id of zeros means "not formed"');
   at = page.writeUInt32BE(magic, at);
   at = page.writeUInt16BE(protocolVersion, at);
-  at = page.writeUInt16BE(featureLevel, at);
+  at = page.writeUInt16BE(hello.featureLevel, at);
   at = page.writeUInt8(laneNumbers[hello.lane], at);
   at += page.write(hello.clusterId ?? noCluster, at, 'hex');
   at = page.writeUInt8(hello.nodeId.length, at);
@@ -56,7 +54,8 @@ export function decodeHello(reader: WireReader): Hello {
   if (version !== protocolVersion) {
     throw new WireError(`speaks protocol version ${version}, this node speaks ${protocolVersion}`);
   }
-  if (reader.u16() === 0) throw new WireError('feature level 0 does not exist');
+  const featureLevel = reader.u16();
+  if (featureLevel === 0) throw new WireError('feature level 0 does not exist');
   const lane = decodeLane(reader);
   const clusterId = reader.view(idBytes).toString('hex');
   const nodeId = decodeNodeId(reader);
@@ -65,7 +64,15 @@ export function decodeHello(reader: WireReader): Hello {
   const nonce = reader.view(idBytes).toString('hex');
   reader.view(reader.u16());
   reader.end();
-  return { lane, clusterId: clusterId === noCluster ? undefined : clusterId, nodeId, to, incarnation, nonce };
+  return {
+    lane,
+    featureLevel,
+    clusterId: clusterId === noCluster ? undefined : clusterId,
+    nodeId,
+    to,
+    incarnation,
+    nonce,
+  };
 }
 
 function decodeLane(reader: WireReader): Lane {

@@ -151,6 +151,7 @@ async function dial(from: string): Promise<Socket> {
 function hello(from: string): Buffer {
   const said = {
     lane: 'main',
+    featureLevel: 1,
     clusterId: undefined,
     nodeId: from as NodeId,
     to: 'n2' as NodeId,

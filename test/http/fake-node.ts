@@ -26,6 +26,8 @@ import type { KeyRange, RangePage } from '../../src/kv/types.ts';
 import type { NodeId, PartitionId } from '../../src/ports/ids.ts';
 import type { Term } from '../../src/raft/types.ts';
 import { Partition } from '../kv/partition.ts';
+import { supportedLevel } from '../../src/base/feature-levels.ts';
+import { upgradeStatus } from '../../src/cluster/features/upgrade-status.ts';
 
 export interface SeenRequest {
   readonly request: KvRequest;
@@ -45,6 +47,9 @@ export interface SeenChange {
   readonly timeoutMs: number;
 }
 
+const levels = { supported: supportedLevel, promised: supportedLevel, active: supportedLevel };
+const finalized = upgradeStatus(levels, new Map([['n1' as NodeId, levels]]));
+
 type Answer = (request: KvRequest, store: () => KvOutcome) => KvOutcome | Promise<KvOutcome>;
 
 export class FakeNode implements KvBackend, AdminService {
@@ -60,6 +65,9 @@ export class FakeNode implements KvBackend, AdminService {
     type: 'operations',
     operations: [],
   });
+  activeLevel: () => number = () => supportedLevel;
+  upgradeStatus: AdminService['upgradeStatus'] = () => Promise.resolve(finalized);
+  finalizeUpgrade: AdminService['finalizeUpgrade'] = () => Promise.resolve({ type: 'finalized', status: finalized });
   clusterId: () => string | undefined = () => 'c'.repeat(32);
   readiness: () => Readiness = () => ({ ready: true, reasons: [] });
   readonly #partition = new Partition();

@@ -27,6 +27,8 @@ export interface NodesOptions {
   /** Instead of n1, n2, …: by their names the ring gives them what they hold. */
   readonly names?: readonly string[];
   readonly replicationFactor?: number;
+  /** Nodes that start with an older build, and its feature level. */
+  readonly supportedLevels?: Readonly<Record<string, number>>;
   readonly settings?: {
     readonly [Part in 'raft' | 'state' | 'snapshots' | 'placement' | 'scrub']?: Partial<Config[Part]>;
   };
@@ -52,7 +54,10 @@ export class Nodes {
   /** n1, n2, …: up, with a leader of the partition that all of its replicas know. */
   static async start(options: NodesOptions = {}): Promise<Nodes> {
     const nodes = new Nodes(options);
-    for (const node of nodes.#nodes) node.start();
+    for (const node of nodes.#nodes) {
+      node.supportedLevel = options.supportedLevels?.[node.nodeId] ?? node.supportedLevel;
+      node.start();
+    }
     await nodes.until(() => nodes.#nodes.every((node) => node.facade()?.readiness().ready === true));
     // By now everyone is connected to everyone.
     await nodes.run(connectedWithinMs);
@@ -163,6 +168,13 @@ export class Nodes {
     this.world.judge.emptied(name as NodeId);
     const machine = this.#machine(name as NodeId, number, true);
     this.#nodes[number] = machine;
+    return machine;
+  }
+
+  /** A further machine, not started yet, that will wait to be added. */
+  addMachine(name: string): SimNode {
+    const machine = this.#machine(name as NodeId, this.#nodes.length, true);
+    this.#nodes.push(machine);
     return machine;
   }
 

@@ -211,6 +211,7 @@ it('any hello comes back as it was sent', () => {
   const name = fc.stringMatching(/^[A-Za-z0-9._-]{1,64}$/).map((text) => text as NodeId);
   const hello = fc.record({
     lane: fc.constantFrom('main' as const, 'bulk' as const),
+    featureLevel: fc.integer({ min: 1, max: 0xffff }),
     clusterId: fc.option(hex32, { nil: undefined }),
     nodeId: name,
     to: name,

@@ -125,7 +125,7 @@ export function startNode(
     random: Math.random,
     logger: silentLogger,
     ...others,
-    self: { nodeId, incarnation: 1, nonce, clusterId, ...self },
+    self: { nodeId, featureLevel: 1, incarnation: 1, nonce, clusterId, ...self },
   });
 }
 
@@ -134,5 +134,5 @@ export function addressOf(nodeId: NodeId, { port }: { readonly port: number }) {
 }
 
 export function helloFrom(nodeId: NodeId, to: NodeId, changes: Partial<Hello> = {}): Hello {
-  return { lane: 'main', clusterId, nodeId, to, incarnation: 1, nonce, ...changes };
+  return { lane: 'main', featureLevel: 1, clusterId, nodeId, to, incarnation: 1, nonce, ...changes };
 }

@@ -1,12 +1,14 @@
 /** What founders tell each other, and its checks. */
 import { fieldsOf, isFields } from '../../rpc/shapes.ts';
 import type { Rpc } from '../../rpc/rpc.ts';
+import { decodeLevel, decodeLevelReport, type LevelReport } from '../features/level-report.ts';
 
 /** The answer to 'formation.state': what is durable at that founder. `clusterId` is null exactly when it is unformed. */
 export type FounderState = {
   readonly founding: string;
   /** Of the founder's present start. */
   readonly nonce: string;
+  readonly levels: LevelReport;
 } & (
   | { readonly phase: 'unformed'; readonly clusterId: null }
   | { readonly phase: 'prepared' | 'formed'; readonly clusterId: string }
@@ -18,6 +20,8 @@ export interface PrepareRequest {
   readonly founding: string;
   /** Of the start that the request is meant for. */
   readonly nonce: string;
+  /** The feature level to promise. */
+  readonly level: number;
 }
 
 export type PrepareAnswer = { readonly type: 'prepared' } | { readonly type: 'refused'; readonly reason: string };
@@ -45,16 +49,17 @@ function decodeFounderState(payload: unknown): FounderState | undefined {
   if (!isFields(payload)) return undefined;
   const { phase, clusterId, founding, nonce } = payload;
   if (typeof founding !== 'string' || !isHex32(nonce)) return undefined;
-  if (phase === 'unformed') return { phase, clusterId: null, founding, nonce };
+  const levels = decodeLevelReport(payload['levels']);
+  if (phase === 'unformed') return { phase, clusterId: null, founding, nonce, levels };
   if ((phase !== 'prepared' && phase !== 'formed') || !isHex32(clusterId)) return undefined;
-  return { phase, clusterId, founding, nonce };
+  return { phase, clusterId, founding, nonce, levels };
 }
 
 function decodePrepare(payload: unknown): PrepareRequest | undefined {
   if (!isFields(payload)) return undefined;
   const { clusterId, founding, nonce } = payload;
   if (!isHex32(clusterId) || typeof founding !== 'string' || !isHex32(nonce)) return undefined;
-  return { clusterId, founding, nonce };
+  return { clusterId, founding, nonce, level: decodeLevel(payload['level']) };
 }
 
 function decodePrepareAnswer(payload: unknown): PrepareAnswer | undefined {

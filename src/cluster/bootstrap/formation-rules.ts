@@ -3,6 +3,7 @@ import type { FormationState } from '../../ports/identity.ts';
 import type { NodeId } from '../../ports/ids.ts';
 import type { FounderState } from './formation-messages.ts';
 import { foundingDifference } from './founding.ts';
+import type { LevelReport } from '../features/level-report.ts';
 
 export type Verdict =
   /** `mayJoin`: this disk is empty and the cluster is formed, so that it may come in anew. */
@@ -59,6 +60,16 @@ export function judge(situation: Situation): Verdict {
     .map(([nodeId, { nonce }]) => ({ nodeId, nonce }));
   if (unprepared.length === 0) return form(own);
   return { type: 'prepare', clusterId: own.clusterId, founding: own.founding, unprepared };
+}
+
+/**
+ * The feature level that a node activates as it becomes formed. The coordinator, which is first and has heard from
+ * everyone, counts durable promises. The other nodes take the level from a formed one.
+ */
+export function initialLevel(own: LevelReport, others: readonly FounderState[]): number {
+  const formed = others.filter(({ phase }) => phase === 'formed');
+  if (formed.length > 0) return Math.min(own.promised, Math.max(...formed.map(({ levels }) => levels.active)));
+  return Math.min(own.promised, ...others.map(({ levels }) => levels.promised));
 }
 
 export function refusal(nodeId: NodeId, difference: string): Extract<Verdict, { type: 'refused' }> {

@@ -19,6 +19,9 @@
  * 5. A prepared F that meets X formed was never emptied after preparing (3), and has not voted: Raft starts behind
  *    `formed`. It may become formed.
  * A crash at any point loses nothing but time: each start goes on from what is durable.
+ *
+ * The coordinator also picks the highest feature level that all founders support. Each promises it in the write that
+ * makes it prepared, and activates it in the write that makes it formed, so it is active before Raft starts.
  */
 import type { LimitsConfig } from '../../config/config.ts';
 import type { Clock } from '../../ports/clock.ts';
@@ -31,13 +34,15 @@ import {
   type FounderState,
   type PrepareRequest,
 } from './formation-messages.ts';
-import { judge, refusal, type Verdict } from './formation-rules.ts';
+import { initialLevel, judge, refusal, type Verdict } from './formation-rules.ts';
 import { foundingDifference } from './founding.ts';
 import { tryCall, type Rpc } from '../../rpc/rpc.ts';
 import type { RpcRegistry } from '../../rpc/server.ts';
+import { baseLevel } from '../../base/feature-levels.ts';
 
 export interface FormationPorts {
-  readonly store: Pick<IdentityStore, 'identity' | 'saveFormation'>;
+  readonly store: Pick<IdentityStore, 'identity' | 'levels' | 'saveFormation'>;
+  readonly supportedLevel: number;
   readonly transport: Pick<Transport, 'request'>;
   readonly clock: Clock;
   /** This node's founders' list as `canonicalFounding` writes it, and their node ids. */
@@ -124,11 +129,12 @@ export class Formation {
     const own = this.#formation();
     const { founding } = this.#ownState();
     const coordinates = this.#nodeId === this.#coordinator;
-    return this.#follow(judge({ own, founding, coordinates, others: this.#others, states }));
+    return this.#follow(judge({ own, founding, coordinates, others: this.#others, states }), [...states.values()]);
   }
 
-  #follow(verdict: Verdict): Promise<Next> | FormationResult | Next {
+  #follow(verdict: Verdict, others: readonly FounderState[]): Promise<Next> | FormationResult | Next {
     const { store, drawClusterId, founding } = this.#ports;
+    const own = this.#ownState().levels;
     switch (verdict.type) {
       case 'in_doubt':
       case 'refused':
@@ -136,13 +142,21 @@ export class Formation {
       case 'wait':
         this.#report(verdict.reason);
         return 'wait';
-      case 'draw':
-        store.saveFormation({ phase: 'prepared', clusterId: drawClusterId(), founding });
+      case 'draw': {
+        const promised = Math.min(own.supported, ...others.map(({ levels }) => levels.supported));
+        store.saveFormation(
+          { phase: 'prepared', clusterId: drawClusterId(), founding },
+          { promised, active: baseLevel },
+        );
         return 'again';
+      }
       case 'prepare':
         return this.#prepareAll(verdict);
       case 'form':
-        store.saveFormation({ phase: 'formed', clusterId: verdict.clusterId, founding: verdict.founding });
+        store.saveFormation(
+          { phase: 'formed', clusterId: verdict.clusterId, founding: verdict.founding },
+          { promised: own.promised, active: initialLevel(own, others) },
+        );
         return 'again';
     }
   }
@@ -151,7 +165,7 @@ export class Formation {
   async #prepareAll({ clusterId, founding, unprepared }: Extract<Verdict, { type: 'prepare' }>): Promise<Next> {
     const answers = await Promise.all(
       unprepared.map(async ({ nodeId, nonce }) => {
-        const request: PrepareRequest = { clusterId, founding, nonce };
+        const request: PrepareRequest = { clusterId, founding, nonce, level: this.#ports.store.levels().promised };
         return { nodeId, answer: await this.#ask(nodeId, formationPrepareRpc, request) };
       }),
     );
@@ -172,13 +186,14 @@ export class Formation {
   /** Makes this founder prepared when that is safe; returns why not otherwise. */
   #maybePrepare(request: PrepareRequest, from: NodeId): string | undefined {
     if (from !== this.#coordinator) return `${from} is not the coordinator, ${this.#coordinator} is`;
-    const { store } = this.#ports;
+    const { store, supportedLevel } = this.#ports;
     if (request.nonce !== store.identity().nonce) return 'the request was sent before this node restarted';
     const difference = foundingDifference(this.#ownState().founding, request.founding);
     if (difference !== undefined) return difference;
     const own = this.#formation();
     if (own.phase === 'unformed') {
-      store.saveFormation({ phase: 'prepared', clusterId: request.clusterId, founding: request.founding });
+      const levels = { promised: Math.min(request.level, supportedLevel), active: baseLevel };
+      store.saveFormation({ phase: 'prepared', clusterId: request.clusterId, founding: request.founding }, levels);
       return undefined;
     }
     return own.clusterId === request.clusterId ? undefined : `already ${own.phase} for cluster ${own.clusterId}`;
@@ -196,10 +211,11 @@ export class Formation {
 
   /** Once prepared, the founding on disk counts, not the config's. */
   #ownState(): FounderState {
-    const { nonce, formation } = this.#ports.store.identity();
-    if (formation.phase === 'unformed')
-      return { phase: 'unformed', clusterId: null, founding: this.#ports.founding, nonce };
-    return { ...formation, nonce };
+    const { store, founding, supportedLevel } = this.#ports;
+    const { nonce, formation } = store.identity();
+    const levels = { supported: supportedLevel, ...store.levels() };
+    if (formation.phase === 'unformed') return { phase: 'unformed', clusterId: null, founding, nonce, levels };
+    return { ...formation, nonce, levels };
   }
 
   #ask<Request, Response>(to: NodeId, rpc: Rpc<Request, Response>, request: Request): Promise<Response | undefined> {

@@ -57,7 +57,14 @@ export interface BalanceRecord {
   readonly sinceMs: number;
 }
 
+/** The newest raise of the feature level. A cluster that has stayed at its initial level has none. */
+export interface LevelRecord {
+  readonly level: number;
+  readonly phase: 'raising' | 'active';
+}
+
 export type MetadataRecord =
+  | { readonly type: 'level'; readonly record: LevelRecord }
   | { readonly type: 'node'; readonly record: NodeRecord }
   | { readonly type: 'partition'; readonly record: PartitionRecord }
   | { readonly type: 'move'; readonly record: MoveRecord }
@@ -103,6 +110,7 @@ export function moveKey(partition: PartitionId): Buffer {
 }
 
 const balanceKey = Buffer.from('balance/wanted');
+export const levelKey = Buffer.from('level/cluster');
 
 export function keyOfRecord({ type, record }: MetadataRecord): Buffer {
   switch (type) {
@@ -114,6 +122,8 @@ export function keyOfRecord({ type, record }: MetadataRecord): Buffer {
       return moveKey(record.partition);
     case 'balance':
       return balanceKey;
+    case 'level':
+      return levelKey;
   }
 }
 
@@ -143,6 +153,7 @@ const decoders: ReadonlyMap<string, (fields: Fields) => MetadataRecord | undefin
   ['node', (fields) => tagged('node', toNodeRecord(fields))],
   ['partition', (fields) => tagged('partition', toPartitionRecord(fields))],
   ['move', (fields) => tagged('move', toMoveRecord(fields))],
+  ['level', (fields) => tagged('level', toLevelRecord(fields))],
   ['balance', ({ sinceMs }) => tagged('balance', isCount(sinceMs) ? { sinceMs } : undefined)],
 ]);
 
@@ -200,6 +211,10 @@ function toPartitionRecord(fields: Fields): PartitionRecord | undefined {
 
 function isReplica(value: unknown): value is ReplicaDescriptor {
   return isFields(value) && isCount(value['replicaId']) && isNodeId(value['nodeId']);
+}
+
+function toLevelRecord({ level, phase }: Fields): LevelRecord | undefined {
+  return isCount(level) && (phase === 'raising' || phase === 'active') ? { level, phase } : undefined;
 }
 
 function toMoveRecord(fields: Fields): MoveRecord | undefined {

@@ -19,11 +19,12 @@ import type { NodeAddition } from '../admin/change-types.ts';
 import { joinAdmitRpc, joinStateRpc, type JoinState, type Tombstone } from './join-messages.ts';
 import { allPartitions, placementOf, placementWithout } from './placements.ts';
 import { memberNodes } from '../map/partition-map.ts';
-import { incarnationOf, type MoveRecord, type NodeRecord, type Revised } from '../map/records.ts';
+import { incarnationOf, levelKey, type MoveRecord, type NodeRecord, type Revised } from '../map/records.ts';
 import type { MetadataState } from './state.ts';
 import { removeUnlistedLearner } from './unlisted-learners.ts';
 import type { MetadataWriter, RecordChange } from './writer.ts';
 import { tryCall } from '../../rpc/rpc.ts';
+import { tooOld, type NodeLevels } from '../features/node-levels.ts';
 
 export interface AdmissionPorts {
   readonly nodeId: NodeId;
@@ -31,6 +32,7 @@ export interface AdmissionPorts {
   readonly state: MetadataState;
   readonly writer: MetadataWriter;
   readonly members: GroupMembers;
+  readonly levels: Pick<NodeLevels, 'report'>;
   readonly clock: Clock;
   readonly transport: Pick<Transport, 'request' | 'connected'>;
   /** Connects to nodes that the map does not have yet; `undefined` lets go of one. */
@@ -52,6 +54,8 @@ export interface Unfit {
 export interface Found {
   readonly state: JoinState;
   readonly revision: number;
+  /** The revision of the level record against which the node was checked. */
+  readonly levelRevision: number;
 }
 
 function taken(nodeId: NodeId): string {
@@ -89,7 +93,7 @@ export class Admission {
         return { refused: `no node named ${nodeId} responds at ${peer}: ${advice}`, mayPass: true };
       }
       const refused = this.#refusal(node, state);
-      return refused === undefined ? { state, revision } : { refused };
+      return refused === undefined ? { state, revision, levelRevision: records.level?.revision ?? 0 } : { refused };
     } finally {
       // From here on it is known by the map, or not at all.
       if (isContacted) contact(nodeId, undefined);
@@ -99,7 +103,7 @@ export class Admission {
   #refusal({ nodeId, peer }: NodeAddition, state: JoinState): string | undefined {
     const { map, cluster } = this.#ports;
     if (state.phase === 'joining') {
-      if (state.clusterName === cluster.clusterName) return undefined;
+      if (state.clusterName === cluster.clusterName) return this.#levelRefusal(nodeId, state);
       return `${nodeId} is configured for cluster ${state.clusterName}, but this cluster is ${cluster.clusterName}`;
     }
     if (state.clusterId !== cluster.clusterId()) {
@@ -111,8 +115,19 @@ export class Admission {
     return taken(nodeId);
   }
 
+  #levelRefusal(nodeId: NodeId, { levels: { supported } }: JoinState): string | undefined {
+    const required = this.#requiredLevel();
+    return supported < required ? tooOld(nodeId, { supported, required }) : undefined;
+  }
+
+  /** This node's own promise covers a level without a record: the initial one, or one lost in a forced recovery. */
+  #requiredLevel(): number {
+    const { state, levels } = this.#ports;
+    return Math.max(levels.report().promised, state.level?.record.level ?? 0);
+  }
+
   /** The node is known by name from then on, and let in step by step. */
-  async begin(node: NodeAddition, { state, revision }: Found, deadlineAt: number): Promise<boolean> {
+  async begin(node: NodeAddition, { state, revision, levelRevision }: Found, deadlineAt: number): Promise<boolean> {
     const { map, state: records, writer } = this.#ports;
     const { nodeId, http, peer, labels, weight } = node;
     const known = records.nodes.get(nodeId);
@@ -127,7 +142,8 @@ export class Admission {
     const stay = stayed + 1;
     const record: NodeRecord = { nodeId, http, peer, labels, weight, standing: 'joining', stay, nonce };
     const put: RecordChange = { type: 'put', record: { type: 'node', record }, revision };
-    return (await writer.write([put], deadlineAt)) === 'written';
+    // Safety: a raise that began after the check may not count this node (`features/level-raiser.ts`).
+    return (await writer.write([put], deadlineAt, [{ key: levelKey, revision: levelRevision }])) === 'written';
   }
 
   /** One step for each that is on its way in. */
@@ -155,6 +171,8 @@ export class Admission {
     }
     if (state.nonce !== record.nonce) return this.#renew(node, state.nonce, deadlineAt);
     const tombstones = wasHere ? await this.#tombstones(nodeId, deadlineAt) : [];
+    // The node may have restarted with an older build, or a raise may have begun, since it was checked.
+    if (this.#levelRefusal(nodeId, state) !== undefined) return;
     if (tombstones === undefined || !(await this.#admit(record, tombstones, deadlineAt))) return;
     logger.info({ peer: nodeId, stay }, 'node admitted');
     await this.#letIn(node, deadlineAt);
@@ -216,13 +234,14 @@ export class Admission {
   }
 
   async #admit(record: NodeRecord, tombstones: readonly Tombstone[], deadlineAt: number): Promise<boolean> {
-    const { map, transport, cluster, logger } = this.#ports;
+    const { map, transport, cluster, levels, logger } = this.#ports;
     const { nodeId, stay, nonce } = record;
     const admission = {
       nonce,
       clusterId: cluster.clusterId(),
       founding: cluster.founding,
       stay,
+      levels: { promised: this.#requiredLevel(), active: levels.report().active },
       map: map.changesSince(0),
       tombstones,
     };

@@ -39,11 +39,14 @@ import { Plans } from './plans.ts';
 import { metadataPartition, type MoveRecord, type NodeRecord } from '../map/records.ts';
 import { removeUnlistedLearner } from './unlisted-learners.ts';
 import type { Written } from './writer.ts';
+import { LevelRaiser, type LevelRaiserPorts } from '../features/level-raiser.ts';
 
 export interface ControllerPorts
   extends Omit<AdmissionPorts, 'limits'>, Omit<MovesPorts, 'limits' | 'confirm' | 'map'> {
   readonly nodeId: NodeId;
   readonly config: Pick<Config, 'placement' | 'raft'>;
+  readonly levels: AdmissionPorts['levels'] & LevelRaiserPorts['levels'];
+  readonly levelExchange: LevelRaiserPorts['levelExchange'];
   readonly replicationFactor: number;
   readonly replicas: Pick<LocalReplicas, 'leader' | 'execute'>;
   /** What each node that answers says of its replicas. */
@@ -61,6 +64,7 @@ export class Controller {
   readonly #ports: ControllerPorts;
   readonly #moves: Moves;
   readonly #admission: Admission;
+  readonly #levelRaiser: LevelRaiser;
   readonly #plans: Plans;
   readonly #leaders: LeaderBalancer;
   /** The term in which the group was read; nothing is decided in another. */
@@ -82,6 +86,7 @@ export class Controller {
     const limits = { ...config.placement, promotionLagMax: config.raft.promotionLagMax };
     this.#moves = new Moves({ ...ports, map, limits, confirm: () => this.#confirm() });
     this.#admission = new Admission({ ...ports, limits: config.placement });
+    this.#levelRaiser = new LevelRaiser({ ...ports, confirm: (deadlineAt) => this.#confirm(deadlineAt) });
     this.#plans = new Plans(ports);
     this.#leaders = new LeaderBalancer(ports);
   }
@@ -130,6 +135,19 @@ export class Controller {
     const answer = await leaveOut(this.#ports, request, deadlineAt);
     this.wake();
     return answer;
+  }
+
+  /** Works on the raise until the level is active or the deadline passes. False, with nothing begun, on a follower. */
+  async raiseLevel(level: number, deadlineAt: number): Promise<boolean> {
+    const { levels, clock, config } = this.#ports;
+    if (!(await this.#isRead(deadlineAt))) return false;
+    const isActive = (): boolean => levels.active() >= level;
+    while (!isActive() && !this.#stopped && clock.monotonicMs() < deadlineAt && (await this.#isRead(deadlineAt))) {
+      await this.#levelRaiser.begin(level, deadlineAt);
+      await this.#levelRaiser.step(deadlineAt);
+      if (!isActive()) await new Promise<void>((resolve) => void clock.after(config.placement.stepMs, resolve));
+    }
+    return true;
   }
 
   #begin(change: ClusterChange, options: ChangeOptions): Promise<ClusterChangeOutcome | undefined> {
@@ -242,6 +260,7 @@ export class Controller {
     this.#observeNodes();
     await this.#admission.step();
     await this.#retire();
+    await this.#levelRaiser.step(this.#deadline());
     this.#leadersStuck = false;
     const planned = await this.#decide(this.#deadline());
     await this.#moves.step();

@@ -5,12 +5,16 @@ import type { PartitionId } from '../../ports/ids.ts';
 import { isBytes, isCount, isFields, isPartitionId, type Fields } from '../../rpc/shapes.ts';
 import { decodeMapChange, encodeMapChange, type MapChange } from '../map/records.ts';
 import type { Rpc } from '../../rpc/rpc.ts';
+import { decodeLevelReport, decodeLevels, type LevelReport } from '../features/level-report.ts';
+import type { StoredLevels } from '../../ports/identity.ts';
 
 /** What a node that may be about to join says of itself. */
-export type JoinState =
+export type JoinState = { readonly levels: LevelReport } &
   /** It has nothing, and waits to be let in. */
-  | { readonly phase: 'joining'; readonly nonce: string; readonly clusterName: string }
-  | { readonly phase: 'member'; readonly clusterId: string; readonly incarnation: number };
+  (
+    | { readonly phase: 'joining'; readonly nonce: string; readonly clusterName: string }
+    | { readonly phase: 'member'; readonly clusterId: string; readonly incarnation: number }
+  );
 
 /** All that a node needs to be a member. */
 export interface Admission {
@@ -20,6 +24,8 @@ export interface Admission {
   /** The founders' list. */
   readonly founding: string;
   readonly stay: number;
+  /** The node stores these in the write that makes it a member. */
+  readonly levels: StoredLevels;
   readonly map: MapChange;
   /** Committed configurations without this node: what a replica here was before is dead, up to the highest id of each. */
   readonly tombstones: readonly Tombstone[];
@@ -50,11 +56,14 @@ export const joinAdmitRpc: Rpc<Admission, AdmissionAnswer> = {
 export function decodeJoinState(answer: unknown): JoinState | undefined {
   if (!isFields(answer)) return undefined;
   const { phase, nonce, clusterName, clusterId, incarnation } = answer;
+  const levels = decodeLevelReport(answer['levels']);
   if (phase === 'joining') {
-    return typeof nonce === 'string' && typeof clusterName === 'string' ? { phase, nonce, clusterName } : undefined;
+    return typeof nonce === 'string' && typeof clusterName === 'string'
+      ? { phase, nonce, clusterName, levels }
+      : undefined;
   }
   if (phase !== 'member' || typeof clusterId !== 'string' || !isCount(incarnation)) return undefined;
-  return { phase, clusterId, incarnation };
+  return { phase, clusterId, incarnation, levels };
 }
 
 export function encodeAdmission(admission: Admission): Fields {
@@ -76,7 +85,7 @@ export function decodeAdmission(payload: unknown): Admission | undefined {
   if (!isCount(stay) || map === undefined || !Array.isArray(tombstones)) return undefined;
   const decoded = tombstones.map(decodeTombstone);
   if (!decoded.every((one) => one !== undefined)) return undefined;
-  return { nonce, clusterId, founding, stay, map, tombstones: decoded };
+  return { nonce, clusterId, founding, stay, levels: decodeLevels(payload['levels']), map, tombstones: decoded };
 }
 
 function decodeTombstone(value: unknown): Tombstone | undefined {

@@ -9,6 +9,7 @@ import {
   decodeRecord,
   metadataPartition,
   type BalanceRecord,
+  type LevelRecord,
   type MapChange,
   type MoveRecord,
   type NodeRecord,
@@ -32,6 +33,7 @@ export class MetadataState {
   readonly partitions = new Map<PartitionId, Revised<PartitionRecord>>();
   readonly moves = new Map<PartitionId, Revised<MoveRecord>>();
   balance: Revised<BalanceRecord> | undefined;
+  level: Revised<LevelRecord> | undefined;
   readonly #options: MetadataStateOptions;
   /** What is applied while the stored records are read: it comes after them. */
   #waiting: StateWrite[] | undefined;
@@ -107,6 +109,7 @@ export class MetadataState {
     this.partitions.clear();
     this.moves.clear();
     this.balance = undefined;
+    this.level = undefined;
   }
 
   #take(writes: readonly StateWrite[]): void {
@@ -119,6 +122,8 @@ export class MetadataState {
       if (decoded === undefined) continue;
       if (decoded.type === 'balance') {
         this.balance = { record: decoded.record, revision };
+      } else if (decoded.type === 'level') {
+        this.level = { record: decoded.record, revision };
       } else if (decoded.type === 'move') {
         this.moves.set(decoded.record.partition, { record: decoded.record, revision });
       } else if (decoded.type === 'node') {

@@ -14,6 +14,12 @@ export type RecordChange =
   | { readonly type: 'put'; readonly record: MetadataRecord; readonly revision: number }
   | { readonly type: 'delete'; readonly record: MetadataRecord; readonly revision: number };
 
+/** A record that must be unchanged. `revision` is 0 if it must not exist. */
+export interface Guard {
+  readonly key: Uint8Array;
+  readonly revision: number;
+}
+
 /** `lost`: another write came first, or nobody knows whether this one came through: what is there has to be read anew. */
 export type Written = 'written' | 'lost';
 
@@ -24,9 +30,9 @@ export class MetadataWriter {
     this.#replicas = replicas;
   }
 
-  async write(changes: readonly RecordChange[], deadlineAt: number): Promise<Written> {
-    const compare = changes.map(({ record, revision }): Comparison => {
-      const key = keyOfRecord(record);
+  async write(changes: readonly RecordChange[], deadlineAt: number, guards: readonly Guard[] = []): Promise<Written> {
+    const changed = changes.map(({ record, revision }): Guard => ({ key: keyOfRecord(record), revision }));
+    const compare = [...changed, ...guards].map(({ key, revision }): Comparison => {
       return {
         key,
         exists: revision > 0,

@@ -24,6 +24,7 @@ import { RpcServer } from '../../rpc/server.ts';
 
 export interface JoinPhaseOptions {
   readonly config: Pick<Config, 'clusterName'>;
+  readonly supportedLevel: number;
   readonly identity: IdentityStore;
   readonly storage: Pick<Storage, 'dead' | 'destroyGroup'>;
   readonly startTransport: (binding: TransportBinding) => Promise<Pick<NodeTransport, 'close'>>;
@@ -71,7 +72,7 @@ export async function awaitAdmission(options: JoinPhaseOptions): Promise<void> {
     return underWay.answer;
   });
   const transport = await startTransport({
-    self: { nodeId, incarnation, nonce, clusterId: undefined },
+    self: { nodeId, incarnation, nonce, clusterId: undefined, featureLevel: options.supportedLevel },
     handlers: {
       onMessage: () => undefined,
       onRequest: (...request) => server.onRequest(...request),
@@ -98,20 +99,21 @@ function admissionName({ nonce, clusterId, stay }: Admission): string {
 }
 
 /** Let in, it still listens for a moment: whoever took it for one that waits would have it let in once more, as an emptied one. */
-function ownState({ identity }: JoinPhaseOptions): JoinState {
+function ownState({ identity, supportedLevel }: JoinPhaseOptions): JoinState {
   const { nonce, clusterName, formation, incarnation } = identity.identity();
-  if (formation.phase === 'formed') return { phase: 'member', clusterId: formation.clusterId, incarnation };
-  return { phase: 'joining', nonce, clusterName };
+  const levels = { supported: supportedLevel, ...identity.levels() };
+  if (formation.phase === 'formed') return { phase: 'member', clusterId: formation.clusterId, incarnation, levels };
+  return { phase: 'joining', nonce, clusterName, levels };
 }
 
 async function admit({ identity, storage, logger }: JoinPhaseOptions, admission: Admission): Promise<AdmissionAnswer> {
-  const { nonce, clusterId, founding, stay, map } = admission;
+  const { nonce, clusterId, founding, stay, levels, map } = admission;
   if (nonce !== identity.identity().nonce) return refused('the request was sent before this node restarted');
   const list = parseFounding(founding);
   if (list.type === 'unreadable') return refused(`invalid bootstrap member list: ${list.reason}`);
   await bury(storage, admission);
   identity.saveMap(encodeMapChange(map));
-  identity.admit({ phase: 'formed', clusterId, founding }, incarnationOf(stay) + 1);
+  identity.admit({ phase: 'formed', clusterId, founding }, incarnationOf(stay) + 1, levels);
   logger.info({ clusterId, stay }, 'added to the cluster');
   return { type: 'admitted' };
 }

@@ -24,6 +24,7 @@ import { hostAndPort, type NodeTransport, type TransportBinding } from '../compo
 import { laterStart, memberSeenRpc, seenAnswer, verifyIncarnation } from './incarnations.ts';
 import { tryCall } from '../../rpc/rpc.ts';
 import { RpcServer } from '../../rpc/server.ts';
+import { supportedLevel } from '../../base/feature-levels.ts';
 
 export interface Member {
   readonly nodeId: NodeId;
@@ -110,7 +111,7 @@ export async function findOldCopy(options: OldCopyOptions): Promise<string | und
     return seenAnswer(identity, from);
   });
   const transport = await startTransport({
-    self: { nodeId, incarnation, nonce, clusterId: undefined },
+    self: { nodeId, incarnation, nonce, clusterId: undefined, featureLevel: supportedLevel },
     handlers: {
       onMessage: () => undefined,
       onRequest: (...request) => server.onRequest(...request),

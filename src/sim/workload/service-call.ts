@@ -78,6 +78,7 @@ function intercepted(ports: ServicePorts, { node, intercept = (request) => reque
     refusal: (key) => backend.refusal(key),
     partitionOf: (key) => backend.partitionOf(key),
     partitions: () => backend.partitions(),
+    activeLevel: () => backend.activeLevel(),
     watch: (call) => backend.watch(call),
     endWatches: () => backend.endWatches(),
   };

@@ -1,10 +1,18 @@
-import type { FormationState, IdentityStore, NodeIdentity, PeerIncarnation } from '../../ports/identity.ts';
+import type {
+  FormationState,
+  IdentityStore,
+  NodeIdentity,
+  PeerIncarnation,
+  StoredLevels,
+} from '../../ports/identity.ts';
 import type { NodeId } from '../../ports/ids.ts';
+import { baseLevel } from '../../base/feature-levels.ts';
 
 /** What identity.json holds but for the nonce, which is new at each start. */
 export interface IdentityContent {
   readonly incarnation: number;
   readonly formation: FormationState;
+  readonly levels: StoredLevels;
   readonly peers: ReadonlyMap<NodeId, PeerIncarnation>;
   /** As JSON. */
   readonly map: string | undefined;
@@ -13,6 +21,7 @@ export interface IdentityContent {
 export const newIdentity: IdentityContent = {
   incarnation: 0,
   formation: { phase: 'unformed' },
+  levels: { promised: baseLevel, active: baseLevel },
   peers: new Map(),
   map: undefined,
 };
@@ -45,8 +54,16 @@ export class SimIdentity implements IdentityStore {
     return this.#content.peers.get(nodeId);
   }
 
-  saveFormation(formation: FormationState): void {
-    this.#change({ formation });
+  saveFormation(formation: FormationState, levels = this.levels()): void {
+    this.#change({ formation, levels });
+  }
+
+  levels(): StoredLevels {
+    return this.#content.levels;
+  }
+
+  saveLevels(levels: StoredLevels): void {
+    this.#change({ levels });
   }
 
   savePeer(nodeId: NodeId, { incarnation, nonce }: PeerIncarnation): void {
@@ -62,8 +79,8 @@ export class SimIdentity implements IdentityStore {
     this.#change({ map: JSON.stringify(map) });
   }
 
-  admit(formation: FormationState, incarnation: number): void {
-    this.#change({ formation, incarnation: Math.max(incarnation, this.#content.incarnation) });
+  admit(formation: FormationState, incarnation: number, levels: StoredLevels): void {
+    this.#change({ formation, levels, incarnation: Math.max(incarnation, this.#content.incarnation) });
   }
 
   #change(change: Partial<IdentityContent>): void {

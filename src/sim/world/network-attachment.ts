@@ -62,8 +62,8 @@ export class Attachment {
   }
 
   hello(to: NodeId): Hello {
-    const { nodeId, incarnation, nonce } = this.endpoint.binding.self;
-    return { lane: 'main', clusterId: this.clusterId, nodeId, to, incarnation, nonce };
+    const { nodeId, featureLevel, incarnation, nonce } = this.endpoint.binding.self;
+    return { lane: 'main', featureLevel, clusterId: this.clusterId, nodeId, to, incarnation, nonce };
   }
 
   /** The checks of the real handshake: one cluster, and nobody's old copy. */

@@ -33,6 +33,7 @@ import type { Random } from '../random.ts';
 import { SimClock, type ClockSetting } from './sim-clock.ts';
 import { StampJudge } from '../checkers/stamp-judge.ts';
 import type { World } from './world.ts';
+import { supportedLevel } from '../../base/feature-levels.ts';
 
 export type NodeState = 'down' | 'starting' | 'up' | 'in_doubt';
 
@@ -89,6 +90,8 @@ export class SimNode {
   #backlog: (() => void)[] = [];
   #endListeners = new Set<() => void>();
   starts = 0;
+  /** The feature level of the build that the next start runs. */
+  supportedLevel = supportedLevel;
 
   constructor(options: SimNodeOptions) {
     const { world, nodeId, disk, clock } = options;
@@ -110,6 +113,10 @@ export class SimNode {
   /** Whether requests can be handed to it. A paused node takes them and is silent. */
   facade(): AdminService | undefined {
     return this.#state === 'up' ? this.#start.node?.admin : undefined;
+  }
+
+  activeLevel(): number | undefined {
+    return this.servicePorts()?.backend.activeLevel();
   }
 
   /** Undefined unless the node is up. */
@@ -260,6 +267,7 @@ export class SimNode {
       if (!start.over) this.#failed(start, error);
     };
     const { databases, highWater, identity } = this.disk.open(guarded);
+    const level = this.supportedLevel;
     const admission = new WriteAdmission({ limits: config.limits, now: () => clock.monotonicMs() });
     const storage = await openGroupCommit({
       databases,
@@ -290,7 +298,16 @@ export class SimNode {
       );
     if (joins && isUnformed) {
       const onListening = (): Promise<void> => Promise.resolve(this.#note('waits to be let in'));
-      await awaitAdmission({ config, identity, storage, startTransport, clock, logger: silentLogger, onListening });
+      await awaitAdmission({
+        config,
+        supportedLevel: level,
+        identity,
+        storage,
+        startTransport,
+        clock,
+        logger: silentLogger,
+        onListening,
+      });
       if (ended()) return;
     }
     // Whoever came into being and was not stored yet never was. A founder that was emptied hosts nothing either, until it has been let in, and
@@ -302,6 +319,7 @@ export class SimNode {
       clock,
       random: random.next,
       schedule,
+      supportedLevel: level,
       identity,
       storage: observedStorage(storage, world, nodeId, this.#keys),
       disk: this.disk.space,

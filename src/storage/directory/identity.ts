@@ -4,7 +4,13 @@
  */
 import { randomBytes } from 'node:crypto';
 import path from 'node:path';
-import type { FormationState, IdentityStore, NodeIdentity, PeerIncarnation } from '../../ports/identity.ts';
+import type {
+  FormationState,
+  IdentityStore,
+  NodeIdentity,
+  PeerIncarnation,
+  StoredLevels,
+} from '../../ports/identity.ts';
 import type { NodeId } from '../../ports/ids.ts';
 import { ensureAnchor, readAnchor } from './anchor.ts';
 import { readChecked, writeChecked } from './checked-file.ts';
@@ -13,18 +19,20 @@ import { databaseNames } from '../database.ts';
 import { DataDirectoryError, exists, prepareDirectory } from './data-directory.ts';
 import { lockDirectory } from './directory-lock.ts';
 import { checkAccess, databaseFiles, identityName, journalName, markerName } from './layout.ts';
+import { baseLevel, supportedLevel } from '../../base/feature-levels.ts';
 
 /** Of everything in the data directory: keys, records, files. */
 export const formatVersion = 4;
 /** From this one on directories are brought to the newest when they are opened (`wal/upgrade.ts`, `heads-upgrade.ts`). */
 const formatVersionMin = 2;
-/** What the cluster as a whole may do; raised together once every node knows how. */
-export const featureLevel = 1;
 
 /** As stored; peers are a list because a node may be called `__proto__`. */
 interface IdentityContent extends NodeIdentity {
   readonly formatVersion: number;
+  /** The promised level. Every release refuses a directory in which it is higher than the release supports. */
   readonly featureLevel: number;
+  /** Absent at the base level. */
+  readonly activeLevel?: number | undefined;
   readonly peers: readonly (SeenPeer & { readonly nodeId: NodeId })[];
   /** See `anchor.ts`. Earlier versions neither write nor keep this field and the next two. */
   readonly anchor?: string | undefined;
@@ -82,7 +90,8 @@ export async function openIdentity(options: IdentityOptions): Promise<OpenIdenti
     const isCopied = isCopy(directory, stored);
     return new StoredIdentity(directory, unlock, {
       formatVersion,
-      featureLevel: stored?.featureLevel ?? featureLevel,
+      featureLevel: stored?.featureLevel ?? baseLevel,
+      activeLevel: stored?.activeLevel,
       nodeId,
       clusterName,
       incarnation: (stored?.incarnation ?? 0) + 1,
@@ -155,8 +164,16 @@ class StoredIdentity implements OpenIdentity {
     this.#save({ ...this.#content, run: 'stopped' });
   }
 
-  saveFormation(formation: FormationState): void {
-    this.#save({ ...this.#content, formation });
+  saveFormation(formation: FormationState, levels = this.levels()): void {
+    this.#save({ ...this.#content, formation, ...levelFields(levels) });
+  }
+
+  levels(): StoredLevels {
+    return { promised: this.#content.featureLevel, active: this.#content.activeLevel ?? baseLevel };
+  }
+
+  saveLevels(levels: StoredLevels): void {
+    this.#save({ ...this.#content, ...levelFields(levels) });
   }
 
   savePeer(nodeId: NodeId, seen: PeerIncarnation): void {
@@ -177,9 +194,10 @@ class StoredIdentity implements OpenIdentity {
     writeChecked(path.join(this.#directory, mapFileName), map);
   }
 
-  admit(formation: FormationState, incarnation: number): void {
+  admit(formation: FormationState, incarnation: number, levels: StoredLevels): void {
     this.#save({
       ...this.#content,
+      ...levelFields(levels),
       formation,
       lastRun: undefined,
       incarnation: Math.max(incarnation, this.#content.incarnation),
@@ -194,6 +212,10 @@ class StoredIdentity implements OpenIdentity {
     writeIdentity(this.#directory, content);
     this.#content = content;
   }
+}
+
+function levelFields({ promised, active }: StoredLevels): Pick<IdentityContent, 'featureLevel' | 'activeLevel'> {
+  return { featureLevel: promised, activeLevel: active > baseLevel ? active : undefined };
 }
 
 const mapFileName = 'map.json';
@@ -234,10 +256,10 @@ function check(stored: IdentityContent | undefined, options: IdentityOptions): v
     const known = `formats ${formatVersionMin} to ${formatVersion}`;
     refuse('unsupported_format', `has format ${stored.formatVersion}, but this version supports ${known}`);
   }
-  if (stored.featureLevel > featureLevel) {
+  if (stored.featureLevel > supportedLevel) {
     refuse(
       'unsupported_format',
-      `is at feature level ${stored.featureLevel}, but this version supports up to ${featureLevel}`,
+      `is at feature level ${stored.featureLevel}, but this version supports up to ${supportedLevel}`,
     );
   }
   if (stored.nodeId !== nodeId) refuse('wrong_node', `belongs to node ${stored.nodeId}, not to ${nodeId}`);

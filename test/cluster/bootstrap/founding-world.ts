@@ -3,7 +3,7 @@ import { decode, encode } from '@msgpack/msgpack';
 import { Formation, type FormationResult } from '../../../src/cluster/bootstrap/formation.ts';
 import { canonicalFounding } from '../../../src/cluster/bootstrap/founding.ts';
 import type { BootstrapConfig } from '../../../src/config/config.ts';
-import type { FormationState, IdentityStore, NodeIdentity } from '../../../src/ports/identity.ts';
+import type { FormationState, IdentityStore, NodeIdentity, StoredLevels } from '../../../src/ports/identity.ts';
 import type { NodeId } from '../../../src/ports/ids.ts';
 import { VirtualClock } from '../virtual-clock.ts';
 import { serveNow } from '../../rpc/serve.ts';
@@ -21,6 +21,9 @@ export type Wire = (deliver: () => Promise<unknown>) => Promise<unknown>;
 export class Founder {
   readonly nodeId: NodeId;
   disk: FormationState = { phase: 'unformed' };
+  levels: StoredLevels = { promised: 1, active: 1 };
+  /** Of the build that the next start runs. */
+  supportedLevel = 2;
   starts = 0;
   process: Process | undefined;
   /** The disk was emptied after the cluster had been formed somewhere. */
@@ -95,6 +98,7 @@ export class FoundingWorld {
 
   empty(founder: Founder): void {
     founder.disk = { phase: 'unformed' };
+    founder.levels = { promised: 1, active: 1 };
     if (this.formedIds.size > 0) founder.forgotFormation = true;
   }
 
@@ -107,17 +111,20 @@ export class FoundingWorld {
       nonce,
       formation: founder.disk,
     });
-    const store: Pick<IdentityStore, 'identity' | 'saveFormation'> = {
+    const store: Pick<IdentityStore, 'identity' | 'levels' | 'saveFormation'> = {
       identity,
-      saveFormation: (state) => {
+      levels: () => founder.levels,
+      saveFormation: (state, levels = founder.levels) => {
         if (!process().alive) throw new Error('a dead process writes nothing');
         if (this.#crashHere(founder, state, 'before')) throw new Error('crashed');
         this.#save(founder, state);
+        founder.levels = levels;
         if (this.#crashHere(founder, state, 'after')) throw new Error('crashed');
       },
     };
     return new Formation({
       store,
+      supportedLevel: founder.supportedLevel,
       clock: {
         monotonicMs: () => this.clock.monotonicMs(),
         wallMs: () => this.clock.wallMs(),

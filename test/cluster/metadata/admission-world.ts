@@ -29,8 +29,16 @@ export class AdmissionWorld extends MetadataWorld {
 
   async begin(node: NodeAddition, joiner: Joiner): Promise<boolean> {
     const revision = this.state.nodes.get(node.nodeId)?.revision ?? 0;
-    return (await this.clock.until(this.admission.begin(node, { state: joiner.state, revision }, Infinity), 5000))
-      .outcome;
+    return (
+      await this.clock.until(
+        this.admission.begin(
+          node,
+          { state: joiner.state, revision, levelRevision: this.state.level?.revision ?? 0 },
+          Infinity,
+        ),
+        5000,
+      )
+    ).outcome;
   }
 
   async step(): Promise<void> {

@@ -3,7 +3,7 @@ import { beforeEach, describe, expect, test } from 'vitest';
 import { incarnationOf } from '../../../src/cluster/map/records.ts';
 import type { NodeId } from '../../../src/ports/ids.ts';
 import { addition, AdmissionWorld } from './admission-world.ts';
-import { clusterId, Joiner } from './metadata-world.ts';
+import { clusterId, Joiner, levels } from './metadata-world.ts';
 import { id, moveRecord, nodeRecord, partitionRecord } from './samples.ts';
 
 let world: AdmissionWorld;
@@ -48,13 +48,13 @@ describe('a node is looked at before anything is changed', () => {
   });
 
   test('the name of a member that is there is taken, and its connection left alone', async () => {
-    world.join('n2').state = { phase: 'member', clusterId, incarnation: 1 };
+    world.join('n2').state = { phase: 'member', clusterId, incarnation: 1, levels };
     expect(await world.check(addition('n2', { peer: 'elsewhere:1' }))).toBe('the name n2 is already used by a member');
     expect(world.contacts).toEqual([]);
   });
 
   test('a member of another cluster is refused', async () => {
-    world.join('n4').state = { phase: 'member', clusterId: 'd'.repeat(32), incarnation: 1 };
+    world.join('n4').state = { phase: 'member', clusterId: 'd'.repeat(32), incarnation: 1, levels };
     expect(await world.check(addition('n4'))).toBe(
       `n4 at 127.0.0.1:7104 belongs to another cluster, ${'d'.repeat(32)}`,
     );
@@ -67,7 +67,7 @@ describe('a node is looked at before anything is changed', () => {
 
   test('one that was let in and is not written down as a member yet may be asked for again', async () => {
     const joiner = await world.asked();
-    joiner.state = { phase: 'member', clusterId, incarnation: 1 };
+    joiner.state = { phase: 'member', clusterId, incarnation: 1, levels };
     expect(await world.check(addition('n4'))).toEqual(joiner.state);
     expect(await world.begin(addition('n4'), joiner)).toBe(true);
     expect(world.written).toEqual([]);
@@ -83,6 +83,7 @@ describe('a node that is new', () => {
     expect(joiner.admissions).toEqual([
       {
         nonce: 'nonce of n4',
+        levels: { promised: 1, active: 1 },
         clusterId,
         founding: 'the founders',
         stay: 0,
@@ -118,7 +119,11 @@ describe('a node that is new', () => {
 
   test('of which it was asked before it was let in is not let in once more', async () => {
     const joiner = await world.asked();
-    const found = { state: joiner.state, revision: world.state.nodes.get('n4' as NodeId)?.revision ?? 0 };
+    const found = {
+      state: joiner.state,
+      revision: world.state.nodes.get('n4' as NodeId)?.revision ?? 0,
+      levelRevision: 0,
+    };
     await world.step();
     expect(world.known()?.standing).toBe('up');
     expect(await world.admission.begin(addition('n4'), found, Infinity)).toBe(false);
@@ -147,8 +152,8 @@ describe('a node that is new', () => {
   test('that says it is a member of another cluster by now, or in an earlier stay, is not written down', async () => {
     const joiner = await world.asked();
     for (const state of [
-      { phase: 'member', clusterId: 'd'.repeat(32), incarnation: 9 },
-      { phase: 'member', clusterId, incarnation: incarnationOf(0) },
+      { phase: 'member', clusterId: 'd'.repeat(32), incarnation: 9, levels },
+      { phase: 'member', clusterId, incarnation: incarnationOf(0), levels },
     ] as const) {
       joiner.state = state;
       await world.step();

@@ -26,8 +26,13 @@ import { failure, hint, limits, overTheWire } from '../routing/router-world.ts';
 import { VirtualClock } from '../virtual-clock.ts';
 import { FakeGroup, promotionLagMax } from './move-world.ts';
 import { id } from './samples.ts';
+import { NodeLevels } from '../../../src/cluster/features/node-levels.ts';
+import { newIdentity, SimIdentity } from '../../../src/sim/world/disk-identity.ts';
+import type { LevelReport } from '../../../src/cluster/features/level-report.ts';
 
 export const clusterId = 'c'.repeat(32);
+/** What a node of this build reports before any raise. */
+export const levels: LevelReport = { supported: 2, promised: 1, active: 1 };
 const n1 = 'n1' as NodeId;
 
 /** A node that waits to be let in, and is a member from then on. */
@@ -38,7 +43,7 @@ export class Joiner {
   answersLost = false;
 
   constructor(nonce: string, clusterName = 'demo') {
-    this.state = { phase: 'joining', nonce, clusterName };
+    this.state = { phase: 'joining', nonce, clusterName, levels };
   }
 
   answer(kind: string, payload: unknown): unknown {
@@ -49,7 +54,12 @@ export class Joiner {
     if (this.state.phase !== 'joining' || admission.nonce !== this.state.nonce) {
       return { type: 'refused', reason: 'the request was sent before this node restarted' };
     }
-    this.state = { phase: 'member', clusterId: admission.clusterId, incarnation: incarnationOf(admission.stay) + 1 };
+    this.state = {
+      phase: 'member',
+      clusterId: admission.clusterId,
+      incarnation: incarnationOf(admission.stay) + 1,
+      levels: { ...this.state.levels, ...admission.levels },
+    };
     if (this.answersLost) throw failure(true);
     return { type: 'admitted' };
   }
@@ -62,6 +72,15 @@ export class MetadataWorld {
   readonly state: MetadataState;
   readonly writer: MetadataWriter;
   readonly members: GroupMembers;
+  readonly levels = new NodeLevels({
+    identity: new SimIdentity({
+      self: { nodeId: n1, clusterName: 'demo', nonce: '' },
+      stored: newIdentity,
+      save: () => undefined,
+    }),
+    supportedLevel: 2,
+    logger: silentLogger,
+  });
   writeMs = 0;
   readonly replicas: LocalReplicas;
   readonly groups = new Map<PartitionId, FakeGroup>();
@@ -133,6 +152,7 @@ export class MetadataWorld {
       members,
       clock,
       replicas,
+      levels: this.levels,
       transfers: this.#transfers(),
       transport: this.transport,
       contact: (nodeId: NodeId, peer: string | undefined) => {
@@ -170,6 +190,7 @@ export class MetadataWorld {
     if (type === 'node') return this.state.nodes.get(record.nodeId)?.revision ?? 0;
     if (type === 'partition') return this.state.partitions.get(record.id)?.revision ?? 0;
     if (type === 'move') return this.state.moves.get(record.partition)?.revision ?? 0;
+    if (type === 'level') return this.state.level?.revision ?? 0;
     return this.state.balance?.revision ?? 0;
   }
 

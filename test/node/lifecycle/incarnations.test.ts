@@ -28,7 +28,15 @@ function verify(store: Store, from: Hello): string | undefined {
 }
 
 function hello(incarnation: number, nonce: string, clusterId: string | null = 'c'.repeat(32)): Hello {
-  return { lane: 'main', clusterId: clusterId ?? undefined, nodeId: peer, to: 'n1' as NodeId, incarnation, nonce };
+  return {
+    lane: 'main',
+    featureLevel: 1,
+    clusterId: clusterId ?? undefined,
+    nodeId: peer,
+    to: 'n1' as NodeId,
+    incarnation,
+    nonce,
+  };
 }
 
 test('a peer never seen before is remembered', () => {

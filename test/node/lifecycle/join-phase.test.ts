@@ -11,8 +11,19 @@ describe('while it waits', () => {
   test('it says who it is, as a node of no cluster, and does nothing else', async () => {
     const world = await JoinWorld.start();
     expect(world.ended).toEqual(['listening']);
-    expect(world.binding()?.self).toEqual({ nodeId: 'n4', incarnation: 1, nonce: 'first', clusterId: undefined });
-    expect(await world.ask('join.state', null)).toEqual({ phase: 'joining', nonce: 'first', clusterName: 'demo' });
+    expect(world.binding()?.self).toEqual({
+      nodeId: 'n4',
+      incarnation: 1,
+      nonce: 'first',
+      clusterId: undefined,
+      featureLevel: 2,
+    });
+    expect(await world.ask('join.state', null)).toEqual({
+      phase: 'joining',
+      nonce: 'first',
+      clusterName: 'demo',
+      levels: { supported: 2, promised: 1, active: 1 },
+    });
     for (const kind of ['forward', 'formation.state', 'group.view']) {
       await expect(world.ask(kind, {})).rejects.toThrow('waiting to be added to the cluster');
     }
@@ -54,6 +65,7 @@ describe('let in', () => {
       phase: 'member',
       clusterId,
       incarnation: incarnationOf(2) + 1,
+      levels: { supported: 2, promised: 2, active: 2 },
     });
     await world.clock.advance(1000);
     expect(world.ended).toEqual(['listening', 'closed', 'member']);

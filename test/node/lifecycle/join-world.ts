@@ -30,6 +30,7 @@ export const admission: Admission = {
   clusterId,
   founding,
   stay: 2,
+  levels: { promised: 2, active: 2 },
   map: ofNodes([nodeRecord('n4', { standing: 'joining', stay: 2 }), 9]),
   tombstones: [
     { partition: p1, configuration: without(5) },
@@ -71,6 +72,7 @@ export class JoinWorld {
     world.durable.length = 0;
     awaitAdmission({
       config: { clusterName: 'demo' },
+      supportedLevel: 2,
       identity: world.identity,
       storage: world.storage,
       startTransport: (binding) => {

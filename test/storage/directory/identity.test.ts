@@ -6,6 +6,7 @@ import { afterEach, beforeEach, describe, expect, test } from 'vitest';
 import { crc32 } from 'node:zlib';
 import type { NodeId } from '../../../src/ports/ids.ts';
 import { openIdentity, type OpenIdentity } from '../../../src/storage/directory/identity.ts';
+import { readChecked } from '../../../src/storage/directory/checked-file.ts';
 
 const nodeId = 'n1' as NodeId;
 const matching = (pattern: RegExp): unknown => expect.stringMatching(pattern);
@@ -84,6 +85,24 @@ describe('identity', () => {
     expect(again.peer('n3' as NodeId)).toBeUndefined();
   });
 
+  test('the feature level stays at 1 until it is promised, and both levels survive a restart', async () => {
+    const stored = (): unknown[] => {
+      const { featureLevel, activeLevel } = readChecked(path.join(directory, 'identity.json')) as Record<
+        string,
+        unknown
+      >;
+      return [featureLevel, activeLevel];
+    };
+    (await start()).saveFormation({ phase: 'formed', clusterId: 'c'.repeat(32), founding: '{}' });
+    expect(stored()).toEqual([1, undefined]);
+    (await start()).saveLevels({ promised: 2, active: 1 });
+    expect(stored()).toEqual([2, undefined]);
+    const promised = await start();
+    expect(promised.levels()).toEqual({ promised: 2, active: 1 });
+    promised.saveLevels({ promised: 2, active: 2 });
+    expect((await start()).levels()).toEqual({ promised: 2, active: 2 });
+  });
+
   test('another node, another cluster and another format are refused in one line, and nothing is touched', async () => {
     await start();
     await identity?.close();
@@ -101,7 +120,7 @@ describe('identity', () => {
         () => rewrite((content) => Object.assign(content, { formatVersion: 2, featureLevel: 9 })),
         {},
         'unsupported_format',
-        /is at feature level 9, but this version supports up to 1$/,
+        /is at feature level 9, but this version supports up to 2$/,
       ],
     ];
     for (const [prepare, options, code, message] of refusals) {

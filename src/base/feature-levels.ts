@@ -1,0 +1,44 @@
+/**
+ * A feature that older nodes cannot process belongs to a level, and stays disabled until the cluster has activated that
+ * level (`cluster/features/`).
+ *
+ * Safety: check the active level before proposing a command, never when applying one. Replicas learn the level at
+ * different times, so their states would diverge.
+ */
+
+/** The level of every cluster that has activated no other, and of nodes that report none. */
+export const baseLevel = 1;
+
+/** What a node reports as its active level until it has bootstrapped or joined a cluster. */
+export const unknownLevel = 0;
+
+/** The highest level that this build supports. */
+export const supportedLevel = 2;
+
+/** The level that enables each feature. A released entry never changes. */
+export const featureLevels = {
+  increment: 2,
+  touch: 2,
+} as const satisfies Record<string, number>;
+
+export type Feature = keyof typeof featureLevels;
+
+export interface FeatureRefusal {
+  /** An error code of the API. Nothing was applied. */
+  readonly code: 'feature_not_enabled' | 'no_leader';
+  readonly detail: string;
+}
+
+/** Why the feature cannot be used at this active level, or undefined if it can. */
+export function featureRefusal(feature: Feature, activeLevel: number): FeatureRefusal | undefined {
+  const level = featureLevels[feature];
+  if (level <= activeLevel) return undefined;
+  // Retryable, because a new cluster enables the feature as it forms.
+  if (activeLevel === unknownLevel) return { code: 'no_leader', detail: 'This node is not part of a cluster yet.' };
+  return {
+    code: 'feature_not_enabled',
+    detail:
+      `The feature "${feature}" needs feature level ${level}, but the cluster is at level ${activeLevel}. ` +
+      'Upgrade every node, then run "flotilla upgrade finalize".',
+  };
+}

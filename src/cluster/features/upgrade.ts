@@ -1,0 +1,106 @@
+/** The operator's calls, which any node serves: the status of an upgrade, and finalizing it. */
+import type { RpcRegistry } from '../../rpc/server.ts';
+import type { Fields } from '../../rpc/shapes.ts';
+import { metadataPartition } from '../map/records.ts';
+import type { Controller } from '../metadata/controller.ts';
+import { isUnanswered, type LeaderQuestions, type Question } from '../routing/leader-questions.ts';
+import type { LevelExchange } from './level-exchange.ts';
+import { isLevel } from './level-report.ts';
+import type { NodeLevels } from './node-levels.ts';
+import { blockersOf, upgradeStatus, type UpgradeStatus } from './upgrade-status.ts';
+
+export interface UpgradePorts {
+  readonly levels: NodeLevels;
+  readonly levelExchange: LevelExchange;
+  readonly questions: LeaderQuestions;
+  readonly controller: Pick<Controller, 'leads' | 'raiseLevel'>;
+}
+
+export type FinalizeOutcome =
+  /** The level is active, and every reachable member knows it. */
+  | { readonly type: 'finalized'; readonly status: UpgradeStatus }
+  /** Nothing was started. */
+  | { readonly type: 'refused' | 'no_leader'; readonly detail: string }
+  /** The raise may have started. If so, the controller completes it once every member is reachable. */
+  | { readonly type: 'unknown'; readonly detail: string };
+
+type LeaderAnswer = Fields & ({ readonly type: 'active' | 'raising' } | Refused);
+
+interface Refused extends Fields {
+  readonly type: 'refused';
+  readonly detail: string;
+}
+
+const notConfirmed: FinalizeOutcome = {
+  type: 'unknown',
+  detail: 'the new feature level was not confirmed in time: check "flotilla upgrade status", then finalize again',
+};
+
+export class Upgrade {
+  readonly #ports: UpgradePorts;
+  readonly #finalize: Question<{ readonly level: number }, LeaderAnswer>;
+
+  constructor(ports: UpgradePorts) {
+    this.#ports = ports;
+    this.#finalize = {
+      kind: 'cluster.finalize',
+      decodePayload: ({ level }) => (isLevel(level) ? { level } : undefined),
+      decodeAnswer: ({ type, detail }) => {
+        if (type === 'active' || type === 'raising') return { type };
+        return type === 'refused' && typeof detail === 'string' ? { type, detail } : undefined;
+      },
+      answer: (_partition, { level }, deadlineAt) => this.#finalizeAsLeader(level, deadlineAt),
+    };
+  }
+
+  register(server: RpcRegistry): void {
+    this.#ports.questions.register(server, this.#finalize);
+  }
+
+  /** Needs no leader. */
+  async status(): Promise<UpgradeStatus> {
+    const members = await this.#ports.levelExchange.survey();
+    return upgradeStatus(this.#ports.levels.report(), members);
+  }
+
+  /** Activates the level that this node supports. Safe to repeat. */
+  async finalize(deadlineAt: number): Promise<FinalizeOutcome> {
+    const { levels, levelExchange, questions } = this.#ports;
+    const level = levels.report().supported;
+    // Checked here as well as on the leader, because a leader that runs an old build does not know the call.
+    const refused = await this.#refusal(level);
+    if (refused !== undefined) return refused;
+    if (levels.active() < level) {
+      const asking = { partition: metadataPartition, payload: { level }, deadlineAt };
+      const answer = await questions.ask(this.#finalize, asking);
+      if (isUnanswered(answer)) {
+        if (answer.asked) return notConfirmed;
+        return { type: 'no_leader', detail: 'no leader of the metadata group responded in time' };
+      }
+      if (answer.type === 'refused') return answer;
+      if (answer.type === 'raising') return notConfirmed;
+    }
+    const members = await levelExchange.raiseAll({ promised: level, active: level });
+    // A member that did not respond counts as unreachable. It asks its peers until it has learned the level.
+    if (levels.active() < level) return notConfirmed;
+    return { type: 'finalized', status: upgradeStatus(levels.report(), members) };
+  }
+
+  async #finalizeAsLeader(level: number, deadlineAt: number): Promise<LeaderAnswer | undefined> {
+    const { controller, levels } = this.#ports;
+    if (!controller.leads()) return undefined;
+    const refused = await this.#refusal(level);
+    if (refused !== undefined) return refused;
+    if (!(await controller.raiseLevel(level, deadlineAt))) return undefined;
+    return { type: levels.active() >= level ? 'active' : 'raising' };
+  }
+
+  /** Safety does not depend on this check. It keeps a raise that cannot complete from ending the option to roll back. */
+  async #refusal(level: number): Promise<Refused | undefined> {
+    const { levels, levelExchange } = this.#ports;
+    if (levels.active() >= level) return undefined;
+    const blockers = blockersOf(await levelExchange.survey(), level);
+    if (blockers.length === 0 || levels.active() >= level) return undefined;
+    return { type: 'refused', detail: `The upgrade cannot be finalized. ${blockers.join('. ')}.` };
+  }
+}

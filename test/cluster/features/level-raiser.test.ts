@@ -1,0 +1,107 @@
+/** The races between raising the feature level and adding a node. */
+import { describe, expect, test } from 'vitest';
+import { silentLogger } from '../../../src/base/logger.ts';
+import { LevelRaiser, type LevelRaiserPorts } from '../../../src/cluster/features/level-raiser.ts';
+import type { LevelReport } from '../../../src/cluster/features/level-report.ts';
+import type { Found } from '../../../src/cluster/metadata/admission.ts';
+import type { NodeId } from '../../../src/ports/ids.ts';
+import { addition, AdmissionWorld } from '../metadata/admission-world.ts';
+import type { Joiner } from '../metadata/metadata-world.ts';
+import { nodeRecord } from '../metadata/samples.ts';
+
+const raising = { type: 'level', record: { level: 2, phase: 'raising' } } as const;
+const joining = { type: 'node', record: nodeRecord('n4', { standing: 'joining' }) } as const;
+const promised: LevelReport = { supported: 2, promised: 2, active: 1 };
+const founders = { n1: promised, n2: promised, n3: promised };
+const tooOld = 'n4 supports feature level 1, but level 2 is required: upgrade that node';
+
+function downgrade(joiner: Joiner): Joiner {
+  joiner.state = { ...joiner.state, levels: { supported: 1, promised: 1, active: 1 } };
+  return joiner;
+}
+
+/** The phase of the level record after one step in which the members respond with these reports. */
+async function phaseAfterStep(
+  world: AdmissionWorld,
+  reports: Readonly<Record<string, LevelReport>>,
+  confirm: LevelRaiserPorts['confirm'] = () => Promise.resolve(true),
+): Promise<string | undefined> {
+  const { map, state, writer, levels } = world;
+  const raiseAll = () => Promise.resolve(new Map(Object.entries(reports) as [NodeId, LevelReport][]));
+  const raiser = new LevelRaiser({
+    map,
+    state,
+    writer,
+    levels,
+    levelExchange: { raiseAll },
+    confirm,
+    logger: silentLogger,
+  });
+  await raiser.begin(2, Infinity);
+  await raiser.step(Infinity);
+  return state.level?.record.phase;
+}
+
+describe('the level becomes active', () => {
+  test('only with a durable promise of every member, not because they support it', async () => {
+    const world = await AdmissionWorld.start();
+    expect(await phaseAfterStep(world, { ...founders, n3: { ...promised, promised: 1 } })).toBe('raising');
+    expect(await phaseAfterStep(world, founders)).toBe('active');
+  });
+
+  test('only with the promise of a joining node, but without that of a removed one', async () => {
+    const world = await AdmissionWorld.start();
+    await world.record(joining);
+    expect(await phaseAfterStep(world, founders)).toBe('raising');
+    await world.record({ type: 'node', record: nodeRecord('n4', { standing: 'removed' }) });
+    expect(await phaseAfterStep(world, founders)).toBe('active');
+  });
+
+  test('only after a linearizable read, which shows a node that another controller added meanwhile', async () => {
+    const world = await AdmissionWorld.start();
+    expect(await phaseAfterStep(world, founders, () => Promise.resolve(false))).toBe('raising');
+    expect(await phaseAfterStep(world, founders, () => world.record(joining).then(() => true))).toBe('raising');
+  });
+});
+
+describe('admission', () => {
+  test('refuses an older build once the raise is recorded', async () => {
+    const world = await AdmissionWorld.start();
+    await world.record(raising);
+    downgrade(world.join('n4'));
+    expect(await world.check(addition('n4'))).toBe(tooOld);
+  });
+
+  test('refuses an older build after a forced recovery has lost the record', async () => {
+    const world = await AdmissionWorld.start();
+    world.levels.raise({ promised: 2, active: 1 });
+    downgrade(world.join('n4'));
+    expect(await world.check(addition('n4'))).toBe(tooOld);
+  });
+
+  test('does not add an older build that was checked before the raise began', async () => {
+    const world = await AdmissionWorld.start();
+    downgrade(world.join('n4'));
+    const found = await world.admission.check(addition('n4'), Infinity);
+    expect(found).not.toHaveProperty('refused');
+    await world.record(raising);
+    expect(await world.admission.begin(addition('n4'), found as Found, Infinity)).toBe(false);
+    expect(world.known()).toBeUndefined();
+  });
+
+  test('does not admit a joining node that runs an older build by now', async () => {
+    const world = await AdmissionWorld.start();
+    await world.record(raising);
+    const joiner = downgrade(await world.asked());
+    await world.step();
+    expect(joiner.admissions).toEqual([]);
+  });
+
+  test('makes a node promise the level that is being raised', async () => {
+    const world = await AdmissionWorld.start();
+    const joiner = await world.asked();
+    await world.record(raising);
+    await world.step();
+    expect(joiner.admissions).toMatchObject([{ levels: { promised: 2, active: 1 } }]);
+  });
+});
