@@ -19,6 +19,11 @@ const outsideGlobals = [
   ],
 ];
 
+const throughNet = 'A node listens and dials only through src/net/.';
+const socketModules = ['net', 'tls', 'http', 'https', 'http2', 'dgram'].map((name) => `node:${name}`);
+/** `net/` itself, and the code that does not run in a node. `cli/join.ts` does. */
+const mayOpenSockets = ['src/{net,client,testing,chaos}/**', 'src/cli/!(join.ts)'];
+
 const soleTests = [
   {
     selector:
@@ -85,6 +90,29 @@ export default tseslint.config(
     files: ['src/**'],
     plugins: { rooms: { rules: { imports: roomsRule, cycles: importCyclesRule } } },
     rules: { 'rooms/imports': 'error', 'rooms/cycles': 'error' },
+  },
+  {
+    files: ['src/**'],
+    ignores: mayOpenSockets,
+    rules: {
+      'no-restricted-imports': [
+        'error',
+        {
+          paths: socketModules.map((name) => ({
+            name,
+            allowTypeImports: true,
+            allowImportNames: ['STATUS_CODES'],
+            message: throughNet,
+          })),
+          patterns: [{ group: ['**/client/connect.ts'], allowTypeImports: true, message: throughNet }],
+        },
+      ],
+      'no-restricted-globals': ['error', ...['fetch', 'WebSocket'].map((name) => ({ name, message: throughNet }))],
+      'no-restricted-syntax': [
+        'error',
+        ...socketModules.map((name) => ({ selector: `ImportExpression[source.value="${name}"]`, message: throughNet })),
+      ],
+    },
   },
   {
     files: pureRooms.map((room) => `src/${room}/**`),

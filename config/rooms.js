@@ -64,7 +64,7 @@ export const rooms = {
   /** Uses the simulator's random numbers, and reads the peer handshake to learn who dials. */
   chaos: { values: ['testing', 'history', 'sim/random', 'transport', ...shared], packages: ['node:'] },
   cli: {
-    values: ['client', 'api', 'config', 'testing', 'history', 'sim', 'chaos', 'recovery', ...shared],
+    values: ['client', 'api', 'config', 'net/dial', 'testing', 'history', 'sim', 'chaos', 'recovery', ...shared],
     packages: ['node:', 'commander'],
   },
   sim: {

@@ -129,6 +129,32 @@ describe('import cycles', () => {
   });
 });
 
+describe('sockets', () => {
+  it.each([
+    ['transport/listener.ts', uses('node:net'), 'no-restricted-imports'],
+    ['transport/outbound.ts', uses('node:tls'), 'no-restricted-imports'],
+    ['http/server/server.ts', uses('node:http'), 'no-restricted-imports'],
+    ['http/server/server.ts', "import http from 'node:http';\nhttp.createServer();\n", 'no-restricted-imports'],
+    ['cli/join.ts', uses('node:https'), 'no-restricted-imports'],
+    ['cli/join.ts', uses('../client/connect.ts'), 'no-restricted-imports'],
+    ['node/node.ts', "await fetch('/');\n", 'no-restricted-globals'],
+    ['main.ts', "await import('node:net');\n", 'no-restricted-syntax'],
+  ])('may not be opened in src/%s by %j', async (path, code, rule) => {
+    expect(await broken(untyped, `src/${path}`, code)).toEqual([rule]);
+  });
+
+  it.each([
+    ['net/listen.ts', uses('node:net')],
+    ['client/http-exchange.ts', uses('node:http')],
+    ['cli/default-server.ts', uses('node:net')],
+    ['cli/join.ts', uses('../net/dial.ts')],
+    ['transport/connection.ts', usesType('node:net')],
+    ['http/server/server.ts', "import { STATUS_CODES } from 'node:http';\nexport const ok = STATUS_CODES[200];\n"],
+  ])('src/%s may contain %j', async (path, code) => {
+    expect(await broken(untyped, `src/${path}`, code)).toEqual([]);
+  });
+});
+
 describe('the pure rooms', () => {
   const impure: readonly (readonly [string, string])[] = [
     ['the wall clock', 'export const now = Date.now();\n'],

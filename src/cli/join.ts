@@ -1,8 +1,11 @@
 /** A node that is to join asks the cluster to let it in, as anybody could with `flotilla node add`. */
 import { setTimeout as sleep } from 'node:timers/promises';
-import { connect } from '../client/connect.ts';
+import { parseServers } from '../client/addresses.ts';
 import { FlotillaError } from '../client/flotilla-error.ts';
+import { clientLimits } from '../client/limits.ts';
+import { Store } from '../client/store.ts';
 import type { Config } from '../config/config.ts';
+import { createHttpAgent } from '../net/dial.ts';
 
 export interface JoinOptions {
   readonly config: Pick<Config, 'nodeId' | 'http' | 'peer' | 'labels' | 'placement'>;
@@ -28,7 +31,13 @@ export async function askToJoin({ config, addresses, onWaiting }: JoinOptions): 
     );
     return;
   }
-  const store = connect(addresses);
+  const store = new Store({
+    servers: parseServers(addresses),
+    agent: createHttpAgent(),
+    connectionsPerNode: clientLimits.connectionsPerNodeDefault,
+    timeoutMs: clientLimits.timeoutMsDefault,
+    failFast: false,
+  });
   let said = '';
   try {
     for (;;) {

@@ -4,6 +4,7 @@
  * Safety: a write is resent only as its `RetryPolicy` allows, and every attempt that may have taken effect sets
  * `mayApply`, from which `outcome.ts` labels the error.
  */
+import type { Agent } from 'node:http';
 import { performance } from 'node:perf_hooks';
 import { closedRefusal, gaveUp, judge, noFreeConnection, numberHeader, type Refusal } from './answers.ts';
 import { ClusterPin } from './cluster-pin.ts';
@@ -62,6 +63,8 @@ export interface CallerOptions {
   readonly connectionsPerNode: number;
   readonly failFast: boolean;
   readonly clusterId?: string | undefined;
+  /** Opens the connections of all calls except watches, and is destroyed on close. A joining node passes its own. */
+  readonly agent?: Agent;
 }
 
 export class Caller {
@@ -75,9 +78,9 @@ export class Caller {
   readonly #sleepers = new Set<() => void>();
   #closed = false;
 
-  constructor({ servers, connectionsPerNode, failFast, clusterId }: CallerOptions) {
+  constructor({ servers, connectionsPerNode, failFast, clusterId, agent }: CallerOptions) {
     const nowMs = (): number => performance.now();
-    this.#exchanger = new HttpExchanger(connectionsPerNode);
+    this.#exchanger = new HttpExchanger(connectionsPerNode, agent);
     this.#nodes = new Nodes(servers, nowMs);
     this.pin = new ClusterPin(this.#exchanger, this.#nodes, clusterId);
     this.#loader = new MapLoader({

@@ -51,13 +51,14 @@ export interface Session {
 export class HttpExchanger {
   /** Whoever sends has taken one: a request that had to wait in the agent would use up its time there. */
   readonly connections: FreeConnections;
-  // The last one used first: the others grow idle and are closed by the nodes.
-  readonly #agent = new Agent({ keepAlive: true, scheduling: 'lifo' });
+  readonly #agent: Agent;
   readonly #open = new Set<ClientRequest>();
   readonly #sessions = new Map<string, Session>();
   #closed = false;
 
-  constructor(connectionsPerNode: number) {
+  // The last connection used comes first: the others grow idle and are closed by the nodes.
+  constructor(connectionsPerNode: number, agent = new Agent({ keepAlive: true, scheduling: 'lifo' })) {
+    this.#agent = agent;
     this.connections = new FreeConnections(connectionsPerNode);
   }
 

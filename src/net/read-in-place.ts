@@ -5,17 +5,12 @@
  *
  * What is read is overwritten by the next read of any socket: whoever keeps something of it copies that before it returns.
  */
-import { connect, Socket, type TcpNetConnectOpts } from 'node:net';
+import { Socket, type OnReadOpts } from 'node:net';
 
 export type OnBytes = (bytes: Buffer) => void;
 
 /** As much as Node reads at once. */
 const shared = Buffer.allocUnsafeSlow(64 * 1024);
-
-/** Node's own way, for connections that are opened here. */
-export function connectInPlace(to: Pick<TcpNetConnectOpts, 'host' | 'port'>, onBytes: OnBytes): Socket {
-  return connect({ ...to, onread: into(onBytes) }).resume();
-}
 
 /** What sockets have beside what is documented: the system's socket, and the server that counts them as open. */
 interface Inner {
@@ -34,7 +29,7 @@ export function readInPlace(accepted: Socket, onBytes: OnBytes): Socket {
   const inner = accepted as Inner;
   const { _handle: handle, _server: server } = inner;
   if (handle === undefined || handle === null || server === undefined) return accepted.on('data', onBytes);
-  const options = { handle, allowHalfOpen: accepted.allowHalfOpen, onread: into(onBytes) };
+  const options = { handle, allowHalfOpen: accepted.allowHalfOpen, onread: sharedBufferReader(onBytes) };
   const socket: Inner & Socket = new Socket(options);
   socket._server = server;
   socket.server = server;
@@ -43,7 +38,8 @@ export function readInPlace(accepted: Socket, onBytes: OnBytes): Socket {
   return socket.resume();
 }
 
-function into(onBytes: OnBytes) {
+/** The `onread` option for a socket that reads into the shared buffer. */
+export function sharedBufferReader(onBytes: OnBytes): OnReadOpts {
   const callback = (length: number): boolean => {
     onBytes(shared.subarray(0, length));
     return true;

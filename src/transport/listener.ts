@@ -1,6 +1,8 @@
 /** The connections that other nodes made to this one: Raft messages and requests come in here, answers go back. */
-import { createServer, type AddressInfo, type Server, type Socket } from 'node:net';
+import type { Server, Socket } from 'node:net';
 import { AssertionError } from '../base/assert.ts';
+import type { Address } from '../net/dial.ts';
+import { createPeerServer, listen } from '../net/listen.ts';
 import { readInPlace } from '../net/read-in-place.ts';
 import type { NodeId } from '../ports/ids.ts';
 import type { Hello, Lane } from '../ports/transport.ts';
@@ -17,7 +19,7 @@ export class ListenError extends Error {
   readonly host: string;
   readonly port: number;
 
-  constructor(at: { readonly host: string; readonly port: number }, cause: NodeJS.ErrnoException) {
+  constructor(at: Address, cause: NodeJS.ErrnoException) {
     const inUse = cause.code === 'EADDRINUSE';
     const why = inUse ? 'the port is in use' : cause.message;
     super(`peer listener: can't listen on ${at.host}:${at.port}: ${why}`, { cause });
@@ -62,20 +64,17 @@ export class Listener {
   constructor(context: TransportContext, peers: ListenerPeers) {
     this.#context = context;
     this.#peers = peers;
-    this.#server = createServer((socket) => this.#accept(socket));
+    this.#server = createPeerServer((socket) => this.#accept(socket));
   }
 
   /** Resolves with the port, which is a free one where 0 was asked for; rejects with a ListenError. */
-  listen(at: { readonly host: string; readonly port: number }): Promise<number> {
-    return new Promise((resolve, reject) => {
-      this.#server.once('error', (error) => reject(new ListenError(at, error)));
-      this.#server.listen({ host: at.host, port: at.port }, () => {
-        this.#server.removeAllListeners('error');
-        // Out of file descriptors, say: the connection is lost, the listener is not.
-        this.#server.on('error', (error) => this.#context.logger.error({ error: error.message }, 'peer listener'));
-        resolve((this.#server.address() as AddressInfo).port);
-      });
+  async listen(at: Address): Promise<number> {
+    const port = await listen(this.#server, at).catch((error: unknown) => {
+      throw new ListenError(at, error as NodeJS.ErrnoException);
     });
+    // Out of file descriptors, say: the connection is lost, the listener is not.
+    this.#server.on('error', (error) => this.#context.logger.error({ error: error.message }, 'peer listener'));
+    return port;
   }
 
   /** Once every `pingIntervalMs`. */

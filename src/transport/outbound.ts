@@ -1,6 +1,7 @@
 /** One connection that this node dials to a peer, on either lane, from the first packet to its end. */
 import type { Socket } from 'node:net';
-import { connectInPlace, type OnBytes } from '../net/read-in-place.ts';
+import { dial } from '../net/dial.ts';
+import type { OnBytes } from '../net/read-in-place.ts';
 import type { NodeId, PartitionId } from '../ports/ids.ts';
 import type { Hello, Lane, PeerMessage } from '../ports/transport.ts';
 import { Connection, type ConnectionEnd, type SendResult } from './connection.ts';
@@ -50,7 +51,7 @@ export class Outbound {
     const { address, lane, context } = options;
     const { config, clock } = context;
     this.#requests = new RequestTable(clock);
-    const open = (onBytes: OnBytes): Socket => connectInPlace({ host: address.host, port: address.port }, onBytes);
+    const open = (onBytes: OnBytes): Socket => dial(address, onBytes);
     this.#connection = new Connection(open, config, {
       onFrame: (frame) => this.#onFrame(frame),
       onClosed: (end) => {

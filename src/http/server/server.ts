@@ -1,9 +1,10 @@
 /** The HTTP listener of a node: its limits, its connections, and how it drains. */
-import { createServer, type IncomingMessage, type Server, type ServerResponse } from 'node:http';
-import { Server as NetServer, type AddressInfo, type Socket } from 'node:net';
+import type { IncomingMessage, Server, ServerOptions, ServerResponse } from 'node:http';
+import type { Socket } from 'node:net';
 import type { ErrorCode } from '../../api/errors.ts';
-import { assert } from '../../base/assert.ts';
 import type { FrontReadings } from '../../metrics/ports.ts';
+import type { Address } from '../../net/dial.ts';
+import { createHttpServer, interceptConnections, listen, stopAccepting } from '../../net/listen.ts';
 import type { LoadShedder } from '../../service/load-shedder.ts';
 import { createApplication, type Application } from '../application.ts';
 import { answerBeforeRequest, answerBrokenRequest } from './broken-request.ts';
@@ -47,7 +48,9 @@ export class ListenError extends Error {
 export async function startHttp(options: FrontContext): Promise<HttpServer> {
   const front = new Front(options);
   const { host } = options.config.http;
-  const port = await listen(front.server, host, options.config.http.port);
+  const port = await listen(front.server, options.config.http).catch((error: unknown) => {
+    throw listenError(options.config.http, error as NodeJS.ErrnoException);
+  });
   options.metrics.followFront(() => front.readings());
   // A connection that could not be taken in (no file descriptors left) is no reason to stop serving the others.
   front.server.on('error', (error) => options.logger.error({ err: error }, 'HTTP listener error'));
@@ -108,7 +111,7 @@ class Front implements ExchangeHost {
     this.#shedder = context.kv.startLoadShedder();
     this.#application = createApplication(context);
     this.#watch = new RequestWatch(context.metrics.requests, context.config.limits, context.logger);
-    this.server = createServer(serverOptions(context));
+    this.server = createHttpServer(serverOptions(context));
     this.server.maxConnections = context.config.limits.connectionsMax;
     // The bytes of all headers are bounded; a bound on their number would drop the rest in silence.
     this.server.maxHeadersCount = 0;
@@ -169,8 +172,7 @@ class Front implements ExchangeHost {
    */
   async close(graceMs: number): Promise<void> {
     await this.#untilNobodyKnocks();
-    // The listener alone: closing the HTTP server closes its idle connections, too.
-    const closed = new Promise<void>((resolve) => NetServer.prototype.close.call(this.server, () => resolve()));
+    const closed = stopAccepting(this.server);
     this.#retiring = true;
     // They would last for as long as their clients like.
     this.#context.kv.endWatches();
@@ -240,16 +242,12 @@ class Front implements ExchangeHost {
 
   #listen(): void {
     const { server } = this;
-    // What Node does with a new connection: for those that it is to read.
-    const [readByNode] = server.listeners('connection') as ((this: Server, socket: Socket) => void)[];
-    assert(readByNode !== undefined, 'the Node HTTP server has a connection listener');
-    server.removeAllListeners('connection');
-    server.on('connection', (accepted) => {
+    interceptConnections(server, (accepted, readByNode) => {
       this.opened += 1;
       const { limits } = this.#context.config;
-      if (!limits.fastPath) {
+      if (!limits.fastPath || readByNode === undefined) {
         this.#welcome(accepted);
-        return readByNode.call(server, accepted);
+        return readByNode?.(accepted);
       }
       const direct = new DirectConnection({
         accepted,
@@ -257,7 +255,7 @@ class Front implements ExchangeHost {
         serve: (request, response) => this.#accept({ request, response }, connection, false),
         leaveToNode: () => {
           connection.direct = undefined;
-          readByNode.call(server, direct.socket);
+          readByNode(direct.socket);
         },
       });
       const connection = this.#welcome(direct.socket);
@@ -328,7 +326,7 @@ class Front implements ExchangeHost {
   }
 }
 
-function serverOptions({ config: { limits }, kv }: FrontContext): Parameters<typeof createServer>[0] & object {
+function serverOptions({ config: { limits }, kv }: FrontContext): ServerOptions {
   return {
     maxHeaderSize: limits.headerBytesMax + cursorAllowanceBytes(kv.partitionCount()),
     headersTimeout: limits.headersTimeoutMs,
@@ -341,17 +339,8 @@ function serverOptions({ config: { limits }, kv }: FrontContext): Parameters<typ
   };
 }
 
-function listen(server: Server, host: string, port: number): Promise<number> {
-  return new Promise((resolve, reject) => {
-    const refuse = (error: NodeJS.ErrnoException): void => {
-      const code = error.code ?? 'unknown';
-      const reason = code === 'EADDRINUSE' ? 'the port is in use' : error.message;
-      reject(new ListenError(`the HTTP listener cannot open ${host}:${port}: ${reason}`, code, error));
-    };
-    server.once('error', refuse);
-    server.listen(port, host, () => {
-      server.off('error', refuse);
-      resolve((server.address() as AddressInfo).port);
-    });
-  });
+function listenError({ host, port }: Address, error: NodeJS.ErrnoException): ListenError {
+  const code = error.code ?? 'unknown';
+  const reason = code === 'EADDRINUSE' ? 'the port is in use' : error.message;
+  return new ListenError(`the HTTP listener cannot open ${host}:${port}: ${reason}`, code, error);
 }

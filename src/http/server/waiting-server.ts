@@ -1,8 +1,8 @@
 /** Holds the HTTP port while a node waits to rejoin its cluster, so that probes and clients learn why. */
-import { createServer } from 'node:http';
 import { problem, problemContentType } from '../../api/errors.ts';
 import type { Config } from '../../config/config.ts';
 import type { Logger } from '../../base/logger.ts';
+import { createHttpServer, listen } from '../../net/listen.ts';
 import { RequestIds } from './request-ids.ts';
 import { eventSourceCursor, eventStream, retryEvent } from '../watch-resume.ts';
 
@@ -23,7 +23,7 @@ export async function startWaitingServer(options: {
   const { config, logger, reason } = options;
   const { nodeId } = config;
   const requestIds = new RequestIds();
-  const server = createServer((request, response) => {
+  const server = createHttpServer().on('request', (request, response) => {
     const send = (status: number, body: object | string, contentType = 'application/json'): void => {
       response.statusCode = status;
       response.setHeader('Content-Type', contentType).setHeader('Connection', 'close');
@@ -45,13 +45,8 @@ export async function startWaitingServer(options: {
   });
   server.maxConnections = connectionsMax;
   server.timeout = idleTimeoutMs;
-  await new Promise<void>((resolve) => {
-    server.on('error', (error) => {
-      logger.warn({ err: error }, 'cannot serve health checks while waiting to rejoin');
-      resolve();
-    });
-    server.listen(config.http.port, config.http.host, resolve);
-  });
+  server.on('error', (error) => logger.warn({ err: error }, 'cannot serve health checks while waiting to rejoin'));
+  await listen(server, config.http).catch(() => undefined);
   return {
     close: () =>
       new Promise((resolve) => {
