@@ -17,9 +17,24 @@ const typedArray = Object.getOwnPropertyDescriptors(Object.getPrototypeOf(Uint8A
 const bufferOf = typedArray.buffer.get;
 const byteOffsetOf = typedArray.byteOffset.get;
 const set = typedArray.set.value;
-/** The class that Buffers are of: `Buffer` itself is a function around it. */
-const View = (Buffer as unknown as { readonly [Symbol.species]: ViewConstructor })[Symbol.species];
+const View = viewConstructor();
 type ViewConstructor = new (memory: ArrayBufferLike, byteOffset: number, length: number) => Buffer;
+
+/** Node's internal Buffer class, which is undocumented, if it makes views as expected. Otherwise `Buffer.from`. */
+function viewConstructor(): ViewConstructor {
+  try {
+    const Internal = Reflect.get(Buffer, Symbol.species) as ViewConstructor;
+    const memory = new ArrayBuffer(4);
+    const view = new Internal(memory, 1, 2);
+    if (Buffer.isBuffer(view) && view.buffer === memory && view.byteOffset === 1 && view.length === 2) return Internal;
+  } catch {
+    // It is missing, or takes other arguments.
+  }
+  // With `new`, a function that returns an object yields that object.
+  return function (memory: ArrayBufferLike, byteOffset: number, length: number): Buffer {
+    return Buffer.from(memory, byteOffset, length);
+  } as unknown as ViewConstructor;
+}
 
 /** The same memory from `from` up to `to`, as `subarray` has it; throws a RangeError where that would shorten the view. */
 export function viewOf(bytes: Buffer, from: number, to: number): Buffer {

@@ -1,42 +1,15 @@
 /**
- * Sockets that read into one piece of memory for all of them. By itself Node takes 64 KiB for each read, gives back what was not filled, and wraps
- * the rest for JavaScript and its garbage collector: measured, 4 of the 20 us of processor time that a small request costs a server that does
- * nothing else.
+ * Lets all sockets read into one shared buffer. By default, Node allocates 64 KiB for each read, shrinks it and wraps it
+ * in a Buffer, which takes 4 of the 20 µs of CPU time that a minimal server spends on a small request.
  *
- * What is read is overwritten by the next read of any socket: whoever keeps something of it copies that before it returns.
+ * The next read on any socket overwrites the buffer, so a receiver must copy what it keeps before it returns.
  */
-import { Socket, type OnReadOpts } from 'node:net';
+import { Server, Socket, type OnReadOpts } from 'node:net';
 
 export type OnBytes = (bytes: Buffer) => void;
 
-/** As much as Node reads at once. */
+/** The most that Node reads at once. */
 const shared = Buffer.allocUnsafeSlow(64 * 1024);
-
-/** What sockets have beside what is documented: the system's socket, and the server that counts them as open. */
-interface Inner {
-  _handle?: object | null;
-  _server?: unknown;
-  server?: unknown;
-}
-
-/**
- * The socket that takes the place of one that a server has accepted, which is of no use any more.
- *
- * Node has no such option for these. So the system's socket is taken out of its object and put into a new one, by fields that have been the same
- * since Node 12, and are not documented. Where they are not found the socket is read as ever.
- */
-export function readInPlace(accepted: Socket, onBytes: OnBytes): Socket {
-  const inner = accepted as Inner;
-  const { _handle: handle, _server: server } = inner;
-  if (handle === undefined || handle === null || server === undefined) return accepted.on('data', onBytes);
-  const options = { handle, allowHalfOpen: accepted.allowHalfOpen, onread: sharedBufferReader(onBytes) };
-  const socket: Inner & Socket = new Socket(options);
-  socket._server = server;
-  socket.server = server;
-  inner._handle = null;
-  // Nobody listens for 'data', and without that 'end' waits to be asked for.
-  return socket.resume();
-}
 
 /** The `onread` option for a socket that reads into the shared buffer. */
 export function sharedBufferReader(onBytes: OnBytes): OnReadOpts {
@@ -45,4 +18,38 @@ export function sharedBufferReader(onBytes: OnBytes): OnReadOpts {
     return true;
   };
   return { buffer: shared, callback };
+}
+
+/**
+ * Starts reading an accepted socket. The caller must use the returned socket instead of `accepted` from now on.
+ * `onBytes` is also its 'data' listener, which receives the bytes if the socket does not read in place.
+ */
+export function readInPlace(accepted: Socket, onBytes: OnBytes): Socket {
+  return (moveHandle(accepted, onBytes) ?? accepted).on('data', onBytes);
+}
+
+/** Undocumented fields of a socket: its native handle, and the server that counts it as open. */
+interface PrivateFields {
+  _handle?: { readonly useUserBuffer?: unknown } | null;
+  _server?: unknown;
+  server?: unknown;
+}
+
+/**
+ * Node has no `onread` option for accepted sockets, so this moves the native handle into a new socket that has one.
+ * Returns undefined, leaving `accepted` as it was, unless Node's internals look as expected.
+ */
+function moveHandle(accepted: Socket & PrivateFields, onBytes: OnBytes): Socket | undefined {
+  // A TLS socket keeps its session in the socket object, so its handle cannot move.
+  if ('encrypted' in accepted) return undefined;
+  const { _handle: handle, _server: server } = accepted;
+  if (typeof handle?.useUserBuffer !== 'function' || !(server instanceof Server)) return undefined;
+  const options = { handle, allowHalfOpen: accepted.allowHalfOpen, onread: sharedBufferReader(onBytes) };
+  const socket: Socket & PrivateFields = new Socket(options);
+  // The `handle` option is undocumented too. A socket that ignored it holds no resources.
+  if (socket._handle !== handle) return undefined;
+  socket._server = server;
+  socket.server = server;
+  accepted._handle = null;
+  return socket;
 }

@@ -1,4 +1,4 @@
-import { describe, expect, test } from 'vitest';
+import { describe, expect, onTestFinished, test } from 'vitest';
 import { readU16, readU32, readU64, viewOf, writeBytes, writeU16, writeU32, writeU64 } from '../../src/base/bytes.ts';
 
 const widths = [
@@ -57,4 +57,20 @@ test('bytes are copied where there is room for all of them', () => {
   expect(bytes.toString()).toBe('abcdXY');
   expect(() => writeBytes(bytes, Buffer.from('12'), 5)).toThrow(RangeError);
   expect(bytes.toString()).toBe('abcdXY');
+});
+
+test.each([
+  ['missing', undefined],
+  ['different', Uint8Array],
+])("makes views when Node's internal Buffer class is %s", async (name, value) => {
+  const original = Object.getOwnPropertyDescriptor(Buffer, Symbol.species)!;
+  onTestFinished(() => void Object.defineProperty(Buffer, Symbol.species, original));
+  Object.defineProperty(Buffer, Symbol.species, { value });
+  // The query makes the module load again.
+  const path = `../../src/base/bytes.ts?${name}`;
+  const reloaded = (await import(path)) as typeof import('../../src/base/bytes.ts');
+  const bytes = Buffer.from('abcd');
+  const view = reloaded.viewOf(bytes, 1, 3);
+  bytes.write('X', 1);
+  expect(view.toString()).toBe('Xc');
 });

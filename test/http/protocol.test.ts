@@ -1,5 +1,6 @@
 /** Half-closed connections, and headers that RFC 9110 and RFC 9112 prescribe a response for. */
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
+import { hideUserBuffers } from '../net/private-fields.ts';
 import { expectProblem } from './expect-answer.ts';
 import { RawConnection } from './http-client.ts';
 import { startFront, type Front } from './start-front.ts';
@@ -8,7 +9,12 @@ const request = (line: string, headers = '', body = '') =>
   `${line} HTTP/1.1\r\nHost: x\r\n${headers}Content-Length: ${body.length}\r\n\r\n${body}`;
 const put = (headers = '') => request('PUT /v1/kv/k', headers, 'v');
 
-describe.each([true, false])('fast path: %s', (fastPath) => {
+describe.each([
+  { fastPath: true, inPlace: true },
+  { fastPath: true, inPlace: false },
+  { fastPath: false, inPlace: false },
+])('fast path: $fastPath, reading in place: $inPlace', ({ fastPath, inPlace }) => {
+  if (!inPlace) beforeEach(hideUserBuffers);
   let front: Front;
   let client: RawConnection;
   beforeEach(async () => {

@@ -4,6 +4,7 @@
  * section 9.3.2): a GET sent after a PUT sees it.
  */
 import type { Socket } from 'node:net';
+import { bytesFlushed } from '../../net/write-progress.ts';
 import type { DirectConnection } from './direct-connection.ts';
 import type { Exchange } from './exchange.ts';
 
@@ -17,7 +18,7 @@ export class Connection {
   #running = 0;
   #changing = false;
   readonly #waiting: Exchange[] = [];
-  /** As `stalledMs` last found it, and since when that is so; -1: nothing waited, or it can't be told. */
+  /** As `stalledMs` last found it, and since when that is so; -1: nothing waited. */
   #takenBytes = -1;
   #takenAt = 0;
   readonly #onClosed = new Set<() => void>();
@@ -47,7 +48,7 @@ export class Connection {
    * a clock of the asker's.
    */
   stalledMs(now: number): number {
-    const takenBytes = this.socket.writableLength === 0 ? -1 : bytesTaken(this.socket);
+    const takenBytes = this.socket.writableLength === 0 ? -1 : bytesFlushed(this.socket);
     if (takenBytes !== -1 && takenBytes === this.#takenBytes) return now - this.#takenAt;
     this.#takenBytes = takenBytes;
     this.#takenAt = now;
@@ -107,18 +108,4 @@ export class Connection {
     this.#changing = !exchange.safe;
     this.#start(exchange);
   }
-}
-
-/** What sockets have beside what is documented. */
-interface Inner {
-  readonly _handle?: { readonly bytesWritten?: number; readonly writeQueueSize?: number } | null;
-}
-
-/**
- * What the system has taken of all that was written. The socket itself tells only which pieces were taken whole, and an answer is one piece, however
- * slowly it is read. Node's own timeout of sockets looks at the same field. -1 where it is not found: nobody is cut off for that.
- */
-function bytesTaken(socket: Socket): number {
-  const { bytesWritten, writeQueueSize } = (socket as Inner)._handle ?? {};
-  return bytesWritten === undefined || writeQueueSize === undefined ? -1 : bytesWritten - writeQueueSize;
 }

@@ -38,6 +38,7 @@ export class DirectConnection implements Responder {
   #busy = false;
   /** What came meanwhile. The socket is paused then. */
   #early: Buffer | undefined;
+  /** Can be set while `#early` waits: a socket that does not read in place reports its end even when paused. */
   #halfClosed = false;
   #isLeft = false;
   /** Something came since `overdue` was last asked, if only the connection itself; and ever. */
@@ -81,7 +82,7 @@ export class DirectConnection implements Responder {
     const { socket } = this;
     if (socket.destroyed) return;
     const isTaken = this.#write(this.#hasBody ? body : '');
-    if (this.#ends || this.#halfClosed) return socket.destroySoon();
+    if (this.#ends || (this.#halfClosed && this.#early === undefined)) return socket.destroySoon();
     if (isTaken && this.#early === undefined) this.#busy = false;
     else if (isTaken) process.nextTick(this.#goOn);
     else socket.once('drain', this.#goOn);
@@ -148,6 +149,7 @@ export class DirectConnection implements Responder {
     this.#options.leaveToNode();
     // Node's listener reads the socket below its stream from now on; what was taken from there already it takes as an event.
     socket.emit('data', Buffer.from(chunk));
+    if (this.#halfClosed) socket.emit('end');
   }
 }
 

@@ -116,6 +116,7 @@ class Front implements ExchangeHost {
     // The bytes of all headers are bounded; a bound on their number would drop the rest in silence.
     this.server.maxHeadersCount = 0;
     // Without this undocumented flag, Node drops pending responses when a client half-closes after its request.
+    // There is no public equivalent. A Node that ignores it closes such a connection without a response.
     Object.assign(this.server, { httpAllowHalfOpen: true });
     this.#listen();
     const checks = setInterval(() => this.#checkConnections(), context.config.limits.connectionCheckIntervalMs);
