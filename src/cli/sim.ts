@@ -1,7 +1,8 @@
 /** `flotilla sim` and `flotilla mutants`: the simulated world from a terminal. */
 import { createHash } from 'node:crypto';
 import { pairsInAll, runCampaign, type Campaign, type CampaignOptions, type Failure } from '../sim/campaign.ts';
-import { installMutant } from '../sim/mutants/install.ts';
+import { minimize } from '../sim/minimize.ts';
+import { loadSimulate } from '../sim/mutants/load.ts';
 import { seededBugs, type SeededBug } from '../sim/mutants/mutants.ts';
 import { BrokenMutantError, isCrash } from '../sim/mutants/patch.ts';
 import type { Happened, SimulationReport } from '../sim/simulation.ts';
@@ -73,10 +74,7 @@ export async function runSim(words: SimWords): Promise<void> {
 }
 
 async function runSeed(seed: number, words: SimWords): Promise<void> {
-  if (words.bug !== undefined) await installMutant(words.bug);
-  // Imported only now, so that they load the patched modules.
-  const { simulate } = await import('../sim/simulation.ts');
-  const { minimize } = await import('../sim/minimize.ts');
+  const simulate = await loadSimulate(words.bug);
   const swarm = swarmOf(words);
   const startedAt = performance.now();
   const report = await simulate({ seed, swarm, ...(words.trace === true ? { print: say } : {}) });
@@ -87,7 +85,7 @@ async function runSeed(seed: number, words: SimWords): Promise<void> {
   printViolation(report.violation, commandFor(seed, words));
   if (words.minimize !== true) return;
   say('searching for a shorter run with the same failure...');
-  const shorter = await minimize({ seed, swarm }, report, (description) => say(`  ${description}`));
+  const shorter = await minimize(simulate, { seed, swarm }, report, (description) => say(`  ${description}`));
   say(`replay: ${commandFor(seed, { ...words, ...shorter, minimize: false })}`);
 }
 

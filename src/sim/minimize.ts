@@ -1,4 +1,4 @@
-import { simulate, type SimulationOptions, type SimulationReport } from './simulation.ts';
+import type { SimulationOptions, SimulationReport } from './simulation.ts';
 import type { Swarm } from './swarm.ts';
 
 /**
@@ -7,6 +7,7 @@ import type { Swarm } from './swarm.ts';
  * seed, so that nothing is found for some failures.
  */
 export async function minimize(
+  simulate: (options: SimulationOptions) => Promise<SimulationReport>,
   { seed, swarm = {} }: SimulationOptions,
   failing: SimulationReport,
   onProgress: (description: string) => void,

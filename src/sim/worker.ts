@@ -1,6 +1,6 @@
 /** A thread of a campaign: runs the seeds that it is handed, one after the other. */
 import { parentPort, workerData } from 'node:worker_threads';
-import { installMutant } from './mutants/install.ts';
+import { loadSimulate } from './mutants/load.ts';
 import type { SeededBug } from './mutants/mutants.ts';
 import type { SimulationReport } from './simulation.ts';
 import type { Swarm } from './swarm.ts';
@@ -20,9 +20,7 @@ export type Finished = Omit<SimulationReport, 'history' | 'violation'> & {
   readonly realMs: number;
 };
 
-const { bug } = workerData as WorkerData;
-if (bug !== undefined) await installMutant(bug);
-const { simulate } = await import('./simulation.ts');
+const simulate = await loadSimulate((workerData as WorkerData).bug);
 
 parentPort?.on('message', (task: Task) => {
   // From within a promise: where nothing was awaited yet, Node would run its ticks before what follows from promises (scheduler.ts).
