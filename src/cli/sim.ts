@@ -5,7 +5,7 @@ import { minimize } from '../sim/minimize.ts';
 import { loadSimulate } from '../sim/mutants/load.ts';
 import { seededBugs, type SeededBug } from '../sim/mutants/mutants.ts';
 import { BrokenMutantError, isCrash } from '../sim/mutants/patch.ts';
-import type { Happened, SimulationReport } from '../sim/simulation.ts';
+import { counterLabels, counters, type Happened, type SimulationReport } from '../sim/report.ts';
 import { faultKinds, type FaultKind, type Swarm } from '../sim/swarm.ts';
 import { checkoutCommit, commandName } from './installation.ts';
 import { version } from './version.ts';
@@ -238,11 +238,7 @@ function printViolation(
 }
 
 function happenedList(happened: Happened): string {
-  const { installs, compactions, transfers, silences, memberChanges, destructions, returns, emptied } = happened;
-  const { digests, rotten, lowDisks, changesTold } = happened;
-  const groups = `${compactions} log compactions, ${installs} snapshots installed`;
-  const members = `${memberChanges} membership changes, ${destructions} replicas destroyed, ${returns} replicas re-added, ${emptied} nodes wiped, ${lowDisks} disks low on space`;
-  return `groups: ${groups}, ${members}, ${transfers} leadership transfers, ${silences} groups quiesced, ${digests} state digests, ${rotten} corrupted values, ${changesTold} watch events`;
+  return `groups: ${counters.map((counter) => `${happened[counter]} ${counterLabels[counter]}`).join(', ')}`;
 }
 
 function faultList(faults: ReadonlyMap<FaultKind, number>): string {

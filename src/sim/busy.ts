@@ -1,4 +1,4 @@
-import type { SimulationReport } from './simulation.ts';
+import type { SimulationReport } from './report.ts';
 import type { Swarm } from './swarm.ts';
 
 const simulatedMsMin = 60_000;

@@ -3,7 +3,7 @@ import { availableParallelism } from 'node:os';
 import { Worker } from 'node:worker_threads';
 import { isBusy } from './busy.ts';
 import type { SeededBug } from './mutants/mutants.ts';
-import type { Happened } from './simulation.ts';
+import { sumCounters, type Happened } from './report.ts';
 import { faultKinds, type FaultKind, type Swarm } from './swarm.ts';
 import type { Finished, Task, WorkerData } from './worker.ts';
 
@@ -110,20 +110,7 @@ class Tally implements Campaign {
   operations = 0;
   unknown = 0;
   elections = 0;
-  happened: Happened = {
-    installs: 0,
-    compactions: 0,
-    transfers: 0,
-    silences: 0,
-    destructions: 0,
-    returns: 0,
-    memberChanges: 0,
-    emptied: 0,
-    digests: 0,
-    rotten: 0,
-    lowDisks: 0,
-    changesTold: 0,
-  };
+  happened: Happened = sumCounters([]);
   starts = 0;
   inDoubt = 0;
   failure: Failure | undefined;
@@ -150,7 +137,7 @@ class Tally implements Campaign {
     this.operations += finished.operations;
     this.unknown += finished.unknown;
     this.elections += finished.elections;
-    this.happened = added(this.happened, finished.happened);
+    this.happened = sumCounters([this.happened, finished.happened]);
     this.starts += finished.starts;
     this.inDoubt += finished.inDoubt;
     for (const [kind, count] of finished.faults) this.faults.set(kind, (this.faults.get(kind) ?? 0) + count);
@@ -160,21 +147,4 @@ class Tally implements Campaign {
   fail(failure: Failure): void {
     if (this.failure === undefined || failure.seed < this.failure.seed) this.failure = failure;
   }
-}
-
-function added(one: Happened, other: Happened): Happened {
-  return {
-    installs: one.installs + other.installs,
-    compactions: one.compactions + other.compactions,
-    transfers: one.transfers + other.transfers,
-    silences: one.silences + other.silences,
-    destructions: one.destructions + other.destructions,
-    returns: one.returns + other.returns,
-    memberChanges: one.memberChanges + other.memberChanges,
-    emptied: one.emptied + other.emptied,
-    digests: one.digests + other.digests,
-    rotten: one.rotten + other.rotten,
-    lowDisks: one.lowDisks + other.lowDisks,
-    changesTold: one.changesTold + other.changesTold,
-  };
 }

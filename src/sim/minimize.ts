@@ -1,4 +1,5 @@
-import type { SimulationOptions, SimulationReport } from './simulation.ts';
+import type { SimulationOptions } from './build-world.ts';
+import type { SimulationReport } from './report.ts';
 import type { Swarm } from './swarm.ts';
 
 /**

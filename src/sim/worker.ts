@@ -2,7 +2,7 @@
 import { parentPort, workerData } from 'node:worker_threads';
 import { loadSimulate } from './mutants/load.ts';
 import type { SeededBug } from './mutants/mutants.ts';
-import type { SimulationReport } from './simulation.ts';
+import type { SimulationReport } from './report.ts';
 import type { Swarm } from './swarm.ts';
 
 export interface WorkerData {

@@ -9,7 +9,7 @@ import type { GroupView } from '../../src/cluster/admin/group-members.ts';
 import type { ClusterChange, MoveStep } from '../../src/cluster/admin/change-types.ts';
 import type { NodeId, PartitionId } from '../../src/ports/ids.ts';
 import type { Replica } from '../../src/replica/replica.ts';
-import { ClusterChanges } from '../../src/sim/faults/cluster-changes.ts';
+import { findUnsettled } from '../../src/sim/checkers/settled-check.ts';
 import { Random } from '../../src/sim/random.ts';
 import type { SimNode } from '../../src/sim/world/sim-node.ts';
 import { Clients } from './clients.ts';
@@ -137,19 +137,9 @@ export class MovingWorld {
   /** All has come to its end, and is as it should be. */
   async comesToRest(): Promise<void> {
     const { nodes } = this;
-    const { world } = nodes;
-    const random = new Random(1, 'none');
-    const changes = new ClusterChanges({
-      world,
-      random,
-      nodes: nodes.all,
-      reserve: [],
-      everyMs: 0,
-      replicationFactor: 3,
-    });
     const endsAt = nodes.now() + restWithinMs;
     for (;;) {
-      const left = await this.#unsettled(changes);
+      const left = await this.#unsettled();
       if (left === undefined) break;
       if (nodes.now() > endsAt) throw new Error(`the cluster does not come to rest: ${left}`);
       await nodes.run(50);
@@ -161,12 +151,12 @@ export class MovingWorld {
     this.#checkWritten();
   }
 
-  async #unsettled(changes: ClusterChanges): Promise<string | undefined> {
+  async #unsettled(): Promise<string | undefined> {
     const { nodes } = this;
     const down = nodes.all.find((node) => node.state() !== 'up' && !this.#lost.has(node.nodeId));
     if (down !== undefined) return `${down.nodeId} is ${down.state()}`;
     nodes.world.scheduler.promisesMove();
-    const left = (await nodes.done(changes.unsettled(), 20_000)).outcome;
+    const left = (await nodes.done(findUnsettled(nodes.world, nodes.all), 20_000)).outcome;
     return left ?? this.#disagreement() ?? this.#remains();
   }
 

@@ -4,11 +4,9 @@
  * then say what the groups themselves do.
  */
 import type { ClusterChange } from '../../cluster/admin/change-types.ts';
-import type { AdminService } from '../../service/admin-service.ts';
-import type { NodeId, PartitionId } from '../../ports/ids.ts';
+import type { NodeId } from '../../ports/ids.ts';
 import type { Random } from '../random.ts';
 import type { SimNode } from '../world/sim-node.ts';
-import { Violation } from '../violation.ts';
 import type { World } from '../world/world.ts';
 
 export interface ClusterChangesOptions {
@@ -49,58 +47,6 @@ export class ClusterChanges {
 
   stop(): void {
     this.#stopped = true;
-  }
-
-  /** What is not settled yet, in words; undefined when all that was begun has come to its end. */
-  async unsettled(): Promise<string | undefined> {
-    const { world } = this.#options;
-    const member = await this.#memberAsked();
-    if (member === undefined) return 'no member is up';
-    const { asked, facade } = member;
-    const outcome = await asked.counted(facade.operations(facade.nowMs() + changeTimeoutMs));
-    if (outcome.type !== 'operations') return outcome.detail;
-    const [moving] = outcome.operations;
-    if (moving !== undefined)
-      return `partition ${moving.partition} moves to ${moving.to.join(', ')}: ${moving.blockedBy ?? moving.step}`;
-    const cluster = await asked.counted(facade.clusterStatus());
-    const onItsWay = cluster.nodes.find(({ state }) => state === 'draining' || state === 'joining');
-    if (onItsWay !== undefined) return `${onItsWay.nodeId} is ${onItsWay.state}`;
-    const removed = new Set(cluster.nodes.filter(({ state }) => state === 'removed').map(({ nodeId }) => nodeId));
-    const partitions = [
-      await asked.counted(facade.metadataStatus()),
-      ...(await asked.counted(facade.partitionStatus())),
-    ];
-    for (const { id, replicas } of partitions) {
-      const members = this.#membersOf(id);
-      const listed = replicas.map(({ nodeId }) => nodeId);
-      if (members === undefined) return `partition ${id} has no leader`;
-      if (members.some((nodeId) => removed.has(nodeId))) {
-        throw new Violation('directory', `${members.join(', ')} hold partition ${id}, and one of them was removed`, id);
-      }
-      if (members.toSorted().join() === listed.toSorted().join()) continue;
-      return `partition ${id} is held by ${members.join(', ')}, and the directory of ${asked.nodeId} says ${listed.join(', ')}`;
-    }
-    world.trace.note(() => `settled: ${cluster.nodes.map(({ nodeId, state }) => `${nodeId} ${state}`).join(', ')}`);
-    return undefined;
-  }
-
-  /** A node that was removed is told of no change any more: what its map says may be old for good (seed 7413522). */
-  async #memberAsked(): Promise<{ readonly asked: SimNode; readonly facade: AdminService } | undefined> {
-    for (const asked of this.#options.nodes) {
-      const facade = asked.facade();
-      if (facade === undefined) continue;
-      const { nodes } = await asked.counted(facade.clusterStatus());
-      if (nodes.find(({ nodeId }) => nodeId === asked.nodeId)?.state !== 'removed') return { asked, facade };
-    }
-    return undefined;
-  }
-
-  #membersOf(id: PartitionId): readonly NodeId[] | undefined {
-    for (const node of this.#options.nodes) {
-      const status = node.replica(id)?.status();
-      if (status?.role === 'leader') return [...status.configuration.hosts.values()] as NodeId[];
-    }
-    return undefined;
   }
 
   #attempt(): void {

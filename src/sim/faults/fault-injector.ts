@@ -7,16 +7,21 @@
  * partition keeps a majority of whole ones.
  */
 import type { PartitionDescriptor } from '../../cluster/map/descriptors.ts';
-import type { NodeId } from '../../ports/ids.ts';
+import type { NodeId, PartitionId } from '../../ports/ids.ts';
 import { damageKinds, type DiskFaults } from '../world/disk.ts';
-import type { Random } from '../random.ts';
+import { Random } from '../random.ts';
+import { sumCounters, type Happened } from '../report.ts';
 import type { SimNode } from '../world/sim-node.ts';
 import type { FaultKind, Swarm } from '../swarm.ts';
 import type { World } from '../world/world.ts';
+import { ClusterChanges } from './cluster-changes.ts';
+import { EmptiedNodes } from './emptied-nodes.ts';
+import { LowDisks } from './low-disks.ts';
+import { MemberChanges } from './member-changes.ts';
+import { RottenValues } from './rotten-values.ts';
 
 export interface FaultInjectorOptions {
   readonly world: World;
-  readonly random: Random;
   readonly swarm: Swarm;
   readonly nodes: readonly SimNode[];
   /** Hears of a leader that was cut off, so that clients can do what shows whether it answers still. */
@@ -50,7 +55,12 @@ export class FaultInjector {
   readonly counts = new Map<FaultKind, number>();
   /** Kinds that were there at the same time, as `one + other` in the order of their names. */
   readonly pairs = new Set<string>();
-  readonly #options: FaultInjectorOptions;
+  readonly #options: FaultInjectorOptions & { readonly random: Random };
+  readonly #members: MemberChanges;
+  readonly #cluster: ClusterChanges;
+  readonly #emptied: EmptiedNodes;
+  readonly #rotten: RottenValues;
+  readonly #lowDisks: LowDisks;
   readonly #lasting = new Set<Lasting>();
   /** By node; asked for each batch. */
   readonly #diskFaults = new Map<NodeId, () => DiskFaults>();
@@ -64,12 +74,40 @@ export class FaultInjector {
   #lastEndedAt = 0;
 
   constructor(options: FaultInjectorOptions) {
-    this.#options = options;
+    const { world, swarm, nodes } = options;
+    const stream = (name: string) => ({ world, nodes, random: new Random(world.seed, name) });
+    this.#options = { ...options, ...stream('faults') };
+    this.#members = new MemberChanges({ ...stream('members'), everyMs: swarm.memberChangeEveryMs });
+    this.#cluster = new ClusterChanges({
+      ...stream('cluster'),
+      reserve: nodes.slice(swarm.nodes),
+      everyMs: swarm.clusterChangeEveryMs,
+      replicationFactor: swarm.replicationFactor,
+    });
+    this.#emptied = new EmptiedNodes({ ...stream('emptied'), everyMs: swarm.emptyEveryMs });
+    this.#rotten = new RottenValues(stream('rot'));
+    this.#lowDisks = new LowDisks({ ...stream('low disks'), everyMs: swarm.lowDiskEveryMs });
+  }
+
+  counters(): Happened {
+    const memberChanges = this.#members.count + this.#cluster.count;
+    return sumCounters([{ memberChanges, emptied: this.#emptied.count, lowDisks: this.#lowDisks.count }]);
+  }
+
+  absentNodes(): readonly NodeId[] {
+    return this.#emptied.outside();
+  }
+
+  elected(partition: PartitionId): void {
+    this.#members.elected(partition);
   }
 
   /** Things go wrong for so long: then it is time to `heal`. */
   start(forMs: number): void {
     this.#endsAt = this.#options.world.scheduler.now() + forMs;
+    for (const fault of [this.#members, this.#cluster, this.#emptied]) fault.start();
+    if (this.#options.swarm.rot) this.#rotten.start();
+    this.#lowDisks.start();
     this.#planNext();
   }
 
@@ -105,6 +143,7 @@ export class FaultInjector {
   /** Ends all faults: links are whole, disks good, nodes up; but for those in doubt. */
   heal(): void {
     this.#stopped = true;
+    for (const fault of [this.#members, this.#cluster, this.#emptied, this.#rotten, this.#lowDisks]) fault.stop();
     for (const lasting of [...this.#lasting]) lasting.end();
     this.#options.world.network.heal();
     this.#diskFaults.clear();

@@ -1,0 +1,88 @@
+/** The result of one simulation. */
+import type { Operation } from '../history/types.ts';
+import type { Simulation } from './build-world.ts';
+import type { FaultKind, Swarm } from './swarm.ts';
+import type { Violation } from './violation.ts';
+
+export interface SimulationReport {
+  readonly seed: number;
+  readonly swarm: Swarm;
+  readonly violation: Violation | undefined;
+  /** Covers messages, disk writes, faults and the client history. Equal runs have equal hashes. */
+  readonly traceHash: string;
+  readonly simulatedMs: number;
+  readonly events: number;
+  readonly messages: number;
+  readonly operations: number;
+  /** The operations in fault-free periods, and how many of them had an unknown outcome. */
+  readonly calm: { readonly operations: number; readonly unknown: number };
+  readonly unknown: number;
+  readonly failed: number;
+  readonly elections: number;
+  readonly happened: Happened;
+  readonly entries: number;
+  readonly starts: number;
+  /** Quarantined nodes. */
+  readonly inDoubt: number;
+  readonly faults: ReadonlyMap<FaultKind, number>;
+  readonly pairs: ReadonlySet<string>;
+  readonly history: readonly Operation[];
+}
+
+/** The events that a run counts besides elections, each with its label, in the order in which they are printed. */
+export const counterLabels = {
+  compactions: 'log compactions',
+  installs: 'snapshots installed',
+  memberChanges: 'membership changes',
+  destructions: 'replicas destroyed',
+  returns: 'replicas re-added',
+  emptied: 'nodes wiped',
+  lowDisks: 'disks low on space',
+  transfers: 'leadership transfers',
+  silences: 'groups quiesced',
+  digests: 'state digests',
+  rotten: 'corrupted values',
+  changesTold: 'watch events',
+} as const;
+
+export type Counter = keyof typeof counterLabels;
+export type Happened = Readonly<Record<Counter, number>>;
+
+export const counters = Object.keys(counterLabels) as readonly Counter[];
+
+export function sumCounters(parts: readonly Partial<Happened>[]): Happened {
+  const total = (counter: Counter): number => parts.reduce((sum, part) => sum + (part[counter] ?? 0), 0);
+  return Object.fromEntries(counters.map((counter) => [counter, total(counter)])) as Happened;
+}
+
+export function buildReport(simulation: Simulation, calm: SimulationReport['calm']): SimulationReport {
+  const { world, swarm, nodes, injector, workload, watchers } = simulation;
+  const { seed, scheduler, network, trace, judge, digests } = world;
+  const count = (outcome: Operation['outcome']): number =>
+    workload.operations.filter((operation) => operation.outcome === outcome).length;
+  return {
+    seed,
+    swarm,
+    violation: simulation.violation(),
+    traceHash: trace.hash(),
+    simulatedMs: scheduler.now(),
+    events: scheduler.events(),
+    messages: network.counts.messages,
+    operations: workload.operations.length,
+    calm,
+    unknown: count('unknown'),
+    failed: count('failed'),
+    elections: judge.counts.elections,
+    happened: sumCounters([
+      judge.counts,
+      injector.counters(),
+      { digests: digests.count, rotten: digests.damaged, changesTold: watchers.count },
+    ]),
+    entries: judge.counts.committed,
+    starts: nodes.reduce((sum, node) => sum + node.starts, 0),
+    inDoubt: nodes.filter((node) => node.state() === 'in_doubt').length,
+    faults: injector.counts,
+    pairs: injector.pairs,
+    history: workload.operations,
+  };
+}
