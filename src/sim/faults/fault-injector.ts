@@ -14,11 +14,11 @@ import { sumCounters, type Happened } from '../report.ts';
 import type { SimNode } from '../world/sim-node.ts';
 import type { FaultKind, Swarm } from '../swarm.ts';
 import type { World } from '../world/world.ts';
-import { ClusterChanges } from './cluster-changes.ts';
-import { EmptiedNodes } from './emptied-nodes.ts';
-import { LowDisks } from './low-disks.ts';
-import { MemberChanges } from './member-changes.ts';
-import { RottenValues } from './rotten-values.ts';
+import { ClusterChanges } from './cluster/cluster-changes.ts';
+import { EmptiedNodes } from './disk/wiped-nodes.ts';
+import { LowDisks } from './disk/low-disks.ts';
+import { MemberChanges } from './cluster/member-changes.ts';
+import { RottenValues } from './disk/rotten-values.ts';
 
 export interface FaultInjectorOptions {
   readonly world: World;

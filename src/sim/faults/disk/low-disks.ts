@@ -2,9 +2,9 @@
  * Disks come to have little room left, and have room again after a while: so little that a node says so, not so little that it would have
  * to stop. What is refused meanwhile was not written, as the history of all that was answered shows.
  */
-import type { Random } from '../random.ts';
-import type { SimNode } from '../world/sim-node.ts';
-import type { World } from '../world/world.ts';
+import type { Random } from '../../random.ts';
+import type { SimNode } from '../../world/sim-node.ts';
+import type { World } from '../../world/world.ts';
 
 export interface LowDisksOptions {
   readonly world: World;

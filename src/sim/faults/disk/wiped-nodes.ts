@@ -5,10 +5,10 @@
  * What the promises cover, and so all that is done here: one node after the other, each once every group is rid of what the one before has
  * forgotten, and where every group keeps a majority. To the rules such a node's replicas are down for good.
  */
-import type { NodeId } from '../../ports/ids.ts';
-import type { Random } from '../random.ts';
-import type { SimNode } from '../world/sim-node.ts';
-import type { World } from '../world/world.ts';
+import type { NodeId } from '../../../ports/ids.ts';
+import type { Random } from '../../random.ts';
+import type { SimNode } from '../../world/sim-node.ts';
+import type { World } from '../../world/world.ts';
 
 export interface EmptiedNodesOptions {
   readonly world: World;

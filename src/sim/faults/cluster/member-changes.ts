@@ -4,12 +4,12 @@
  * it was founded with, so that it bears as many damaged disks; and so many votes stay on founders' nodes that one of these is whole,
  * since the partition map names no others and a node that hosts nothing of a partition asks those.
  */
-import type { PartitionDescriptor } from '../../cluster/map/descriptors.ts';
-import type { ConfigurationChange, RaftStatus } from '../../raft/types.ts';
-import type { PartitionId } from '../../ports/ids.ts';
-import type { Random } from '../random.ts';
-import type { SimNode } from '../world/sim-node.ts';
-import type { World } from '../world/world.ts';
+import type { PartitionDescriptor } from '../../../cluster/map/descriptors.ts';
+import type { ConfigurationChange, RaftStatus } from '../../../raft/types.ts';
+import type { PartitionId } from '../../../ports/ids.ts';
+import type { Random } from '../../random.ts';
+import type { SimNode } from '../../world/sim-node.ts';
+import type { World } from '../../world/world.ts';
 
 export interface MemberChangesOptions {
   readonly world: World;

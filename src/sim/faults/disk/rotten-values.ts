@@ -3,14 +3,14 @@
  * replicas are compared. Of each partition one value, on one node, under a key that nobody else reads or writes: to others a damaged
  * value would be a wrong answer until it is found, and that is no promise that could be kept.
  */
-import { defaults } from '../../config/config.ts';
-import { keyHash } from '../../cluster/map/hash.ts';
-import { encodeCommand } from '../../kv/command.ts';
-import { unconditional } from '../../kv/types.ts';
-import type { PartitionDescriptor } from '../../cluster/map/descriptors.ts';
-import type { Random } from '../random.ts';
-import type { SimNode } from '../world/sim-node.ts';
-import type { World } from '../world/world.ts';
+import { defaults } from '../../../config/config.ts';
+import { keyHash } from '../../../cluster/map/hash.ts';
+import { encodeCommand } from '../../../kv/command.ts';
+import { unconditional } from '../../../kv/types.ts';
+import type { PartitionDescriptor } from '../../../cluster/map/descriptors.ts';
+import type { Random } from '../../random.ts';
+import type { SimNode } from '../../world/sim-node.ts';
+import type { World } from '../../world/world.ts';
 
 export interface RottenValuesOptions {
   readonly world: World;

@@ -3,11 +3,11 @@
  * what they hold is evened out. Whatever was begun must come to its end once nothing goes wrong any more, and the directory must
  * then say what the groups themselves do.
  */
-import type { ClusterChange } from '../../cluster/admin/change-types.ts';
-import type { NodeId } from '../../ports/ids.ts';
-import type { Random } from '../random.ts';
-import type { SimNode } from '../world/sim-node.ts';
-import type { World } from '../world/world.ts';
+import type { ClusterChange } from '../../../cluster/admin/change-types.ts';
+import type { NodeId } from '../../../ports/ids.ts';
+import type { Random } from '../../random.ts';
+import type { SimNode } from '../../world/sim-node.ts';
+import type { World } from '../../world/world.ts';
 
 export interface ClusterChangesOptions {
   readonly world: World;
