@@ -1,12 +1,13 @@
 /** `flotilla sim` and `flotilla mutants`: the simulated world from a terminal. */
 import { createHash } from 'node:crypto';
 import { pairsInAll, runCampaign, type Campaign, type CampaignOptions, type Failure } from '../sim/campaign.ts';
+import { faultKinds, type FaultKind } from '../sim/faults/faults.ts';
 import { minimize } from '../sim/minimize.ts';
 import { loadSimulate } from '../sim/mutants/load.ts';
 import { seededBugs, type SeededBug } from '../sim/mutants/mutants.ts';
 import { BrokenMutantError, isCrash } from '../sim/mutants/patch.ts';
 import { counterLabels, counters, type Happened, type SimulationReport } from '../sim/report.ts';
-import { faultKinds, type FaultKind, type Swarm } from '../sim/swarm.ts';
+import type { Swarm } from '../sim/swarm.ts';
 import { checkoutCommit, commandName } from './installation.ts';
 import { version } from './version.ts';
 

@@ -2,9 +2,10 @@
 import { availableParallelism } from 'node:os';
 import { Worker } from 'node:worker_threads';
 import { isBusy } from './busy.ts';
+import { faultKinds, type FaultKind } from './faults/faults.ts';
 import type { SeededBug } from './mutants/mutants.ts';
 import { sumCounters, type Happened } from './report.ts';
-import { faultKinds, type FaultKind, type Swarm } from './swarm.ts';
+import type { Swarm } from './swarm.ts';
 import type { Finished, Task, WorkerData } from './worker.ts';
 
 export interface CampaignOptions {

@@ -1,7 +1,8 @@
 /** The result of one simulation. */
 import type { Operation } from '../history/types.ts';
 import type { Simulation } from './build-world.ts';
-import type { FaultKind, Swarm } from './swarm.ts';
+import type { FaultKind } from './faults/faults.ts';
+import type { Swarm } from './swarm.ts';
 import type { Violation } from './violation.ts';
 
 export interface SimulationReport {

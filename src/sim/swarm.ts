@@ -4,33 +4,10 @@
  * ways than with one average mix. All of it stays within what the store promises to bear: a violation is always a bug.
  */
 import { bucketBytes } from '../storage/state/header-cache.ts';
+import { faultKinds, type FaultKind } from './faults/faults.ts';
 import type { DiskFaults } from './world/disk.ts';
 import type { LinkQuality } from './world/network.ts';
 import type { Random } from './random.ts';
-
-export const faultKinds = [
-  'kill',
-  'power cut',
-  'kill all',
-  'crash at start',
-  'pause',
-  'split',
-  'one-way block',
-  'bridge',
-  'isolate leader',
-  'isolate silent leader',
-  'clog',
-  'slow disk',
-  'disk stall',
-  'disk error',
-  'full disk',
-  'damage',
-  'clock jump',
-  'crash at install',
-  'shutdown',
-  'transfer',
-] as const;
-export type FaultKind = (typeof faultKinds)[number];
 
 export interface Swarm {
   readonly nodes: number;

@@ -1,86 +1,67 @@
-/**
- * Asks for changes of the cluster while everything else goes wrong: nodes come that were not there when it was founded, others are drained,
- * what they hold is evened out. Whatever was begun must come to its end once nothing goes wrong any more, and the directory must
- * then say what the groups themselves do.
- */
+/** Adds reserve nodes, drains nodes and rebalances the cluster through the admin interface. */
 import type { ClusterChange } from '../../../cluster/admin/change-types.ts';
 import type { NodeId } from '../../../ports/ids.ts';
-import type { Random } from '../../random.ts';
-import type { SimNode } from '../../world/sim-node.ts';
-import type { World } from '../../world/world.ts';
+import type { Happened } from '../../report.ts';
+import type { Fault, FaultContext, FaultHooks } from '../fault.ts';
 
-export interface ClusterChangesOptions {
-  readonly world: World;
-  readonly random: Random;
-  readonly nodes: readonly SimNode[];
-  /** Those that were not among the founders. */
-  readonly reserve: readonly SimNode[];
-  /** Between two attempts on average, ms; 0 for none. */
-  readonly everyMs: number;
-  readonly replicationFactor: number;
-}
-
-/** How long a change may take to be answered. */
 const changeTimeoutMs = 5000;
 
-export class ClusterChanges {
-  /** Changes that were taken on. */
-  count = 0;
-  readonly #options: ClusterChangesOptions;
-  /** Asked to go, be it that the answer was lost. */
-  readonly #asked = new Set<NodeId>();
-  #stopped = false;
+export const clusterChanges: Fault = { background: true, create: (context) => new ClusterChanges(context) };
 
-  constructor(options: ClusterChangesOptions) {
-    this.#options = options;
+class ClusterChanges implements FaultHooks {
+  readonly #context: FaultContext;
+  /** Nodes whose removal was requested and not refused. The response may have been lost. */
+  readonly #leaving = new Set<NodeId>();
+  #accepted = 0;
+
+  constructor(context: FaultContext) {
+    this.#context = context;
   }
 
   start(): void {
-    const { world, random, everyMs } = this.#options;
-    if (everyMs === 0) return;
-    world.scheduler.after(random.exponential(everyMs), () => {
-      if (this.#stopped) return;
-      this.#attempt();
-      this.start();
-    });
+    this.#context.repeat(this.#context.swarm.clusterChangeEveryMs, () => this.#attempt());
   }
 
-  stop(): void {
-    this.#stopped = true;
+  counters(): Partial<Happened> {
+    return { memberChanges: this.#accepted };
   }
 
   #attempt(): void {
-    const { random, nodes } = this.#options;
+    const { random, nodes } = this.#context;
     const change = this.#draw();
     const [asked] = random.shuffle(nodes.filter((node) => node.facade() !== undefined));
     if (change === undefined || asked === undefined) return;
     const facade = asked.facade();
     if (facade === undefined) return;
     const dryRun = random.chance(0.1);
-    if (change.type === 'remove_node' && !dryRun) this.#asked.add(change.nodeId);
+    if (change.type === 'remove_node' && !dryRun) this.#leaving.add(change.nodeId);
     asked.run(() => {
       const changed = facade.changeCluster(change, { dryRun, deadlineAt: facade.nowMs() + changeTimeoutMs });
       asked.counted(changed).then(
-        (outcome) => this.#told(change, dryRun, outcome),
-        (error: unknown) => this.#options.world.violated(error),
+        (outcome) => this.#onOutcome(change, dryRun, outcome),
+        (error: unknown) => this.#context.world.violated(error),
       );
     });
   }
 
-  #told(change: ClusterChange, dryRun: boolean, outcome: { readonly type: string; readonly detail?: string }): void {
-    const { trace } = this.#options.world;
+  #onOutcome(
+    change: ClusterChange,
+    dryRun: boolean,
+    outcome: { readonly type: string; readonly detail?: string },
+  ): void {
+    const { trace } = this.#context.world;
     trace.text(`${change.type} ${outcome.type}`);
     trace.note(
       () => `${dryRun ? 'dry run of ' : ''}${JSON.stringify(change)}: ${outcome.type} ${outcome.detail ?? ''}`,
     );
-    if (outcome.type === 'accepted' && !dryRun) this.count += 1;
-    if (outcome.type === 'refused' && change.type === 'remove_node') this.#asked.delete(change.nodeId);
+    if (outcome.type === 'accepted' && !dryRun) this.#accepted += 1;
+    if (outcome.type === 'refused' && change.type === 'remove_node') this.#leaving.delete(change.nodeId);
   }
 
   #draw(): ClusterChange | undefined {
-    const { random, nodes, reserve, replicationFactor } = this.#options;
+    const { random, nodes, swarm } = this.#context;
     if (random.chance(0.2)) return { type: 'rebalance' };
-    const [newcomer] = random.shuffle(reserve);
+    const [newcomer] = random.shuffle(nodes.slice(swarm.nodes));
     if (newcomer !== undefined && random.chance(0.6)) {
       newcomer.start();
       const { nodeId } = newcomer;
@@ -93,8 +74,8 @@ export class ClusterChanges {
       };
       return { type: 'add_node', node };
     }
-    const left = nodes.filter(({ nodeId, starts }) => starts > 0 && !this.#asked.has(nodeId));
-    if (left.length <= replicationFactor) return undefined;
+    const left = nodes.filter(({ nodeId, starts }) => starts > 0 && !this.#leaving.has(nodeId));
+    if (left.length <= swarm.replicationFactor) return undefined;
     return { type: 'remove_node', nodeId: random.pick(left).nodeId };
   }
 }

@@ -1,24 +1,17 @@
 /**
- * Values that vanish from a disk while its node runs, or turn into what they were before: nothing shows it, not at a read nor at a start, until
- * replicas are compared. Of each partition one value, on one node, under a key that nobody else reads or writes: to others a damaged
- * value would be a wrong answer until it is found, and that is no promise that could be kept.
+ * Makes a value vanish from a running node's disk, or revert to its previous version. Only scrubbing can detect that.
+ * It affects one value per partition, on one node, under a key that no client uses: a read of it would return a wrong
+ * result until the scrub, which the guarantees do not rule out.
  */
 import { defaults } from '../../../config/config.ts';
 import { keyHash } from '../../../cluster/map/hash.ts';
 import { encodeCommand } from '../../../kv/command.ts';
 import { unconditional } from '../../../kv/types.ts';
 import type { PartitionDescriptor } from '../../../cluster/map/descriptors.ts';
-import type { Random } from '../../random.ts';
 import type { SimNode } from '../../world/sim-node.ts';
-import type { World } from '../../world/world.ts';
+import type { Fault, FaultContext, FaultHooks } from '../fault.ts';
 
-export interface RottenValuesOptions {
-  readonly world: World;
-  readonly random: Random;
-  readonly nodes: readonly SimNode[];
-}
-
-/** What happens to the value of one partition. */
+/** The value of one partition that is corrupted. */
 interface Victim {
   readonly partition: PartitionDescriptor;
   readonly node: SimNode;
@@ -29,19 +22,21 @@ interface Victim {
 const stepMs = 200;
 const writeTimeoutMs = 1000;
 const rotsAfterMsMax = 20_000;
-/** With one more the node rightly gives up its whole directory, in the middle of groups that need it: what that does is tried by damage. */
+/** With one more, the node would quarantine its whole directory. The `damage` fault covers that case. */
 const victimsOfNodeMax = defaults.storage.replicasInDoubtMax;
 
-export class RottenValues {
-  readonly #options: RottenValuesOptions;
-  #stopped = false;
+export const rottenValues: Fault = { background: true, create: (context) => new RottenValues(context) };
 
-  constructor(options: RottenValuesOptions) {
-    this.#options = options;
+class RottenValues implements FaultHooks {
+  readonly #context: FaultContext;
+
+  constructor(context: FaultContext) {
+    this.#context = context;
   }
 
   start(): void {
-    const { world, random, nodes } = this.#options;
+    const { world, swarm, random, nodes } = this.#context;
+    if (!swarm.rot) return;
     const victims = new Map<SimNode, number>();
     for (const partition of world.map.partitions) {
       const hosts = nodes.filter(({ nodeId }) => partition.replicas.some((replica) => replica.nodeId === nodeId));
@@ -56,14 +51,9 @@ export class RottenValues {
     }
   }
 
-  /** No more rot. */
-  stop(): void {
-    this.#stopped = true;
-  }
-
-  /** Two versions are stored, one after the other, and some time later the second one is gone. */
+  /** Waits until a second version has replaced the first on disk, and later removes or reverts it. */
   #rotLater(victim: Victim): void {
-    const { world, random } = this.#options;
+    const { world, random } = this.#context;
     const { node, partition, key, vanishes } = victim;
     const stored = (): Buffer | undefined => node.disk.storedValue(partition.id, key);
     this.#once(
@@ -75,7 +65,7 @@ export class RottenValues {
             () => stored()?.equals(older ?? noBytes) === false,
             () => {
               world.scheduler.after(random.between(0, rotsAfterMsMax), () => {
-                // Only what is in a table can.
+                // Succeeds only once the value has reached a table file.
                 this.#once(
                   () => node.disk.rot(partition.id, key, () => (vanishes ? undefined : older)),
                   () => {
@@ -90,20 +80,20 @@ export class RottenValues {
     );
   }
 
-  /** As soon as it is so, if that is soon enough. */
-  #once(isSo: () => boolean, then: () => void): void {
+  /** Runs `then` as soon as the condition holds, unless the faults end first. */
+  #once(condition: () => boolean, then: () => void): void {
     const look = (): void => {
-      if (this.#stopped) return;
-      if (isSo()) then();
-      else this.#options.world.scheduler.after(stepMs, look);
+      if (this.#context.isHealed()) return;
+      if (condition()) then();
+      else this.#context.world.scheduler.after(stepMs, look);
     };
     look();
   }
 
-  /** Through one node after the other, until it is acknowledged. */
+  /** Retries through random nodes until the write is acknowledged. */
   #write(victim: Victim, value: string, then: () => void): void {
-    const { world, random, nodes } = this.#options;
-    if (this.#stopped) return;
+    const { world, random, nodes } = this.#context;
+    if (this.#context.isHealed()) return;
     const again = (): void => void world.scheduler.after(stepMs, () => this.#write(victim, value, then));
     const up = nodes.filter((node) => node.facade() !== undefined);
     if (up.length === 0) return again();
@@ -115,7 +105,7 @@ export class RottenValues {
     const body = encodeCommand({ ...operation, conditions: unconditional });
     return new Promise((resolve, reject) => {
       const forget = node.onEnd(() => {
-        this.#options.world.scheduler.promisesMove();
+        this.#context.world.scheduler.promisesMove();
         resolve(false);
       });
       node.run(() => {
@@ -130,7 +120,7 @@ export class RottenValues {
   }
 
   #keyOf({ id }: PartitionDescriptor): Buffer {
-    const { map } = this.#options.world;
+    const { map } = this.#context.world;
     for (let number = 0; ; number += 1) {
       const key = Buffer.from(`rot-${number}`);
       if (map.partitionOf(keyHash(key)).id === id) return key;

@@ -1,81 +1,65 @@
 /**
- * Nodes lose all that they have stored, and come back under their old names: a disk was replaced, or somebody has emptied the directory.
- * Somebody then asks a member to let them in again, as `main.ts` does, until they are.
+ * Wipes the disk of a node, which returns under its old id. A member is then asked to add it again, as `main.ts` does,
+ * until it has rejoined.
  *
- * What the promises cover, and so all that is done here: one node after the other, each once every group is rid of what the one before has
- * forgotten, and where every group keeps a majority. To the rules such a node's replicas are down for good.
+ * The guarantees cover one wiped node at a time: every group must have removed the replicas of the previous one, and
+ * must keep a majority. The checkers treat the wiped replicas as permanently down.
  */
 import type { NodeId } from '../../../ports/ids.ts';
-import type { Random } from '../../random.ts';
+import type { Happened } from '../../report.ts';
 import type { SimNode } from '../../world/sim-node.ts';
-import type { World } from '../../world/world.ts';
-
-export interface EmptiedNodesOptions {
-  readonly world: World;
-  readonly random: Random;
-  readonly nodes: readonly SimNode[];
-  /** Between two attempts on average, ms; 0 for none. */
-  readonly everyMs: number;
-}
+import type { Fault, FaultContext, FaultHooks } from '../fault.ts';
 
 const askEveryMs = 1000;
-const answerWithinMs = 5000;
+const changeTimeoutMs = 5000;
 
-export class EmptiedNodes {
-  /** How often a node was emptied. */
-  count = 0;
-  readonly #options: EmptiedNodesOptions;
-  /** Emptied, and not let in again. */
-  readonly #outside = new Set<SimNode>();
-  #stopped = false;
+export const wipedNodes: Fault = { background: true, create: (context) => new WipedNodes(context) };
 
-  constructor(options: EmptiedNodesOptions) {
-    this.#options = options;
+class WipedNodes implements FaultHooks {
+  readonly #context: FaultContext;
+  /** Wiped nodes that have not rejoined yet. They keep asking after the faults have ended. */
+  readonly #absent = new Set<SimNode>();
+  #wiped = 0;
+
+  constructor(context: FaultContext) {
+    this.#context = context;
   }
 
   start(): void {
-    const { world, random, everyMs } = this.#options;
-    if (everyMs === 0) return;
-    world.scheduler.after(random.exponential(everyMs), () => {
-      if (this.#stopped) return;
-      this.#attempt();
-      this.start();
-    });
+    this.#context.repeat(this.#context.swarm.emptyEveryMs, () => this.#attempt());
   }
 
-  /** No more are emptied; those that are come back. */
-  stop(): void {
-    this.#stopped = true;
+  counters(): Partial<Happened> {
+    return { emptied: this.#wiped };
   }
 
-  /** Those that are not let in again yet. */
-  outside(): readonly NodeId[] {
-    return [...this.#outside].map(({ nodeId }) => nodeId);
+  absentNodes(): readonly NodeId[] {
+    return [...this.#absent].map(({ nodeId }) => nodeId);
   }
 
   #attempt(): void {
-    const { world, random, nodes } = this.#options;
+    const { world, random, nodes } = this.#context;
     const node = random.pick(nodes);
     if (node.starts === 0 || !world.judge.bearsLossOf(node.nodeId)) return;
     node.empty();
-    this.count += 1;
+    this.#wiped += 1;
     world.scheduler.after(random.magnitude(50, 5000), () => node.start());
-    if (this.#outside.has(node)) return;
-    this.#outside.add(node);
-    this.#askLater(node, askEveryMs);
+    if (this.#absent.has(node)) return;
+    this.#absent.add(node);
+    this.#askLater(node);
   }
 
-  #askLater(node: SimNode, delayMs: number): void {
-    const { scheduler } = this.#options.world;
-    scheduler.after(delayMs, () => {
-      if (!node.disk.isUnformed()) return void this.#outside.delete(node);
+  #askLater(node: SimNode): void {
+    const { scheduler } = this.#context.world;
+    scheduler.after(askEveryMs, () => {
+      if (!node.disk.isUnformed()) return void this.#absent.delete(node);
       this.#ask(node);
-      this.#askLater(node, askEveryMs);
+      this.#askLater(node);
     });
   }
 
   #ask(node: SimNode): void {
-    const { world, random, nodes } = this.#options;
+    const { world, random, nodes } = this.#context;
     const { nodeId } = node;
     const [asked] = random.shuffle(nodes.filter((other) => other !== node && other.facade() !== undefined));
     const facade = asked?.facade();
@@ -83,7 +67,7 @@ export class EmptiedNodes {
     const known = world.map.node(nodeId);
     const { http, peer } = known ?? { http: `http://${nodeId}:1`, peer: `${nodeId}:1` };
     asked.run(() => {
-      const options = { dryRun: false, deadlineAt: facade.nowMs() + answerWithinMs };
+      const options = { dryRun: false, deadlineAt: facade.nowMs() + changeTimeoutMs };
       const change = { type: 'add_node', node: { nodeId, http, peer, labels: {}, weight: 1 } } as const;
       asked.counted(facade.changeCluster(change, options)).then(
         (outcome) => {
