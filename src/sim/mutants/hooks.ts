@@ -1,4 +1,4 @@
-/** The module hooks that `load.ts` registers. Node runs them on a thread of their own. */
+/** The module hooks that `load.ts` registers. They do not await, so they serve both of Node's hook interfaces. */
 import type { InitializeHook, LoadHook, ResolveHook } from 'node:module';
 
 export interface HookData {
