@@ -1,10 +1,19 @@
 /** The development commands, run from a package installed in another project. */
 import { execFileSync, spawnSync } from 'node:child_process';
-import { cpSync, mkdirSync, mkdtempSync, realpathSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
+import {
+  cpSync,
+  mkdirSync,
+  mkdtempSync,
+  readFileSync,
+  realpathSync,
+  rmSync,
+  symlinkSync,
+  writeFileSync,
+} from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
-import { afterAll, beforeAll, expect, it } from 'vitest';
+import { afterAll, beforeAll, expect, it, onTestFinished } from 'vitest';
 import { run, type Finished } from './program.ts';
 
 const repository = fileURLToPath(new URL('../..', import.meta.url));
@@ -28,6 +37,36 @@ const flotilla = (...words: string[]): Promise<Finished> => run(words, { script,
 it('sim names the Flotilla version, not the commit of the surrounding project', async () => {
   const { stdout } = await flotilla('sim', '--seeds', '1', '--seconds', '5', '--workers', '1');
   expect(stdout).toMatch(/^starting at seed \d+, version \d+\.\d+\.\d+/);
+});
+
+const mutants = (bug: string): Promise<Finished> => flotilla('mutants', '--only', bug, '--from', '1', '--workers', '1');
+
+it('mutants needs neither sources nor a compiler', async () => {
+  const { code, stdout } = await mutants('vote-before-durable');
+  expect(stdout).toMatch(/^caught {2}vote-before-durable .*\n1 of 1 caught\n$/m);
+  expect(code).toBe(0);
+});
+
+it.each([
+  ['does not apply', { find: 'noSuchCall()', replace: '' }, 'expected `noSuchCall()` once in raft/election'],
+  ['does not parse', { replace: '{{' }, 'the patched modules do not load: SyntaxError'],
+  ['crashes', { replace: 'noSuchCall(); $&' }, 'seed 1 crashed with ReferenceError'],
+])('a patch that %s is reported as broken, not as caught', async (_, edit, reason) => {
+  const bug = 'vote-before-durable';
+  const path = join(installed, 'dist', 'sim', 'mutants', 'raft.js');
+  const original = readFileSync(path, 'utf8');
+  onTestFinished(() => writeFileSync(path, original));
+  writeFileSync(path, `${original}\nObject.assign(raftMutants['${bug}'].edits[0], ${JSON.stringify(edit)});`);
+
+  const all = await mutants(bug);
+  expect(all.stdout).toContain(`BROKEN  ${bug.padEnd(34)} ${reason}`);
+  expect(all.stdout).toContain('0 of 1 caught');
+  expect(all.code).toBe(1);
+
+  const one = await flotilla('sim', '--seed', '1', '--bug', bug);
+  expect(one.stderr).toContain(`flotilla: the patch of ${bug} is broken: ${reason}`);
+  expect(one.stdout).not.toContain('VIOLATION');
+  expect(one.code).toBe(70);
 });
 
 it('chaos says why it skips disk faults, and gives an aborted run no passing verdict', async () => {

@@ -10,9 +10,29 @@ import { names } from '../cluster/metadata/samples.ts';
 import { JoinWorld, p1 as joined } from '../node/lifecycle/join-world.ts';
 import { append, bytes, hardState, logWrite, p1 } from '../storage/building.ts';
 import { staleRead, startDamageable, turnBit } from '../node/damaged-replicas.ts';
+import { Nodes, p1 as hosted } from '../node/world.ts';
 import type { Story } from './story.ts';
 
 export const stories: readonly Story[] = [
+  {
+    bug: 'dead-id-founded-again',
+    title: 'a restart brings a removed replica back',
+    run: async () => {
+      const nodes = await Nodes.start();
+      const leader = await nodes.lead('n1');
+      const { voters, hosts } = leader.status().configuration;
+      leader.changeConfiguration({ type: 'changeVoters', voters: voters.filter((id) => hosts.get(id) !== 'n3') });
+      const removed = nodes.node('n3');
+      await nodes.until(() => removed.replica(hosted) === undefined);
+      await nodes.run(1000);
+      removed.kill();
+      removed.start();
+      await nodes.until(() => removed.state() === 'up');
+      return removed.replica(hosted) === undefined ? 'stays removed' : 'is back';
+    },
+    without: 'stays removed',
+    planted: 'is back',
+  },
   {
     bug: 'emptied-let-in-unpurged',
     title: 'a node that has forgotten its votes is let in while it is a voter',
