@@ -30,7 +30,7 @@ export async function simulate(options: SimulationOptions): Promise<SimulationRe
 async function bootstrap({ world, swarm, nodes, run }: Simulation): Promise<void> {
   const members = nodes.slice(0, swarm.nodes);
   world.scheduler.after(0, () => members.forEach((node) => node.start()));
-  const isReady = (node: SimNode): boolean => node.facade()?.readiness().ready ?? false;
+  const isReady = (node: SimNode): boolean => node.admin()?.readiness().ready ?? false;
   for (let waitedMs = 0; !members.every(isReady); waitedMs += 50) {
     if (waitedMs > bootstrapMsMax) {
       throw new Violation('liveness', `the cluster was not formed and led within ${bootstrapMsMax} ms`);

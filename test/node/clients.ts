@@ -50,7 +50,7 @@ export class Clients {
     const value = `${this.#named} `.padEnd(valueBytes, '.');
     const attempt = (): void => {
       const again = (): void => void this.#nodes.world.scheduler.after(writeEveryMs, attempt);
-      const up = this.#nodes.all.filter((node) => node.facade() !== undefined);
+      const up = this.#nodes.all.filter((node) => node.admin() !== undefined);
       if (up.length === 0) return again();
       const node = this.#random.pick(up);
       this.#put(node, key, value).then((done) => {
@@ -81,7 +81,7 @@ export class Clients {
       ttlMs: 0,
     } as const;
     const body = encodeCommand({ ...operation, conditions: unconditional });
-    const deadlineAt = (node.facade()?.nowMs() ?? 0) + writeTimeoutMs;
+    const deadlineAt = (node.admin()?.nowMs() ?? 0) + writeTimeoutMs;
     const asked = node.execute({ type: 'write', key: operation.key, body }, { route: 'forward', deadlineAt, hops: 0 });
     const outcome = await Promise.race([asked, died]);
     forget();

@@ -39,7 +39,7 @@ describe('little room on one voter', () => {
       expect((await nodes.done(nodes.get('n2'))).outcome).toMatchObject({ record: { value: Buffer.from('x') } });
       expect(await outcomes(nodes, del('k'))).toEqual(['done', 'done', 'done']);
       for (const node of nodes.all) {
-        const { ready, warnings } = node.facade()?.readiness() ?? {};
+        const { ready, warnings } = node.admin()?.readiness() ?? {};
         expect([ready, warnings]).toEqual([true, [expect.stringMatching(`^${low.nodeId} has 1023 MiB left`)]]);
       }
       low.disk.setFreeBytes();
@@ -62,7 +62,7 @@ describe('little room on one voter', () => {
     nodes.node('n3').disk.setFreeBytes(lowBytes);
     nodes.node('n1').kill();
     nodes.node('n1').start();
-    await nodes.until(() => nodes.node('n1').facade()?.readiness().warnings?.length === 1, 5000);
+    await nodes.until(() => nodes.node('n1').admin()?.readiness().warnings?.length === 1, 5000);
   });
 
   test('one that dies holds up nobody for long', async () => {
@@ -96,7 +96,7 @@ async function drain(nodes: Nodes, at: string, nodeId: string): Promise<unknown>
   const node = nodes.node(at);
   const change = { type: 'remove_node', nodeId: nodeId as NodeId } as const;
   const options = { dryRun: false, deadlineAt: nodes.now() + 5000 };
-  const asked = node.counted(node.facade()?.changeCluster(change, options) ?? Promise.reject(new Error('it is down')));
+  const asked = node.counted(node.admin()?.changeCluster(change, options) ?? Promise.reject(new Error('it is down')));
   nodes.world.scheduler.promisesMove();
   return (await nodes.done(asked)).outcome;
 }

@@ -38,7 +38,7 @@ test('it answers nothing, stale reads included, is not ready, and closes althoug
   const [leader, asker, third] = nodes.members as Three;
   await nodes.lead(leader);
   const node = nodes.node(leader);
-  const facade = node.facade();
+  const admin = node.admin();
   // Forwarded to the leader, and waiting for a majority's disks as it happens.
   for (const name of [asker, third]) nodes.slow.add(name);
   const body = encodeCommand({
@@ -60,14 +60,14 @@ test('it answers nothing, stale reads included, is not ready, and closes althoug
   expect(await node.execute(stale, { ...options, deadlineAt: nodes.now() + 1000 })).toEqual({
     type: 'shutting_down',
   });
-  expect(facade?.readiness().ready).toBe(false);
+  expect(admin?.readiness().ready).toBe(false);
   const from = nodes.now();
   node.shutDown();
   await nodes.until(() => node.state() === 'down');
   // What waits is not waited for, though it is told what it is: nobody knows whether it counts.
   expect(nodes.now() - from).toBeLessThan(nodes.world.config.limits.drainTimeoutMs / 2);
   const told: unknown[] = [];
-  void asked?.then((outcome) => told.push(outcome));
+  void asked.then((outcome) => told.push(outcome));
   await nodes.until(() => told.length > 0);
   expect(told).toEqual([expect.objectContaining({ type: 'unknown' })]);
 });

@@ -10,9 +10,9 @@ describe('a node that leaves', () => {
   test('is not ready from that moment on, while it still answers', async () => {
     const nodes = await Nodes.start();
     const node = nodes.node('n1');
-    expect(node.facade()?.readiness()).toEqual({ ready: true, reasons: [] });
+    expect(node.admin()?.readiness()).toEqual({ ready: true, reasons: [] });
     node.shutDown();
-    expect(node.facade()?.readiness()).toEqual({ ready: false, reasons: ['the node is shutting down'] });
+    expect(node.admin()?.readiness()).toEqual({ ready: false, reasons: ['the node is shutting down'] });
     await nodes.until(() => node.state() === 'down');
   });
 
@@ -71,7 +71,7 @@ describe('a node that leaves', () => {
     nodes.node('n1').shutDown();
     await nodes.until(() => nodes.node('n1').state() === 'down');
     nodes.node('n1').start();
-    await nodes.until(() => nodes.node('n1').facade()?.readiness().ready === true);
+    await nodes.until(() => nodes.node('n1').admin()?.readiness().ready === true);
     await nodes.run(500);
     expect((await nodes.done(nodes.move('n3', 'n1'))).outcome).toMatchObject({ type: 'done', leader: 'n1' });
   });

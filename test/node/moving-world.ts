@@ -122,11 +122,11 @@ export class MovingWorld {
   /** Nobody waits for the answer: the one that is asked may be killed before. */
   ask(change: ClusterChange): void {
     const { mover } = this;
-    const facade = mover?.facade();
-    if (mover === undefined || facade === undefined) throw new Error('nobody leads the metadata group');
+    const admin = mover?.admin();
+    if (mover === undefined || admin === undefined) throw new Error('nobody leads the metadata group');
     this.nodes.world.scheduler.promisesMove();
-    const options = { dryRun: false, deadlineAt: facade.nowMs() + changeTimeoutMs };
-    void mover.counted(facade.changeCluster(change, options));
+    const options = { dryRun: false, deadlineAt: admin.nowMs() + changeTimeoutMs };
+    void mover.counted(admin.changeCluster(change, options));
   }
 
   lose(node: SimNode): void {
@@ -172,7 +172,7 @@ export class MovingWorld {
     }
     for (const node of this.nodes.all) {
       if (this.standingOf(node.nodeId) === 'removed' || this.#lost.has(node.nodeId)) continue;
-      const listed = node.facade()?.locate(Buffer.from('any')).replicas.toSorted() ?? [];
+      const listed = node.admin()?.locate(Buffer.from('any')).replicas.toSorted() ?? [];
       if (listed.join() !== members.join()) return `the map of ${node.nodeId} says ${listed.join(', ')}`;
     }
     return undefined;

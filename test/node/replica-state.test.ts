@@ -24,10 +24,10 @@ test('a replica is in the state `snapshot` while it is sent one, and `ok` once i
       ?.status()
       .progress.some(({ state }) => state === 'snapshot');
   const states = async (): Promise<Record<string, string>> => {
-    const facade = nodes.node('n2').facade();
-    if (facade === undefined) throw new Error('n2 is down');
+    const admin = nodes.node('n2').admin();
+    if (admin === undefined) throw new Error('n2 is down');
     nodes.world.scheduler.promisesMove();
-    const [partition] = (await nodes.done(facade.partitionStatus())).outcome;
+    const [partition] = (await nodes.done(admin.partitionStatus())).outcome;
     return Object.fromEntries(partition?.replicas.map(({ nodeId, state }) => [nodeId, state]) ?? []);
   };
 

@@ -84,11 +84,11 @@ describe('nothing is missing and nothing comes twice', () => {
       await nodes.until(() => nodes.leaders().length > 0);
       await nodes.run(random.between(10, 500));
       for (const listener of listeners.filter(({ at }) => at === leader)) {
-        const next = random.pick(nodes.all.filter((node) => node.facade() !== undefined)).nodeId;
+        const next = random.pick(nodes.all.filter((node) => node.admin() !== undefined)).nodeId;
         expect(await listener.watch(next)).toBe('watching');
       }
       nodes.node(leader).start();
-      await nodes.until(() => nodes.node(leader).facade()?.readiness().ready === true);
+      await nodes.until(() => nodes.node(leader).admin()?.readiness().ready === true);
     }
     await clients.stop();
     await nodes.run(3000);
@@ -115,7 +115,7 @@ describe('nothing is missing and nothing comes twice', () => {
     await execute(nodes, put('after'));
     for (const { nodeId } of nodes.all) nodes.node(nodeId).kill();
     for (const { nodeId } of nodes.all) nodes.node(nodeId).start();
-    await nodes.until(() => nodes.all.every((node) => node.facade()?.readiness().ready === true));
+    await nodes.until(() => nodes.all.every((node) => node.admin()?.readiness().ready === true));
     expect(await listener.watch('n2')).toBe('watching');
     await nodes.run(500);
     expect(listener.told).toEqual(['put x', 'put y', 'put z', 'put after']);
@@ -171,7 +171,7 @@ describe('who can be told no more hears so', () => {
     const isCut = (name: string): boolean => nodes.replica(name).status().firstIndex > lastIndex + 1;
     await nodes.until(() => isCut('n1') && isCut('n2'));
     nodes.node('n3').start();
-    await nodes.until(() => nodes.node('n3').facade()?.readiness().ready === true);
+    await nodes.until(() => nodes.node('n3').admin()?.readiness().ready === true);
     await nodes.until(() => nodes.replica('n3').status().appliedIndex === nodes.replica('n1').status().appliedIndex);
     expect(await listener.watch('n3')).toBe('too_old');
     expect(listener.told).toHaveLength(5);

@@ -58,7 +58,7 @@ export class Nodes {
       node.supportedLevel = options.supportedLevels?.[node.nodeId] ?? node.supportedLevel;
       node.start();
     }
-    await nodes.until(() => nodes.#nodes.every((node) => node.facade()?.readiness().ready === true));
+    await nodes.until(() => nodes.#nodes.every((node) => node.admin()?.readiness().ready === true));
     // By now everyone is connected to everyone.
     await nodes.run(connectedWithinMs);
     return nodes;
@@ -194,7 +194,7 @@ export class Nodes {
   async restart(name: string): Promise<void> {
     this.node(name).kill();
     this.node(name).start();
-    await this.until(() => this.node(name).facade()?.readiness().ready === true);
+    await this.until(() => this.node(name).admin()?.readiness().ready === true);
   }
 
   replica(name: string): Replica {
@@ -262,10 +262,10 @@ export class Nodes {
 
   /** Asks the node `at` to see to it that `to` leads. */
   async move(at: string, to: string, timeoutMs = 5000): Promise<TransferOutcome> {
-    const facade = this.node(at).facade();
-    if (facade === undefined) throw new Error(`${at} is not up`);
+    const admin = this.node(at).admin();
+    if (admin === undefined) throw new Error(`${at} is not up`);
     this.world.scheduler.promisesMove();
-    return facade.transferLeadership(p1, to as NodeId, facade.nowMs() + timeoutMs);
+    return admin.transferLeadership(p1, to as NodeId, admin.nowMs() + timeoutMs);
   }
 
   /** A linearizable read, through the node `at`. */

@@ -110,7 +110,7 @@ describe('of replicas that hold the same', () => {
         ? { type: 'delete', key, conditions: unconditional }
         : { type: 'put', key, value, contentType: random.pick(['', 'text/plain']), ttlMs, conditions: unconditional };
       named += 1;
-      const up = nodes.all.filter((node) => node.facade() !== undefined);
+      const up = nodes.all.filter((node) => node.admin() !== undefined);
       void write(nodes, random.pick(up).nodeId, command, random.chance(0.5) ? `name-${named}` : undefined);
     };
     for (let step = 0; step < 350; step += 1) {
@@ -213,7 +213,7 @@ describe('a follower alone against a majority is told', () => {
     nodes.rot('n3', 'key-7', () => undefined);
     await nodes.lead('n2');
     await nodes.until(() => nodes.differing.length > 0, roundsMs);
-    await nodes.until(() => nodes.node('n3').facade()?.readiness().ready === true);
+    await nodes.until(() => nodes.node('n3').admin()?.readiness().ready === true);
     await nodes.run(roundsMs);
     expect(nodes.differing.map(({ nodeId }) => nodeId)).toEqual(['n3']);
   });

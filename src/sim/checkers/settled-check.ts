@@ -12,17 +12,17 @@ const timeoutMs = 5000;
 export async function findUnsettled(world: World, nodes: readonly SimNode[]): Promise<string | undefined> {
   const member = await findMember(nodes);
   if (member === undefined) return 'no member is up';
-  const { asked, facade } = member;
-  const outcome = await asked.counted(facade.operations(facade.nowMs() + timeoutMs));
+  const { asked, admin } = member;
+  const outcome = await asked.counted(admin.operations(admin.nowMs() + timeoutMs));
   if (outcome.type !== 'operations') return outcome.detail;
   const [moving] = outcome.operations;
   if (moving !== undefined)
     return `partition ${moving.partition} moves to ${moving.to.join(', ')}: ${moving.blockedBy ?? moving.step}`;
-  const cluster = await asked.counted(facade.clusterStatus());
+  const cluster = await asked.counted(admin.clusterStatus());
   const changing = cluster.nodes.find(({ state }) => state === 'draining' || state === 'joining');
   if (changing !== undefined) return `${changing.nodeId} is ${changing.state}`;
   const removed = new Set(cluster.nodes.filter(({ state }) => state === 'removed').map(({ nodeId }) => nodeId));
-  const partitions = [await asked.counted(facade.metadataStatus()), ...(await asked.counted(facade.partitionStatus()))];
+  const partitions = [await asked.counted(admin.metadataStatus()), ...(await asked.counted(admin.partitionStatus()))];
   for (const { id, replicas } of partitions) {
     const members = membersOf(nodes, id);
     const listed = replicas.map(({ nodeId }) => nodeId);
@@ -38,12 +38,12 @@ export async function findUnsettled(world: World, nodes: readonly SimNode[]): Pr
 }
 
 /** Skips removed nodes, which no longer receive map changes (seed 7413522). */
-async function findMember(nodes: readonly SimNode[]): Promise<{ asked: SimNode; facade: AdminService } | undefined> {
+async function findMember(nodes: readonly SimNode[]): Promise<{ asked: SimNode; admin: AdminService } | undefined> {
   for (const asked of nodes) {
-    const facade = asked.facade();
-    if (facade === undefined) continue;
-    const cluster = await asked.counted(facade.clusterStatus());
-    if (cluster.nodes.find(({ nodeId }) => nodeId === asked.nodeId)?.state !== 'removed') return { asked, facade };
+    const admin = asked.admin();
+    if (admin === undefined) continue;
+    const cluster = await asked.counted(admin.clusterStatus());
+    if (cluster.nodes.find(({ nodeId }) => nodeId === asked.nodeId)?.state !== 'removed') return { asked, admin };
   }
   return undefined;
 }

@@ -94,7 +94,7 @@ class SimWatcher {
 
   #begin(): void {
     const { world, random, nodes } = this.#options;
-    const up = nodes.filter((node) => node.facade() !== undefined);
+    const up = nodes.filter((node) => node.admin() !== undefined);
     if (up.length === 0) return;
     const node = random.pick(up);
     const from = this.#cursor === undefined ? undefined : parseCursor(all, this.#cursor);

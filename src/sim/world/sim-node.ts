@@ -111,7 +111,7 @@ export class SimNode {
   }
 
   /** Whether requests can be handed to it. A paused node takes them and is silent. */
-  facade(): AdminService | undefined {
+  admin(): AdminService | undefined {
     return this.#state === 'up' ? this.#start.node?.admin : undefined;
   }
 
@@ -158,7 +158,7 @@ export class SimNode {
 
   leads(partition: PartitionDescriptor): boolean {
     const key = Buffer.from(this.#options.world.keyIn(partition.id));
-    return this.facade()?.locate(key).leader === this.nodeId;
+    return this.admin()?.locate(key).leader === this.nodeId;
   }
 
   /** `joins`: it waits to be let in, if it knows of no cluster. */
@@ -394,10 +394,10 @@ export class SimNode {
   /** Asks this node to move a leadership. Nobody waits for the answer. False when it is not up. */
   transferLeadership(partition: PartitionId, to: NodeId, timeoutMs: number): boolean {
     const start = this.#start;
-    const facade = this.facade();
-    if (facade === undefined) return false;
+    const admin = this.admin();
+    if (admin === undefined) return false;
     this.run(() => {
-      const moved = facade.transferLeadership(partition, to, facade.nowMs() + timeoutMs);
+      const moved = admin.transferLeadership(partition, to, admin.nowMs() + timeoutMs);
       this.#counted(start, moved).catch((error: unknown) => {
         if (!start.over) this.#failed(start, error);
       });

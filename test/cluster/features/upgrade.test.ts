@@ -12,7 +12,7 @@ import { Nodes } from '../../node/world.ts';
 const names = ['n1', 'n2', 'n3'];
 
 function ask<T>(nodes: Nodes, at: string, call: (admin: AdminService, deadlineAt: number) => Promise<T>): Promise<T> {
-  const admin = nodes.node(at).facade() ?? expect.unreachable(`${at} is not up`);
+  const admin = nodes.node(at).admin() ?? expect.unreachable(`${at} is not up`);
   nodes.world.scheduler.promisesMove();
   return call(admin, admin.nowMs() + 3000);
 }

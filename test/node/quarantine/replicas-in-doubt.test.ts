@@ -13,12 +13,12 @@ import { p1, Nodes } from '../world.ts';
 const withinMs = 10_000;
 
 const statusOf = (nodes: Nodes, name: string) => {
-  const own = nodes.node(name).facade()?.readiness();
+  const own = nodes.node(name).admin()?.readiness();
   return { ready: own?.ready, reasons: own?.reasons.join('; ') };
 };
 const inDoubt = (nodes: Nodes): string[] => nodes.differing.map(({ nodeId }) => nodeId);
 const idOn = (nodes: Nodes, name: string): number | undefined => nodes.node(name).replica(p1)?.replicaId;
-const isWhole = (nodes: Nodes, name: string): boolean => nodes.node(name).facade()?.readiness().ready === true;
+const isWhole = (nodes: Nodes, name: string): boolean => nodes.node(name).admin()?.readiness().ready === true;
 
 async function put(nodes: Nodes, at: string, value: string): Promise<string> {
   nodes.world.scheduler.promisesMove();
@@ -133,7 +133,7 @@ test('a majority in doubt stops that partition, and says so; the metadata group 
   for (const name of ['n2', 'n3']) expect(statusOf(nodes, name).reasons).toMatch(/a majority is unavailable/);
   const operations = nodes
     .node('n1')
-    .facade()
+    .admin()
     ?.operations(nodes.now() + 1000);
   const found: string[] = [];
   void operations?.then(({ type }) => found.push(type));

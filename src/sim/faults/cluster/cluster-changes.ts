@@ -29,14 +29,14 @@ class ClusterChanges implements FaultHooks {
   #attempt(): void {
     const { random, nodes } = this.#context;
     const change = this.#draw();
-    const [asked] = random.shuffle(nodes.filter((node) => node.facade() !== undefined));
+    const [asked] = random.shuffle(nodes.filter((node) => node.admin() !== undefined));
     if (change === undefined || asked === undefined) return;
-    const facade = asked.facade();
-    if (facade === undefined) return;
+    const admin = asked.admin();
+    if (admin === undefined) return;
     const dryRun = random.chance(0.1);
     if (change.type === 'remove_node' && !dryRun) this.#leaving.add(change.nodeId);
     asked.run(() => {
-      const changed = facade.changeCluster(change, { dryRun, deadlineAt: facade.nowMs() + changeTimeoutMs });
+      const changed = admin.changeCluster(change, { dryRun, deadlineAt: admin.nowMs() + changeTimeoutMs });
       asked.counted(changed).then(
         (outcome) => this.#onOutcome(change, dryRun, outcome),
         (error: unknown) => this.#context.world.violated(error),

@@ -95,7 +95,7 @@ class RottenValues implements FaultHooks {
     const { world, random, nodes } = this.#context;
     if (this.#context.isHealed()) return;
     const again = (): void => void world.scheduler.after(stepMs, () => this.#write(victim, value, then));
-    const up = nodes.filter((node) => node.facade() !== undefined);
+    const up = nodes.filter((node) => node.admin() !== undefined);
     if (up.length === 0) return again();
     this.#put(random.pick(up), victim.key, value).then((done) => (done ? then() : again()), world.violated);
   }
@@ -109,7 +109,7 @@ class RottenValues implements FaultHooks {
         resolve(false);
       });
       node.run(() => {
-        const deadlineAt = (node.facade()?.nowMs() ?? 0) + writeTimeoutMs;
+        const deadlineAt = (node.admin()?.nowMs() ?? 0) + writeTimeoutMs;
         const asked = node.execute({ type: 'write', key, body }, { route: 'forward', deadlineAt, hops: 0 });
         asked.then((outcome) => {
           forget();

@@ -61,15 +61,15 @@ class WipedNodes implements FaultHooks {
   #ask(node: SimNode): void {
     const { world, random, nodes } = this.#context;
     const { nodeId } = node;
-    const [asked] = random.shuffle(nodes.filter((other) => other !== node && other.facade() !== undefined));
-    const facade = asked?.facade();
-    if (asked === undefined || facade === undefined) return;
+    const [asked] = random.shuffle(nodes.filter((other) => other !== node && other.admin() !== undefined));
+    const admin = asked?.admin();
+    if (asked === undefined || admin === undefined) return;
     const known = world.map.node(nodeId);
     const { http, peer } = known ?? { http: `http://${nodeId}:1`, peer: `${nodeId}:1` };
     asked.run(() => {
-      const options = { dryRun: false, deadlineAt: facade.nowMs() + changeTimeoutMs };
+      const options = { dryRun: false, deadlineAt: admin.nowMs() + changeTimeoutMs };
       const change = { type: 'add_node', node: { nodeId, http, peer, labels: {}, weight: 1 } } as const;
-      asked.counted(facade.changeCluster(change, options)).then(
+      asked.counted(admin.changeCluster(change, options)).then(
         (outcome) => {
           const detail = 'detail' in outcome ? outcome.detail : '';
           world.trace.text(`again ${outcome.type}`);
