@@ -5,11 +5,12 @@
  */
 import { defaults } from '../../../config/config.ts';
 import { keyHash } from '../../../cluster/map/hash.ts';
-import { encodeCommand } from '../../../kv/command.ts';
 import { unconditional } from '../../../kv/types.ts';
+import type { KeyOutcome } from '../../../service/kv-service.ts';
 import type { PartitionDescriptor } from '../../../cluster/map/descriptors.ts';
 import type { SimNode } from '../../world/sim-node.ts';
 import type { Fault, FaultContext, FaultHooks } from '../fault.ts';
+import { clientContext } from '../../workload/context.ts';
 
 /** The value of one partition that is corrupted. */
 interface Victim {
@@ -102,16 +103,18 @@ class RottenValues implements FaultHooks {
 
   #put(node: SimNode, key: Buffer, value: string): Promise<boolean> {
     const operation = { type: 'put', key, value: Buffer.from(value), contentType: '', ttlMs: 0 } as const;
-    const body = encodeCommand({ ...operation, conditions: unconditional });
+    const kv = node.kv();
+    if (kv === undefined) return Promise.resolve(false);
     return new Promise((resolve, reject) => {
       const forget = node.onEnd(() => {
         this.#context.world.scheduler.promisesMove();
         resolve(false);
       });
       node.run(() => {
-        const deadlineAt = (node.admin()?.nowMs() ?? 0) + writeTimeoutMs;
-        const asked = node.execute({ type: 'write', key, body }, { route: 'forward', deadlineAt, hops: 0 });
-        asked.then((outcome) => {
+        const asked = new Promise<KeyOutcome>((answer, fail) => {
+          kv.write({ ...operation, conditions: unconditional }, clientContext(writeTimeoutMs), { answer, fail });
+        });
+        node.counted(asked).then((outcome) => {
           forget();
           resolve(outcome.type === 'done');
         }, reject);
