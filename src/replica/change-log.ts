@@ -39,8 +39,6 @@ export interface ChangeLogOptions {
   readonly firstIndex: () => number;
   readonly now: () => ChangePoint;
   readonly storage: Pick<Storage, 'keptChanges'>;
-  /** Somebody waits for more. */
-  readonly onWaiting: () => void;
 }
 
 export class ChangeLog {
@@ -78,7 +76,6 @@ export class ChangeLog {
   /** Calls back once, when more is applied or will never be. Returns how to take that back. */
   onMore(callback: () => void): () => void {
     this.#waiting = appended(this.#waiting, callback);
-    this.#options.onWaiting();
     return () => {
       this.#waiting = this.#waiting.filter((one) => one !== callback);
     };

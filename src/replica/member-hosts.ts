@@ -1,4 +1,5 @@
 /** Where the members of a group live, as far as one member knows: by the configuration, and by who wrote to it. */
+import { membersOf } from '../raft/configuration.ts';
 import type { Configuration, ReplicaId } from '../raft/types.ts';
 import type { NodeId, ReplicaDescriptor } from '../ports/ids.ts';
 
@@ -47,5 +48,10 @@ export class MemberHosts {
 
   hostOf(replicaId: ReplicaId): NodeId | undefined {
     return this.#named.get(replicaId) ?? this.#strangers.get(replicaId);
+  }
+
+  /** The members of `configuration` that `nodeId` hosts. */
+  membersOn(nodeId: NodeId, configuration: Configuration): readonly ReplicaId[] {
+    return membersOf(configuration).filter((id) => this.hostOf(id) === nodeId);
   }
 }

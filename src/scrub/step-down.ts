@@ -5,7 +5,7 @@ import type { Replica } from '../replica/replica.ts';
 
 export interface StepDownOptions {
   readonly clock: Clock;
-  readonly replica: Pick<Replica, 'status' | 'transferLeadership'>;
+  readonly replica: Pick<Replica, 'status'> & { readonly leadership: Pick<Replica['leadership'], 'transfer'> };
   readonly heirs: readonly NodeId[];
   /** For each of them. */
   readonly attemptMs: number;
@@ -20,7 +20,7 @@ export async function stepDown({ clock, replica, heirs, attemptMs }: StepDownOpt
   for (const heir of heirs) {
     if (!leads()) break;
     const endsAt = clock.monotonicMs() + attemptMs;
-    const begun = replica.transferLeadership(heir);
+    const begun = replica.leadership.transfer(heir);
     while (begun.type === 'started' && leads() && clock.monotonicMs() < endsAt) {
       await new Promise<void>((resolve) => void clock.after(lookEveryMs, resolve));
     }

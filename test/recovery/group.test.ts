@@ -100,7 +100,7 @@ test('it grows again by newcomers, and whichever of them leads goes on with the 
   const { configuration } = leader.configuration();
   expect([configuration.voters, configuration.replicaIdMax, configuration.incarnation]).toEqual([[50, 51], 51, 2]);
 
-  expect(leader.transferLeadership(n2)).toMatchObject({ type: 'started' });
+  expect(leader.leadership.transfer(n2)).toMatchObject({ type: 'started' });
   await world.elect('n2');
   const get = world.get('n2', 'a');
   const put = world.put('n2', 'c', 'new');

@@ -11,7 +11,7 @@ describe('a leadership', () => {
     const world = await World.start();
     await world.elect('n1');
     const before = world.put('n1', 'a', '1');
-    expect(world.node('n1').transferLeadership(n3)).toEqual({ type: 'started' });
+    expect(world.node('n1').leadership.transfer(n3)).toEqual({ type: 'started' });
     const meanwhile = world.put('n1', 'b', '2');
     await world.settle();
     expect(world.leaders.get(n1)).toEqual({ nodeId: n3, term: 2 });
@@ -29,7 +29,7 @@ describe('a leadership', () => {
     await world.elect('n1');
     const put = world.put('n1', 'a', '1');
     world.node('n1').drive();
-    world.node('n1').transferLeadership(n2);
+    world.node('n1').leadership.transfer(n2);
     await world.settle();
     expect(put.outcomes).toEqual([expect.objectContaining({ type: 'result', term: 1 })]);
     const get = world.get('n2', 'a');
@@ -40,7 +40,7 @@ describe('a leadership', () => {
   test('stays where it is when it is handed to itself', async () => {
     const world = await World.start();
     await world.elect('n1');
-    expect(world.node('n1').transferLeadership(n1)).toEqual({ type: 'done' });
+    expect(world.node('n1').leadership.transfer(n1)).toEqual({ type: 'done' });
     await world.settle();
     expect(world.leaders.get(n1)).toEqual({ nodeId: n1, term: 1 });
   });
@@ -48,11 +48,11 @@ describe('a leadership', () => {
   test('is not handed to a node without a replica, nor by one that does not lead', async () => {
     const world = await World.start();
     await world.elect('n1');
-    expect(world.node('n1').transferLeadership('n9' as NodeId)).toEqual({
+    expect(world.node('n1').leadership.transfer('n9' as NodeId)).toEqual({
       type: 'refused',
       reason: 'n9 has no replica of partition 1',
     });
-    expect(world.node('n2').transferLeadership(n3)).toEqual({ type: 'not_leader', leader: 1 });
+    expect(world.node('n2').leadership.transfer(n3)).toEqual({ type: 'not_leader', leader: 1 });
   });
 
   test('to one that lags is under way until it is given up; then certainly nothing comes of it', async () => {
@@ -61,12 +61,12 @@ describe('a leadership', () => {
     world.cut.add(n3);
     world.put('n1', 'a', '1');
     await world.settle();
-    leader.transferLeadership(n3);
+    leader.leadership.transfer(n3);
     const { term } = leader.status();
     await world.ticks(11);
-    expect(leader.transferStanding(n3, term)).toBe('under_way');
+    expect(leader.leadership.transferStanding(n3, term)).toBe('under_way');
     await world.ticks(1);
-    expect(leader.transferStanding(n3, term)).toBe('given_up');
+    expect(leader.leadership.transferStanding(n3, term)).toBe('given_up');
     world.cut.clear();
     await world.ticks(40);
     expect(leader.status()).toMatchObject({ role: 'leader', term });
@@ -79,15 +79,15 @@ describe('a leadership', () => {
     const { term } = leader.status();
     const late: Sent[] = [];
     world.isLost = (sent) => sent.message.type === 'TimeoutNow' && late.push(sent) > 0;
-    leader.transferLeadership(n3);
+    leader.leadership.transfer(n3);
     await world.ticks(12);
-    expect(leader.transferStanding(n3, term)).toBe('in_doubt');
-    expect(leader.transferStanding(n2, term)).toBe('given_up');
+    expect(leader.leadership.transferStanding(n3, term)).toBe('in_doubt');
+    expect(leader.leadership.transferStanding(n2, term)).toBe('given_up');
     world.isLost = () => false;
     world.mail.push(...late);
     await world.settle();
     expect(world.leaders.get(n3)).toEqual({ nodeId: n3, term: term + 1 });
-    expect(leader.transferStanding(n3, term)).toBe('in_doubt');
+    expect(leader.leadership.transferStanding(n3, term)).toBe('in_doubt');
   });
 
   test('that another wish takes the place of comes to nothing', async () => {
@@ -97,16 +97,16 @@ describe('a leadership', () => {
     world.put('n1', 'a', '1');
     await world.settle();
     const { term } = leader.status();
-    leader.transferLeadership(n2);
-    leader.transferLeadership(n3);
-    expect([n2, n3].map((to) => leader.transferStanding(to, term))).toEqual(['given_up', 'under_way']);
+    leader.leadership.transfer(n2);
+    leader.leadership.transfer(n3);
+    expect([n2, n3].map((to) => leader.leadership.transferStanding(to, term))).toEqual(['given_up', 'under_way']);
   });
 
   test('that nobody takes stays, and writes go on', async () => {
     const world = await World.start();
     await world.elect('n1');
     world.cut.add(n3);
-    world.node('n1').transferLeadership(n3);
+    world.node('n1').leadership.transfer(n3);
     await world.ticks(2);
     const refused = world.put('n1', 'a', '1');
     await world.settle();
@@ -118,7 +118,7 @@ describe('a leadership', () => {
   });
 });
 
-describe('the best heir', () => {
+describe('the best successor', () => {
   test('is the voter that lacks least', async () => {
     const world = await World.start();
     const leader = await world.elect('n1');
@@ -126,20 +126,20 @@ describe('the best heir', () => {
     world.stalled.add(n2);
     world.put('n1', 'a', '1');
     await world.settle();
-    expect(leader.heir(nobody)).toEqual({ type: 'heir', nodeId: n3 });
+    expect(leader.leadership.successor(nobody)).toEqual({ type: 'found', nodeId: n3 });
     world.stalled.delete(n2);
     world.stalled.add(n3);
     world.put('n1', 'a', '2');
     await world.settle();
-    expect(leader.heir(nobody)).toEqual({ type: 'heir', nodeId: n2 });
+    expect(leader.leadership.successor(nobody)).toEqual({ type: 'found', nodeId: n2 });
   });
 
   test('is on none of the nodes that are left out', async () => {
     const world = await World.start();
     const leader = await world.elect('n1');
     await world.settle();
-    expect(leader.heir(new Set([n2]))).toEqual({ type: 'heir', nodeId: n3 });
-    expect(leader.heir(new Set([n2, n3]))).toEqual({ type: 'nobody' });
+    expect(leader.leadership.successor(new Set([n2]))).toEqual({ type: 'found', nodeId: n3 });
+    expect(leader.leadership.successor(new Set([n2, n3]))).toEqual({ type: 'none' });
   });
 
   test('is found at any time while it answers, however often the leader begins to listen anew', async () => {
@@ -147,7 +147,7 @@ describe('the best heir', () => {
     const leader = await world.elect('n1');
     for (let tick = 0; tick < 30; tick += 1) {
       await world.ticks(1);
-      expect(leader.heir(new Set([n2]))).toEqual({ type: 'heir', nodeId: n3 });
+      expect(leader.leadership.successor(new Set([n2]))).toEqual({ type: 'found', nodeId: n3 });
     }
   });
 
@@ -156,14 +156,14 @@ describe('the best heir', () => {
     const leader = await world.elect('n1');
     world.cut.add(n3);
     await world.ticks(26);
-    expect(leader.heir(nobody)).toEqual({ type: 'heir', nodeId: n2 });
-    expect(leader.heir(new Set([n2]))).toEqual({ type: 'nobody_now' });
+    expect(leader.leadership.successor(nobody)).toEqual({ type: 'found', nodeId: n2 });
+    expect(leader.leadership.successor(new Set([n2]))).toEqual({ type: 'none_active' });
   });
 
   test('is nobody at a replica that does not lead', async () => {
     const world = await World.start();
     await world.elect('n1');
-    expect(world.node('n2').heir(nobody)).toEqual({ type: 'nobody' });
+    expect(world.node('n2').leadership.successor(nobody)).toEqual({ type: 'none' });
   });
 });
 

@@ -109,7 +109,7 @@ describe('nobody campaigns', () => {
     await world.elect('n1');
     world.node('n2').peerGone(n1);
     await world.settle();
-    world.node('n1').transferLeadership(n3);
+    world.node('n1').leadership.transfer(n3);
     await world.settle();
     expect(world.leaders.get(n2)?.nodeId).toBe(n3);
     const asked = campaigners(world);

@@ -24,12 +24,14 @@ class Led {
   stepDown(): ReturnType<typeof stepDown> {
     const replica = {
       status: () => ({ role: this.leads ? 'leader' : 'follower' }),
-      transferLeadership: (to: NodeId) => {
-        this.asked.push(to);
-        this.clock.after(10, () => {
-          if (this.#able.includes(to)) this.leads = false;
-        });
-        return this.#answer;
+      leadership: {
+        transfer: (to: NodeId) => {
+          this.asked.push(to);
+          this.clock.after(10, () => {
+            if (this.#able.includes(to)) this.leads = false;
+          });
+          return this.#answer;
+        },
       },
     } as unknown as StepDownOptions['replica'];
     return stepDown({ clock: this.clock, replica, heirs, attemptMs });

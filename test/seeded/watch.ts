@@ -30,7 +30,6 @@ function changeLog(firstIndex: number, kept: Readonly<Record<number, Uint8Array>
     firstIndex: () => firstIndex,
     now: () => ({ incarnation: 1, index: 6 }),
     storage: { keptChanges: (_, index) => kept[index] },
-    onWaiting: () => undefined,
   });
 }
 

@@ -69,7 +69,7 @@ describe('a follower that lacks compacted entries', () => {
     const world = await worldWithLaggard();
     world.cut.delete(n3);
     await world.ticks(aWhile);
-    world.node('n1').transferLeadership(n3);
+    world.node('n1').leadership.transfer(n3);
     await world.elect('n3');
     const get = world.get('n3', 'k42');
     await world.settle();
@@ -92,7 +92,7 @@ describe('a follower that lacks compacted entries', () => {
     world.cut.delete(n3);
     await world.ticks(aWhile);
     expect(world.snapshotsDue).toHaveLength(1);
-    expect(world.node('n1').transferLeadership(n3)).toEqual({ type: 'started' });
+    expect(world.node('n1').leadership.transfer(n3)).toEqual({ type: 'started' });
     await world.elect('n3');
     await putMany(world, 'n3', 1);
     expect(world.node('n3').machineState().logTime).toBeGreaterThan(logTime);
@@ -177,7 +177,7 @@ describe('a follower that lacks compacted entries', () => {
     world.cut.delete(n3);
     await world.ticks(2);
     expect(world.snapshots.get(n1)?.sender.status().transfers).toHaveLength(1);
-    world.node('n1').transferLeadership(n2);
+    world.node('n1').leadership.transfer(n2);
     await world.ticks(aWhile);
     expect(world.leaders.get(n1)?.nodeId).toBe(n2);
     expect(world.snapshots.get(n1)?.sender.status().transfers).toEqual([]);
@@ -217,7 +217,7 @@ describe('whoever waits at a replica that takes over a snapshot', () => {
     const { world } = await oldLeaderWithWrite();
     world.cut.clear();
     await world.ticks(aWhile);
-    expect(world.node('n2').transferLeadership(n1)).toEqual({ type: 'started' });
+    expect(world.node('n2').leadership.transfer(n1)).toEqual({ type: 'started' });
     await world.elect('n1');
     const get = world.get('n1', 'k49');
     const put = world.put('n1', 'k49', 'new');

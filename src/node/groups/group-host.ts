@@ -286,7 +286,7 @@ export class GroupHost implements RoutedReplicas, LocalLeaderships, LocalChanges
     if (replica?.leader()?.nodeId !== this.#options.nodeId) return { type: 'not_leader' };
     // It would not take over, and nothing would be written until that is given up.
     if (this.#leaving.has(to)) return { type: 'not_moved', detail: `${to} is about to stop` };
-    const result = replica.transferLeadership(to);
+    const result = replica.leadership.transfer(to);
     switch (result.type) {
       case 'refused':
         return { type: 'refused', detail: result.reason };
@@ -301,7 +301,7 @@ export class GroupHost implements RoutedReplicas, LocalLeaderships, LocalChanges
   }
 
   transferStanding(partition: PartitionId, to: NodeId, term: Term): TransferStanding {
-    return this.#hosted.replica(partition)?.transferStanding(to, term) ?? 'in_doubt';
+    return this.#hosted.replica(partition)?.leadership.transferStanding(to, term) ?? 'in_doubt';
   }
 
   /** Before the node stops: others lead what it leads, as far as there are others. `nonce`: of this start. */
@@ -433,7 +433,7 @@ export class GroupHost implements RoutedReplicas, LocalLeaderships, LocalChanges
     for (const replica of this.#hosted.all()) {
       const placed = map.partition(replica.partition)?.replicas ?? [];
       const isPlaced = placed.some((one) => one.nodeId === nodeId);
-      if (placed.length > 0 && !isPlaced) replica.asksAfter(placed);
+      if (placed.length > 0 && !isPlaced) replica.checkMembership(placed);
     }
   }
 

@@ -5,9 +5,7 @@
  * The largest logs are cut first (max-min fairness), so a busy partition keeps its history while the others are small.
  * Safety is not at stake: a replica never drops an entry that is missing from its durable state.
  */
-import type { CompactionLimits } from '../../replica/compaction.ts';
-
-type LogByteLimits = Pick<CompactionLimits, 'logKeepBytes' | 'logBytesMax'>;
+import type { LogByteLimits } from '../../replica/log-compactor.ts';
 
 export interface RetainedLog {
   readonly logBytes: number;

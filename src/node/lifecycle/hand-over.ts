@@ -11,7 +11,10 @@ import type { Replica } from '../../replica/replica.ts';
 import { tryCall } from '../../rpc/rpc.ts';
 import { leavingRpc } from './leaving.ts';
 
-export type LeadingReplica = Pick<Replica, 'partition' | 'heir' | 'transferLeadership'>;
+export interface LeadingReplica {
+  readonly partition: PartitionId;
+  readonly leadership: Pick<Replica['leadership'], 'successor' | 'transfer'>;
+}
 
 export interface HandOverOptions {
   readonly clock: Clock;
@@ -59,11 +62,11 @@ function maybeMove(replica: LeadingReplica, attempts: Map<PartitionId, Attempt>,
   const last = attempts.get(replica.partition);
   if (last !== undefined && now - last.startedAt < attemptMs && !leaving.has(last.to)) return true;
   const failed = new Set(last === undefined ? [] : [...last.failed, last.to]);
-  const untried = replica.heir(new Set([...leaving, ...failed]));
-  const heir = untried.type === 'heir' ? untried : replica.heir(leaving);
-  if (heir.type !== 'heir') return heir.type === 'nobody_now';
-  attempts.set(replica.partition, { to: heir.nodeId, startedAt: now, failed });
-  replica.transferLeadership(heir.nodeId);
+  const untried = replica.leadership.successor(new Set([...leaving, ...failed]));
+  const successor = untried.type === 'found' ? untried : replica.leadership.successor(leaving);
+  if (successor.type !== 'found') return successor.type === 'none_active';
+  attempts.set(replica.partition, { to: successor.nodeId, startedAt: now, failed });
+  replica.leadership.transfer(successor.nodeId);
   return true;
 }
 

@@ -12,6 +12,7 @@
  * Only the first leader of a new partition starts from wall time.
  */
 import { stampedTime } from '../../kv/command.ts';
+import type { MachineState } from '../../kv/types.ts';
 import { EntryKind, type Entry, type LogIndex, type LogReader, type Term } from '../../raft/types.ts';
 import type { Clock } from '../../ports/clock.ts';
 
@@ -22,6 +23,11 @@ const readBytesMax = 1024 * 1024;
 export interface TermTime {
   readonly timeTerm: Term;
   readonly logTime: number;
+}
+
+/** The time of the newest command applied to the state. */
+export function timeOf({ appliedTerm, logTime }: MachineState): TermTime {
+  return { timeTerm: appliedTerm as Term, logTime };
 }
 
 export class LogClock {

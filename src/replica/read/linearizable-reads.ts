@@ -45,12 +45,13 @@ export class LinearizableReads {
   }
 
   /** Whether any waits for this group, whose ticks then watch over its deadline. */
-  get needTicks(): boolean {
+  get hasPending(): boolean {
     return this.#pending.size > 0;
   }
 
-  /** On a leader. The read is answered exactly once, by its deadline (give or take a tick). */
+  /** The read is answered exactly once, by its deadline (give or take a tick). */
   add(read: WaitingRead<ReplicaOutcome>): void {
+    if (!this.#options.leads()) return read.answer(notLeader);
     const { pendingRequestsMax } = this.#options.limits;
     if (this.size >= pendingRequestsMax) {
       return read.answer({

@@ -8,9 +8,9 @@ export const replicaMutants = {
       'deposed leader.',
     edits: [
       {
-        file: 'replica/replica',
-        find: 'this.#term = this.#raft.term; this.#options.stamps?.termEntered();',
-        replace: 'this.#term = this.#raft.term;',
+        file: 'replica/message-stamps',
+        find: 'termStamps?.termEntered();',
+        replace: '',
       },
     ],
   },
@@ -18,13 +18,13 @@ export const replicaMutants = {
     description: 'Idempotency records are local to the leader, so a retry through the next leader is applied twice.',
     edits: [
       {
-        file: 'replica/replica',
+        file: 'replica/write/proposals',
         imports: { commandHeaderBytes: 'kv/command' },
         find: 'stampCommand(body, stamp);',
         replace: `
           $&
           // Overwrites the first byte of the idempotency key with the leader's id.
-          if (body[1] === 1) body[commandHeaderBytes + 1] = this.replicaId & 0xff;`,
+          if (body[1] === 1) body[commandHeaderBytes + 1] = raft.status().replicaId & 0xff;`,
       },
     ],
   },
@@ -34,13 +34,9 @@ export const replicaMutants = {
       'elapsed since.',
     edits: [
       {
-        file: 'replica/replica',
-        find: "if (leadership.role === 'leader') this.#logClock.lead(",
-        replace: `
-          if (leadership.role === 'leader') {
-            this.#logClock = new LogClock(this.#options.clock, timeOf(this.#machineState));
-          }
-          $&`,
+        file: 'replica/expiry/log-clock',
+        find: 'this.#timeTerm = term;',
+        replace: '$& this.#take(this.#appliedTime);',
       },
     ],
   },
@@ -61,17 +57,18 @@ export const replicaMutants = {
   'condition-before-log': {
     description: 'A condition is checked when the leader receives the command instead of when it is applied.',
     edits: [
+      { file: 'replica/components', find: 'new Proposals({', replace: '$& reader,' },
       {
-        file: 'replica/replica',
+        file: 'replica/write/proposals',
         imports: { conditionsHold: 'kv/conditions' },
-        find: 'const waiting = this.#named.admit(',
+        find: 'const waiting = idempotency.admit(',
         replace: `
           const { command } = decodeCommand(body);
-          const current = command.type === 'put' ? this.#state.header(command.key) : undefined;
+          const current = command.type === 'put' ? this.#options.reader.header(command.key) : undefined;
           if (command.type === 'put' && !conditionsHold(command.conditions, current)) {
             const result = { type: 'condition_failed', current };
-            const { term } = this.#leadership;
-            return answer({ type: 'result', term, result, replayed: false, logTime: this.#logClock.now() });
+            const { term } = leadership;
+            return answer({ type: 'result', term, result, replayed: false, logTime: this.#options.logClock.now() });
           }
           $&`,
       },

@@ -2,6 +2,8 @@
 import { expect, test } from 'vitest';
 import { handOver, type LeadingReplica } from '../../../src/node/lifecycle/hand-over.ts';
 import type { NodeId, PartitionId } from '../../../src/ports/ids.ts';
+import type { TransferResult } from '../../../src/raft/types.ts';
+import type { Successor } from '../../../src/replica/leadership.ts';
 import { VirtualClock } from '../../cluster/virtual-clock.ts';
 
 const [n2, n3] = ['n2', 'n3'] as NodeId[] as [NodeId, NodeId];
@@ -11,6 +13,7 @@ const attemptMs = 600;
 /** A replica that leads until somebody takes it over, which takes 10 ms. */
 class Led implements LeadingReplica {
   readonly partition: PartitionId;
+  readonly leadership: LeadingReplica['leadership'] = this;
   readonly asked: NodeId[] = [];
   leads = true;
   readonly #world: World;
@@ -20,14 +23,14 @@ class Led implements LeadingReplica {
     this.partition = partition as PartitionId;
   }
 
-  heir(but: ReadonlySet<NodeId>): ReturnType<LeadingReplica['heir']> {
+  successor(but: ReadonlySet<NodeId>): Successor {
     const others = this.#world.voters.filter((nodeId) => !but.has(nodeId));
-    if (others.length === 0) return { type: 'nobody' };
+    if (others.length === 0) return { type: 'none' };
     const nodeId = others.find((other) => !this.#world.silent.has(other));
-    return nodeId === undefined ? { type: 'nobody_now' } : { type: 'heir', nodeId };
+    return nodeId === undefined ? { type: 'none_active' } : { type: 'found', nodeId };
   }
 
-  transferLeadership(to: NodeId): ReturnType<LeadingReplica['transferLeadership']> {
+  transfer(to: NodeId): TransferResult {
     this.asked.push(to);
     this.#world.clock.after(10, () => {
       if (!this.#world.unable.has(to)) this.leads = false;

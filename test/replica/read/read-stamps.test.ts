@@ -52,8 +52,8 @@ describe('a leader', () => {
   test('uses no stamp from its earlier term, even one that arrives late', async () => {
     const { world, stamps } = await started(n1);
     world.isLost = ({ message }) => message.type === 'HeartbeatResponse';
-    world.node('n1').transferLeadership(n2);
-    (await world.elect('n2')).transferLeadership(n1);
+    world.node('n1').leadership.transfer(n2);
+    (await world.elect('n2')).leadership.transfer(n1);
     const leader = await world.elect('n1');
     expect(confirmers(world, stamps)).toEqual([]);
     leader.receive(n2, { ...heartbeatAnswered({ from: 2, term: 1 }), termStamp: 7 } as Message);

@@ -1,0 +1,135 @@
+/**
+ * Owns a replica's applied state. It advances in two ways: by applying committed entries in order, and by installing a
+ * snapshot. Changes are staged in storage, where reads see them at once, and become durable in a later batch.
+ */
+import { assert } from '../base/assert.ts';
+import { type Applied, applyCommand, applyNoop } from '../kv/machine.ts';
+import type { MachineState, StateReader, StateWrite } from '../kv/types.ts';
+import type { PartitionId } from '../ports/ids.ts';
+import type { InstallOutcome, StagedSnapshot } from '../ports/snapshot.ts';
+import type { Storage, StoredConfiguration } from '../ports/storage.ts';
+import type { Raft } from '../raft/raft.ts';
+import { type Entry, EntryKind } from '../raft/types.ts';
+import { type LogClock, timeOf } from './expiry/log-clock.ts';
+import type { Sweeper } from './expiry/sweeper.ts';
+import type { ReplicaLimits, StateObserver } from './options.ts';
+import type { Proposals } from './write/proposals.ts';
+
+export interface ApplierOptions {
+  readonly partition: PartitionId;
+  /** The partition's range epoch. */
+  readonly epoch: number;
+  readonly recovered: MachineState;
+  readonly reader: StateReader;
+  readonly storage: Pick<Storage, 'stageState' | 'stagedBytes'>;
+  readonly raft: Pick<Raft, 'applied' | 'holdCommitted' | 'installSnapshot'>;
+  readonly logClock: Pick<LogClock, 'applied'>;
+  readonly proposals: Pick<Proposals, 'settle' | 'snapshotInstalled'>;
+  readonly sweeper: Pick<Sweeper, 'applied' | 'installed'>;
+  readonly observer: StateObserver | undefined;
+  readonly limits: Pick<ReplicaLimits, 'pendingBytesMax'>;
+}
+
+export interface PendingInstall extends StagedSnapshot {
+  readonly done: (outcome: InstallOutcome) => void;
+}
+
+export class Applier {
+  readonly #options: ApplierOptions;
+  #state: MachineState;
+  #isPaused = false;
+  #onInstalled: () => void = () => undefined;
+
+  constructor(options: ApplierOptions) {
+    this.#options = options;
+    this.#state = options.recovered;
+  }
+
+  get state(): MachineState {
+    return this.#state;
+  }
+
+  /** Whether the state holds keys with a TTL or idempotency records. */
+  get hasExpiring(): boolean {
+    return this.#state.expiring + this.#state.remembered > 0;
+  }
+
+  get isPaused(): boolean {
+    return this.#isPaused;
+  }
+
+  /** Completes the latest `install`. Call it when the log write that carries that snapshot is durable. */
+  get onInstalled(): () => void {
+    return this.#onInstalled;
+  }
+
+  /**
+   * Pauses applying while too much staged state waits for the disk, and resumes it afterwards. A leader bounds that
+   * memory by rejecting writes. A follower with a slower disk cannot, so it leaves committed entries in its log.
+   */
+  checkBackpressure(): void {
+    const { storage, limits, raft } = this.#options;
+    const isFull = storage.stagedBytes() > limits.pendingBytesMax;
+    if (isFull === this.#isPaused) return;
+    this.#isPaused = isFull;
+    raft.holdCommitted(isFull);
+  }
+
+  apply(committed: readonly Entry[]): void {
+    for (const entry of committed) {
+      assert(entry.index === this.#state.appliedIndex + 1, 'entries are applied one after the other, each once');
+      if (entry.kind === EntryKind.command) this.#applyCommand(entry);
+      else this.#applyRaftEntry(entry);
+    }
+    const last = committed.at(-1);
+    if (last !== undefined) this.#options.raft.applied(last.index);
+  }
+
+  /**
+   * Offers a staged snapshot to the core. If the core accepts it, everything derived from the state jumps to the
+   * snapshot before another entry is applied. The caller must take the core's `Ready` in the same turn, because its log
+   * write is what switches storage to the staged state.
+   */
+  install({ request, machineState, done }: PendingInstall): void {
+    const { raft, logClock, sweeper, proposals, observer } = this.#options;
+    if (raft.installSnapshot(request) === 'not_needed') return done('not_needed');
+    this.#state = machineState;
+    logClock.applied(timeOf(machineState));
+    sweeper.installed();
+    this.#onInstalled = () => {
+      done('installed');
+      observer?.replaced();
+    };
+    proposals.snapshotInstalled(request.index);
+  }
+
+  #applyCommand(entry: Entry): void {
+    const { epoch, reader, logClock, proposals } = this.#options;
+    const applied = applyCommand({ epoch }, reader, this.#state, entry);
+    logClock.applied(timeOf(applied.state));
+    this.#stage(applied.writes, applied.state, undefined, applied.kept);
+    proposals.settle(entry, applied);
+  }
+
+  /** A no-op or a configuration. The state keeps the configuration, which must outlive the compacted entry. */
+  #applyRaftEntry(entry: Entry): void {
+    const { index, body, kind } = entry;
+    const configuration = kind === EntryKind.configuration ? { index, body } : undefined;
+    this.#stage([], applyNoop(this.#state, entry), configuration, undefined);
+    this.#options.proposals.settle(entry, undefined);
+  }
+
+  /** An entry's writes and its applied index go to storage together, so a crash keeps both or neither. */
+  #stage(
+    writes: readonly StateWrite[],
+    state: MachineState,
+    configuration: StoredConfiguration | undefined,
+    kept: Applied['kept'],
+  ): void {
+    const { partition, storage, sweeper, observer } = this.#options;
+    this.#state = state;
+    storage.stageState(partition, writes, state, configuration, kept);
+    if (this.hasExpiring) sweeper.applied(writes);
+    observer?.applied(writes);
+  }
+}

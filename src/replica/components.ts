@@ -1,0 +1,156 @@
+/** Builds a replica's components from its recovered state and connects them. Only `Replica` sees all of them. */
+import { Raft } from '../raft/raft.ts';
+import type { LogIndex } from '../raft/types.ts';
+import { Applier } from './applier.ts';
+import { ChangeLog, type ChangePoint } from './change-log.ts';
+import { LogClock, timeOf } from './expiry/log-clock.ts';
+import { Sweeper } from './expiry/sweeper.ts';
+import { configurationOf } from './founding.ts';
+import { ReplicaLeadership } from './leadership.ts';
+import { LogCompactor } from './log-compactor.ts';
+import { MemberHosts } from './member-hosts.ts';
+import { MessageStamps } from './message-stamps.ts';
+import type { ReplicaOptions, StaleRead } from './options.ts';
+import { Freshness } from './read/freshness.ts';
+import { LinearizableReads } from './read/linearizable-reads.ts';
+import { ReadAnswers } from './read/read-answers.ts';
+import { readStale } from './read/stale-read.ts';
+import { Ticks } from './ticks.ts';
+import { NamedRequests } from './write/named-requests.ts';
+import { Proposals } from './write/proposals.ts';
+
+export interface Components {
+  readonly raft: Raft;
+  readonly hosts: MemberHosts;
+  readonly leadership: ReplicaLeadership;
+  readonly logClock: LogClock;
+  readonly compactor: LogCompactor;
+  readonly proposals: Proposals;
+  readonly sweeper: Sweeper;
+  readonly applier: Applier;
+  readonly reads: LinearizableReads;
+  readonly freshness: Freshness;
+  readonly readStale: (key: Uint8Array) => StaleRead;
+  readonly changes: ChangeLog;
+  readonly ticks: Ticks;
+  readonly stamps: MessageStamps;
+}
+
+/** `wake` requests a turn for the replica. */
+export function createComponents(options: ReplicaOptions, wake: () => void): Components {
+  const { partition, epoch, self, members, storage, clock, random, limits } = options;
+  const { campaignsFirst, lowDisks, observer, pinnedIndex, onFailure, stamps: termStamps } = options;
+  const { replicaId, nodeId } = self;
+  const { machineState: recovered, hardState, configuration: stored, logBytes } = storage.group(partition);
+  const reader = storage.state(partition);
+  const log = storage.log(partition);
+
+  // Consensus and the log.
+  const logClock = new LogClock(clock, timeOf(recovered));
+  logClock.storedIn(log, recovered.appliedIndex);
+  const configuration = configurationOf(stored, members);
+  const appliedIndex = recovered.appliedIndex as LogIndex;
+  const raft = new Raft({ replicaId, configuration, hardState, log, appliedIndex, limits, random });
+  const hosts = new MemberHosts(members, () => raft.committedConfiguration.configuration.replicaIdMax);
+  hosts.learn(raft.configuration.configuration);
+  const leadership = new ReplicaLeadership({ partition, nodeId, raft, hosts, wake });
+  const compactor = new LogCompactor({ partition, logBytes, raft, storage, pinnedIndex, limits });
+
+  // Writes.
+  const idempotency = new NamedRequests({ state: reader, kept: (): number => applier.state.remembered, limits });
+  const proposals = new Proposals({
+    epoch,
+    raft,
+    leadership,
+    hosts,
+    logClock,
+    idempotency,
+    storage,
+    lowDisks,
+    limits,
+    wake,
+  });
+  const sweeper = new Sweeper({
+    partition,
+    storage,
+    clock,
+    limits,
+    propose: (body, answer) => proposals.admit(body, clock.monotonicMs() + limits.sweepTimeoutMs, answer),
+    onFailure,
+  });
+  const applier = new Applier({
+    partition,
+    epoch,
+    recovered,
+    reader,
+    storage,
+    raft,
+    logClock,
+    proposals,
+    sweeper,
+    observer,
+    limits,
+  });
+
+  // Reads and watches.
+  const point = (): ChangePoint => ({ incarnation: raft.incarnation, index: applier.state.appliedIndex });
+  const answers = new ReadAnswers({
+    partition,
+    state: reader,
+    storage,
+    clock,
+    now: () => logClock.now(),
+    limits,
+    term: () => leadership.term,
+    point,
+    propose: (body, deadlineAt, answer) => proposals.admit(body, deadlineAt, answer),
+    onFailure,
+  });
+  const reads = new LinearizableReads({
+    self: nodeId,
+    raft,
+    limits,
+    stamps: termStamps,
+    leads: () => leadership.leads,
+    appliedIndex: () => applier.state.appliedIndex,
+    wake,
+    onDue: (read) => answers.answer(read),
+  });
+  const freshness = new Freshness(replicaId, () => applier.state.appliedIndex);
+  const staleSources = { reader, applier, leadership, freshness, logClock, clock };
+  const changes = new ChangeLog({
+    partition,
+    entries: (from, to, bytesMax) => raft.entries(from, to, bytesMax),
+    firstIndex: () => raft.firstIndex,
+    now: point,
+    storage,
+  });
+
+  return {
+    raft,
+    hosts,
+    leadership,
+    logClock,
+    compactor,
+    proposals,
+    sweeper,
+    applier,
+    reads,
+    freshness,
+    readStale: (key) => readStale(staleSources, key),
+    changes,
+    ticks: new Ticks({
+      raft,
+      leadership,
+      compactor,
+      applier,
+      sweeper,
+      proposals,
+      reads,
+      logClock,
+      clock,
+      campaignsFirst,
+    }),
+    stamps: new MessageStamps({ raft, leadership, hosts, logClock, freshness, reads, termStamps }),
+  };
+}
