@@ -83,7 +83,7 @@ export class NodeAdmin implements AdminService {
   readiness(): Readiness {
     if (this.#leaving) return { ready: false, reasons: ['the node is shutting down'] };
     const { host, missing, disks } = this.#options;
-    const readiness = host.readiness();
+    const readiness = host.readiness.check();
     const lost = missing();
     const warnings = [...disks.low.values()];
     return {
@@ -136,6 +136,6 @@ export class NodeAdmin implements AdminService {
 
   #leader(partition: PartitionId): NodeId | undefined {
     const { host, hints } = this.#options;
-    return (host.leader(partition) ?? hints.get(partition))?.nodeId;
+    return (host.replicas.leader(partition) ?? hints.get(partition))?.nodeId;
   }
 }

@@ -209,11 +209,11 @@ export async function composeNode(parts: NodeParts): Promise<ComposedNode> {
   const hosted = host;
   const reachable: Pick<Transport, 'request' | 'connected'> = {
     request: (to, kind, payload, timeoutMs, lane) => transport.request(to, kind, payload, timeoutMs, lane),
-    connected: (peer) => transport.connected(peer) && !hosted.isLeaving(peer),
+    connected: (peer) => transport.connected(peer) && !hosted.peers.leaving.has(peer),
   };
-  const ports = { nodeId, map, hints, replicas: host, transport: reachable, clock, limits: config.limits };
+  const ports = { nodeId, map, hints, replicas: host.replicas, transport: reachable, clock, limits: config.limits };
   const router = new Router(ports);
-  const changes = new ChangeSource({ ...ports, limits: config.watch, local: host });
+  const changes = new ChangeSource({ ...ports, limits: config.watch, local: host.replicas });
   const watches = new WatchHub({
     map,
     source: changes,
@@ -253,7 +253,7 @@ export async function composeNode(parts: NodeParts): Promise<ComposedNode> {
     clock,
     logger,
     onFailure,
-    lookAround: () => hosted.lookAround(),
+    lookAround: () => hosted.lifecycle.checkUnplaced(),
     isLow: (peer) => disks.low.has(peer),
     contact: (peer, address) => {
       if (address === undefined) contacts.delete(peer);
@@ -285,7 +285,7 @@ export async function composeNode(parts: NodeParts): Promise<ComposedNode> {
     subsystem?.register(server);
   }
   server.register(statusRpc, () => hosted.statuses());
-  registerLeaving(server, identity, (peer) => hosted.peerLeaving(peer));
+  registerLeaving(server, identity, (peer) => hosted.peers.markLeaving(peer));
   requests = server;
   connect();
   const { replicationFactor } = bootstrap;
@@ -302,12 +302,12 @@ export async function composeNode(parts: NodeParts): Promise<ComposedNode> {
     router,
     watches,
     admission: parts.admission,
-    refusal: (partition) => hosted.refusal(partition),
+    refusal: (partition) => hosted.replicas.refusal(partition),
   });
   const servicePorts = { backend, clock, limits: config.limits, frameBytesMax: config.transport.frameBytesMax };
   const admin = new NodeAdmin({
     map,
-    missing: () => [rebuilding?.reason(), hosted.missing()].filter((reason) => reason !== undefined),
+    missing: () => [rebuilding?.reason(), hosted.quarantined.reason()].filter((reason) => reason !== undefined),
     hints,
     host,
     transfers,
@@ -328,12 +328,12 @@ export async function composeNode(parts: NodeParts): Promise<ComposedNode> {
     kv: new KvService(servicePorts),
     admin,
     servicePorts,
-    ready: host.ready,
+    ready: host.readiness.firstReady,
     handOver() {
       admin.leave();
       return hosted.handOver(nonce);
     },
-    replica: (partition) => hosted.replica(partition),
+    replica: (partition) => hosted.replicas.replica(partition),
     readings: () => ({
       ready: admin.readiness().ready,
       ...hosted.readings(),

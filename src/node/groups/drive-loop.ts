@@ -13,8 +13,8 @@ export interface DriveLoopOptions {
   readonly schedule: (turn: () => void) => void;
   /** A turn begins. What it throws is taken as a replica's. */
   readonly onTurn: () => void;
-  /** A replica threw. Whether that is seen to, so that the others go on. */
-  readonly endsOne: (error: unknown) => boolean;
+  /** Returns true if the error ended only one replica, so that the others can continue. */
+  readonly contain: (error: unknown) => boolean;
   /** What a replica threw is not one replica's matter: a broken invariant, say. The node must stop. */
   readonly onFailure: (error: unknown) => void;
 }
@@ -70,7 +70,7 @@ export class DriveLoop {
     try {
       driven.drive();
     } catch (error) {
-      if (!this.#options.endsOne(error)) throw error;
+      if (!this.#options.contain(error)) throw error;
     }
   }
 }

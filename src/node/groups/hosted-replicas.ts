@@ -1,14 +1,17 @@
-/** The replicas that live on this node: mail for them, requests to them, what they say of themselves. */
+/** The replicas that run on this node, and the entry point for reads, writes, watches and leadership transfers. */
 import { unreachable } from '../../base/assert.ts';
 import { Numbered } from '../../base/lists.ts';
-import type { Message, RaftStatus } from '../../raft/types.ts';
+import type { RaftStatus, Term } from '../../raft/types.ts';
 import type { LeaderHint, NodeId, PartitionId } from '../../ports/ids.ts';
-import type { ReplicaOutcome } from '../../replica/options.ts';
+import type { ChangePoint, ChangesOutcome } from '../../replica/change-log.ts';
+import type { ReplicaOutcome, ReplicaQueues, TransferStanding } from '../../replica/options.ts';
 import type { Replica } from '../../replica/replica.ts';
 import { metadataPartition } from '../../cluster/map/records.ts';
 import type { ReplicaStatus } from '../../cluster/admin/status-types.ts';
 import type { LocalOutcome, RoutedReplicas } from '../../cluster/routing/local-replicas.ts';
 import type { KvOutcome, LeaderRequest, StaleValue } from '../../cluster/routing/requests.ts';
+import type { LocalLeaderships, LocalTransfer } from '../../cluster/admin/transfer-types.ts';
+import type { LocalChanges } from '../../service/watch/change-source.ts';
 import type { StalledWrites } from '../admission/stalled-writes.ts';
 import type { WriteAdmission } from '../admission/write-admission.ts';
 
@@ -20,16 +23,25 @@ interface Write {
 
 type Overloaded = Extract<KvOutcome, { type: 'overloaded' }>;
 
-export class HostedReplicas implements RoutedReplicas {
-  readonly #nodeId: NodeId;
-  readonly #admission: WriteAdmission;
-  readonly #stalled: Pick<StalledWrites, 'add' | 'isOpen' | 'size'>;
+export interface HostedReplicasOptions {
+  readonly nodeId: NodeId;
+  readonly admission: WriteAdmission;
+  readonly stalled: Pick<StalledWrites, 'add' | 'isOpen' | 'size'>;
+  /** Peers that have announced their shutdown. */
+  readonly leaving: ReadonlySet<NodeId>;
+  /** Whether a node that has not started its groups yet will host the partition. */
+  readonly willHost: (partition: PartitionId) => boolean;
+  readonly isHalted: () => boolean;
+  /** Receives errors, such as a corrupt record, from reads that run outside the drive loop. */
+  readonly onFailure: (error: unknown) => void;
+}
+
+export class HostedReplicas implements RoutedReplicas, LocalLeaderships, LocalChanges {
+  readonly #options: HostedReplicasOptions;
   readonly #replicas = new Numbered<Replica>();
 
-  constructor(nodeId: NodeId, admission: WriteAdmission, stalled: Pick<StalledWrites, 'add' | 'isOpen' | 'size'>) {
-    this.#nodeId = nodeId;
-    this.#admission = admission;
-    this.#stalled = stalled;
+  constructor(options: HostedReplicasOptions) {
+    this.#options = options;
   }
 
   add(replica: Replica): void {
@@ -44,13 +56,9 @@ export class HostedReplicas implements RoutedReplicas {
     return this.#replicas.values();
   }
 
-  /** Mail for a group that is not hosted here is dropped: Raft repairs, or the sender learns the newer map. */
-  receive(sender: NodeId, partition: PartitionId, message: Message): void {
-    this.#replicas.get(partition)?.receive(sender, message);
-  }
-
   hosts(partition: PartitionId): boolean {
-    return this.#replicas.get(partition)?.removed === false;
+    const replica = this.#replicas.get(partition);
+    return replica === undefined ? this.#options.willHost(partition) : !replica.removed;
   }
 
   replica(partition: PartitionId): Replica | undefined {
@@ -62,11 +70,29 @@ export class HostedReplicas implements RoutedReplicas {
   }
 
   staleRead(partition: PartitionId, key: Uint8Array): StaleValue | undefined {
-    const replica = this.#replicas.get(partition);
-    const found = replica?.removed === false ? replica.staleRead(key) : undefined;
-    if (replica === undefined || found === undefined) return undefined;
-    const { term, ...value } = found;
-    return { type: 'stale_value', origin: this.#origin(replica, term), ...value };
+    const replica = this.#readable(partition);
+    try {
+      const found = replica?.staleRead(key);
+      if (replica === undefined || found === undefined) return undefined;
+      const { term, ...value } = found;
+      return { type: 'stale_value', origin: this.#origin(replica, term), ...value };
+    } catch (error) {
+      this.#options.onFailure(error);
+      return undefined;
+    }
+  }
+
+  changes(partition: PartitionId, after: ChangePoint, bytesMax: number): ChangesOutcome | undefined {
+    try {
+      return this.#readable(partition)?.changes.read(after, bytesMax);
+    } catch (error) {
+      this.#options.onFailure(error);
+      return undefined;
+    }
+  }
+
+  onMore(partition: PartitionId, callback: () => void): () => void {
+    return this.#replicas.get(partition)?.changes.onMore(callback) ?? (() => undefined);
   }
 
   execute(partition: PartitionId, request: LeaderRequest, deadlineAt: number): Promise<LocalOutcome> {
@@ -87,40 +113,83 @@ export class HostedReplicas implements RoutedReplicas {
     else replica.read(request, deadlineAt, settle);
   }
 
-  /** What a client's write to the partition would come to if it were whole; undefined as well where another node leads. */
+  /** The rejection that a write would certainly get here, known before its body is read. Undefined on a follower. */
   refusal(partition: PartitionId): Overloaded | undefined {
     const replica = this.#replicas.get(partition);
-    if (replica?.leads !== true || !this.#admission.isFull || this.#stalled.isOpen) return undefined;
-    return this.#overloaded(partition, this.#admission.reason());
+    const { admission, stalled } = this.#options;
+    if (replica?.leads !== true || !admission.isFull || stalled.isOpen) return undefined;
+    return this.#overloaded(partition, admission.reason());
   }
 
-  /** `receiving`: partitions of which a snapshot is on its way here. */
+  transferLeadership(partition: PartitionId, to: NodeId): LocalTransfer {
+    const { nodeId, leaving } = this.#options;
+    const replica = this.#replicas.get(partition);
+    if (replica?.leader()?.nodeId !== nodeId) return { type: 'not_leader' };
+    // The target would not take over, and writes would be blocked until the transfer times out.
+    if (leaving.has(to)) return { type: 'not_moved', detail: `${to} is about to stop` };
+    const result = replica.leadership.transfer(to);
+    switch (result.type) {
+      case 'refused':
+        return { type: 'refused', detail: result.reason };
+      case 'started':
+        return { type: 'started', term: replica.status().term };
+      case 'done':
+      case 'not_leader':
+        return { type: result.type };
+      default:
+        return unreachable(result);
+    }
+  }
+
+  transferStanding(partition: PartitionId, to: NodeId, term: Term): TransferStanding {
+    return this.#replicas.get(partition)?.leadership.transferStanding(to, term) ?? 'in_doubt';
+  }
+
+  /** Summed over all replicas. */
+  queues(): ReplicaQueues {
+    const total = { messages: 0, writes: 0, reads: 0 };
+    for (const replica of this.all()) {
+      const { messages, writes, reads } = replica.queues();
+      total.messages += messages;
+      total.writes += writes;
+      total.reads += reads;
+    }
+    return total;
+  }
+
+  /** `receiving` lists the partitions that are receiving a snapshot. */
   statuses(receiving: ReadonlySet<PartitionId>): ReplicaStatus[] {
     return this.#replicas.values().map((replica) => this.#status(replica, receiving.has(replica.partition)));
   }
 
-  /** Moves, and who may take part, are never refused for a flood of clients' writes. */
+  /** The replica, if its state may be read without a quorum. */
+  #readable(partition: PartitionId): Replica | undefined {
+    const replica = this.#replicas.get(partition);
+    return replica?.removed === false && !this.#options.isHalted() ? replica : undefined;
+  }
+
   #write(replica: Replica, write: Write): void {
+    const { admission, stalled } = this.#options;
     const { body, deadlineAt, answer } = write;
-    // Who is led elsewhere is to hear that, and of no queue here.
+    // Client load must not block metadata writes, and a follower redirects instead of reporting its own load.
     if (replica.partition === metadataPartition || !replica.leads) {
       return replica.propose(body, deadlineAt, answer);
     }
-    if (this.#stalled.size === 0 && this.#admission.begin() === undefined) return this.#propose(replica, write);
+    if (stalled.size === 0 && admission.begin() === undefined) return this.#propose(replica, write);
     const refuse = (detail: string): void => answer({ type: 'overloaded', detail });
     const start = (): void => {
       if (this.#replicas.get(replica.partition) === replica) return this.#propose(replica, write);
-      // It left meanwhile.
-      this.#admission.end();
+      // The replica ended while the write waited.
+      admission.end();
       answer({ type: 'not_leader' });
     };
-    this.#stalled.add({ bytes: body.length, deadlineAt, start, refuse });
+    stalled.add({ bytes: body.length, deadlineAt, start, refuse });
   }
 
-  /** It was taken on. */
+  /** Proposes an admitted write. */
   #propose(replica: Replica, { body, deadlineAt, answer }: Write): void {
     replica.propose(body, deadlineAt, (outcome) => {
-      this.#admission.end();
+      this.#options.admission.end();
       answer(outcome);
     });
   }
@@ -139,7 +208,7 @@ export class HostedReplicas implements RoutedReplicas {
       }
       case 'result': {
         const { result, term, logTime, replayed } = outcome;
-        // The range moved on before the command was applied: nothing was changed, and the newer map knows whom to ask.
+        // The range changed before the command was applied, so it had no effect. A newer map names the new owner.
         if (result.type === 'wrong_epoch') return { type: 'not_leader', partition, hint: undefined };
         return { type: 'done', origin: this.#origin(replica, term), result, logTime, replayed };
       }
@@ -157,11 +226,11 @@ export class HostedReplicas implements RoutedReplicas {
   }
 
   #overloaded(partition: PartitionId, detail: string): Overloaded {
-    return { type: 'overloaded', partition, detail, retryAfterMs: Math.ceil(this.#admission.waitMs) };
+    return { type: 'overloaded', partition, detail, retryAfterMs: Math.ceil(this.#options.admission.waitMs) };
   }
 
   #origin(replica: Replica, term: number) {
-    return { partition: replica.partition, term: term as LeaderHint['term'], nodeId: this.#nodeId };
+    return { partition: replica.partition, term: term as LeaderHint['term'], nodeId: this.#options.nodeId };
   }
 
   #status(replica: Replica, isReceiving: boolean): ReplicaStatus {
@@ -170,7 +239,7 @@ export class HostedReplicas implements RoutedReplicas {
     const machine = replica.machineState();
     return {
       partition,
-      nodeId: this.#nodeId,
+      nodeId: this.#options.nodeId,
       role: status.role === 'leader' ? 'leader' : isLearner(status) ? 'learner' : 'follower',
       state: isReceiving ? 'snapshot' : 'ok',
       term: status.term,
@@ -182,7 +251,7 @@ export class HostedReplicas implements RoutedReplicas {
       bytes: machine.bytes,
       followers: status.progress.flatMap(({ replicaId, matchIndex }) => {
         const nodeId = replica.hostOf(replicaId);
-        return nodeId === undefined || nodeId === this.#nodeId ? [] : [{ nodeId, matchIndex }];
+        return nodeId === undefined || nodeId === this.#options.nodeId ? [] : [{ nodeId, matchIndex }];
       }),
     };
   }

@@ -6,7 +6,13 @@ export const clusterMutants = {
     description:
       'At startup a node recreates a removed and destroyed replica from the partition map, and the replica votes ' +
       'again with no record of its earlier votes.',
-    edits: [{ file: 'node/groups/group-host', find: 'if (this.#isFounderDead(partition)) {', replace: 'if (false) {' }],
+    edits: [
+      {
+        file: 'node/groups/replica-lifecycle',
+        find: 'if (this.#isInitialRemoved(partition)) {',
+        replace: 'if (false) {',
+      },
+    ],
   },
   'emptied-let-in-unpurged': {
     description:

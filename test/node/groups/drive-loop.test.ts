@@ -2,7 +2,7 @@ import { expect, test } from 'vitest';
 import { DriveLoop } from '../../../src/node/groups/drive-loop.ts';
 
 /** A loop whose turn begins with a failure. What it did, in order. */
-function turnThatFails({ endsOne }: { readonly endsOne: boolean }): readonly string[] {
+function turnThatFails({ contain }: { readonly contain: boolean }): readonly string[] {
   const did: string[] = [];
   const turns: (() => void)[] = [];
   const loop = new DriveLoop({
@@ -12,7 +12,7 @@ function turnThatFails({ endsOne }: { readonly endsOne: boolean }): readonly str
     onTurn: () => {
       throw new Error('damaged');
     },
-    endsOne: () => endsOne,
+    contain: () => contain,
     onFailure: (error) => did.push(`failed: ${(error as Error).message}`),
   });
   loop.wake({ isWaiting: false, drive: () => did.push('driven') });
@@ -21,9 +21,9 @@ function turnThatFails({ endsOne }: { readonly endsOne: boolean }): readonly str
 }
 
 test('what fails as a turn begins, and is seen to, costs no other its turn', () => {
-  expect(turnThatFails({ endsOne: true })).toEqual(['driven', 'sent', 'written']);
+  expect(turnThatFails({ contain: true })).toEqual(['driven', 'sent', 'written']);
 });
 
 test('otherwise the node fails, and nothing of that turn leaves it', () => {
-  expect(turnThatFails({ endsOne: false })).toEqual(['failed: damaged']);
+  expect(turnThatFails({ contain: false })).toEqual(['failed: damaged']);
 });

@@ -127,7 +127,7 @@ class World {
   }
 
   living(): ReplicaId | undefined {
-    return this.host.replica(p)?.replicaId;
+    return this.host.replicas.replica(p)?.replicaId;
   }
 }
 
@@ -152,10 +152,10 @@ test('a removed founder stops, its data go, and nobody waits for it', async () =
   const world = await removedWorld();
   expect(world.living()).toBeUndefined();
   const statuses = world.host.statuses().filter(({ partition: id }) => id === p);
-  expect([world.host.hosts(p), statuses, world.host.leader(p)]).toEqual([false, [], undefined]);
-  expect(world.host.readiness()).toEqual({ ready: true, reasons: [] });
-  await world.host.ready;
-  const outcome = await world.host.execute(p, { type: 'read', key: Buffer.from('a') }, 1e9);
+  expect([world.host.replicas.hosts(p), statuses, world.host.replicas.leader(p)]).toEqual([false, [], undefined]);
+  expect(world.host.readiness.check()).toEqual({ ready: true, reasons: [] });
+  await world.host.readiness.firstReady;
+  const outcome = await world.host.replicas.execute(p, { type: 'read', key: Buffer.from('a') }, 1e9);
   expect(outcome).toMatchObject({ type: 'not_leader' });
   expect(world.storage.group(p).hardState).toEqual(hardState(0, 0));
 });
@@ -165,11 +165,11 @@ test('one that fell silent looks around once the map places it nowhere here any 
   world.receive('Heartbeat', founder, leader, true);
   await world.clock.advance(10_000);
   const asked = (): number => world.sent.filter(({ message }) => message.type === 'PreVoteRequest').length;
-  world.host.lookAround();
+  world.host.lifecycle.checkUnplaced();
   await world.clock.advance(10_000);
   expect(asked()).toBe(0);
   world.map.take({ nodes: [], partitions: [{ record: partitionRecord(p, 2, ['n2', 'n3']), revision: 1 }] });
-  world.host.lookAround();
+  world.host.lifecycle.checkUnplaced();
   await world.clock.advance(10_000);
   // Whoever is asked answers that it was removed.
   expect(asked()).toBeGreaterThan(0);
@@ -197,12 +197,12 @@ test('one whose voters were all left out after it asks those whom the map names,
     world.sent.flatMap(({ to, message }) =>
       message.type === 'PreVoteRequest' && message.to > 3 ? [[to, message.to]] : [],
     );
-  world.host.lookAround();
+  world.host.lifecycle.checkUnplaced();
   await world.clock.advance(100);
   expect(asked()).toEqual([]);
 
   await world.clock.advance(10_000);
-  world.host.lookAround();
+  world.host.lifecycle.checkUnplaced();
   await world.clock.advance(100);
   expect(asked()).toEqual([
     ['n4', 7],
@@ -219,8 +219,8 @@ test('a founder that is dead is founded at no later start, though the map still 
   for (let start = 0; start < 3; start += 1) {
     world = await world.restart();
     expect(world.living()).toBeUndefined();
-    expect([world.host.hosts(p), world.host.readiness().ready]).toEqual([false, true]);
-    await world.host.ready;
+    expect([world.host.replicas.hosts(p), world.host.readiness.check().ready]).toEqual([false, true]);
+    await world.host.readiness.firstReady;
     for (const type of ['Heartbeat', 'PreVoteRequest', 'VoteRequest'] as const) world.receive(type, founder);
     await world.clock.advance(5000);
     expect([world.living(), world.sent]).toEqual([undefined, []]);
@@ -236,7 +236,7 @@ test('another comes into being where it was, only above all dead ids, and is the
   world.receive('Heartbeat', 7);
   await rest();
   expect(world.living()).toBe(7);
-  expect(world.host.readiness().ready).toBe(true);
+  expect(world.host.readiness.check().ready).toBe(true);
   const restarted = await world.restart();
   expect(restarted.living()).toBe(7);
 
@@ -327,7 +327,7 @@ test('one that meets a damaged record at a tick ends alone: all others have thei
   const world = await World.start(undefined, { ...bootstrap, partitions: 2 });
   // While all others are whole, damage is the whole node's matter.
   world.connected = false;
-  const [damaged, other] = [p, 2 as PartitionId].map((id) => world.host.replica(id)!);
+  const [damaged, other] = [p, 2 as PartitionId].map((id) => world.host.replicas.replica(id)!);
   vi.spyOn(damaged!, 'tick').mockImplementation(() => {
     throw new StorageDamage(`partition ${p}: log entry 1 is missing`, p);
   });
@@ -379,7 +379,7 @@ test('a follower is not ready until its committed log has been matched with that
   const readinessAfter = async (message: Message) => {
     world.host.receive(n2, p, message);
     await rest();
-    return world.host.readiness();
+    return world.host.readiness.check();
   };
   const [first, second] = [noop({ index: 1, term: 1 }), noop({ index: 2, term: 2 })];
   const committed = appendEntries({ ...envelope, term: 1, prev: [0, 0], entries: [first], leaderCommit: 1 });

@@ -13,7 +13,17 @@ const [led, followed, elsewhere] = [1, 2, 3] as PartitionId[] as [PartitionId, P
 function node() {
   const admission = { isFull: true, waitMs: 119.2, reason: () => '40 writes wait' };
   const stalled = { size: 0, isOpen: false, add: () => undefined };
-  const hosted = new HostedReplicas(nodeId, admission as unknown as WriteAdmission, stalled);
+  const hosted = new HostedReplicas({
+    nodeId,
+    admission: admission as unknown as WriteAdmission,
+    stalled,
+    leaving: new Set(),
+    willHost: () => false,
+    isHalted: () => false,
+    onFailure: (error) => {
+      throw error;
+    },
+  });
   for (const [partition, leads] of [
     [led, true],
     [followed, false],
