@@ -73,6 +73,26 @@ const operation: JsonSchema = object(
 
 export const operations: JsonSchema = object({ operations: list(operation) });
 
+const level: JsonSchema = { type: 'integer', minimum: 1 };
+const levelOrNull: JsonSchema = { type: ['integer', 'null'], minimum: 1 };
+
+export const upgrade: JsonSchema = object({
+  state: { enum: ['finalized', 'raising', 'pending'] },
+  activeLevel: level,
+  supportedLevel: level,
+  features: list(object({ name, level, enabled: { type: 'boolean' } })),
+  nodes: list(
+    object({
+      nodeId: name,
+      reachable: { type: 'boolean' },
+      supportedLevel: levelOrNull,
+      promisedLevel: levelOrNull,
+      activeLevel: levelOrNull,
+    }),
+  ),
+  blockers: list(text),
+});
+
 /** No `default` keyword: openapi-typescript would make the property required. */
 const weight: JsonSchema = {
   type: 'number',

@@ -1,5 +1,5 @@
 /** JSON schemas (draft 7) of every JSON body that is answered, and of those that are taken. Nothing else may appear: `additionalProperties` is false throughout. */
-import { addNode, cluster, operations, partition, plan, type AddNodeBody } from './cluster-schemas.ts';
+import { addNode, cluster, operations, partition, plan, upgrade, type AddNodeBody } from './cluster-schemas.ts';
 import { errorTable } from './errors.ts';
 import { operationsMax } from './limits.ts';
 import {
@@ -113,6 +113,7 @@ export const schemas = {
   leader: object({ id: count, leader: name, term: count }),
   plan,
   operations,
+  upgrade,
   locate: withKey({ hash, partition: count, leader: nodeIdOrNull, replicas: list(name) }),
   livez: object({ status: { const: 'ok' }, nodeId: name }),
   readyz: object(

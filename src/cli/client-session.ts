@@ -52,6 +52,7 @@ function exitCodeOf({ code, status = 0 }: FlotillaError): number {
       return exitCodes.notFound;
     case 'precondition_failed':
     case 'change_refused':
+    case 'feature_not_enabled':
       return exitCodes.conflict;
     case 'invalid_argument':
     case 'invalid_request':

@@ -14,6 +14,9 @@ export function addClusterCommands(program: Command): void {
   addPartitionTransfer(partition);
   addRebalance(program);
   addOperations(program);
+  const upgrade = program.command('upgrade').description('inspect and finalize a rolling upgrade');
+  addUpgradeStatus(upgrade);
+  addUpgradeFinalize(upgrade);
 }
 
 function addNodeList(node: Command): void {
@@ -88,6 +91,24 @@ function addOperations(program: Command): void {
     .action(async (words: ClientWords) => {
       const { runOperations } = await import('./cluster-run.ts');
       await runOperations(words);
+    });
+}
+
+function addUpgradeStatus(upgrade: Command): void {
+  clientCommand(upgrade, 'status')
+    .description('show the feature levels of the cluster and its nodes')
+    .action(async (words: ClientWords) => {
+      const { runUpgradeStatus } = await import('./cluster-run.ts');
+      await runUpgradeStatus(words);
+    });
+}
+
+function addUpgradeFinalize(upgrade: Command): void {
+  clientCommand(upgrade, 'finalize')
+    .description('enable the features of this version; nodes cannot be rolled back afterwards')
+    .action(async (words: ClientWords) => {
+      const { runUpgradeFinalize } = await import('./cluster-run.ts');
+      await runUpgradeFinalize(words);
     });
 }
 

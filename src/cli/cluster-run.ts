@@ -1,7 +1,9 @@
 /** What the commands on the cluster itself do. */
-import type { Plan } from '../client/connect.ts';
-import { line, print, withStore, type ClientWords } from './client-session.ts';
+import type { ClusterCalls, Plan, UpgradeStatus } from '../client/connect.ts';
+import { FlotillaError } from '../client/flotilla-error.ts';
+import { line, print, printNotice, withStore, type ClientWords } from './client-session.ts';
 import { nodeLines, operationLines, partitionLines, planLines } from './cluster-lines.ts';
+import { upgradeLines } from './upgrade-lines.ts';
 
 export interface ChangeWords extends ClientWords {
   readonly dryRun?: boolean;
@@ -13,6 +15,8 @@ export interface AddWords extends ChangeWords {
   readonly label: Readonly<Record<string, string>>;
   readonly weight?: number;
 }
+
+const oldNodeAdvice = 'That node has not been upgraded yet. Pass an upgraded node with --server.';
 
 export async function runNodeList(words: ClientWords): Promise<void> {
   await withStore(words, async (store) => {
@@ -66,6 +70,24 @@ export async function runOperations(words: ClientWords): Promise<void> {
   await withStore(words, async ({ cluster }) => {
     const operations = await cluster.operations();
     return printLines(words, operations, operationLines(operations));
+  });
+}
+
+export function runUpgradeStatus(words: ClientWords): Promise<void> {
+  return runUpgrade(words, (cluster) => cluster.upgradeStatus());
+}
+
+export function runUpgradeFinalize(words: ClientWords): Promise<void> {
+  return runUpgrade(words, (cluster) => cluster.finalizeUpgrade());
+}
+
+async function runUpgrade(words: ClientWords, call: (cluster: ClusterCalls) => Promise<UpgradeStatus>): Promise<void> {
+  await withStore(words, async ({ cluster }) => {
+    const status = await call(cluster).catch((error: unknown) => {
+      if (error instanceof FlotillaError && error.code === 'route_not_found') printNotice(oldNodeAdvice);
+      throw error;
+    });
+    return printLines(words, status, upgradeLines(status));
   });
 }
 

@@ -59,3 +59,26 @@ export interface LeaderMoved {
   readonly leader: string;
   readonly term: number;
 }
+
+/** The feature levels of the cluster, as the responding node sees them. */
+export interface UpgradeStatus {
+  /** `pending`: not finalized. `raising`: finalizing has begun, and waits for the members in `blockers`. */
+  readonly state: 'finalized' | 'raising' | 'pending';
+  readonly activeLevel: number;
+  /** The highest level of the responding node's version, which finalizing activates. */
+  readonly supportedLevel: number;
+  readonly features: readonly { readonly name: string; readonly level: number; readonly enabled: boolean }[];
+  readonly nodes: readonly NodeUpgradeStatus[];
+  /** Human-readable reasons why the upgrade cannot be finalized now. */
+  readonly blockers: readonly string[];
+}
+
+/** The levels are null if the node is unreachable. */
+export interface NodeUpgradeStatus {
+  readonly nodeId: string;
+  readonly reachable: boolean;
+  readonly supportedLevel: number | null;
+  /** A version that does not support this level refuses the node's data directory. */
+  readonly promisedLevel: number | null;
+  readonly activeLevel: number | null;
+}

@@ -1,7 +1,7 @@
 /** Cluster administration calls. */
 import { jsonOf } from './answers.ts';
 import type { Call, Caller } from './caller.ts';
-import type { ChangeOptions, LeaderMoved, NewNode, Operation, Plan } from './cluster-options.ts';
+import type { ChangeOptions, LeaderMoved, NewNode, Operation, Plan, UpgradeStatus } from './cluster-options.ts';
 import type { CallOptions } from './options.ts';
 
 /**
@@ -48,6 +48,21 @@ export class ClusterCalls {
     const answer = await this.#caller.call({ method: 'GET', path: '/v1/cluster/operations', timeoutMs });
     const { operations } = jsonOf(answer, 'not_applied') as { readonly operations: readonly OperationInJson[] };
     return operations.map((one) => ({ ...one, since: new Date(one.since), blockedBy: one.blockedBy }));
+  }
+
+  /** Reports the feature levels of the cluster and its nodes. A node that predates levels fails with `route_not_found`. */
+  async upgradeStatus(options: CallOptions = {}): Promise<UpgradeStatus> {
+    const call = { method: 'GET', path: '/v1/cluster/upgrade', timeoutMs: this.#timeoutOf(options) } as const;
+    return jsonOf(await this.#caller.call(call), 'not_applied') as UpgradeStatus;
+  }
+
+  /**
+   * Enables the features of the new version, after which nodes cannot be rolled back. Fails with `change_refused` while
+   * a member is unreachable or runs an older version. Safe to retry.
+   */
+  async finalizeUpgrade(options: CallOptions = {}): Promise<UpgradeStatus> {
+    const call = { method: 'POST', path: '/v1/cluster/upgrade/finalize', timeoutMs: this.#timeoutOf(options) } as const;
+    return jsonOf(await this.#caller.call({ ...call, repeatable: true }), 'unknown') as UpgradeStatus;
   }
 
   async #change(call: Omit<Call, 'timeoutMs'>, options: ChangeOptions): Promise<Plan> {

@@ -77,6 +77,16 @@ export class NodeGauges {
         'bytes: events queued for delivery to watchers.',
         ({ watchQueuedBytes }) => watchQueuedBytes,
       ),
+      gauge(
+        'feature_level_active',
+        'level: the feature level that this node knows to be active.',
+        ({ featureLevels }) => featureLevels.active,
+      ),
+      gauge(
+        'feature_level_supported',
+        'level: the highest feature level of this version.',
+        ({ featureLevels }) => featureLevels.supported,
+      ),
       peers(registry),
     ];
   }

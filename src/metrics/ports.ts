@@ -93,6 +93,7 @@ export interface NodeReadings {
   readonly snapshots: SnapshotReadings;
   readonly watchers: number;
   readonly watchQueuedBytes: number;
+  readonly featureLevels: { readonly active: number; readonly supported: number };
   readonly peers: readonly PeerReading[];
 }
 

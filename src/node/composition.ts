@@ -342,6 +342,7 @@ export async function composeNode(parts: NodeParts): Promise<ComposedNode> {
       writesUnderWayMax: parts.admission.underWayMax,
       watchers: watches.watchers,
       watchQueuedBytes: watches.queuedBytes,
+      featureLevels: levels.report(),
       peers: (transport.statistics?.() ?? []).map((peer) => ({
         ...peer,
         queuedBytes: peer.queuedBytes + peer.bulkQueuedBytes,

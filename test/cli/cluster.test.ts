@@ -272,3 +272,45 @@ describe('wrong usage of these', () => {
     expect(ran.stderr.startsWith(message)).toBe(true);
   });
 });
+
+describe('upgrade', () => {
+  const n1 = { nodeId: 'n1', reachable: true, supportedLevel: 2, promisedLevel: 1, activeLevel: 1 };
+  const pending = {
+    state: 'pending',
+    activeLevel: 1,
+    supportedLevel: 2,
+    features: [{ name: 'touch', level: 2, enabled: false }],
+    nodes: [n1, { nodeId: 'n2', reachable: false, supportedLevel: null, promisedLevel: null, activeLevel: null }],
+    blockers: ['n2 is unreachable'],
+  };
+
+  it('status shows the levels and what blocks finalizing', async () => {
+    expect(await flotilla(['upgrade', 'status'], () => ok(pending))).toMatchObject({
+      ...done,
+      asked: ['GET /v1/cluster/upgrade'],
+      stdout:
+        'Feature level 1 is active. This version supports level 2.\n' +
+        'node  supported  promised  active\n' +
+        'n1    2          1         1\n' +
+        'n2    -          -         -\n' +
+        'not enabled: touch\n' +
+        'blocked: n2 is unreachable\n' +
+        'The upgrade is not finalized.\n',
+    });
+    const ready = await flotilla(['upgrade', 'status'], () => ok({ ...pending, nodes: [n1], blockers: [] }));
+    expect(ready.stdout).toMatch(/Complete it with: flotilla upgrade finalize\n$/);
+  });
+
+  it('finalize prints the new status, also as JSON', async () => {
+    const finalized = { ...pending, state: 'finalized', activeLevel: 2, features: [], blockers: [] };
+    const ran = await flotilla(['upgrade', 'finalize', '--json'], () => ok(finalized));
+    expect(ran).toMatchObject({ ...done, asked: ['POST /v1/cluster/upgrade/finalize'] });
+    expect(JSON.parse(ran.stdout)).toEqual(finalized);
+  });
+
+  it('explains the error of a node that predates feature levels', async () => {
+    const ran = await flotilla(['upgrade', 'status'], () => refusal('route_not_found'));
+    expect(ran.code).not.toBe(0);
+    expect(ran.stderr).toContain('has not been upgraded yet');
+  });
+});

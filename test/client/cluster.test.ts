@@ -130,3 +130,11 @@ it('moveLeader says who leads, and may be asked twice', async () => {
     Array(2).fill(['/v1/cluster/partitions/3/leader', '{"nodeId":"n2"}']),
   );
 });
+
+it('finalizeUpgrade is repeated if its response is lost', async () => {
+  const node = await stub((_request, count) => (count === 1 ? undefined : ok({ state: 'finalized' })));
+  expect(await storeOf(node.url).cluster.finalizeUpgrade()).toEqual({ state: 'finalized' });
+  expect(node.requests.map(({ method, url }) => `${method} ${url.pathname}`)).toEqual(
+    Array(2).fill('POST /v1/cluster/upgrade/finalize'),
+  );
+});

@@ -104,6 +104,7 @@ export function badInputCases(way: Way): void {
     '/v1/cluster/partitions/1',
     '/v1/cluster/partitions/0',
     '/v1/cluster/operations',
+    '/v1/cluster/upgrade',
     '/v1/locate/a',
   ])('answers 405 to POST, PUT and DELETE of %s', async (path) => {
     for (const method of ['POST', 'PUT', 'DELETE']) {

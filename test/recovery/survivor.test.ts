@@ -235,3 +235,15 @@ test('behind the batch the next run gives up the lost ones, which is all that is
   await last.close();
   expect(await givenUp()).toEqual(lost.map(() => ({ incarnation: incarnationOf(1), nonce: givenUpNonce })));
 });
+
+test('a recovery keeps the feature level', async () => {
+  const before = await identityOf();
+  before.saveLevels({ promised: 2, active: 2 });
+  await before.close();
+  const survivor = await open();
+  await survivor.recover(decisionOf(survivor), 'typed');
+  await survivor.close();
+  const after = await identityOf();
+  opened.push(after);
+  expect(after.levels()).toEqual({ promised: 2, active: 2 });
+});

@@ -5,6 +5,8 @@ import { join } from 'node:path';
 import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
 import { connect, type Store } from '../../src/client/connect.ts';
 import type { startCluster } from '../../src/testing/cluster.ts';
+import type { NodeProcess } from '../../src/testing/node-process.ts';
+import { freePorts } from '../../src/testing/ports.ts';
 import { buildCommit, launch, load, workingTree } from './support/builds.js';
 
 const release = mkdtempSync(join(tmpdir(), 'flotilla-release-'));
@@ -34,7 +36,7 @@ function startWriter(store: Store, name: string) {
   return Object.assign(writer, { done: write().catch((error: unknown) => writer.errors.push(error)) });
 }
 
-test('a rolling upgrade fails no write, loses none and repeats none', async () => {
+test('a rolling upgrade, a rollback and finalizing fail no write, lose none and repeat none', async () => {
   const testing = (await load(release, 'testing/cluster.js')) as { startCluster: typeof startCluster };
   const client = (await load(release, 'client/connect.js')) as { connect: typeof connect };
   const cluster = await testing.startCluster();
@@ -53,20 +55,48 @@ test('a rolling upgrade fails no write, loses none and repeats none', async () =
     }
   };
 
-  await keepWriting();
-  for (const old of cluster.nodes) {
-    await old.kill('SIGTERM');
+  type Member = (typeof cluster.nodes)[number];
+  const [first, second, third] = cluster.nodes as [Member, Member, Member];
+  const running = new Map<Member, NodeProcess>();
+  const replace = async (member: Member, build: string) => {
+    await (running.get(member) ?? member).kill('SIGTERM');
     await keepWriting();
-    const { node, ready } = await launch(
-      workingTree,
-      cluster.dataRoot,
-      JSON.parse(readFileSync(`${old.dataDir}.json`, 'utf8')),
-    );
+    const config = JSON.parse(readFileSync(`${member.dataDir}.json`, 'utf8')) as object;
+    const { node, ready } = await launch(build, cluster.dataRoot, config);
+    running.set(member, node);
     onTestFinished(() => node.kill());
     await ready;
-    await expect.poll(async () => (await cluster.request('GET', '/readyz', { node: old })).status).toBe(200);
+    await expect.poll(async () => (await cluster.request('GET', '/readyz', { node: member })).status).toBe(200);
     await keepWriting();
+  };
+  // The client discovers the other nodes, and released ones do not have these routes.
+  const statusAt = async (node: Member) => (await cluster.request('GET', '/v1/cluster/upgrade', { node })).json();
+  const finalize = () =>
+    cluster.request('POST', '/v1/cluster/upgrade/finalize', {
+      node: first,
+      headers: { 'Flotilla-Timeout-Ms': '30000' },
+      timeoutMs: 60_000,
+    });
+
+  await keepWriting();
+  await replace(first, workingTree);
+  await replace(second, workingTree);
+  const tooOld = `${third.nodeId} supports feature level 1, but level 2 is required: upgrade that node`;
+  await expect.poll(() => statusAt(first)).toMatchObject({ state: 'pending', activeLevel: 1, blockers: [tooOld] });
+  expect((await finalize()).json()).toMatchObject({ code: 'change_refused' });
+
+  await replace(third, workingTree);
+  await replace(second, release);
+  await replace(second, workingTree);
+
+  await expect.poll(async () => (await finalize()).status, { timeout: 60_000 }).toBe(200);
+  for (const node of cluster.nodes) {
+    expect(await statusAt(node)).toMatchObject({ state: 'finalized', activeLevel: 2 });
+    expect((await cluster.request('GET', '/metrics', { node })).text()).toMatch(/^flotilla_feature_level_active 2$/m);
   }
+  await expect(replace(second, release)).rejects.toThrow();
+  expect(second.stderr()).toContain('is at feature level 2, and this program knows 1');
+  await replace(second, workingTree);
 
   for (const writer of writers) writer.stopped = true;
   await Promise.all(writers.map(({ done }) => done));
@@ -80,4 +110,36 @@ test('a rolling upgrade fails no write, loses none and repeats none', async () =
     expect(watched).toEqual(watched.map((_, index) => watched[0]! + index));
   }
   for (const node of cluster.nodes) expect(node.stderr()).not.toMatch(/"level":60|quarantin|set aside|corrupt/i);
+});
+
+test.each([
+  ['coordinates', 'n1'],
+  ['is another member', 'n3'],
+])('a bootstrap in which a released node %s stays at level 1', async (_role, old) => {
+  const directory = mkdtempSync(join(tmpdir(), 'flotilla-mixed-'));
+  onTestFinished(() => rmSync(directory, { recursive: true }));
+  const ports = await freePorts(6);
+  const members = ['n1', 'n2', 'n3'].map((nodeId, index) => ({ nodeId, http: ports[index]!, peer: ports[index + 3]! }));
+  const nodes = members.map(({ nodeId, http, peer }) => ({
+    nodeId,
+    http: `http://127.0.0.1:${http}`,
+    peer: `127.0.0.1:${peer}`,
+  }));
+  const launched = await Promise.all(
+    members.map(({ nodeId, http, peer }) =>
+      launch(nodeId === old ? release : workingTree, directory, {
+        nodeId,
+        http: { host: '127.0.0.1', port: http },
+        peer: { host: '127.0.0.1', port: peer },
+        bootstrap: { partitions: 2, replicationFactor: 3, nodes },
+      }),
+    ),
+  );
+  for (const { node } of launched) onTestFinished(() => node.kill());
+  await Promise.all(launched.map(({ ready }) => ready));
+  const status = async () => (await fetch(`${nodes[1]!.http}/v1/cluster/upgrade`)).json();
+  await expect.poll(status).toMatchObject({
+    state: 'pending',
+    nodes: members.map(({ nodeId }) => ({ supportedLevel: nodeId === old ? 1 : 2, promisedLevel: 1, activeLevel: 1 })),
+  });
 });

@@ -51,6 +51,54 @@ export const changeRouteDescriptions: readonly RouteDescription[] = [
     },
   },
   {
+    path: '/v1/cluster/upgrade',
+    operations: {
+      get: {
+        operationId: 'getUpgradeStatus',
+        tag: 'cluster',
+        summary: 'Get the feature levels of the cluster and its nodes',
+        parameters: ['requestId'],
+        answers: [
+          {
+            status: 200,
+            description: 'The levels, and the members that keep the upgrade from being finalized.',
+            content: { type: 'json', schema: 'upgrade' },
+          },
+        ],
+        problems: [],
+      },
+    },
+  },
+  {
+    path: '/v1/cluster/upgrade/finalize',
+    operations: {
+      post: {
+        operationId: 'finalizeUpgrade',
+        tag: 'cluster',
+        summary: 'Finalize an upgrade',
+        description:
+          'Enables the features of this version. Nodes cannot be rolled back afterwards. Rejected while a member is ' +
+          'unreachable or runs an older version. Safe to repeat.',
+        parameters: ['timeoutMs', 'requestId'],
+        answers: [
+          {
+            status: 200,
+            description: 'The level is active, and every reachable node accepts its features.',
+            content: { type: 'json', schema: 'upgrade' },
+          },
+        ],
+        problems: [
+          'cross_site_refused',
+          'change_refused',
+          'value_too_large',
+          'unsupported_media_type',
+          'no_leader',
+          'outcome_unknown',
+        ],
+      },
+    },
+  },
+  {
     path: '/v1/cluster/partitions/{id}/leader',
     operations: {
       post: {

@@ -9,6 +9,7 @@ import { nodeRoutes } from './nodes.ts';
 import { operationsRoute } from './operations.ts';
 import { rebalanceRoute } from './rebalance.ts';
 import { reading, type Route } from './route.ts';
+import { upgradeRoutes } from './upgrade.ts';
 
 export const clusterRoutes: readonly Route[] = [
   {
@@ -32,6 +33,7 @@ export const clusterRoutes: readonly Route[] = [
   ...nodeRoutes,
   rebalanceRoute,
   operationsRoute,
+  ...upgradeRoutes,
   // Before the route whose rest would take it in.
   leaderRoute,
   {

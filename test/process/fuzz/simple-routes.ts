@@ -126,6 +126,7 @@ const looks: readonly (readonly [string, SchemaName])[] = [
   ['/v1/cluster/partitions/1', 'partition'],
   ['/v1/cluster/partitions/0', 'partition'],
   ['/v1/cluster/operations', 'operations'],
+  ['/v1/cluster/upgrade', 'upgrade'],
   ['/livez', 'livez'],
   ['/readyz', 'readyz'],
   ['/dashboard', 'dashboard'],
