@@ -34,6 +34,8 @@ describe('the rooms', () => {
     ['raft/quorum.ts', '../base/logger.ts'],
     ['kv/machine.ts', '../raft/types.ts'],
     ['kv/machine.ts', 'classic-level'],
+    // Applying a command must not depend on the feature level, which replicas learn at different times.
+    ['kv/machine.ts', '../base/feature-levels.ts'],
     ['replica/replica.ts', '../storage/database.ts'],
     ['replica/replica.ts', '../node/node.ts'],
     ['storage/database.ts', '../raft/log.ts'],

@@ -24,6 +24,8 @@ export interface Call extends RetryPolicy {
   readonly body?: Uint8Array;
   /** Leads to its partition's leader. Without it any node will do. */
   readonly key?: Uint8Array;
+  /** Older nodes lack the route, so `route_not_found` is final only when no other node is left to try. */
+  readonly newRoute?: true;
 }
 
 export interface CallResult extends HttpAnswer {
@@ -232,6 +234,8 @@ export class Caller {
     if (final) this.#learn(journey, answer);
     if (verdict.type === 'result') return 'result';
     const { refusal, again } = verdict;
+    const isOldNode = journey.call.newRoute === true && refusal.code === 'route_not_found';
+    if (isOldNode && this.#nodes.hasRested(new Set([...journey.refusedBy, node]))) return { type: 'look', waitMs: 0 };
     // What may pass after minutes, or never, is not waited for here.
     if (!again || refusal.code === 'change_refused') throw this.#error(journey, refusal);
     if (changesState(journey.call) && refusal.outcome === 'unknown') journey.mayApply = true;

@@ -50,10 +50,10 @@ export class ClusterCalls {
     return operations.map((one) => ({ ...one, since: new Date(one.since), blockedBy: one.blockedBy }));
   }
 
-  /** Reports the feature levels of the cluster and its nodes. A node that predates levels fails with `route_not_found`. */
+  /** Reports the feature levels of the cluster and its nodes. Fails with `route_not_found` if no node is upgraded. */
   async upgradeStatus(options: CallOptions = {}): Promise<UpgradeStatus> {
     const call = { method: 'GET', path: '/v1/cluster/upgrade', timeoutMs: this.#timeoutOf(options) } as const;
-    return jsonOf(await this.#caller.call(call), 'not_applied') as UpgradeStatus;
+    return jsonOf(await this.#caller.call({ ...call, newRoute: true }), 'not_applied') as UpgradeStatus;
   }
 
   /**
@@ -62,7 +62,7 @@ export class ClusterCalls {
    */
   async finalizeUpgrade(options: CallOptions = {}): Promise<UpgradeStatus> {
     const call = { method: 'POST', path: '/v1/cluster/upgrade/finalize', timeoutMs: this.#timeoutOf(options) } as const;
-    return jsonOf(await this.#caller.call({ ...call, repeatable: true }), 'unknown') as UpgradeStatus;
+    return jsonOf(await this.#caller.call({ ...call, repeatable: true, newRoute: true }), 'unknown') as UpgradeStatus;
   }
 
   async #change(call: Omit<Call, 'timeoutMs'>, options: ChangeOptions): Promise<Plan> {

@@ -69,7 +69,6 @@ test('a rolling upgrade, a rollback and finalizing fail no write, lose none and 
     await expect.poll(async () => (await cluster.request('GET', '/readyz', { node: member })).status).toBe(200);
     await keepWriting();
   };
-  // The client discovers the other nodes, and released ones do not have these routes.
   const statusAt = async (node: Member) => (await cluster.request('GET', '/v1/cluster/upgrade', { node })).json();
   const finalize = () =>
     cluster.request('POST', '/v1/cluster/upgrade/finalize', {
