@@ -1,27 +1,32 @@
 /**
- * What an entry changed, told from the entry itself and from the little that has to be kept beside it: so that watchers can be told again,
- * after a restart, from the log that is there.
+ * Derives watch events from log entries, so that they survive a restart without being stored twice.
  *
- * Most entries did all that they say. Only where one did not, because a condition did not hold, a key was not there, a repeat was answered
- * from memory, or a key that it touched was due, is what it did kept: which keys it changed and how, and for a put which of its operations gave the
- * value. Values are never kept twice. This format is final; integers are big-endian:
+ * Most entries do what they say. A change record is stored only for one that does not: a condition failed, a key was
+ * absent or expired, the command was a retry, or it computed a value. The record lists the changes that did happen.
+ * This format is final. Integers are big-endian.
  *
  * ```
- * u8 version (1), then for each change: u8 type (1 put, 2 delete, 3 expire) | u16 key length | key | put: u16 operation
+ * u8 version, then for each change: u8 type | u16 key length | key | the fields of the type
+ *
+ * 1 put       u16 position of the operation that holds the value; in a transaction `then` precedes `otherwise`
+ * 2 delete
+ * 3 expire
+ * 4 computed  u16 content type length | content type | u32 value length | value          (version 2)
  * ```
  *
- * Operations are counted over the whole command; in a transaction those of `then` come before those of `otherwise`.
+ * Version 2 is written only for a computed value, so a node without such commands in its log can still be downgraded.
  */
-import { asBuffer } from '../base/bytes.ts';
+import { asBuffer, writeBytes, writeU16, writeU32 } from '../base/bytes.ts';
 import { ByteReader, CommandFormatError } from './byte-reader.ts';
 import { decodeCommand } from './command.ts';
 import type { BatchCommand } from './commands/batch.ts';
 import type { ImpliedChange } from './commands/spec.ts';
 import { anyCommand, type Command, type Operation } from './commands/table.ts';
+import { writeKey } from './operation-head.ts';
 import { revisionOf } from './revision.ts';
 import type { StateEvent } from './types.ts';
 
-/** A change of a key, as watchers hear of it. */
+/** A change to a key, as watchers receive it. */
 export type Change =
   | {
       readonly type: 'put';
@@ -39,44 +44,23 @@ export type Change =
       readonly incarnation: number;
     };
 
-/** Without values: those are in the entry. */
-interface Outline {
-  readonly type: Change['type'];
-  readonly key: Uint8Array;
-  /** Of a put. */
-  readonly operation: number;
-}
+/** One change in a change record. */
+type RecordedChange =
+  | (ImpliedChange & { readonly type: Change['type'] })
+  | { readonly type: 'computed'; readonly key: Uint8Array; readonly value: Uint8Array; readonly contentType: string };
 
-const version = 1;
-const codes = { put: 1, delete: 2, expire: 3 } as const;
-const types: readonly (Change['type'] | undefined)[] = [undefined, 'put', 'delete', 'expire'];
+const versionMax = 2;
+const codes = { put: 1, delete: 2, expire: 3, computed: 4 } as const;
+const types: readonly (RecordedChange['type'] | undefined)[] = [undefined, 'put', 'delete', 'expire', 'computed'];
 
-/** Of a command that was applied with these events: what has to be kept of it; undefined when it did all that it says. */
+/** The change record for a command that produced these events. Undefined if the entry alone shows them. */
 export function changesToKeep(command: Command, events: readonly StateEvent[]): Uint8Array | undefined {
-  // Most commands by far, and nothing is made for them.
-  if (didAsItSays(command, events)) return undefined;
-  const outlines = outlinesOf(command, events);
-  return isSame(outlines, presumed(command)) ? undefined : encode(outlines);
+  if (isPlainWrite(command, events)) return undefined;
+  const actual = actualChanges(command, events);
+  return areSame(actual, impliedChanges(command)) ? undefined : encode(actual);
 }
 
-/** Seen at a glance of a put, a delete, and a batch of such, each of another key. False says nothing. */
-function didAsItSays(command: Command, events: readonly StateEvent[]): boolean {
-  if (command.type === 'put' || command.type === 'delete') {
-    return events.length === 1 && events[0]?.type === command.type;
-  }
-  return command.type === 'batch' && didAsItemsSay(command, events);
-}
-
-function didAsItemsSay({ items }: BatchCommand, events: readonly StateEvent[]): boolean {
-  if (events.length !== items.length) return false;
-  // An event has the very key of the operation that came to it first.
-  return items.every(({ operation }, at) => {
-    const event = events[at];
-    return event?.type === operation.type && event.key === operation.key;
-  });
-}
-
-/** What an entry changed, by what was kept of it. Keys and values are views of `body` and `kept`. Throws a CommandFormatError for what is neither. */
+/** Keys and values are views of `body` and `kept`. Throws a CommandFormatError if either is malformed. */
 export function changesOf(
   { index, body }: { readonly index: number; readonly body: Uint8Array },
   kept: Uint8Array | undefined,
@@ -85,12 +69,32 @@ export function changesOf(
   const { incarnation } = stamp;
   const revision = revisionOf(incarnation, index);
   const operations = operationsOf(command);
-  const outlines = kept === undefined ? presumed(command) : decode(asBuffer(kept));
-  return outlines.map(({ type, key, operation }) => {
-    if (type !== 'put') return { type, key, revision, incarnation };
-    const put = operations[operation];
-    if (put?.type !== 'put') throw new CommandFormatError(`operation ${operation} is not a put`);
-    return { type, key, value: put.value, contentType: put.contentType, revision, incarnation };
+  const changes = kept === undefined ? impliedChanges(command) : decode(asBuffer(kept));
+  return changes.map((change): Change => {
+    const { type, key } = change;
+    if (type === 'delete' || type === 'expire') return { type, key, revision, incarnation };
+    const source = type === 'computed' ? change : operations[change.operation];
+    if (source?.type !== 'put' && source?.type !== 'computed') {
+      throw new CommandFormatError('a change record refers to an operation that is not a put');
+    }
+    return { type: 'put', key, value: source.value, contentType: source.contentType, revision, incarnation };
+  });
+}
+
+/** Recognizes the common case cheaply: a put, a delete or a batch of them, each with its event. */
+function isPlainWrite(command: Command, events: readonly StateEvent[]): boolean {
+  if (command.type === 'put' || command.type === 'delete') {
+    return events.length === 1 && events[0]?.type === command.type;
+  }
+  return command.type === 'batch' && isPlainBatch(command, events);
+}
+
+function isPlainBatch({ items }: BatchCommand, events: readonly StateEvent[]): boolean {
+  if (events.length !== items.length) return false;
+  // An event holds the key object of the operation that accessed the key first.
+  return items.every(({ operation }, at) => {
+    const event = events[at];
+    return event?.type === operation.type && event.key === operation.key;
   });
 }
 
@@ -102,72 +106,85 @@ function operationsOf(command: Command): readonly Operation[] {
 }
 
 /** The last implied change of each key, in order of first access, as `EntryEffects` reports them. */
-function presumed(command: Command): readonly Outline[] {
+function impliedChanges(command: Command): readonly RecordedChange[] {
   const byKey = new Map<string, ImpliedChange>();
   for (const change of anyCommand.implies(command)) {
-    const name = asBuffer(change.key).toString('latin1');
+    const name = nameOf(change.key);
     if (change.type !== 'none' || !byKey.has(name)) byKey.set(name, change);
   }
   return [...byKey.values()].flatMap(({ type, key, operation }) => (type === 'none' ? [] : [{ type, key, operation }]));
 }
 
-function outlinesOf(command: Command, events: readonly StateEvent[]): readonly Outline[] {
+function actualChanges(command: Command, events: readonly StateEvent[]): readonly RecordedChange[] {
   const puts = new Map<string, number[]>();
   const operations = operationsOf(command);
   for (const [at, { type, key }] of operations.entries()) {
-    if (type !== 'put') continue;
-    const name = asBuffer(key).toString('latin1');
-    puts.set(name, [...(puts.get(name) ?? []), at]);
+    if (type === 'put') puts.set(nameOf(key), [...(puts.get(nameOf(key)) ?? []), at]);
   }
-  return events.map((event): Outline => {
-    if (event.type !== 'put') return { type: event.type, key: event.key, operation: 0 };
-    const { key, record } = event;
-    // Two that put the same are the same.
-    const operation = puts.get(asBuffer(key).toString('latin1'))?.findLast((at) => {
+  return events.map((event): RecordedChange => {
+    const { key } = event;
+    if (event.type !== 'put') return { type: event.type, key, operation: 0 };
+    const { value, contentType } = event.record;
+    // Any put with the same content will do.
+    const operation = puts.get(nameOf(key))?.findLast((at) => {
       const put = operations[at];
-      return (
-        put?.type === 'put' && put.contentType === record.contentType && Buffer.compare(put.value, record.value) === 0
-      );
+      return put?.type === 'put' && put.contentType === contentType && Buffer.compare(put.value, value) === 0;
     });
-    if (operation === undefined) throw new CommandFormatError('a stored value matches no put in the command');
-    return { type: 'put', key, operation };
+    return operation === undefined ? { type: 'computed', key, value, contentType } : { type: 'put', key, operation };
   });
 }
 
-function isSame(some: readonly Outline[], others: readonly Outline[]): boolean {
+function areSame(actual: readonly RecordedChange[], implied: readonly RecordedChange[]): boolean {
   return (
-    some.length === others.length &&
-    some.every(({ type, key, operation }, at) => {
-      const other = others[at];
-      return other?.type === type && other.operation === operation && Buffer.compare(other.key, key) === 0;
+    actual.length === implied.length &&
+    actual.every((change, at) => {
+      const other = implied[at];
+      if (change.type === 'computed' || other?.type !== change.type) return false;
+      return other.operation === change.operation && Buffer.compare(other.key, change.key) === 0;
     })
   );
 }
 
-function encode(outlines: readonly Outline[]): Uint8Array {
-  const bytes = outlines.reduce((sum, { type, key }) => sum + 3 + key.length + (type === 'put' ? 2 : 0), 1);
-  const kept = Buffer.allocUnsafe(bytes);
-  let at = kept.writeUInt8(version, 0);
-  for (const { type, key, operation } of outlines) {
-    at = kept.writeUInt16BE(key.length, kept.writeUInt8(codes[type], at));
-    kept.set(key, at);
-    at += key.length;
-    if (type === 'put') at = kept.writeUInt16BE(operation, at);
+function encode(changes: readonly RecordedChange[]): Uint8Array {
+  const kept = Buffer.allocUnsafe(changes.reduce((bytes, change) => bytes + encodedBytes(change), 1));
+  let at = kept.writeUInt8(changes.some(({ type }) => type === 'computed') ? 2 : 1, 0);
+  for (const change of changes) {
+    at = writeKey(kept, kept.writeUInt8(codes[change.type], at), change.key);
+    if (change.type === 'put') at = writeU16(kept, change.operation, at);
+    if (change.type !== 'computed') continue;
+    const contentTypeBytes = kept.write(change.contentType, at + 2);
+    at = writeU32(kept, change.value.length, writeU16(kept, contentTypeBytes, at) + contentTypeBytes);
+    writeBytes(kept, change.value, at);
+    at += change.value.length;
   }
   return kept;
 }
 
-function decode(kept: Buffer): readonly Outline[] {
+function encodedBytes(change: RecordedChange): number {
+  const head = 1 + 2 + change.key.length;
+  if (change.type === 'computed') return head + 2 + Buffer.byteLength(change.contentType) + 4 + change.value.length;
+  return head + (change.type === 'put' ? 2 : 0);
+}
+
+function decode(kept: Buffer): readonly RecordedChange[] {
   const reader = new ByteReader(kept);
-  const found = reader.u8();
-  if (found !== version)
-    throw new CommandFormatError(`unsupported change record version ${found}: this node supports ${version}`);
-  const outlines: Outline[] = [];
+  const version = reader.u8();
+  if (version < 1 || version > versionMax) {
+    throw new CommandFormatError(`unsupported change record version ${version}: this node supports 1 to ${versionMax}`);
+  }
+  const changes: RecordedChange[] = [];
   while (!reader.isAtEnd()) {
     const type = types[reader.u8()];
-    if (type === undefined) throw new CommandFormatError('a change of an unknown type');
+    if (type === undefined || (type === 'computed' && version < 2)) {
+      throw new CommandFormatError('a change of an unknown type');
+    }
     const key = reader.bytes(reader.u16());
-    outlines.push({ type, key, operation: type === 'put' ? reader.u16() : 0 });
+    if (type !== 'computed') changes.push({ type, key, operation: type === 'put' ? reader.u16() : 0 });
+    else changes.push({ type, key, contentType: reader.text(reader.u16()), value: reader.bytes(reader.u32()) });
   }
-  return outlines;
+  return changes;
+}
+
+function nameOf(key: Uint8Array): string {
+  return asBuffer(key).toString('latin1');
 }
