@@ -29,6 +29,8 @@ export const errorTable = {
   change_refused: kind(409, 'Cluster change rejected', 'not_applied', false),
   /** The operation needs a feature level that the cluster has not activated. Run `flotilla upgrade finalize`. */
   feature_not_enabled: kind(409, 'Feature not enabled', 'not_applied', false),
+  not_an_integer: kind(409, 'Value is not an integer', 'not_applied', false),
+  integer_overflow: kind(409, 'Integer overflow', 'not_applied', false),
   /** An earlier request with this idempotency key did not complete before the deadline. */
   request_in_progress: kind(409, 'Request still in progress', 'unknown', true),
   /** The watch cannot resume because changes after its cursor are no longer available. */

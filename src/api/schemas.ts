@@ -155,6 +155,9 @@ export type JsonOperation =
   | (KeyFields & { readonly op: 'get' })
   | (KeyFields & ConditionFields & { readonly op: 'delete' })
   | (KeyFields &
+      ConditionFields & { readonly op: 'increment'; readonly by?: string | number; readonly ttl?: string | number })
+  | (KeyFields & ConditionFields & { readonly op: 'touch'; readonly ttl: string | number })
+  | (KeyFields &
       ValueFields &
       ConditionFields & { readonly op: 'put'; readonly ttl?: string | number; readonly contentType?: string });
 
@@ -182,6 +185,8 @@ export interface RequestBodies {
 }
 
 const lifetime: JsonSchema = { type: ['string', 'number'] };
+/** Decimal text carries the 64-bit integers that a JSON number cannot. */
+const amount: JsonSchema = { type: ['string', 'number'] };
 
 /**
  * Operations are told apart by `op` first, so that a mistake is named by what was meant. `description`: of each of them; whoever sends a
@@ -192,6 +197,8 @@ function operationList(conditions: Readonly<Record<string, JsonSchema>>, descrip
     oneOfPairs({ op: { const: 'get' } }, {}, ['key']),
     oneOfPairs({ op: { const: 'delete' } }, conditions, ['key']),
     oneOfPairs({ op: { const: 'put' } }, { ...conditions, ttl: lifetime, contentType: text }, ['key', 'value']),
+    oneOfPairs({ op: { const: 'increment' } }, { ...conditions, by: amount, ttl: lifetime }, ['key']),
+    oneOfPairs({ op: { const: 'touch' }, ttl: lifetime }, conditions, ['key']),
   ].map((one) => (description === undefined ? one : { ...one, description }));
   const operation = { type: 'object', required: ['op'], discriminator: { propertyName: 'op' }, oneOf };
   return { ...list(operation), maxItems: operationsMax };

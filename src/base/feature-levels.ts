@@ -15,13 +15,17 @@ export const unknownLevel = 0;
 /** The highest level that this build supports. */
 export const supportedLevel = 2;
 
-/** The level that enables each feature. A released entry never changes. */
+/** The level that enables each feature. An operation is listed under its `type`. A released entry never changes. */
 export const featureLevels = {
   increment: 2,
   touch: 2,
 } as const satisfies Record<string, number>;
 
 export type Feature = keyof typeof featureLevels;
+
+export function isFeature(name: string): name is Feature {
+  return Object.hasOwn(featureLevels, name);
+}
 
 export interface FeatureRefusal {
   /** An error code of the API. Nothing was applied. */

@@ -1,6 +1,6 @@
 /** The commands that contact a running cluster. The client is loaded on demand, because a node does not need it. */
 import { InvalidArgumentError, Option, type Command } from 'commander';
-import type { PutWords, ScanWords } from './client-run.ts';
+import type { IncrementWords, PutWords, ScanWords } from './client-run.ts';
 import type { ClientWords } from './client-session.ts';
 import type { WatchWords } from './client-watch.ts';
 
@@ -13,6 +13,8 @@ export function addClientCommands(program: Command): void {
   addPut(program);
   addGet(program);
   addDel(program);
+  addIncrement(program);
+  addTouch(program);
   addScan(program);
   addWatch(program);
   addCursor(program);
@@ -58,6 +60,38 @@ function addDel(program: Command): void {
       if (target === undefined) program.error("flotilla: missing required argument 'key'");
       const { runDel, runDelPrefix } = await import('./client-run.ts');
       await (words.prefix === undefined ? runDel : runDelPrefix)(target, words);
+    });
+}
+
+function addIncrement(program: Command): void {
+  clientCommand(program, 'increment')
+    .alias('incr')
+    .description('add to a counter and print its new value')
+    .argument('<key>')
+    .argument('[by]', 'the amount, which may be negative (default: 1)', amount)
+    .option('--by <amount>', 'the same as the argument', amount)
+    .option('--ttl <time>', 'time to live if this creates the counter: 1500ms, 60s, 1h30m, 1d, or seconds')
+    .action(async (key: string, by: bigint | undefined, words: IncrementWords) => {
+      if (by !== undefined && words.by !== undefined)
+        program.error('flotilla: use either an argument or --by, not both');
+      const { runIncrement } = await import('./client-run.ts');
+      await runIncrement(key, by === undefined ? words : { ...words, by });
+    });
+}
+
+function addTouch(program: Command): void {
+  clientCommand(program, 'touch')
+    .description('give a key a new time to live, keeping its value and ETag')
+    .argument('<key>')
+    .argument('[ttl]', 'time to live from now: 1500ms, 60s, 1h30m, 1d, or seconds')
+    .option('--ttl <time>', 'the same as the argument')
+    .action(async (key: string, argument: string | undefined, words: ClientWords & { readonly ttl?: string }) => {
+      const ttl = argument ?? words.ttl;
+      if (ttl === undefined || (argument !== undefined && words.ttl !== undefined)) {
+        program.error('flotilla: give one time to live, as in "flotilla touch KEY 60s"');
+      }
+      const { runTouch } = await import('./client-run.ts');
+      await runTouch(key, ttl, words);
     });
 }
 
@@ -184,6 +218,11 @@ function milliseconds(text: string): number {
   const ms = Number(number) * (unitMs[unit] ?? NaN);
   if (ms >= 1 && ms <= 60_000) return ms;
   throw new InvalidArgumentError('Expected 1ms to 60s, such as 500ms or 5s. A bare number is seconds.');
+}
+
+function amount(text: string): bigint {
+  if (!/^[+-]?[0-9]+$/.test(text)) throw new InvalidArgumentError('Expected an integer, such as 5 or -1.');
+  return BigInt(text);
 }
 
 function countNumber(text: string): number {

@@ -12,6 +12,11 @@ export interface PutWords extends ClientWords {
   readonly contentType?: string;
 }
 
+export interface IncrementWords extends ClientWords {
+  readonly by?: bigint;
+  readonly ttl?: string;
+}
+
 export interface ScanWords extends ClientWords {
   readonly values?: boolean;
   readonly keysOnly?: boolean;
@@ -58,6 +63,23 @@ export async function runDelPrefix(prefix: string, words: ClientWords): Promise<
     const { deleted } = await store.deletePrefix(prefix);
     if (words.json === true) return print(line({ prefix, deleted }));
     return print(`deleted ${deleted} ${deleted === 1 ? 'key' : 'keys'}\n`);
+  });
+}
+
+export async function runIncrement(key: string, words: IncrementWords): Promise<void> {
+  await withStore(words, async (store) => {
+    const result = await store.increment(key, definedOnly({ by: words.by, ttl: words.ttl }));
+    return print(words.json === true ? line({ key, ...result }) : `${result.value}\n`);
+  });
+}
+
+export async function runTouch(key: string, ttl: string, words: ClientWords): Promise<void> {
+  await withStore(words, async (store) => {
+    const { revision, etag, expiresAt } = await store.touch(key, ttl);
+    if (expiresAt === undefined) return notFound(key);
+    return print(
+      words.json === true ? line({ key, revision, etag, expiresAt }) : `expires ${expiresAt.toISOString()}\n`,
+    );
   });
 }
 

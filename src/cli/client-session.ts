@@ -51,6 +51,8 @@ function exitCodeOf({ code, status = 0 }: FlotillaError): number {
     case 'not_found':
       return exitCodes.notFound;
     case 'precondition_failed':
+    case 'not_an_integer':
+    case 'integer_overflow':
     case 'change_refused':
     case 'feature_not_enabled':
       return exitCodes.conflict;

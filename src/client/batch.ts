@@ -1,7 +1,8 @@
-/** Many operations in one request. */
+/** Operations sent as JSON: a batch of them, or a single one that has no route of its own. */
 import type { Problem } from '../api/errors.ts';
 import { jsonOf, refusalOf } from './answers.ts';
 import type { Caller } from './caller.ts';
+import { invalidArgument } from './flotilla-error.ts';
 import type { BatchOperation, BatchResult } from './options.ts';
 import { labelledError, type RetryPolicy } from './outcome.ts';
 import { bytesOf, jsonBytes, keyBytes, ttlText } from './request-parts.ts';
@@ -23,18 +24,34 @@ interface Writing extends RetryPolicy {
   readonly idempotencyKey: string;
 }
 
-/** The nodes name each operation of it by its place under the one idempotency key. */
+const headers = { 'Content-Type': 'application/json' };
+
+/** The server derives each operation's idempotency record from the batch's key and the operation's position. */
 export async function runBatch(
   caller: Caller,
   operations: readonly BatchOperation[],
   writing: Writing,
 ): Promise<BatchResult[]> {
   const body = Buffer.from(JSON.stringify({ ops: operations.map(operationInJson) }));
-  const headers = { 'Content-Type': 'application/json' };
   const answer = await caller.call({ method: 'POST', path: '/v1/batch', headers, body, ...writing });
   const { results } = jsonOf(answer, 'unknown') as { readonly results: readonly JsonResult[] };
   const resent = answer.resent === true;
   return operations.map((operation, i) => resultOf(operation, results[i] as JsonResult, writing, resent));
+}
+
+/**
+ * Sends one operation as a transaction. Unlike a batch, that goes straight to the key's leader and fails as a whole, so
+ * it is retried like `set`. Returns the operation's result without its `type`.
+ */
+export async function runOperation(caller: Caller, operation: BatchOperation, writing: Writing): Promise<object> {
+  const body = Buffer.from(JSON.stringify({ then: [operationInJson(operation)] }));
+  const key = keyBytes(operation.key);
+  const answer = await caller.call({ method: 'POST', path: '/v1/txn', key, headers, body, ...writing });
+  const { results } = jsonOf(answer, 'unknown') as { readonly results: readonly [JsonResult] };
+  const result = resultOf(operation, results[0], writing, answer.resent === true);
+  if (result.type === 'failed') throw result.error;
+  const { type: _type, ...fields } = result;
+  return fields;
 }
 
 function operationInJson(operation: BatchOperation): object {
@@ -42,10 +59,21 @@ function operationInJson(operation: BatchOperation): object {
   if (operation.op === 'get') return { op: 'get', ...key };
   const { ifMatch, ifNoneMatch } = operation;
   if (operation.op === 'delete') return { op: 'delete', ...key, ifMatch, ifNoneMatch };
-  const { ttl, contentType } = operation;
+  const fields = {
+    ...key,
+    ifMatch,
+    ifNoneMatch,
+    ttl: operation.ttl === undefined ? undefined : ttlText(operation.ttl),
+  };
+  if (operation.op === 'touch') return { op: 'touch', ...fields };
+  if (operation.op === 'increment') return { op: 'increment', ...fields, by: amountText(operation.by) };
   const value = jsonBytes('value', bytesOf(operation.value, 'value'));
-  const lifetime = ttl === undefined ? undefined : ttlText(ttl);
-  return { op: 'put', ...key, ...value, ifMatch, ifNoneMatch, ttl: lifetime, contentType };
+  return { op: 'put', ...fields, ...value, contentType: operation.contentType };
+}
+
+function amountText(by: number | bigint = 1): string {
+  if (typeof by === 'bigint' ? BigInt.asIntN(64, by) === by : Number.isSafeInteger(by)) return String(by);
+  throw invalidArgument('by must be a safe integer, or a bigint from -(2^63) to 2^63 - 1.');
 }
 
 function resultOf({ op }: BatchOperation, result: JsonResult, policy: RetryPolicy, resent: boolean): BatchResult {
@@ -54,6 +82,9 @@ function resultOf({ op }: BatchOperation, result: JsonResult, policy: RetryPolic
     if (op === 'get' && error.code === 'key_not_found') return { type: 'get', entry: undefined };
     if (op === 'delete' && error.code === 'key_not_found') {
       return { type: 'delete', deleted: false, revision: undefined };
+    }
+    if (op === 'touch' && error.code === 'key_not_found') {
+      return { type: 'touch', touched: false, revision: undefined, etag: undefined, expiresAt: undefined };
     }
     const refusal = { ...refusalOf(error), etag: result.etag };
     return { type: 'failed', error: labelledError(refusal, op === 'get' ? {} : policy, resent) };
@@ -64,6 +95,10 @@ function resultOf({ op }: BatchOperation, result: JsonResult, policy: RetryPolic
       return { type: 'put', revision, etag, created: result.created === true, expiresAt };
     case 'delete':
       return { type: 'delete', deleted: true, revision };
+    case 'increment':
+      return { type: 'increment', value: valueOf(result).text(), revision, etag, expiresAt };
+    case 'touch':
+      return { type: 'touch', touched: true, revision, etag, expiresAt };
     case 'get': {
       const { contentType = 'application/octet-stream' } = result;
       return {

@@ -79,6 +79,30 @@ export interface DeletePrefixResult {
   readonly deleted: number;
 }
 
+export interface IncrementOptions extends BatchOptions {
+  /** The amount to add, which may be negative: a safe integer, or a bigint within 64 bits. Default 1. */
+  readonly by?: number | bigint;
+  /** Time to live, as in `set`. Applies only if this call creates the counter. */
+  readonly ttl?: number | string;
+}
+
+export interface IncrementResult {
+  /** The new count as decimal text, because it may exceed a safe integer. Convert it with `Number` or `BigInt`. */
+  readonly value: string;
+  readonly revision: number;
+  readonly etag: string;
+  readonly expiresAt: Date | undefined;
+}
+
+export interface TouchResult {
+  /** False if the key does not exist or has expired. The other fields are then undefined. */
+  readonly touched: boolean;
+  /** A touch changes neither the revision nor the ETag. */
+  readonly revision: number | undefined;
+  readonly etag: string | undefined;
+  readonly expiresAt: Date | undefined;
+}
+
 export interface Entry {
   readonly value: Uint8Array;
   /** The value as UTF-8. */
@@ -95,6 +119,8 @@ export interface Entry {
 export type BatchOperation =
   | { readonly op: 'get'; readonly key: Key }
   | ({ readonly op: 'delete'; readonly key: Key } & Conditions)
+  | ({ readonly op: 'increment'; readonly key: Key } & Pick<IncrementOptions, 'by' | 'ttl'> & Conditions)
+  | ({ readonly op: 'touch'; readonly key: Key; readonly ttl: number | string } & Conditions)
   | ({
       readonly op: 'put';
       readonly key: Key;
@@ -109,6 +135,8 @@ export type BatchResult =
   | ({ readonly type: 'put' } & SetResult)
   | { readonly type: 'get'; readonly entry: Entry | undefined }
   | ({ readonly type: 'delete' } & DeleteResult)
+  | ({ readonly type: 'increment' } & IncrementResult)
+  | ({ readonly type: 'touch' } & TouchResult)
   | { readonly type: 'failed'; readonly error: FlotillaError };
 
 export interface BatchOptions extends CallOptions {

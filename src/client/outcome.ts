@@ -20,7 +20,13 @@ export interface RetryPolicy {
   readonly repeatable?: true;
 }
 
-const decidedByLog: ReadonlySet<string> = new Set(['key_not_found', 'precondition_failed', 'idempotency_key_reused']);
+const decidedByLog: ReadonlySet<string> = new Set([
+  'key_not_found',
+  'precondition_failed',
+  'not_an_integer',
+  'integer_overflow',
+  'idempotency_key_reused',
+]);
 
 export function changesState({ idempotencyKey, once, repeatable }: RetryPolicy): boolean {
   return idempotencyKey !== undefined || once === true || repeatable === true;

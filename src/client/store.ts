@@ -1,7 +1,7 @@
 /** The client's public methods. */
 import { randomUUID } from 'node:crypto';
 import { dateHeader, jsonOf, numberHeader } from './answers.ts';
-import { runBatch } from './batch.ts';
+import { runBatch, runOperation } from './batch.ts';
 import { Caller, type Call, type CallerOptions } from './caller.ts';
 import { ClusterCalls } from './cluster.ts';
 import { deletePrefix } from './delete-prefix.ts';
@@ -17,6 +17,8 @@ import type {
   DeleteResult,
   Entry,
   GetOptions,
+  IncrementOptions,
+  IncrementResult,
   Key,
   NodeStatus,
   PartitionStatus,
@@ -26,6 +28,7 @@ import type {
   SetOptions,
   SetResult,
   StoreStatus,
+  TouchResult,
   Value,
   WriteOptions,
 } from './options.ts';
@@ -102,6 +105,28 @@ export class Store {
   }
 
   /**
+   * Atomically adds to a counter, which starts at 0 if the key does not exist. A number in place of the options is the
+   * amount. Automatic retries apply at most once. Fails with `not_an_integer` or `integer_overflow`, changing nothing.
+   */
+  async increment(key: Key, byOrOptions: number | bigint | IncrementOptions = {}): Promise<IncrementResult> {
+    const options = typeof byOrOptions === 'object' ? byOrOptions : { by: byOrOptions };
+    const { by = 1, ttl } = options;
+    const operation = { op: 'increment', key, by, ...(ttl === undefined ? {} : { ttl }) } as const;
+    return (await runOperation(this.#caller, operation, this.#writing(options))) as IncrementResult;
+  }
+
+  /**
+   * Makes a key expire `ttl` from now: a number of seconds, or a duration such as `60s`. The value and ETag stay, and
+   * watchers see no event. A missing or expired key is not an error, and is not revived.
+   */
+  async touch(key: Key, ttl: number | string, options: BatchOptions = {}): Promise<TouchResult> {
+    if (!['number', 'string'].includes(typeof ttl)) {
+      throw invalidArgument('ttl must be a number of seconds or a duration, as in touch(key, "60s").');
+    }
+    return (await runOperation(this.#caller, { op: 'touch', key, ttl }, this.#writing(options))) as TouchResult;
+  }
+
+  /**
    * Deletes every key with a non-empty prefix. `timeoutMs` applies to each request, not to the whole call. Not atomic:
    * a key written meanwhile may survive, and after an error with outcome `unknown` some keys may be deleted.
    */
@@ -113,8 +138,7 @@ export class Store {
    * Runs up to 1,000 operations in one request and returns their results in order. Each operation is atomic, but the
    * batch is not: some may fail while others succeed. Operations on one key run in order.
    *
-   * If a response is lost, the batch is retried. Writes are not applied twice, but a `get` that precedes a write to the
-   * same key may then see that write.
+   * If a response is lost, the batch is retried. Writes are not applied twice, and each key keeps its order.
    */
   async batch(operations: readonly BatchOperation[], options: BatchOptions = {}): Promise<BatchResult[]> {
     return runBatch(this.#caller, operations, this.#writing(options));

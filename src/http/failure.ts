@@ -25,5 +25,9 @@ export function failure(code: ErrorCode, detail: string, details?: FailureDetail
 
 /** Renders a refusal of the service. */
 export function refusalFailure({ code, detail }: Refusal): Failure {
-  return failure(code, detail, code === 'overloaded' ? { headers: ['Retry-After', '1'] } : undefined);
+  return failure(
+    code,
+    detail,
+    code === 'overloaded' || code === 'no_leader' ? { headers: ['Retry-After', '1'] } : undefined,
+  );
 }

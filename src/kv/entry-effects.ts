@@ -42,6 +42,7 @@ export class EntryEffects {
   #tableWrites: StateWrite[] | undefined;
   #names: Map<string, RememberedResult | undefined> | undefined;
   #remembered = 0;
+  #rewrittenBytes = 0;
 
   constructor(reader: StateReader, { revision, incarnation, logTime }: Version & { readonly logTime: number }) {
     this.#reader = reader;
@@ -66,8 +67,25 @@ export class EntryEffects {
     return current === 'original' ? this.#reader.get(key) : current;
   }
 
+  /** The size of the key's value without loading it; 0 if the key is absent. */
+  valueBytes(key: Uint8Array): number {
+    const { current, original } = this.#touch(key);
+    return (current === 'original' ? original?.valueBytes : current?.value.length) ?? 0;
+  }
+
+  /** Stores a new value, whose version must be this entry's. */
   put(key: Uint8Array, record: ValueRecord): void {
     this.#touch(key).current = record;
+  }
+
+  /** Stores the key's current value and version again, with other metadata. */
+  rewrite(key: Uint8Array, record: ValueRecord): void {
+    this.#touch(key).current = record;
+    this.#rewrittenBytes += record.value.length;
+  }
+
+  get rewrittenBytes(): number {
+    return this.#rewrittenBytes;
   }
 
   delete(key: Uint8Array): void {
@@ -134,7 +152,8 @@ export class EntryEffects {
         if (current.expiresAt !== 0) expiring += 1;
         const write = { type: 'put', key, record: current, expiresBefore } as const;
         writes = appended<StateWrite>(writes, write);
-        events = appended<StateEvent>(events, write);
+        // A value that was only rewritten has an older revision, and has not changed for watchers.
+        if (current.revision === this.revision) events = appended<StateEvent>(events, write);
       } else if (original !== undefined) {
         writes = appended(writes, { type: 'delete', key, expiresBefore });
         if (!expired) events = appended(events, { type: 'delete', key, revision: this.revision });

@@ -5,7 +5,13 @@
 import { writeU64 } from '../base/bytes.ts';
 import { ByteReader, CommandFormatError } from './byte-reader.ts';
 import { readVersion, versionBytes, writeVersion } from './operation-head.ts';
-import type { CommandResult, OperationResult, ValueRecord } from './types.ts';
+import {
+  rejectionReasons,
+  type CommandResult,
+  type OperationResult,
+  type RejectionReason,
+  type ValueRecord,
+} from './types.ts';
 
 const Code = {
   /** version, u8 created, u64 expires at */
@@ -18,6 +24,8 @@ const Code = {
   /** u8 whether there is a value, its version */
   condition_failed: 5,
   key_reused: 6,
+  /** u8 position in `rejectionReasons` */
+  rejected: 7,
   /** u16 results, each as here */
   batch: 16,
   /** u8 succeeded, u16 results, each as here */
@@ -27,6 +35,8 @@ const Code = {
   /** u32 epoch */
   wrong_epoch: 19,
   result_too_large: 20,
+  /** u8 succeeded, u16 position of the operation, u8 position in `rejectionReasons` */
+  aborted: 21,
 } as const;
 
 export function encodeResult(result: CommandResult): Buffer {
@@ -59,6 +69,10 @@ function resultBytes(result: CommandResult): number {
     }
     case 'condition_failed':
       return 2 + (result.current === undefined ? 0 : versionBytes);
+    case 'rejected':
+      return 2;
+    case 'aborted':
+      return 5;
     case 'batch':
       return 3 + sum(result.results);
     case 'transaction':
@@ -95,6 +109,11 @@ function writeResult(bytes: Buffer, from: number, result: CommandResult): number
     case 'condition_failed':
       bytes[at] = result.current === undefined ? 0 : 1;
       return result.current === undefined ? at + 1 : writeVersion(bytes, at + 1, result.current);
+    case 'rejected':
+      return bytes.writeUInt8(rejectionReasons.indexOf(result.reason), at);
+    case 'aborted':
+      bytes[at] = result.succeeded ? 1 : 0;
+      return bytes.writeUInt8(rejectionReasons.indexOf(result.reason), bytes.writeUInt16BE(result.position, at + 1));
     case 'batch':
       return writeResults(bytes, at, result.results);
     case 'transaction':
@@ -129,6 +148,8 @@ function readResult(reader: ByteReader): CommandResult {
       return { type: 'batch', results: readResults(reader) };
     case Code.transaction:
       return { type: 'transaction', succeeded: reader.flag(), results: readResults(reader) };
+    case Code.aborted:
+      return { type: 'aborted', succeeded: reader.flag(), position: reader.u16(), reason: readReason(reader) };
     case Code.swept:
       return { type: 'swept', expired: reader.u32(), forgotten: reader.u32() };
     case Code.wrong_epoch:
@@ -154,6 +175,8 @@ function readOperationResult(reader: ByteReader, code: number): OperationResult 
       return { type: 'not_found' };
     case Code.key_reused:
       return { type: 'key_reused' };
+    case Code.rejected:
+      return { type: 'rejected', reason: readReason(reader) };
     case Code.value:
       return { type: 'value', record: readRecord(reader) };
     case Code.condition_failed:
@@ -161,6 +184,13 @@ function readOperationResult(reader: ByteReader, code: number): OperationResult 
     default:
       throw new CommandFormatError(`unknown result type ${code}`);
   }
+}
+
+function readReason(reader: ByteReader): RejectionReason {
+  const code = reader.u8();
+  const reason = rejectionReasons[code];
+  if (reason === undefined) throw new CommandFormatError(`unknown rejection reason ${code}`);
+  return reason;
 }
 
 function readRecord(reader: ByteReader): ValueRecord {

@@ -133,7 +133,12 @@ export interface Dedup {
   readonly digest: Uint8Array;
 }
 
-/** What one operation came to. */
+/** Why an operation cannot be applied to the key's current value. Stored by position: only append. */
+export const rejectionReasons = ['not_an_integer', 'integer_overflow', 'touches_too_large'] as const;
+
+export type RejectionReason = (typeof rejectionReasons)[number];
+
+/** The result of one operation. */
 export type OperationResult =
   | {
       readonly type: 'put';
@@ -148,6 +153,8 @@ export type OperationResult =
   | { readonly type: 'value'; readonly record: ValueRecord }
   /** `current`: undefined when the key is absent. */
   | { readonly type: 'condition_failed'; readonly current: Version | undefined }
+  /** Nothing was changed. */
+  | { readonly type: 'rejected'; readonly reason: RejectionReason }
   /** The same idempotency key was used for another request: nothing was changed. */
   | { readonly type: 'key_reused' };
 
@@ -156,6 +163,13 @@ export type CommandResult =
   | OperationResult
   | { readonly type: 'batch'; readonly results: readonly OperationResult[] }
   | { readonly type: 'transaction'; readonly succeeded: boolean; readonly results: readonly OperationResult[] }
+  /** The operation at `position` of a transaction's chosen branch was rejected, so nothing was changed. */
+  | {
+      readonly type: 'aborted';
+      readonly succeeded: boolean;
+      readonly position: number;
+      readonly reason: RejectionReason;
+    }
   | { readonly type: 'swept'; readonly expired: number; readonly forgotten: number }
   /** A transaction that would have read more than `transactionReadBytesMax`: nothing was changed. */
   | { readonly type: 'result_too_large' }

@@ -4,6 +4,7 @@
  *
  * The service reaches time and the cluster only through ports, so the simulator runs it deterministically.
  */
+import { featureRefusal, isFeature } from '../base/feature-levels.ts';
 import type { KvOutcome } from '../cluster/routing/requests.ts';
 import { encodeCommand } from '../kv/command.ts';
 import type { DeleteOperation } from '../kv/commands/delete.ts';
@@ -19,7 +20,7 @@ import { checkCount, checkKey, checkOperation, checkScanLimit } from './limits.t
 import { LoadShedder } from './load-shedder.ts';
 import { MemoryBudget, type RequestMemory } from './memory-budget.ts';
 import { deletePrefix, type PrefixDeleteOutcome, type PrefixDeleteRequest } from './prefix-delete.ts';
-import type { Refusal } from './refusal.ts';
+import { refusal, type Refusal } from './refusal.ts';
 import { readPage, streamScan, type PageOutcome, type ScanEvent, type ScanRequest } from './scan/delivery.ts';
 import { prefixBounds } from './scan/merge.ts';
 import { readOrFallBack, readStale, type Consistency } from './stale-reads.ts';
@@ -149,7 +150,17 @@ export class KvService {
 
   #admitOperation(context: RequestContext, operation: Operation): Refusal | undefined {
     const kind = operation.type === 'get' ? 'read' : 'write';
-    return checkOperation(operation, this.#ports.limits) ?? this.#authorize(context, kind, operation.key);
+    return (
+      checkOperation(operation, this.#ports.limits) ??
+      this.#authorize(context, kind, operation.key) ??
+      this.#checkFeature(operation.type)
+    );
+  }
+
+  /** Safety: a node of an earlier version stops when it finds an unknown operation in its log. */
+  #checkFeature(type: Operation['type']): Refusal | undefined {
+    const refused = isFeature(type) ? featureRefusal(type, this.#ports.backend.activeLevel()) : undefined;
+    return refused && refusal(refused.code, refused.detail);
   }
 
   #admitOperations(context: RequestContext, operations: readonly Operation[]): Refusal | undefined {

@@ -1,10 +1,12 @@
 import type { Origin } from '../cluster/routing/requests.ts';
+import { touchedBytesMax } from '../kv/commands/touch.ts';
+import type { RejectionReason } from '../kv/types.ts';
+import type { ErrorCode } from '../api/errors.ts';
 
 /** An operation that the service rejected. Nothing was changed. */
 export interface Refusal {
   readonly type: 'refused';
-  /** A code of `api/errors.ts`. Only `overloaded` is worth a retry. */
-  readonly code: 'invalid_request' | 'invalid_key' | 'value_too_large' | 'cross_partition' | 'overloaded';
+  readonly code: ErrorCode;
   /** For the user: what was wrong and what to do. */
   readonly detail: string;
   /** Set if a partition rejected the operation when it applied it. */
@@ -14,3 +16,16 @@ export interface Refusal {
 export function refusal(code: Refusal['code'], detail: string): Refusal {
   return { type: 'refused', code, detail };
 }
+
+/** Why the state machine rejected an operation. */
+export const rejections: Readonly<Record<RejectionReason, Refusal>> = {
+  not_an_integer: refusal(
+    'not_an_integer',
+    'The value is not a decimal integer. Put an integer or delete the key first.',
+  ),
+  integer_overflow: refusal('integer_overflow', 'The counter must stay within -(2^63) to 2^63 - 1.'),
+  touches_too_large: refusal(
+    'value_too_large',
+    `This request has already touched ${touchedBytesMax} bytes of values in the partition. Touch fewer keys at once.`,
+  ),
+};

@@ -6,7 +6,7 @@ import { transactionReadBytesMax, type TransactionCommand } from '../kv/commands
 import type { ServicePorts } from './backend.ts';
 import { routed, type RequestContext } from './context.ts';
 import { dedupOf } from './idempotency.ts';
-import { refusal, type Refusal } from './refusal.ts';
+import { refusal, rejections, type Refusal } from './refusal.ts';
 
 /** `empty`: the transaction names no key, so it succeeded without reaching a partition. */
 export type TransactionOutcome = KvOutcome | Refusal | { readonly type: 'empty' };
@@ -35,7 +35,13 @@ export async function runTransaction(
     return refusal('value_too_large', detail);
   }
   const outcome = await backend.execute({ type: 'write', key, body }, routed(ports, context));
-  if (outcome.type !== 'done' || outcome.result.type !== 'result_too_large') return outcome;
+  if (outcome.type !== 'done') return outcome;
+  if (outcome.result.type === 'aborted') {
+    const { succeeded, position, reason } = outcome.result;
+    const detail = `${succeeded ? 'then' : 'else'}[${position}]: ${rejections[reason].detail} Nothing was changed.`;
+    return { ...rejections[reason], detail, origin: outcome.origin };
+  }
+  if (outcome.result.type !== 'result_too_large') return outcome;
   const detail = `The transaction would read more than ${transactionReadBytesMax} bytes of values. Read fewer keys.`;
   return { ...refusal('value_too_large', detail), origin: outcome.origin };
 }

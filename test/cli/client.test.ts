@@ -213,3 +213,25 @@ describe('scan', () => {
     expect(ran).toMatchObject(done);
   });
 });
+
+describe('increment and touch', () => {
+  it('print the new count and expiry time', async () => {
+    expect(await flotilla(['increment', 'counter'])).toMatchObject({ code: 0, stdout: '1\n' });
+    expect((await flotilla(['incr', 'counter', '-5'])).stdout).toBe('-4\n');
+    const json = await flotilla(['increment', 'counter', '--by', '9007199254740997', '--json']);
+    expect(JSON.parse(json.stdout)).toMatchObject({ key: 'counter', value: '9007199254740993' });
+    expect((await flotilla(['touch', 'counter', '1h'])).stdout).toMatch(/^expires \d{4}-/);
+    expect((await flotilla(['touch', 'counter', '--ttl', '60'])).code).toBe(0);
+  });
+
+  it.each([
+    [['increment', 'not-a-number'], 4, 'not a decimal integer'],
+    [['increment', 'counter', '1.5'], 2, 'Expected an integer'],
+    [['increment', 'counter', '1', '--by', '2'], 2, 'not both'],
+    [['touch', 'counter'], 2, 'give one time to live'],
+    [['touch', 'never-written', '5s'], 3, 'nothing is stored'],
+  ])('%j exits with %i', async (words, code, message) => {
+    await flotilla(['put', 'not-a-number', 'abc']);
+    expect(await flotilla(words)).toMatchObject({ code, stderr: expect.stringContaining(message) as string });
+  });
+});

@@ -253,3 +253,45 @@ describe('a closed store', () => {
     expect(await errorOf(store.get('late'))).toMatchObject({ code: 'closed', outcome: 'not_applied' });
   });
 });
+
+describe('counters and TTL renewal', () => {
+  it('count by any 64-bit amount, and watchers see each value', async () => {
+    const from = await store.watchCursor({ key: 'count' });
+    const first = await store.increment('count', { ttl: '1h' });
+    expect(first).toMatchObject({ value: '1', expiresAt: expect.any(Date) as Date });
+    const renewed = await store.touch('count', 7200);
+    expect(renewed).toMatchObject({ touched: true, etag: first.etag });
+    expect(renewed.expiresAt!.getTime() - first.expiresAt!.getTime()).toBeGreaterThan(3_000_000);
+    expect((await store.increment('count', -3)).value).toBe('-2');
+    expect((await store.increment('count', { by: 2n ** 62n })).value).toBe('4611686018427387902');
+    const values: string[] = [];
+    for await (const event of store.watch({ key: 'count', from })) {
+      if (values.push(event.type === 'put' ? event.text() : event.type) === 3) break;
+    }
+    expect(values).toEqual(['1', '-2', '4611686018427387902']);
+  });
+
+  it('report what they could not do', async () => {
+    await store.set('word', 'abc');
+    const refused = await errorOf(store.increment('word', { idempotencyKey: 'mine' }));
+    expect(refused).toMatchObject({ code: 'not_an_integer', outcome: 'not_applied', retryable: false });
+    expect((await store.touch('no such key', '1m')).touched).toBe(false);
+    for (const by of [0.5, NaN, 2 ** 53, 2n ** 63n]) {
+      expect((await errorOf(store.increment('count', by))).code).toBe('invalid_argument');
+    }
+    expect((await errorOf(store.touch('word', { ttl: 5 } as never))).code).toBe('invalid_argument');
+  });
+
+  it('work in a batch', async () => {
+    const results = await store.batch([
+      { op: 'increment', key: 'batched', by: 4 },
+      { op: 'touch', key: 'batched', ttl: '1m' },
+      { op: 'touch', key: 'batched', ttl: '1m', ifMatch: '"1-1"' },
+    ]);
+    expect(results).toMatchObject([
+      { type: 'increment', value: '4' },
+      { type: 'touch', touched: true },
+      { type: 'failed', error: { code: 'precondition_failed' } },
+    ]);
+  });
+});

@@ -5,7 +5,7 @@ import { encodeCommand, stampCommand } from '../../src/kv/command.ts';
 import type { Command, Operation } from '../../src/kv/commands/table.ts';
 import { unconditional, type Conditions, type StateEvent } from '../../src/kv/types.ts';
 import { Random } from '../../src/sim/random.ts';
-import { named, Partition } from './partition.ts';
+import { increment, named, Partition, touch } from './partition.ts';
 
 const bytes = (text: string): Buffer => Buffer.from(text);
 const put = (key: string, value: string, conditions = unconditional, ttlMs = 0) =>
@@ -129,9 +129,11 @@ test('any entries at all: told again as they were told first', () => {
       ? random.pick<Conditions>([absent, { match: 'any', noneMatch: undefined }])
       : unconditional;
     if (random.chance(0.2)) return { type: 'get', key: bytes(key()) };
+    if (random.chance(0.15)) return increment(key(), 1n, { conditions });
+    if (random.chance(0.15)) return touch(key(), random.whole(1, 50), conditions);
     if (random.chance(0.3)) return remove(key(), conditions);
     return {
-      ...put(key(), `${random.whole(1, 3)}`, conditions, random.chance(0.4) ? random.whole(1, 50) : 0),
+      ...put(key(), random.pick(['1', '2', '3', 'text']), conditions, random.chance(0.4) ? random.whole(1, 50) : 0),
       contentType: random.pick(['', 'text/plain']),
     };
   };
@@ -160,7 +162,7 @@ test('any entries at all: told again as they were told first', () => {
     }
     for (;;) {
       const one = operation();
-      if (one.type !== 'get') return one;
+      if (one.type === 'put' || one.type === 'delete') return one;
     }
   };
   for (let step = 0; step < 5000; step += 1) {

@@ -153,6 +153,14 @@ const operation: fc.Arbitrary<Operation> = fc.oneof(
   putArbitrary,
   deleteArbitrary,
   fc.record({ type: fc.constant('get' as const), key }),
+  fc.record({
+    type: fc.constant('increment' as const),
+    key,
+    conditions,
+    ttlMs: count,
+    by: fc.bigInt(-(2n ** 63n), 2n ** 63n - 1n),
+  }),
+  fc.record({ type: fc.constant('touch' as const), key, conditions, ttlMs: fc.integer({ min: 1 }) }),
 );
 const dedups = fc.option(fc.record({ name: bytes(1, 255), digest: bytes(16, 16) }), { nil: undefined });
 const operations = fc.array(operation, { maxLength: 4 });

@@ -5,7 +5,9 @@ import { decodeResult, encodeResult } from '../../src/kv/result-codec.ts';
 import type { DeleteOperation } from '../../src/kv/commands/delete.ts';
 import type { GetOperation } from '../../src/kv/commands/get.ts';
 import type { PutOperation } from '../../src/kv/commands/put.ts';
-import type { Command } from '../../src/kv/commands/table.ts';
+import type { IncrementOperation } from '../../src/kv/commands/increment.ts';
+import type { Command, Operation } from '../../src/kv/commands/table.ts';
+import type { TouchOperation } from '../../src/kv/commands/touch.ts';
 import {
   unconditional,
   type Conditions,
@@ -92,6 +94,22 @@ export function del(key: string, conditions: Conditions = unconditional): Delete
 
 export function get(key: string): GetOperation {
   return { type: 'get', key: Buffer.from(key) };
+}
+
+export function increment(key: string, by = 1n, more: Partial<IncrementOperation> = {}): IncrementOperation {
+  return { type: 'increment', key: Buffer.from(key), by, ttlMs: 0, conditions: unconditional, ...more };
+}
+
+export function touch(key: string, ttlMs: number, conditions: Conditions = unconditional): TouchOperation {
+  return { type: 'touch', key: Buffer.from(key), ttlMs, conditions };
+}
+
+export function batch(...operations: readonly Operation[]): Command {
+  return { type: 'batch', items: operations.map((operation) => ({ operation, dedup: undefined })) };
+}
+
+export function transaction(...then: readonly Operation[]): Command {
+  return { type: 'transaction', compare: [], then, otherwise: [] };
 }
 
 export function match(...revisions: readonly number[]): Conditions {

@@ -21,6 +21,9 @@ const golden: [CommandResult, string][] = [
   [{ type: 'swept', expired: 2, forgotten: 3 }, '120000000200000003'],
   [{ type: 'wrong_epoch', epoch: 7 }, '1300000007'],
   [{ type: 'result_too_large' }, '14'],
+  [{ type: 'rejected', reason: 'not_an_integer' }, '0700'],
+  [{ type: 'rejected', reason: 'touches_too_large' }, '0702'],
+  [{ type: 'aborted', succeeded: true, position: 258, reason: 'integer_overflow' }, '1501010201'],
 ];
 
 test.each(golden)('%j', (result, bytes) => {
@@ -37,6 +40,6 @@ test.each(golden)('%j cut short or padded is refused', (_result, hex) => {
 });
 
 test('a result from the future is refused by name', () => {
-  expect(() => decodeResult(Buffer.from([7]))).toThrow('unknown result type 7');
+  expect(() => decodeResult(Buffer.from([15]))).toThrow('unknown result type 15');
   expect(() => decodeResult(Buffer.from([0x10, 0, 1, 0x10, 0, 0]))).toThrow('unknown result type 16');
 });

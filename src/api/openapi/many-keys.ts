@@ -79,7 +79,8 @@ export const manyKeysRoutes: readonly RouteDescription[] = [
           'The keys may be in any partitions. Each operation is atomic and has its own status; the batch is not atomic. ' +
           'Operations on one key run in order, also across retries with the same `Idempotency-Key`, and each write has ' +
           'its own ETag. An operation that could overtake a failed one on its key is skipped and reports the same error. ' +
-          'One malformed operation refuses the whole batch.',
+          'One malformed operation refuses the whole batch. `increment` adds `by` (default 1) to a 64-bit decimal ' +
+          'counter and returns it as `value`; its `ttl` applies only on creation. `touch` sets a new TTL and keeps the ETag.',
         parameters: ['route', 'routeHeader', 'timeoutMs', 'idempotencyKey', 'requestId'],
         body: { type: 'json', schema: 'batch' },
         answers: [
@@ -89,7 +90,15 @@ export const manyKeysRoutes: readonly RouteDescription[] = [
             content: { type: 'json', schema: 'batch' },
           },
         ],
-        problems: ['invalid_key', 'invalid_ttl', 'cross_site_refused', 'value_too_large', 'unsupported_media_type'],
+        problems: [
+          'invalid_key',
+          'invalid_ttl',
+          'cross_site_refused',
+          'feature_not_enabled',
+          'value_too_large',
+          'unsupported_media_type',
+          'no_leader',
+        ],
       },
     },
   },
@@ -103,7 +112,8 @@ export const manyKeysRoutes: readonly RouteDescription[] = [
         description:
           'Runs `then` if every condition in `compare` holds, and `else` otherwise. Atomic and strictly ' +
           'serializable. All keys must be in one partition; keys with the same `{tag}` always are. All writes ' +
-          'share one revision. A value that the transaction itself overwrites has an ETag that never matches.',
+          'share one revision. A value that the transaction itself overwrites has an ETag that never matches. ' +
+          'If an `increment` or `touch` is rejected, nothing is changed.',
         parameters: ['route', 'routeHeader', 'timeoutMs', 'idempotencyKey', 'requestId'],
         body: { type: 'json', schema: 'transaction' },
         answers: [
@@ -119,6 +129,9 @@ export const manyKeysRoutes: readonly RouteDescription[] = [
           'invalid_key',
           'invalid_ttl',
           'cross_partition',
+          'feature_not_enabled',
+          'not_an_integer',
+          'integer_overflow',
           'value_too_large',
           'unsupported_media_type',
           'disk_full',

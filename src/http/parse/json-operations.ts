@@ -9,6 +9,7 @@ import type { Config } from '../../config/config.ts';
 import type { Operation } from '../../kv/commands/table.ts';
 import { unconditional, type Conditions, type OperationResult } from '../../kv/types.ts';
 import { checkValue } from '../../service/limits.ts';
+import { rejections } from '../../service/refusal.ts';
 import { parseWanted } from './conditions.ts';
 import { storedContentType } from './content-type.ts';
 import { failure, refusalFailure, type Failure } from '../failure.ts';
@@ -30,17 +31,29 @@ export function parseOperation(fields: JsonOperation, limits: Limits): ParsedOpe
   const conditions = parseJsonConditions(fields);
   if ('type' in conditions) return conditions;
   if (fields.op === 'delete') return { type: 'operation', operation: { type: 'delete', key, conditions } };
+  const ttlMs = fields.ttl === undefined ? 0 : parseTtl(String(fields.ttl));
+  if (ttlMs === undefined) return failure('invalid_ttl', explainDuration('ttl', String(fields.ttl)));
+  if (fields.op === 'touch') return { type: 'operation', operation: { type: 'touch', key, ttlMs, conditions } };
+  if (fields.op === 'increment') {
+    const by = parseAmount(fields.by);
+    if (typeof by !== 'bigint') return by;
+    return { type: 'operation', operation: { type: 'increment', key, by, ttlMs, conditions } };
+  }
   const value = parseJsonValue(fields);
   if (!Buffer.isBuffer(value)) return value;
   const tooLarge = checkValue(value, limits.valueBytesMax);
   if (tooLarge !== undefined) return refusalFailure(tooLarge);
   const contentType = storedContentType(fields.contentType, limits.contentTypeBytesMax);
   if (typeof contentType !== 'string') return contentType;
-  const ttlMs = fields.ttl === undefined ? 0 : parseTtl(String(fields.ttl));
-  if (ttlMs === undefined) {
-    return failure('invalid_ttl', explainDuration('ttl', String(fields.ttl)));
-  }
   return { type: 'operation', operation: { type: 'put', key, value, contentType, ttlMs, conditions } };
+}
+
+/** A JSON number beyond the safe range has already lost digits, so it is rejected. */
+function parseAmount(by: string | number = 1): bigint | Failure {
+  const isInteger = typeof by === 'number' ? Number.isSafeInteger(by) : /^[+-]?[0-9]{1,64}$/.test(by);
+  if (isInteger && BigInt.asIntN(64, BigInt(by)) === BigInt(by)) return BigInt(by);
+  const detail = 'by must be an integer from -(2^63) to 2^63 - 1. Send one beyond 2^53 - 1 as a string of digits.';
+  return failure('invalid_request', detail);
 }
 
 export function parseJsonKey(fields: KeyFields, keyBytesMax: number): Buffer | Failure {
@@ -151,6 +164,8 @@ export function resultInJson(key: Uint8Array, result: OperationResult, context: 
       const detail = `Precondition failed: the key's ETag is ${etag}. Read the key again before retrying.`;
       return { ...failedInJson(key, failure('precondition_failed', detail, { revision }), context), etag };
     }
+    case 'rejected':
+      return failedInJson(key, refusalFailure(rejections[result.reason]), context);
     case 'key_reused': {
       const detail = 'This Idempotency-Key was used for a different request. Use a new key for each new request.';
       return failedInJson(key, failure('idempotency_key_reused', detail), context);

@@ -3,9 +3,11 @@ import { CommandFormatError, type ByteReader } from '../byte-reader.ts';
 import { batchOf } from './batch.ts';
 import { remove } from './delete.ts';
 import { get } from './get.ts';
+import { increment } from './increment.ts';
 import { put } from './put.ts';
 import type { CommandSpec, NestedOperations } from './spec.ts';
 import { sweep } from './sweep.ts';
+import { touch } from './touch.ts';
 import { transactionOf } from './transaction.ts';
 
 /** What a batch or a transaction can contain. */
@@ -13,6 +15,8 @@ const operations = {
   put,
   delete: remove,
   get,
+  increment,
+  touch,
 };
 
 export const anyOperation: NestedOperations<Operation> = dispatch(operations);
@@ -35,7 +39,7 @@ export type Command = ReturnType<(typeof commands)[keyof typeof commands]['read'
 function dispatch<Member extends { readonly type: string }, Result>(table: {
   readonly [Type in Member['type']]: CommandSpec<Extract<Member, { type: Type }>, Result>;
 }): Omit<CommandSpec<Member, Result>, 'code'> {
-  const rows = Object.entries(table) as [string, CommandSpec<Member, Result>][];
+  const rows = Object.entries<CommandSpec<Member, Result>>(table);
   const byType = new Map(rows);
   const byCode = new Map(rows.map(([, spec]) => [spec.code, spec]));
   if (byCode.size !== rows.length) throw new Error('two commands share a code');

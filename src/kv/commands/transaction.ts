@@ -89,6 +89,10 @@ export function transactionOf(nested: NestedOperations<Operation>): CommandSpec<
           continue;
         }
         const result = nested.apply(entry, operation);
+        if (result.type === 'rejected') {
+          entry.undo();
+          return { type: 'aborted', succeeded, position: results.length, reason: result.reason };
+        }
         results.push(result);
         if (result.type === 'value') readBytes += result.record.value.length;
       }

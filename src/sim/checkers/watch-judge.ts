@@ -23,7 +23,10 @@ export class WatchJudge {
     const entries = this.#entriesOf(partition);
     if (entries.has(index)) return;
     const changed = writes.flatMap((write): [string, boolean][] =>
-      write.type === 'put' || write.type === 'delete' ? [[textOf(write.key), write.type === 'put']] : [],
+      // A touch stores a value of an earlier revision again, which is no change.
+      (write.type === 'put' && write.record.revision === index) || write.type === 'delete'
+        ? [[textOf(write.key), write.type === 'put']]
+        : [],
     );
     if (changed.length === 0) return;
     entries.set(index, new Map(changed));

@@ -54,6 +54,18 @@ export const replicaMutants = {
     description: 'An expiry sweep deletes the keys it lists even if they have been rewritten since.',
     edits: [{ file: 'kv/commands/sweep', find: 'entry.expire(key, version)', replace: '(entry.delete(key), $&)' }],
   },
+  'sweep-by-version': {
+    description: 'An expiry sweep deletes a key whose version still matches, although a touch has renewed its TTL.',
+    edits: [
+      {
+        file: 'kv/commands/sweep',
+        find: 'const expired = expire.filter(',
+        replace: `
+          for (const { key, version } of expire) if (entry.header(key)?.revision === version.revision) entry.delete(key);
+          $&`,
+      },
+    ],
+  },
   'condition-before-log': {
     description: 'A condition is checked when the leader receives the command instead of when it is applied.',
     edits: [

@@ -39,4 +39,14 @@ export const watchMutants = {
       'retries produce events.',
     edits: [{ file: 'replica/change-log', find: 'storage.keptChanges(partition, entry.index)', replace: 'undefined' }],
   },
+  'increment-not-kept': {
+    description: 'No change record is stored for a computed value, so watchers miss increments.',
+    edits: [
+      {
+        file: 'kv/changes',
+        find: 'const actual = actualChanges(command, events)',
+        replace: "$&.filter(({ type }) => type !== 'computed')",
+      },
+    ],
+  },
 } satisfies Record<string, Mutant>;

@@ -65,6 +65,7 @@ function resultsOf(result: Exclude<CommandResult, { type: 'wrong_epoch' }>): rea
     case 'transaction':
       return result.results;
     case 'swept':
+    case 'aborted':
     case 'result_too_large':
       throw new Error(`nobody asked for what comes to ${result.type}`);
     default:
@@ -84,6 +85,8 @@ export function outputOf({ op }: Part, result: OperationResult): Operation['outp
       return readOutput(result.record);
     case 'condition_failed':
       return { refused: result.current?.revision ?? null };
+    case 'rejected':
+      throw new Error(`a put, get or delete was rejected: ${result.reason}`);
     case 'key_reused':
       throw new Error('an idempotency key was taken for that of another request');
   }

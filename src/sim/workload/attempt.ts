@@ -27,6 +27,8 @@ export const repeatsMax = 3;
 export type Settled =
   { readonly type: 'answered'; readonly answer: Answered } | { readonly type: 'unknown' | 'failed' };
 
+type Sent = Pick<Asked, 'request' | 'idempotencyKey'>;
+
 export interface AttemptOptions {
   readonly scheduler: Scheduler;
   readonly random: Random;
@@ -37,7 +39,7 @@ export interface AttemptOptions {
 
 export class Attempt {
   readonly #options: AttemptOptions;
-  readonly #asked: Asked;
+  readonly #asked: Sent;
   readonly #settle: (settled: Settled) => void;
   #deadlineAt: number;
   /** Those that its client knows of. */
@@ -47,7 +49,7 @@ export class Attempt {
   #asks = 0;
   #repeats = 0;
 
-  constructor(options: AttemptOptions, asked: Asked, nodes: readonly SimNode[], settle: (settled: Settled) => void) {
+  constructor(options: AttemptOptions, asked: Sent, nodes: readonly SimNode[], settle: (settled: Settled) => void) {
     this.#options = options;
     this.#asked = asked;
     this.#nodes = nodes;
@@ -106,6 +108,8 @@ export class Attempt {
         return this.#again();
       case 'refused':
       case 'empty':
+        // A node that has not joined yet does not know which features are enabled.
+        if (outcome.type === 'refused' && outcome.code === 'no_leader') return this.#again();
         throw new Error(`a valid request was not sent: ${JSON.stringify(outcome)}`);
       default:
         return this.#again();
@@ -138,7 +142,7 @@ export class Attempt {
   }
 }
 
-function send(kv: KvService, { request }: Asked, context: RequestContext): Promise<TransactionOutcome> {
+function send(kv: KvService, { request }: Sent, context: RequestContext): Promise<TransactionOutcome> {
   if (request.type === 'transaction') return kv.transaction(request, context);
   return new Promise((answer, fail) => {
     if (request.type === 'get') kv.get(request.key, linearizable, context, { answer, fail });

@@ -11,6 +11,7 @@ import { BatchClient } from './batch-client.ts';
 import type { LogClockJudge } from '../checkers/log-clock-judge.ts';
 import type { Random } from '../random.ts';
 import { Requests, type Asked, type AskedBatch } from './requests.ts';
+import { Counters } from './counters.ts';
 import { PrefixDeletes } from './prefix-deletes.ts';
 import { Scans } from './scans.ts';
 import type { Scheduler } from '../world/scheduler.ts';
@@ -54,6 +55,7 @@ export class Workload {
   readonly #requests: Requests;
   readonly #scans: Scans;
   readonly #prefixDeletes: PrefixDeletes;
+  readonly #counters: Counters;
   #stopped = false;
   #stamp = 0;
   #waiting = 0;
@@ -75,6 +77,7 @@ export class Workload {
       now: () => this.#now(),
       done: (operations) => this.operations.push(...operations),
     });
+    this.#counters = new Counters({ ...options, timeoutMs: swarm.requestTimeoutMs });
     this.#prefixDeletes = new PrefixDeletes({
       ...options,
       everyMs: scansPerPrefixDelete * swarm.data.scanEveryMs,
@@ -96,12 +99,14 @@ export class Workload {
     for (let client = 1; client <= swarm.clients; client += 1) this.#think(client);
     this.#scans.start();
     this.#prefixDeletes.start();
+    this.#counters.start();
   }
 
   /** No client begins another operation. */
   stop(): void {
     this.#scans.stop();
     this.#prefixDeletes.stop();
+    this.#counters.stop();
     this.#stopped = true;
   }
 

@@ -1,0 +1,99 @@
+/** `increment` and `touch` in batches and transactions. */
+import { expect, test } from 'vitest';
+import { expectJson, expectProblem } from './expect-answer.ts';
+import { get, put, resultsOf, startServer } from './json-requests.ts';
+
+const increment = (key: string, more = {}) => ({ op: 'increment', key, ...more });
+const touch = (key: string, ttl: unknown, more = {}) => ({ op: 'touch', key, ttl, ...more });
+
+test('increments return decimal text, and each has its own ETag', async () => {
+  const { post, node } = await startServer();
+  const ops = [
+    increment('n', { ttl: '1m' }),
+    increment('n', { by: -3, ttl: '1h' }),
+    increment('n', { by: '+9223372036854775807' }),
+    get('n'),
+  ];
+  const answer = await post('/v1/batch', { ops });
+  expectJson(answer, 'batch');
+  const expiresAt = new Date(node.wallMs() + 60_000).toISOString();
+  const values = ['1', '-2', '9223372036854775805', '9223372036854775805'];
+  expect(resultsOf(answer)).toMatchObject(values.map((value) => ({ status: 200, key: 'n', value, expiresAt })));
+  expect(new Set(resultsOf(answer).map(({ etag }) => etag)).size).toBe(3);
+});
+
+test('a rejected increment fails alone in a batch', async () => {
+  const { batch } = await startServer();
+  await batch([put('text', 'abc'), put('max', '9223372036854775807')]);
+  expect(await batch([increment('text'), increment('max'), increment('max', { by: -7 }), get('text')])).toMatchObject([
+    { status: 409, error: { code: 'not_an_integer', outcome: 'not_applied' } },
+    { status: 409, error: { code: 'integer_overflow', outcome: 'not_applied' } },
+    { status: 200, value: '9223372036854775800' },
+    { value: 'abc' },
+  ]);
+});
+
+test('a rejected increment undoes its transaction and is named', async () => {
+  const { batch, post } = await startServer();
+  await batch([put('{t}text', 'abc')]);
+  const answer = await post('/v1/txn', {
+    compare: [{ key: '{t}text', exists: false }],
+    else: [increment('{t}n'), increment('{t}text')],
+  });
+  expect(expectProblem(answer, 'not_an_integer').detail).toMatch(/^else\[1\]: .* Nothing was changed\.$/);
+  expect(await batch([get('{t}n')])).toMatchObject([{ status: 404 }]);
+});
+
+test('only the last value of a transaction has an ETag that matches', async () => {
+  const { batch, post } = await startServer();
+  const then = [put('n', '1'), increment('n'), touch('n', 60), increment('n')];
+  const etags = resultsOf(await post('/v1/txn', { then })).map(({ etag }) => etag);
+  const renewals = await batch(etags.map((ifMatch) => touch('n', 60, { ifMatch })));
+  expect(renewals.map(({ status }) => status)).toEqual([412, 412, 412, 200]);
+});
+
+test('a retried batch counts once, and another amount under the same key is refused', async () => {
+  const { batch } = await startServer();
+  const headers = { 'Idempotency-Key': 'once' };
+  const first = await batch([increment('n'), increment('n')], headers);
+  expect(await batch([increment('n'), increment('n')], headers)).toEqual(first);
+  expect(await batch([increment('n', { by: 2 })], headers)).toMatchObject([{ status: 422 }]);
+  expect(await batch([get('n')])).toMatchObject([{ value: '2' }]);
+});
+
+test('a touch changes only the expiry time', async () => {
+  const { batch, post, node } = await startServer();
+  const [written] = await batch([put('k', 'v', { ttl: 5, contentType: 'text/csv' })]);
+  const answer = await post('/v1/batch', { ops: [touch('k', '1h'), get('k'), touch('none', 5)] });
+  expectJson(answer, 'batch');
+  const same = { status: 200, etag: written!.etag, expiresAt: new Date(node.wallMs() + 3_600_000).toISOString() };
+  expect(resultsOf(answer)).toMatchObject([same, { ...same, value: 'v', contentType: 'text/csv' }, { status: 404 }]);
+});
+
+test.each([
+  ...[1.5, 2 ** 53, '', '1e3', '0x10', '9223372036854775808', '9'.repeat(5000), null, true].map(
+    (by) => [increment('n', { by }), 'invalid_request'] as const,
+  ),
+  [increment('n', { value: '1' }), 'invalid_request'] as const,
+  [increment('n', { ttl: 'soon' }), 'invalid_ttl'] as const,
+  [touch('n', undefined), 'invalid_request'] as const,
+  [touch('n', 0), 'invalid_ttl'] as const,
+])('malformed operation %# refuses the whole batch', async (operation, code) => {
+  const { batch, post } = await startServer();
+  expectProblem(await post('/v1/batch', { ops: [put('first'), operation] }), code);
+  expect(await batch([get('first')])).toMatchObject([{ status: 404 }]);
+});
+
+test.each([increment('{t}n'), touch('{t}n', 5)])('$op waits for the upgrade to be finalized', async (operation) => {
+  const { batch, post, node } = await startServer();
+  node.activeLevel = () => 1;
+  const answers = [
+    await post('/v1/batch', { ops: [put('{t}first'), operation] }),
+    // The branch that would not run is in the log entry too.
+    await post('/v1/txn', { then: [put('{t}first')], else: [operation] }),
+  ];
+  for (const answer of answers) {
+    expect(expectProblem(answer, 'feature_not_enabled').detail).toContain('flotilla upgrade finalize');
+  }
+  expect(await batch([get('{t}first')])).toMatchObject([{ status: 404 }]);
+});
