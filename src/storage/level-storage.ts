@@ -23,7 +23,7 @@ import { openLevelDatabase, type LevelDatabase } from './leveldb/level-database.
 import { MergeCycle } from './leveldb/merge-cycle.ts';
 import { watchMergeThread } from './leveldb/merge-thread.ts';
 import type { OfflineStorage } from './reincarnation.ts';
-import { StateSpace } from './state/state-space.ts';
+import { SpaceReclaimer } from './leveldb/space-reclaimer.ts';
 import { recordSyncPoints } from './sync-points.ts';
 import { checkTables, type CheckedTables } from './leveldb/table-check.ts';
 import { TableTrust } from './leveldb/table-trust.ts';
@@ -105,7 +105,7 @@ export async function openLevelStorage(options: LevelStorageOptions): Promise<Le
     const [log, { state, checked }] = await allOrNone([openLog(), openState()]);
     mergeThread.giveWay(config.mergeNiceness);
     trust.check(checked.trusted);
-    const space = new StateSpace({
+    const space = new SpaceReclaimer({
       database: state,
       config,
       after,

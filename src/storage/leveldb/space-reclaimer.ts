@@ -10,9 +10,9 @@ import type { StorageConfig } from '../../config/config.ts';
 import type { Clock } from '../../ports/clock.ts';
 import type { Database, DatabaseBatch } from '../database.ts';
 import { behindAllKeys, nodePartition, keyPrefixBytes } from '../format/keys.ts';
-import type { LevelDatabase } from '../leveldb/level-database.ts';
+import type { LevelDatabase } from './level-database.ts';
 
-export interface StateSpaceOptions {
+export interface SpaceReclaimerOptions {
   readonly database: Pick<LevelDatabase, 'approximateBytes' | 'mergeRange' | 'deleteObsolete'>;
   readonly config: Pick<StorageConfig, 'tableBytesMax' | 'spaceCheckMs'>;
   readonly after: Clock['after'];
@@ -40,8 +40,8 @@ const fullPassIntervalMs = 3_600_000;
 /** Keys that agree in this many bytes are compacted together in a full pass. */
 const fullPassKeyBytes = 256;
 
-export class StateSpace {
-  readonly #options: StateSpaceOptions;
+export class SpaceReclaimer {
+  readonly #options: SpaceReclaimerOptions;
   readonly #deleted = new Map<string, Range>();
   /** Where the full pass continues; undefined if none is pending. */
   #fullPassFrom: Buffer | undefined;
@@ -51,7 +51,7 @@ export class StateSpace {
   #cancel: () => void = () => undefined;
   #merging: Promise<void> | undefined;
 
-  constructor(options: StateSpaceOptions) {
+  constructor(options: SpaceReclaimerOptions) {
     this.#options = options;
   }
 

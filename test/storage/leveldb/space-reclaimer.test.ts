@@ -5,7 +5,7 @@ import { describe, expect, test, vi } from 'vitest';
 import type { PartitionId } from '../../../src/ports/ids.ts';
 import type { Database, DatabaseBatch } from '../../../src/storage/database.ts';
 import { groupKey, indexKey, nodePartition, RecordKind, namedKey, valueKey } from '../../../src/storage/format/keys.ts';
-import { StateSpace } from '../../../src/storage/state/state-space.ts';
+import { SpaceReclaimer } from '../../../src/storage/leveldb/space-reclaimer.ts';
 import { VirtualClock } from '../../cluster/virtual-clock.ts';
 import { append, bytes, del, hardState, logWrite, machineState, p1, p2, put, settled, value } from '../building.ts';
 import { open, temporaryDirectory } from '../directories.ts';
@@ -21,7 +21,7 @@ class World {
   readonly failures: unknown[] = [];
   /** How long a merge takes, ms. */
   mergeMs = 0;
-  readonly space = new StateSpace({
+  readonly space = new SpaceReclaimer({
     database: {
       approximateBytes: (from, to) => Promise.resolve(this.bytesOf(from, to)),
       deleteObsolete: () => Promise.resolve(),
