@@ -19,7 +19,7 @@ const long = [
   /^(rooms$|seeded-)/,
   /^cli\/(installed|launcher)$/,
   /^sim\/(simulation|raft-judge-walk|disk)$/,
-  /^storage\/(damage|damage-campaign|power-cut)$/,
+  /^storage\/(damage|damage-campaign|leveldb-log-damage|power-cut)$/,
   /^(node\/move-kills|raft\/random-faults|recovery\/unquarantine|cluster\/planner-scale)$/,
 ];
 

@@ -11,7 +11,7 @@ import type { Storage } from '../ports/storage.ts';
 import { StorageDamage } from '../storage/damage.ts';
 import { diskSpaceOf, roomToStart } from '../storage/directory/disk-space.ts';
 import { isLiveCopy, openIdentity, type OpenIdentity } from '../storage/directory/identity.ts';
-import { checkStateLogs, expectDatabases } from '../storage/directory/layout.ts';
+import { expectDatabases } from '../storage/directory/layout.ts';
 import { openLevelStorage } from '../storage/level-storage.ts';
 import { openReplicaDoubts } from '../storage/directory/replica-doubts.ts';
 import {
@@ -106,13 +106,17 @@ async function startOn(options: NodeOptions): Promise<RunningNode> {
     new DirectoryInDoubt(doubt, addressesOfOthers({ config, identity: opened.identity, joinAt }));
   const admission = new WriteAdmission({ limits: config.limits, now: () => clock.monotonicMs() });
   try {
-    const identity = await openIdentity({ directory: config.dataDir, nodeId, clusterName: config.clusterName });
+    const identity = await openIdentity({
+      directory: config.dataDir,
+      nodeId,
+      clusterName: config.clusterName,
+      logStore: config.storage.logStore,
+    });
     opened.identity = identity;
     tellOfRecoveries(config.dataDir, logger);
     const marked = markedDoubt(config.dataDir);
     if (marked !== undefined) throw inDoubt(marked);
     if (identity.identity().formation.phase === 'formed') expectDatabases(config.dataDir);
-    await checkStateLogs(config.dataDir);
     const doubts = openReplicaDoubts(config.dataDir);
     const opening = openLevelStorage({
       directory: config.dataDir,

@@ -1,6 +1,8 @@
+import type { StorageConfig } from '../config/config.ts';
+
 /**
- * What the storage needs of a sorted key-value database: files of our own for Raft's records and LevelDB for the state machines' in a node, maps in memory for tests
- * and the simulator. Everything above it (formats, chains, order, recovery) is the same code for all.
+ * A sorted key-value database: the write-ahead log or LevelDB in a node, maps in memory in tests and the simulator.
+ * Formats, checksum chains, write ordering and recovery sit above it and are the same for all.
  */
 export interface Database extends DatabaseReader {
   batch(): DatabaseBatch;
@@ -57,6 +59,7 @@ export interface DatabaseBatch {
 /** Raft's records and the state machine's have a database each: in one, every merge of LevelDB would rewrite the one for the other's sake. */
 export const databaseNames = ['log', 'state'] as const;
 export type DatabaseName = (typeof databaseNames)[number];
+export type LogStoreName = StorageConfig['logStore'];
 export interface Databases extends Readonly<Record<DatabaseName, Database>> {
   readonly state: StateDatabase;
 }

@@ -1,34 +1,31 @@
 /**
- * A node's storage on its disk. In the data directory:
+ * A node's storage on disk. It uses these entries of the data directory:
  *
- *   log/           Raft's records, in files of our own
- *   state/         the state machines' records, in a LevelDB
- *   state/links/   hard links to its tables, see `table-links.ts`
- *   HIGHWATER      the last batch of the log that anybody was told of
- *   boot.json      during which run of the system the tables were last found whole
- *   *.syncpoints   only when asked for, see `sync-points.ts`
+ *   log/           the Raft log, in a write-ahead log or a LevelDB (`storage.logStore`)
+ *   state/         the applied state, in a LevelDB
+ *   HIGHWATER      the last acknowledged log batch
+ *   boot.json      the system boot during which the tables were last verified
+ *   *.syncpoints   only in tests, see `sync-points.ts`
  */
 import { randomInt } from 'node:crypto';
-import fs from 'node:fs';
 import path from 'node:path';
 import type { StorageConfig } from '../config/config.ts';
 import type { Logger } from '../base/logger.ts';
 import type { StorageMeter } from '../metrics/ports.ts';
 import { allOrNone } from './all-or-none.ts';
 import { prepareDirectory, syncDirectory } from './directory/data-directory.ts';
-import type { Database, DatabaseName, Databases } from './database.ts';
+import { storedLogStore } from './directory/identity.ts';
+import type { Database, DatabaseName, Databases, LogStoreName } from './database.ts';
 import { openGroupCommit } from './group-commit.ts';
 import { openHighWaterFile } from './high-water.ts';
-import { openLevelDatabase, type LevelDatabase } from './leveldb/level-database.ts';
+import { openLevelStore, type LevelStoreOptions } from './leveldb/level-store.ts';
+import { tableDescriptorsMax } from './leveldb/live-tables.ts';
 import { MergeCycle } from './leveldb/merge-cycle.ts';
 import { watchMergeThread } from './leveldb/merge-thread.ts';
-import type { OfflineStorage } from './reincarnation.ts';
-import { SpaceReclaimer } from './leveldb/space-reclaimer.ts';
-import { recordSyncPoints } from './sync-points.ts';
-import { checkTables, type CheckedTables } from './leveldb/table-check.ts';
 import { TableTrust } from './leveldb/table-trust.ts';
-import { maybeUpgradeLog } from './wal/upgrade.ts';
-import { openWriteAheadLog, type WriteAheadLog } from './wal/write-ahead-log.ts';
+import { openLogStore } from './log/log-store.ts';
+import type { OfflineStorage } from './reincarnation.ts';
+import { recordSyncPoints } from './sync-points.ts';
 
 const noHardLinks =
   'cannot create hard links in the data directory, so a compaction may hide corruption; ' +
@@ -59,68 +56,52 @@ export interface LevelStorage extends OfflineStorage {
  * StorageDamage that says what is missing or corrupt; the node then must not take part in anything.
  */
 export async function openLevelStorage(options: LevelStorageOptions): Promise<LevelStorage> {
-  const { directory, config } = options;
+  const { directory, config, logger, onFailure } = options;
   const startedAt = performance.now();
   prepareDirectory(directory);
+  const logStore = chooseLogStore(options);
   const mergeThread = await watchMergeThread(after);
   const highWaterFile = path.join(directory, 'HIGHWATER');
   const highWater = openHighWaterFile(highWaterFile);
   const { tableCheckMs } = config;
-  const trust = new TableTrust({ directory, highWaterFile, tableCheckMs, after, onFailure: options.onFailure });
+  const trust = new TableTrust({ directory, highWaterFile, tableCheckMs, after, onFailure });
   const opened: Database[] = [];
-  const isOpen = <Opened extends Database>(database: Opened, databaseDirectory: string): Opened => {
-    opened.push(database);
+  const open = async <Store extends { readonly database: Database }>(
+    name: DatabaseName,
+    openStore: (storeOptions: LevelStoreOptions) => Promise<Store>,
+  ): Promise<Store> => {
+    const databaseDirectory = path.join(directory, name);
+    const store = await openStore({
+      directory: databaseDirectory,
+      config,
+      // Once a batch has been acknowledged, an empty database must not replace a missing one.
+      mayCreate: highWater.read() === undefined,
+      trustedBefore: trust.before,
+      descriptorsMax: tableDescriptorsMax(logStore === 'leveldb' ? 2 : 1),
+      after,
+      onFailure,
+      onLinksUnsupported: (err) => logger?.warn({ err, directory }, noHardLinks),
+    });
+    opened.push(store.database);
     syncDirectory(databaseDirectory);
     if (config.recordSyncPoints) recordSyncPoints(databaseDirectory);
-    return database;
+    return store;
   };
   try {
-    // With any batch acknowledged there was a database: an empty one must not be made in its place.
-    const acknowledged = highWater.read() !== undefined;
-    const openLog = async (): Promise<WriteAheadLog> => {
-      const logDirectory = path.join(directory, 'log');
-      await maybeUpgradeLog({ directory: logDirectory, config, after, onFailure: options.onFailure });
-      return isOpen(
-        await openWriteAheadLog({ directory: logDirectory, config, mayCreate: !acknowledged }),
-        logDirectory,
-      );
-    };
-    const openState = async (): Promise<{ readonly state: LevelDatabase; readonly checked: CheckedTables }> => {
-      const stateDirectory = path.join(directory, 'state');
-      const mayCreate = !acknowledged && !hasDatabaseFiles(stateDirectory);
-      // LevelDB must not run a compaction over damaged tables: it would write the damage into new ones, or abort.
-      const checked = await checkTables(stateDirectory, trust.before);
-      const { onFailure } = options;
-      const onLinksUnsupported = (err: unknown): void => options.logger?.warn({ err, directory }, noHardLinks);
-      const state = await openLevelDatabase({
-        directory: stateDirectory,
-        config,
-        mayCreate,
-        after,
-        onFailure,
-        onLinksUnsupported,
-      });
-      return { state: isOpen(state, stateDirectory), checked };
-    };
-    const [log, { state, checked }] = await allOrNone([openLog(), openState()]);
+    const [log, state] = await allOrNone([
+      open('log', (storeOptions) => openLogStore(logStore, storeOptions)),
+      open('state', openLevelStore),
+    ]);
     mergeThread.giveWay(config.mergeNiceness);
-    trust.check(checked.trusted);
-    const space = new SpaceReclaimer({
-      database: state,
-      config,
-      after,
-      nowMs: () => performance.now(),
-      onFailure: options.onFailure,
-    });
-    const mergeCycle = new MergeCycle({ database: state, onFailure: options.onFailure });
+    trust.check([...log.checked.trusted, ...state.checked.trusted]);
+    const mergeCycle = new MergeCycle({ database: state.database, onFailure });
     const closeState = async (): Promise<void> => {
       mergeThread.stop();
       await trust.stop();
-      await space.stop();
       await mergeCycle.stop();
-      await state.close();
+      await state.database.close();
     };
-    const databases: Databases = { log, state: { ...space.noticing(state), close: closeState } };
+    const databases: Databases = { log: log.database, state: { ...state.database, close: closeState } };
     syncDirectory(directory);
     const onSynced = (name: DatabaseName): void => recordSyncPoints(path.join(directory, name));
     const storage = await openGroupCommit({
@@ -131,7 +112,7 @@ export async function openLevelStorage(options: LevelStorageOptions): Promise<Le
       after,
       afterTurn: setImmediate,
       hashSecret: [randomInt(2 ** 32), randomInt(2 ** 32)],
-      onFailure: options.onFailure,
+      onFailure,
       meter: {
         batchBegun: (database, batch) => {
           if (database === 'state') mergeCycle.wrote(batch.bytes);
@@ -140,18 +121,12 @@ export async function openLevelStorage(options: LevelStorageOptions): Promise<Le
       },
       ...(config.recordSyncPoints && config.sync ? { onSynced } : {}),
     });
-    options.logger?.info(
-      {
-        directory,
-        checkedBytes: checked.bytes,
-        openMs: Math.round(performance.now() - startedAt),
-      },
-      'storage is open',
-    );
+    const checkedBytes = log.checked.bytes + state.checked.bytes;
+    const openMs = Math.round(performance.now() - startedAt);
+    logger?.info({ directory, logStore, checkedBytes, openMs }, 'storage is open');
     const saveSpace = (isLow: boolean): void => {
-      log.hurry(isLow);
-      if (isLow) space.requestFullPass();
-      space.hurry(isLow);
+      log.saveSpace(isLow);
+      state.saveSpace(isLow);
     };
     return Object.assign(storage, { saveSpace, mergeCycle });
   } catch (error) {
@@ -163,9 +138,20 @@ export async function openLevelStorage(options: LevelStorageOptions): Promise<Le
   }
 }
 
-function hasDatabaseFiles(databaseDirectory: string): boolean {
-  if (!fs.existsSync(databaseDirectory)) return false;
-  return fs.readdirSync(databaseDirectory).some((name) => name.endsWith('.log') || name.endsWith('.ldb'));
+/**
+ * A directory keeps the store that it was created with. Refusing to start instead would turn a change to a shared
+ * configuration file into an outage, and offline tools have no configuration.
+ */
+function chooseLogStore({ directory, config, logger }: LevelStorageOptions): LogStoreName {
+  const logStore = storedLogStore(directory) ?? config.logStore;
+  if (logStore !== config.logStore) {
+    logger?.warn(
+      { directory },
+      `storage.logStore is ${config.logStore}, but the data directory was created with ${logStore} and keeps it; ` +
+        'to switch, rebuild this node from an empty directory',
+    );
+  }
+  return logStore;
 }
 
 function after(delayMs: number, callback: () => void): () => void {

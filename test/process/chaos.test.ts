@@ -26,6 +26,14 @@ test(
   },
 );
 
+test(`seed ${seed}: a log in LevelDB survives power cuts and damaged files`, { timeout }, async () => {
+  const kinds: FaultKind[] = ['power cut', 'failing fsync', 'damaged file', 'damage while running', 'kill at start'];
+  const settings = { storage: { logStore: 'leveldb' } } as const;
+  const atLeast = { kinds: 3, writes: 1000 };
+  const { broken } = await run({ ...options, settings, seconds: 15, atLeast, kinds, say: () => undefined });
+  expect(broken).toEqual([]);
+});
+
 test('nodes that answer before their fsync is done are found out at a power cut', { timeout }, async (context) => {
   const program = await programWith(answersBeforeFsync);
   const found: string[] = [];

@@ -8,6 +8,7 @@ import { expect, test, vi } from 'vitest';
 import { startCluster, type TestCluster, type TestNode } from '../../src/testing/cluster.ts';
 import { violations, type WriteOutcome } from '../../src/chaos/versions.ts';
 import { startLoad, type Load } from '../../src/chaos/load.ts';
+import { logStores } from '../storage/directories.ts';
 
 const rounds = 5;
 const perSecondMin = 500;
@@ -21,11 +22,11 @@ const countingRoundsMin = 3;
 /** A partition that has no leader again by then has a bug, not bad luck. */
 const recoveryMsMax = 10_000;
 
-test(
-  'nothing acknowledged is lost and no read goes back in time while leaders are killed',
+test.each(logStores)(
+  '%s: nothing acknowledged is lost and no read goes back in time while leaders are killed',
   { timeout: 180_000 },
-  async () => {
-    const cluster = await startCluster({ partitions: 12 });
+  async (logStore) => {
+    const cluster = await startCluster({ partitions: 12, settings: { storage: { logStore } } });
     try {
       const load = await startLoad({
         cluster,

@@ -4,8 +4,9 @@
  * The same check must find fault with nodes that don't fsync, and with nodes that answer without waiting for it.
  */
 import { join } from 'node:path';
-import { beforeEach, expect, test } from 'vitest';
+import { beforeEach, describe, expect, test } from 'vitest';
 import { startCluster, type TestCluster } from '../../src/testing/cluster.ts';
+import { logStores } from '../storage/directories.ts';
 import { openConnection } from './support/one-connection.ts';
 import { answersBeforeFsync, programWith } from './support/patched-program.ts';
 import { straceMissing, unsyncedLogFiles, watchSyncs } from './support/strace.ts';
@@ -14,7 +15,7 @@ import { wallClock } from './support/wall-clock.ts';
 
 const puts = 40;
 const majority = 2;
-const settings = {
+const commonSettings = {
   // Applied state rides with the next write: each fsync that is seen is one that a write waited for.
   storage: { stateFlushDelayMs: 10_000 },
   // A traced process is slow; that is no reason to elect another leader in the middle.
@@ -26,36 +27,40 @@ beforeEach((context) => {
   if (missing !== undefined) context.skip(missing);
 });
 
-test('at least two of three nodes have fsynced each write before it is answered', async () => {
-  const cluster = await startCluster({ partitions: 1, settings });
-  try {
-    expect(await putsAnsweredTooEarly(cluster)).toEqual([]);
-    // Their writes were taken for syncs.
-    expect(cluster.nodes.flatMap(({ pid }) => unsyncedLogFiles(pid ?? 0))).toEqual([]);
-  } finally {
-    await cluster.close();
-  }
-});
+describe.each(logStores)('with the log in %s', (logStore) => {
+  const settings = { ...commonSettings, storage: { ...commonSettings.storage, logStore } };
 
-test('the check finds fault with nodes that do not fsync', async () => {
-  const storage = { ...settings.storage, sync: false };
-  const cluster = await startCluster({ partitions: 1, settings: { ...settings, storage } });
-  try {
-    expect(await putsAnsweredTooEarly(cluster)).toHaveLength(puts);
-  } finally {
-    await cluster.close();
-  }
-});
+  test('at least two of three nodes have fsynced each write before it is answered', async () => {
+    const cluster = await startCluster({ partitions: 1, settings });
+    try {
+      expect(await putsAnsweredTooEarly(cluster)).toEqual([]);
+      // Their writes were taken for syncs.
+      expect(cluster.nodes.flatMap(({ pid }) => unsyncedLogFiles(pid ?? 0))).toEqual([]);
+    } finally {
+      await cluster.close();
+    }
+  });
 
-test('the check finds fault with nodes that answer without waiting for their fsync', async () => {
-  const program = await programWith(answersBeforeFsync);
-  const cluster = await program.startCluster({ partitions: 1, settings });
-  try {
-    expect((await putsAnsweredTooEarly(cluster)).length).toBeGreaterThan(puts / 2);
-  } finally {
-    await cluster.close();
-    program.remove();
-  }
+  test('the check finds fault with nodes that do not fsync', async () => {
+    const storage = { ...settings.storage, sync: false };
+    const cluster = await startCluster({ partitions: 1, settings: { ...settings, storage } });
+    try {
+      expect(await putsAnsweredTooEarly(cluster)).toHaveLength(puts);
+    } finally {
+      await cluster.close();
+    }
+  });
+
+  test('the check finds fault with nodes that answer without waiting for their fsync', async () => {
+    const program = await programWith(answersBeforeFsync);
+    const cluster = await program.startCluster({ partitions: 1, settings });
+    try {
+      expect((await putsAnsweredTooEarly(cluster)).length).toBeGreaterThan(puts / 2);
+    } finally {
+      await cluster.close();
+      program.remove();
+    }
+  });
 });
 
 /** Writes in a row to the leader of the only partition, with strace on all three nodes. */

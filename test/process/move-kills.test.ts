@@ -6,10 +6,12 @@
 import { join } from 'node:path';
 import { expect, test, vi } from 'vitest';
 import { defaults } from '../../src/config/config.ts';
+import type { LogStoreName } from '../../src/storage/database.ts';
 import { RecordKind } from '../../src/storage/format/keys.ts';
 import { openLevelDatabase } from '../../src/storage/leveldb/level-database.ts';
 import { openWriteAheadLog } from '../../src/storage/wal/write-ahead-log.ts';
 import { startCluster, type TestCluster, type TestNode } from '../../src/testing/cluster.ts';
+import { logStores } from '../storage/directories.ts';
 
 const KiB = 1024;
 /**
@@ -48,8 +50,8 @@ const kills: readonly (readonly [step: string, Role])[] = [
   ['voters', 'mover'],
 ];
 
-test('processes are killed at five steps of moves, and each move comes to its end', { timeout: 120_000 }, async () => {
-  const cluster = await startCluster({ nodes: 4, partitions, settings });
+test.each(logStores)('%s: every move ends although processes are killed at five steps', async (logStore) => {
+  const cluster = await startCluster({ nodes: 4, partitions, settings: { ...settings, storage: { logStore } } });
   try {
     const writes = new Writes(cluster);
     await writes.some(valuesBefore);
@@ -76,8 +78,8 @@ test('processes are killed at five steps of moves, and each move comes to its en
     await goingOn;
     await writes.readAll(nodeOf(cluster, 'n3'));
     await Promise.all([source.kill('SIGTERM'), other.kill('SIGTERM')]);
-    expect(await remainsOn(source)).toEqual([]);
-    expect(await remainsOn(other)).not.toEqual([]);
+    expect(await remainsOn(source, logStore)).toEqual([]);
+    expect(await remainsOn(other, logStore)).not.toEqual([]);
   } finally {
     await cluster.close();
   }
@@ -157,21 +159,21 @@ async function disagreement(cluster: TestCluster, node: TestNode): Promise<reado
 }
 
 /** Keys of what is stored of any partition, but for what stays of replicas that were destroyed. */
-async function remainsOn(node: TestNode): Promise<readonly string[]> {
+async function remainsOn(node: TestNode, logStore: LogStoreName): Promise<readonly string[]> {
   const found: string[] = [];
   const kept: readonly number[] = [RecordKind.dead, RecordKind.machineState];
   const range = { from: Buffer.alloc(0), to: Buffer.alloc(32, 0xff), keysOnly: true };
-  const config = defaults.storage;
-  const log = await openWriteAheadLog({ directory: join(node.dataDir, 'log'), config, mayCreate: false });
-  const state = await openLevelDatabase({
-    directory: join(node.dataDir, 'state'),
-    config,
+  const optionsOf = (name: string) => ({
+    directory: join(node.dataDir, name),
+    config: defaults.storage,
     mayCreate: false,
     after: () => () => undefined,
-    onFailure: (error) => {
+    onFailure: (error: unknown) => {
       throw error;
     },
   });
+  const log = await (logStore === 'wal' ? openWriteAheadLog : openLevelDatabase)(optionsOf('log'));
+  const state = await openLevelDatabase(optionsOf('state'));
   for (const [name, database] of Object.entries({ log, state })) {
     for await (const [key] of database.scan(range)) {
       if (key.readUInt32BE(0) <= partitions && !kept.includes(key.readUInt8(4)))

@@ -7,11 +7,12 @@ import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
-import { afterAll, beforeAll, beforeEach, expect, test } from 'vitest';
+import { afterAll, beforeAll, beforeEach, describe, expect, test } from 'vitest';
 import { startCluster, type TestCluster } from '../../src/testing/cluster.ts';
 import { FaultyDisks } from '../../src/chaos/disk.ts';
 import { violations, type History } from '../../src/chaos/versions.ts';
 import { startLoad } from '../../src/chaos/load.ts';
+import { logStores } from '../storage/directories.ts';
 import { answersBeforeFsync, programWith } from './support/patched-program.ts';
 
 /** Writes acknowledged before the power is cut: a second or two's worth with so slow a disk. */
@@ -42,29 +43,33 @@ beforeEach((context) => {
   return undefined;
 });
 
-test('every acknowledged write survives a power cut of all nodes', async () => {
-  const cluster = await startCluster({ partitions, environment });
-  try {
-    const { history, kept } = await writeAndCutPower(cluster);
-    // The nodes' syncs were noted: what was written is there, on each of them.
-    for (const bytes of kept) expect(bytes).toBeGreaterThan(acknowledgedMin * 20);
-    expect(violations(history)).toEqual([]);
-  } finally {
-    await cluster.close();
-  }
-});
+describe.each(logStores)('with the log in %s', (logStore) => {
+  const settings = { storage: { logStore } };
 
-test('the test finds the loss when nodes do not fsync', async () => {
-  await expectLoss(await startCluster({ partitions, environment, settings: { storage: { sync: false } } }));
-});
+  test('every acknowledged write survives a power cut of all nodes', async () => {
+    const cluster = await startCluster({ partitions, environment, settings });
+    try {
+      const { history, kept } = await writeAndCutPower(cluster);
+      // The nodes' syncs were noted: what was written is there, on each of them.
+      for (const bytes of kept) expect(bytes).toBeGreaterThan(acknowledgedMin * 20);
+      expect(violations(history)).toEqual([]);
+    } finally {
+      await cluster.close();
+    }
+  });
 
-test('the test finds the loss when nodes answer before their fsync is done', async () => {
-  const program = await programWith(answersBeforeFsync);
-  try {
-    await expectLoss(await program.startCluster({ partitions, environment }));
-  } finally {
-    program.remove();
-  }
+  test('the test finds the loss when nodes do not fsync', async () => {
+    await expectLoss(await startCluster({ partitions, environment, settings: { storage: { logStore, sync: false } } }));
+  });
+
+  test('the test finds the loss when nodes answer before their fsync is done', async () => {
+    const program = await programWith(answersBeforeFsync);
+    try {
+      await expectLoss(await program.startCluster({ partitions, environment, settings }));
+    } finally {
+      program.remove();
+    }
+  });
 });
 
 async function expectLoss(cluster: TestCluster): Promise<void> {

@@ -9,13 +9,14 @@ import { EntryKind, type Entry, type LogIndex, type ReplicaId, type Term } from 
 import type { NodeId, PartitionId } from '../../src/ports/ids.ts';
 import { decide, type Decision } from '../../src/recovery/decide.ts';
 import { openSurvivor, type Survivor } from '../../src/recovery/survivor.ts';
+import type { LogStoreName } from '../../src/storage/database.ts';
 import { openIdentity, type OpenIdentity } from '../../src/storage/directory/identity.ts';
 import { openReplicaDoubts } from '../../src/storage/directory/replica-doubts.ts';
 import { openLevelStorage } from '../../src/storage/level-storage.ts';
 import { appendAudit, auditFile, readAudit, unfinishedRecovery } from '../../src/storage/directory/recovery-audit.ts';
 import { markInDoubt } from '../../src/storage/directory/set-aside.ts';
 import { append, entries, hardState, logWrite, put, settled, stateOf } from '../storage/building.ts';
-import { temporaryDirectory } from '../storage/directories.ts';
+import { logStoreIn, temporaryDirectory } from '../storage/directories.ts';
 import { founded, founding, members, names } from './surveys.ts';
 
 const n1 = 'n1' as NodeId;
@@ -41,8 +42,8 @@ afterEach(async () => {
   for (const one of opened.splice(0)) await one.close().catch(() => undefined);
 });
 
-function identityOf(): Promise<OpenIdentity> {
-  return openIdentity({ directory, nodeId: n1, clusterName: 'dev' });
+function identityOf(logStore: LogStoreName = 'wal'): Promise<OpenIdentity> {
+  return openIdentity({ directory, nodeId: n1, clusterName: 'dev', logStore });
 }
 
 function onFailure(error: unknown): never {
@@ -50,8 +51,8 @@ function onFailure(error: unknown): never {
 }
 
 /** A member of a cluster of five that has met n2; its first partition has applied three of five entries, of the second the members are about to change. */
-async function foundedNode(): Promise<void> {
-  const identity = await identityOf();
+async function foundedNode(logStore: LogStoreName = 'wal'): Promise<void> {
+  const identity = await identityOf(logStore);
   identity.saveFormation({ phase: 'formed', clusterId: 'c'.repeat(32), founding });
   identity.savePeer('n2' as NodeId, { incarnation: 3, nonce: 'a' });
   const storage = await openLevelStorage({ directory, config: defaults.storage, incarnation: 1, onFailure });
@@ -103,6 +104,16 @@ test('what a node holds is seen with its ends, its members and what it knows of 
     founded.partition(first)!.replicas.map(({ nodeId }) => nodeId),
   );
   expect(other).toMatchObject({ lastIndex: 6, configuration: changed });
+});
+
+test('a directory with its log in LevelDB is recovered, and keeps that store', async () => {
+  fs.rmSync(directory, { recursive: true });
+  await foundedNode('leveldb');
+  const survivor = await open();
+  expect(survivor.survey.replicas.find(({ partition }) => partition === first)).toMatchObject({ lastIndex: 5 });
+  await survivor.recover(decisionOf(survivor), 'typed');
+  expect(readAudit(directory).map(({ event }) => event)).toEqual(['begun', 'done']);
+  expect(logStoreIn(directory)).toBe('leveldb');
 });
 
 test('what is no data directory, belongs to no member yet, or is in use is refused, and the last says what to do', async () => {

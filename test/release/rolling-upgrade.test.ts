@@ -1,12 +1,13 @@
 /** A released cluster is upgraded one node at a time while the released client and the current one write to it. */
-import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
+import { mkdtempSync, readdirSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
 import { connect, type Store } from '../../src/client/connect.ts';
-import type { startCluster } from '../../src/testing/cluster.ts';
+import { startCluster } from '../../src/testing/cluster.ts';
 import type { NodeProcess } from '../../src/testing/node-process.ts';
 import { freePorts } from '../../src/testing/ports.ts';
+import { readFiles } from '../storage/directories.ts';
 import { buildCommit, launch, load, workingTree } from './support/builds.js';
 
 const release = mkdtempSync(join(tmpdir(), 'flotilla-release-'));
@@ -141,4 +142,18 @@ test.each([
     state: 'pending',
     nodes: members.map(({ nodeId }) => ({ supportedLevel: nodeId === old ? 1 : 2, promisedLevel: 1, activeLevel: 1 })),
   });
+});
+
+test('the release refuses a directory with its log in LevelDB, and changes nothing', async () => {
+  const cluster = await startCluster({ partitions: 1, settings: { storage: { logStore: 'leveldb' } } });
+  onTestFinished(() => cluster.close());
+  const stopped = cluster.nodes[0]!;
+  await stopped.kill();
+  const before = [readdirSync(cluster.dataRoot), readFiles(stopped.dataDir)];
+  const original = readFileSync(`${stopped.dataDir}.json`, 'utf8');
+  // The release rejects a setting that it does not know before it looks at the directory.
+  const { node, ready } = await launch(release, cluster.dataRoot, { ...JSON.parse(original), storage: undefined });
+  onTestFinished(() => node.kill());
+  await expect(ready).rejects.toThrow(/has format 5, and this program reads formats 2 to 4/);
+  expect([readdirSync(cluster.dataRoot), readFiles(stopped.dataDir)]).toEqual(before);
 });

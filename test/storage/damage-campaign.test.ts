@@ -3,11 +3,12 @@
  * 60 damages each time, others each time; DAMAGES=2000 for the full run, DAMAGE_SEED for the same ones again.
  */
 import fs from 'node:fs';
-import { beforeAll, expect, test } from 'vitest';
+import { beforeAll, describe, expect, test } from 'vitest';
 import { defaults } from '../../src/config/config.ts';
 import type { NodeId, PartitionId } from '../../src/ports/ids.ts';
 import type { Storage } from '../../src/ports/storage.ts';
 import { Random } from '../../src/sim/random.ts';
+import type { LogStoreName } from '../../src/storage/database.ts';
 import { DataDirectoryError } from '../../src/storage/directory/data-directory.ts';
 import { openIdentity, type OpenIdentity } from '../../src/storage/directory/identity.ts';
 import { openLevelStorage } from '../../src/storage/level-storage.ts';
@@ -25,7 +26,7 @@ import {
   settled,
   value,
 } from './building.ts';
-import { readFiles, temporaryDirectory, writeFiles, type Files } from './directories.ts';
+import { logStores, readFiles, temporaryDirectory, writeFiles, type Files } from './directories.ts';
 
 const damages = Number(process.env['DAMAGES'] ?? 60);
 const seed = Number(process.env['DAMAGE_SEED'] ?? Math.floor(Math.random() * 2 ** 31));
@@ -58,8 +59,8 @@ interface Opened {
   close(): Promise<void>;
 }
 
-async function open(directory: string): Promise<Opened> {
-  const identity = await openIdentity({ directory, ...who });
+async function open(directory: string, logStore: LogStoreName = 'wal'): Promise<Opened> {
+  const identity = await openIdentity({ directory, ...who, logStore });
   try {
     const { incarnation } = identity.identity();
     const storage = await openLevelStorage({ directory, config, incarnation, onFailure: rethrow });
@@ -85,10 +86,11 @@ const keyOf = (round: number): string => `key ${round % keysOfEach}`;
 const valueOf = (partition: number, round: number): string => `${partition} ${round} `.repeat(bytesOfValue / 6);
 
 /** Entry n of each log is of round n; it is what round n's value was made by. */
-beforeAll(async () => {
+async function writeVersions(logStore: LogStoreName): Promise<void> {
+  versions.length = 0;
   const directory = temporaryDirectory();
   for (const starts of [1, 2, 3]) {
-    const opened = await open(directory);
+    const opened = await open(directory, logStore);
     const { storage, identity } = opened;
     if (starts === 1) {
       identity.saveFormation(formation);
@@ -115,7 +117,7 @@ beforeAll(async () => {
   fs.rmSync(directory, { recursive: true });
   const tables = [...present(versions.at(-1)).keys()].filter((name) => name.endsWith('.ldb'));
   expect(tables.length).toBeGreaterThanOrEqual(2);
-});
+}
 
 /** Throws what no promise allows. */
 function verify({ identity, storage }: Opened): void {
@@ -196,28 +198,32 @@ function damaged(random: Random): { readonly files: Files; readonly words: strin
   return { files, words: `${kind} ${name} at ${at} of ${content.length}` };
 }
 
-test('undamaged, everything acknowledged is there', async () => {
-  expect(await judge(present(versions.at(-1)))).toBe('right');
-});
+describe.each(logStores)('with the log in %s', (logStore) => {
+  beforeAll(() => writeVersions(logStore));
 
-test(
-  `${damages} damages of one file each, seed ${seed}: nothing wrong is ever read`,
-  { timeout: 600_000 },
-  async () => {
-    const random = new Random(seed, 'damage');
-    const verdicts = { right: 0, found: 0 };
-    for (let done = 0; done < damages; done += 1) {
-      const { files, words } = damaged(random);
-      const verdict = await judge(files).catch((error: unknown) => {
-        throw new Error(`seed ${seed}, damage ${done + 1}, ${words}: ${String(error)}`, { cause: error });
-      });
-      verdicts[verdict] += 1;
-    }
-    process.stdout.write(
-      `${verdicts.found} of ${damages} damages were found, ${verdicts.right} did no harm (seed ${seed})\n`,
-    );
-    // Damages that did nothing would prove nothing. Five standard deviations below the mean: chance alone fails one run in millions.
-    const mean = damages * shareFound;
-    expect(verdicts.found).toBeGreaterThan(mean - 5 * Math.sqrt(mean * (1 - shareFound)));
-  },
-);
+  test('undamaged, everything acknowledged is there', async () => {
+    expect(await judge(present(versions.at(-1)))).toBe('right');
+  });
+
+  test(
+    `${damages} damages of one file each, seed ${seed}: nothing wrong is ever read`,
+    { timeout: 600_000 },
+    async () => {
+      const random = new Random(seed, 'damage');
+      const verdicts = { right: 0, found: 0 };
+      for (let done = 0; done < damages; done += 1) {
+        const { files, words } = damaged(random);
+        const verdict = await judge(files).catch((error: unknown) => {
+          throw new Error(`seed ${seed}, damage ${done + 1}, ${words}: ${String(error)}`, { cause: error });
+        });
+        verdicts[verdict] += 1;
+      }
+      process.stdout.write(
+        `${logStore}: ${verdicts.found} of ${damages} damages were found, ${verdicts.right} did no harm (seed ${seed})\n`,
+      );
+      // Damages that did nothing would prove nothing. Five standard deviations below the mean: chance alone fails one run in millions.
+      const mean = damages * shareFound;
+      expect(verdicts.found).toBeGreaterThan(mean - 5 * Math.sqrt(mean * (1 - shareFound)));
+    },
+  );
+});

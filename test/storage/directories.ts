@@ -5,6 +5,7 @@ import path from 'node:path';
 import { expect } from 'vitest';
 import { defaults, type StorageConfig } from '../../src/config/config.ts';
 import type { Storage } from '../../src/ports/storage.ts';
+import type { LogStoreName } from '../../src/storage/database.ts';
 import { openLevelStorage, type LevelStorage } from '../../src/storage/level-storage.ts';
 import {
   append,
@@ -23,6 +24,16 @@ import {
 } from './building.ts';
 
 export type Files = ReadonlyMap<string, Buffer>;
+
+export const logStores: readonly LogStoreName[] = ['wal', 'leveldb'];
+
+/** The store whose files `log/` holds. Fails if it holds those of both, or of neither. */
+export function logStoreIn(directory: string): LogStoreName {
+  const names = fs.readdirSync(path.join(directory, 'log'));
+  const isWal = names.some((name) => name.endsWith('.wal'));
+  expect(names.includes('CURRENT'), `log/ holds ${names.join(', ')}`).toBe(!isWal);
+  return isWal ? 'wal' : 'leveldb';
+}
 
 /** In memory where there is such a file system: hundreds of directories are opened, and none needs to survive. */
 export function temporaryDirectory(): string {
@@ -80,9 +91,9 @@ export function writeFiles(directory: string, files: Files): void {
 const rounds = 12;
 
 /** Two groups, with a truncated tail, overwritten and deleted keys; of each database the first half is in a table file, the second in a log file. */
-export async function smallDatabase(): Promise<Files> {
+export async function smallDatabase(logStore: LogStoreName = 'wal'): Promise<Files> {
   const directory = temporaryDirectory();
-  const eager = { stateFlushDelayMs: 0 };
+  const eager = { stateFlushDelayMs: 0, logStore };
   let storage = await open(directory, eager);
   for (let round = 1; round <= rounds; round += 1) {
     await append(
@@ -159,12 +170,12 @@ const nothingApplied = { appliedIndex: 0, appliedTerm: 0, logTime: 0, keys: 0, b
  * Opens these files and reads everything: 'right'; 'older state' when the log is complete and each group's state is
  * what it was a while before, which the log makes good; or the message of the damage found. Anything else fails the test.
  */
-export async function judge(files: Files): Promise<string> {
+export async function judge(files: Files, logStore: LogStoreName = 'wal'): Promise<string> {
   const directory = temporaryDirectory();
   let storage: Storage | undefined;
   try {
     writeFiles(directory, files);
-    storage = await open(directory, smallCaches);
+    storage = await open(directory, { ...smallCaches, logStore });
     const [one, two] = [p1, p2].map((partition) => storage?.group(partition).machineState.appliedIndex ?? 0);
     const stateRounds = [Math.ceil((one ?? 0) / 2), two ?? 0] as const;
     expect(contentOf(storage)).toEqual(acknowledged(stateRounds));

@@ -4,7 +4,7 @@ import path from 'node:path';
 import { afterEach, beforeEach, expect, test } from 'vitest';
 import { freeBytesOf } from '../../src/storage/directory/disk-space.ts';
 import { ownerOf } from '../../src/storage/directory/identity.ts';
-import { checkAccess, checkStateLogs } from '../../src/storage/directory/layout.ts';
+import { checkAccess } from '../../src/storage/directory/layout.ts';
 import { openFailure } from '../../src/storage/leveldb/level-errors.ts';
 import { openReplicaDoubts } from '../../src/storage/directory/replica-doubts.ts';
 import { markedDoubt, rebuildNote } from '../../src/storage/directory/set-aside.ts';
@@ -45,10 +45,13 @@ test('a link to a disk that is not mounted stops the start', () => {
   expect(() => checkAccess(directory)).toThrow(/can't be used: ENOENT/);
 });
 
-test('a read error in a LevelDB log is found before LevelDB can drop the file', async () => {
-  fs.mkdirSync(path.join(directory, 'state', '000003.log'), { recursive: true });
-  await expect(checkStateLogs(directory)).rejects.toThrow('EISDIR');
-});
+test.each(['state', 'log'])(
+  'a read error in a LevelDB log in %s/ is found before LevelDB can drop the file',
+  async (name) => {
+    fs.mkdirSync(path.join(directory, name, '000003.log'), { recursive: true });
+    await expect(open(directory, { logStore: 'leveldb' })).rejects.toThrow('EISDIR');
+  },
+);
 
 test('free space is counted in fragments where Node reports their size', () => {
   expect(freeBytesOf({ blocks: 100, bavail: 10, bsize: 2 ** 20, frsize: 4096 })).toBe(40_960);

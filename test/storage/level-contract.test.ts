@@ -1,12 +1,17 @@
 import fs from 'node:fs';
 import os from 'node:os';
 import path from 'node:path';
+import { expect } from 'vitest';
 import { defaults } from '../../src/config/config.ts';
 import type { Storage } from '../../src/ports/storage.ts';
+import type { LogStoreName } from '../../src/storage/database.ts';
 import { openLevelStorage } from '../../src/storage/level-storage.ts';
-import { storageContract } from './contract.ts';
+import { storageContract, type StorageHarness } from './contract.ts';
+import { logStoreIn, logStores } from './directories.ts';
 
-storageContract('LevelDB', () => {
+for (const logStore of logStores) storageContract(`on disk, log in ${logStore}`, () => harnessOf(logStore));
+
+function harnessOf(logStore: LogStoreName): StorageHarness {
   const root = fs.mkdtempSync(path.join(os.tmpdir(), 'flotilla-contract-'));
   const opened: Storage[] = [];
   let directory = '';
@@ -23,12 +28,13 @@ storageContract('LevelDB', () => {
       },
     });
     opened.push(storage);
+    expect(logStoreIn(directory)).toBe(logStore);
     return storage;
   };
   return {
     open: (overrides) => {
       directory = path.join(root, String(opened.length));
-      config = { ...defaults.storage, ...overrides };
+      config = { ...defaults.storage, ...overrides, logStore };
       return openAgain();
     },
     reopen: async () => {
@@ -40,4 +46,4 @@ storageContract('LevelDB', () => {
       fs.rmSync(root, { recursive: true });
     },
   };
-});
+}

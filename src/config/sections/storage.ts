@@ -1,7 +1,18 @@
-import { boolean, bytes, GiB, hourMs, integer, KiB, MiB, milliseconds, minuteMs, section } from '../declaration.ts';
+import {
+  boolean,
+  bytes,
+  GiB,
+  hourMs,
+  integer,
+  KiB,
+  MiB,
+  milliseconds,
+  minuteMs,
+  oneOf,
+  section,
+} from '../declaration.ts';
 
-const description =
-  'The write-ahead log, the LevelDB state database, caches and disk space. Limits apply to each node.';
+const description = 'The Raft log, the LevelDB state database, caches and disk space. Limits apply to each node.';
 
 export const storage = section(description, {
   sync: boolean({
@@ -9,6 +20,13 @@ export const storage = section(description, {
     description:
       'Fsyncs writes before acknowledging them. Disable it only in tests: a power failure then loses acknowledged ' +
       'writes.',
+  }),
+  logStore: oneOf(['wal', 'leveldb'], {
+    default: 'wal',
+    public: true,
+    description:
+      'Where a new data directory keeps the Raft log: in a write-ahead log, which is faster, or in a second LevelDB. ' +
+      'An existing directory keeps the store it was created with.',
   }),
   compression: boolean({
     default: false,
@@ -65,8 +83,8 @@ export const storage = section(description, {
     default: 64 * MiB,
     range: [MiB, 64 * GiB],
     description:
-      'The oldest log files are reclaimed when deleted entries and unused space exceed both this size and that of ' +
-      'the live entries.',
+      'The oldest write-ahead log files are reclaimed when deleted entries and unused space exceed both this size ' +
+      'and that of the live entries.',
   }),
   mergeNiceness: integer({
     default: 5,

@@ -15,20 +15,28 @@ import type { NodeId } from '../../ports/ids.ts';
 import { ensureAnchor, readAnchor } from './anchor.ts';
 import { readChecked, writeChecked } from './checked-file.ts';
 import { StorageDamage } from '../damage.ts';
-import { databaseNames } from '../database.ts';
+import { databaseNames, type LogStoreName } from '../database.ts';
 import { DataDirectoryError, exists, prepareDirectory } from './data-directory.ts';
 import { lockDirectory } from './directory-lock.ts';
 import { checkAccess, databaseFiles, identityName, journalName, markerName } from './layout.ts';
 import { baseLevel, supportedLevel } from '../../base/feature-levels.ts';
 
-/** Of everything in the data directory: keys, records, files. */
-export const formatVersion = 4;
+/**
+ * Covers everything in the data directory. Format 5 adds `logStore`, and is written only where that is not `wal`.
+ *
+ * Safety: versions that know only format 4 take a LevelDB in `log/` for a log of format 2 and convert it. The higher
+ * number makes them refuse the directory before they lock or change it.
+ */
+const formatVersions: Readonly<Record<LogStoreName, number>> = { wal: 4, leveldb: 5 };
+const formatVersionMax = Math.max(...Object.values(formatVersions));
 /** From this one on directories are brought to the newest when they are opened (`wal/upgrade.ts`, `heads-upgrade.ts`). */
 const formatVersionMin = 2;
 
 /** As stored; peers are a list because a node may be called `__proto__`. */
 interface IdentityContent extends NodeIdentity {
   readonly formatVersion: number;
+  /** Absent for `wal`. Durable before the log is created, and never changed. */
+  readonly logStore?: LogStoreName | undefined;
   /** The promised level. Every release refuses a directory in which it is higher than the release supports. */
   readonly featureLevel: number;
   /** Absent at the base level. */
@@ -65,6 +73,8 @@ export interface IdentityOptions {
   readonly directory: string;
   readonly nodeId: NodeId;
   readonly clusterName: string;
+  /** Used only if the directory is new. Default: `wal`. */
+  readonly logStore?: LogStoreName;
 }
 
 /**
@@ -88,8 +98,10 @@ export async function openIdentity(options: IdentityOptions): Promise<OpenIdenti
     check(stored, options);
     const peers = stored?.peers ?? [];
     const isCopied = isCopy(directory, stored);
+    const logStore = (stored ?? options).logStore ?? 'wal';
     return new StoredIdentity(directory, unlock, {
-      formatVersion,
+      formatVersion: formatVersions[logStore],
+      logStore: logStore === 'wal' ? undefined : logStore,
       featureLevel: stored?.featureLevel ?? baseLevel,
       activeLevel: stored?.activeLevel,
       nodeId,
@@ -111,6 +123,11 @@ export async function openIdentity(options: IdentityOptions): Promise<OpenIdenti
 /** Whose directory it is; undefined where no node has lived. Locks nothing and changes nothing. Fails with a StorageDamage. */
 export function ownerOf(directory: string): Owner | undefined {
   return readIdentity(directory);
+}
+
+/** The log store that the directory was created with. Undefined if it has no identity. Throws a StorageDamage. */
+export function storedLogStore(directory: string): LogStoreName | undefined {
+  return exists(path.join(directory, identityName)) ? (readIdentity(directory)?.logStore ?? 'wal') : undefined;
 }
 
 /** Whether the directory was copied from a node that had not stopped cleanly, and so may have run on after the copy. */
@@ -252,8 +269,8 @@ function check(stored: IdentityContent | undefined, options: IdentityOptions): v
   const refuse = (code: DataDirectoryError['code'], difference: string): never => {
     throw new DataDirectoryError(code, `data directory ${directory} ${difference}`);
   };
-  if (stored.formatVersion < formatVersionMin || stored.formatVersion > formatVersion) {
-    const known = `formats ${formatVersionMin} to ${formatVersion}`;
+  if (stored.formatVersion < formatVersionMin || stored.formatVersion > formatVersionMax) {
+    const known = `formats ${formatVersionMin} to ${formatVersionMax}`;
     refuse('unsupported_format', `has format ${stored.formatVersion}, but this version supports ${known}`);
   }
   if (stored.featureLevel > supportedLevel) {

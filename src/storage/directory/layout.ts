@@ -1,7 +1,7 @@
 /** The entries of a data directory that belong to the node. Anything else, such as `lost+found`, is never touched. */
 import fs from 'node:fs';
 import path from 'node:path';
-import { readFailure, StorageDamage } from '../damage.ts';
+import { StorageDamage } from '../damage.ts';
 import { exists, unusableError } from './data-directory.ts';
 import { databaseNames } from '../database.ts';
 
@@ -95,21 +95,4 @@ function checkEntry(entry: string): void {
 
 export function isLink(entry: string): boolean {
   return fs.lstatSync(entry, { throwIfNoEntry: false })?.isSymbolicLink() === true;
-}
-
-/** Reads LevelDB's log files once, because LevelDB treats a read error as the end of the file and then deletes it. */
-export async function checkStateLogs(directory: string): Promise<void> {
-  const state = path.join(directory, 'state');
-  const buffer = Buffer.allocUnsafe(1024 * 1024);
-  for (const name of databaseFiles(state).filter((file) => file.endsWith('.log'))) {
-    const file = path.join(state, name);
-    const handle = await fs.promises.open(file);
-    try {
-      while ((await handle.read(buffer, 0, buffer.length)).bytesRead > 0);
-    } catch (error) {
-      throw readFailure(file, error);
-    } finally {
-      await handle.close();
-    }
-  }
 }

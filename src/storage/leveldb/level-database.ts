@@ -39,6 +39,8 @@ export interface LevelDatabaseOptions {
   readonly directory: string;
   readonly config: StorageConfig;
   readonly mayCreate: boolean;
+  /** The most descriptors to hold on tables. Default: the whole share of tables in the process's limit. */
+  readonly descriptorsMax?: number;
   readonly after: Clock['after'];
   /** Called once, when a table is found corrupt or cannot be verified. */
   readonly onFailure: (error: unknown) => void;
@@ -56,8 +58,8 @@ export async function openLevelDatabase(options: LevelDatabaseOptions): Promise<
   try {
     const recovered = await links.recover();
     level = await openLevel(options);
-    const checkMs = config.tableCheckMs;
-    const tables = new LiveTables({ databaseDirectory: directory, links, recovered, checkMs, after, onFailure });
+    const limits = { checkMs: config.tableCheckMs, heldMax: options.descriptorsMax };
+    const tables = new LiveTables({ databaseDirectory: directory, links, recovered, ...limits, after, onFailure });
     return databaseOf({ level, tables, links }, config);
   } catch (error) {
     await level?.close();

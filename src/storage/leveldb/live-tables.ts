@@ -27,6 +27,11 @@ const turnBytes = 1024 * 1024;
 /** Each turn verifies at least this share of the queued inputs, so a busy node keeps up with its compactions. */
 const backlogShare = 1 / 128;
 
+/** How many descriptors each of a node's LevelDB databases may hold on its tables. */
+export function tableDescriptorsMax(databases: number): number {
+  return Math.floor((descriptorLimit() * heldShare) / databases);
+}
+
 /** How long the periodic check takes to visit every table. */
 export function lookRoundMs(tables: number, checkMs: number): number {
   return Math.ceil(tables / tablesPerCheck) * checkMs;
@@ -42,7 +47,7 @@ export interface LiveTablesOptions {
   /** Called once, with a StorageDamage or with the error that prevents verification. */
   readonly onFailure: (error: unknown) => void;
   /** The most descriptors to hold. Default: a share of the process's limit. */
-  readonly heldMax?: number;
+  readonly heldMax?: number | undefined;
 }
 
 export class LiveTables {
@@ -64,7 +69,7 @@ export class LiveTables {
   /** Call right after the database has opened. Throws a StorageDamage. */
   constructor(options: LiveTablesOptions) {
     this.#options = options;
-    this.#descriptorsLeft = options.heldMax ?? Math.floor(descriptorLimit() * heldShare);
+    this.#descriptorsLeft = options.heldMax ?? tableDescriptorsMax(1);
     this.#manifest = new Manifest(options.databaseDirectory);
     try {
       this.#manifest.watch(() => this.#inBackground(() => this.#follow()));

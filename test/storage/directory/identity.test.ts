@@ -114,7 +114,7 @@ describe('identity', () => {
         () => rewrite((content) => (content['formatVersion'] = 1)),
         {},
         'unsupported_format',
-        /has format 1, but this version supports formats 2 to 4$/,
+        /has format 1, but this version supports formats 2 to 5$/,
       ],
       [
         () => rewrite((content) => Object.assign(content, { formatVersion: 2, featureLevel: 9 })),

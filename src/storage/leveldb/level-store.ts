@@ -1,0 +1,53 @@
+/** Opens one of a node's LevelDB databases with the checks and upkeep that each of them needs. */
+import fs from 'node:fs';
+import path from 'node:path';
+import { readFailure } from '../damage.ts';
+import { databaseFiles } from '../directory/layout.ts';
+import { openLevelDatabase, type LevelDatabase, type LevelDatabaseOptions } from './level-database.ts';
+import { SpaceReclaimer } from './space-reclaimer.ts';
+import { checkTables, type CheckedTables } from './table-check.ts';
+
+export interface LevelStoreOptions extends LevelDatabaseOptions {
+  /** See `TableTrust.before`. */
+  readonly trustedBefore: (tables: number) => number;
+}
+
+export interface LevelStore {
+  readonly database: LevelDatabase;
+  readonly checked: CheckedTables;
+  /** While the disk is low, the space of deleted records is reclaimed. */
+  saveSpace(isLow: boolean): void;
+}
+
+/** Rejects with a DataDirectoryError or a StorageDamage. Never creates a database over the remains of another. */
+export async function openLevelStore(options: LevelStoreOptions): Promise<LevelStore> {
+  const { directory, config, after, onFailure } = options;
+  const files = databaseFiles(directory);
+  const mayCreate = options.mayCreate && !files.some((name) => /\.(log|ldb|wal)$/.test(name));
+  for (const name of files) if (name.endsWith('.log')) await checkReadable(path.join(directory, name));
+  // A compaction of corrupt tables would copy the corruption into new ones, or abort the process.
+  const checked = await checkTables(directory, options.trustedBefore);
+  const level = await openLevelDatabase({ ...options, mayCreate });
+  const space = new SpaceReclaimer({ database: level, config, after, nowMs: () => performance.now(), onFailure });
+  return {
+    database: { ...space.noticing(level), close: () => space.stop().then(() => level.close()) },
+    checked,
+    saveSpace(isLow) {
+      if (isLow) space.requestFullPass();
+      space.hurry(isLow);
+    },
+  };
+}
+
+/** LevelDB treats a read error in one of its log files as the end of the file, and then deletes the file. */
+async function checkReadable(file: string): Promise<void> {
+  const buffer = Buffer.allocUnsafe(1024 * 1024);
+  const handle = await fs.promises.open(file);
+  try {
+    while ((await handle.read(buffer, 0, buffer.length)).bytesRead > 0);
+  } catch (error) {
+    throw readFailure(file, error);
+  } finally {
+    await handle.close();
+  }
+}

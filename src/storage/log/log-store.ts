@@ -1,0 +1,35 @@
+/** Opens the database of the Raft log, which is either a write-ahead log or a LevelDB. */
+import type { Database, LogStoreName } from '../database.ts';
+import { openLevelStore, type LevelStoreOptions } from '../leveldb/level-store.ts';
+import type { CheckedTables } from '../leveldb/table-check.ts';
+import { maybeUpgradeLog } from '../wal/upgrade.ts';
+import { openWriteAheadLog } from '../wal/write-ahead-log.ts';
+
+export interface LogStore {
+  readonly database: Database;
+  readonly checked: CheckedTables;
+  /** While the disk is low, the space of deleted entries is reclaimed without delay. */
+  saveSpace(isLow: boolean): void;
+}
+
+/** The log is read only at startup and for followers or watchers that lag, and then in order. */
+const blockCacheBytesMax = 4 * 1024 * 1024;
+
+/**
+ * Rejects with a DataDirectoryError or a StorageDamage.
+ *
+ * The files alone do not tell the store. A LevelDB in a `wal` directory is the log of format 2, and is converted.
+ */
+export async function openLogStore(name: LogStoreName, options: LevelStoreOptions): Promise<LogStore> {
+  switch (name) {
+    case 'wal': {
+      await maybeUpgradeLog(options);
+      const database = await openWriteAheadLog(options);
+      return { database, checked: { bytes: 0, trusted: [] }, saveSpace: (isLow) => database.hurry(isLow) };
+    }
+    case 'leveldb': {
+      const blockCacheBytes = Math.min(options.config.blockCacheBytes, blockCacheBytesMax);
+      return openLevelStore({ ...options, config: { ...options.config, blockCacheBytes } });
+    }
+  }
+}
