@@ -1,10 +1,11 @@
 /**
- * Measures scaling with connections, value size, key count, partitions, nodes and batch size.
+ * Measures scaling with connections, value size, key count, partitions, nodes and batch size, and compares the log
+ * stores.
  *
- *   npm run bench -- curves [--curves connections,values,keys,partitions,nodes,batch] [--seconds 8]
- *       [--points 1,64,1024] [--turns 1] [--operations put,get] [--connections 64] [--keys 100000]
- *       [--value-bytes 256] [--warm-up 10] [--settings JSON] [--keep-clusters] [--generator wrk|autocannon]
- *       [--out FILE]
+ *   npm run bench -- curves [--curves connections,values,keys,partitions,nodes,batch,log-store]
+ *       [--seconds 8] [--points 1,64,1024] [--turns 1] [--operations put,get] [--connections 64]
+ *       [--keys 100000] [--value-bytes 256] [--warm-up 10] [--settings JSON] [--keep-clusters]
+ *       [--generator wrk|autocannon] [--out FILE]
  *
  * The load is a closed loop against each key's leader; batches go to any node. Flags set the parameters that a curve
  * does not vary. --points replaces the default points of a single curve. Results are medians over the turns. An
@@ -22,6 +23,9 @@ import { waitAtRest } from './lib/processes.js';
 import { median, parseFlags, Table, writeReport } from './lib/report.js';
 import { startFlotilla } from './lib/targets.js';
 import { chooseGenerator } from './lib/wrk.js';
+
+/** Points 1 and 2 of the curve `log-store`. */
+const logStores = ['wal', 'leveldb'];
 
 /** `run` varies the load on one cluster, `cluster` needs a new one for each point. */
 const curves = {
@@ -53,6 +57,14 @@ const curves = {
     points: [1, 10, 100, 1000],
     run: (batchSize) => ({ batchSize, connections: batchConnections }),
     operations: ['batch'],
+  },
+  'log-store': {
+    title: 'Log store',
+    points: [1, 2],
+    text: (at) => logStores[at - 1],
+    cluster: (at, settings) => ({
+      settings: { ...settings, storage: { ...settings.storage, logStore: logStores[at - 1] } },
+    }),
   },
 };
 
@@ -156,7 +168,7 @@ async function runTurns({ title, text, points, run, cluster, operations }, flags
     for (const at of inTurns(points, flags.turns)) {
       if (cluster !== undefined && !flags['keep-clusters']) await closeAll();
       const name = cluster === undefined ? title : at;
-      const stage = stages.get(name) ?? (await Stage.start(flags, cluster?.(at)));
+      const stage = stages.get(name) ?? (await Stage.start(flags, cluster?.(at, JSON.parse(flags.settings))));
       stages.set(name, stage);
       const load = {
         connections: flags.connections,
