@@ -16,7 +16,9 @@ export const initialize: InitializeHook<HookData> = (data) => {
 
 /** Passes the query on to relative imports. Packages are shared. */
 export const resolve: ResolveHook = (specifier, context, nextResolve) => {
-  const inherits = specifier.startsWith('.') && context.parentURL?.endsWith(mutant.query) === true;
+  // After a second registration this hook runs twice for each import.
+  const isRelative = specifier.startsWith('.') && !specifier.endsWith(mutant.query);
+  const inherits = isRelative && context.parentURL?.endsWith(mutant.query) === true;
   return nextResolve(inherits ? specifier + mutant.query : specifier, context);
 };
 
