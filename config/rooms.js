@@ -46,7 +46,14 @@ export const rooms = {
   /** Only parses and renders. Of `kv/` it may use the vocabulary of operations, but no codec, and nothing of routing. */
   http: {
     values: ['api', 'service', 'kv/types', 'kv/conditions', 'net', 'dashboard', ...shared],
-    types: ['metrics/ports', 'cluster/admin', 'cluster/routing/requests', 'kv/changes', 'kv/commands'],
+    types: [
+      'metrics/ports',
+      'cluster/admin',
+      'cluster/features',
+      'cluster/routing/requests',
+      'kv/changes',
+      'kv/commands',
+    ],
     packages: ['node:', 'express', 'ajv'],
   },
   /** Other modules count through `metrics/ports`. Only this one knows the exposition format. */

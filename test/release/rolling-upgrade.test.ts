@@ -77,6 +77,11 @@ test('a rolling upgrade, a rollback and finalizing fail no write, lose none and 
       headers: { 'Flotilla-Timeout-Ms': '30000' },
       timeoutMs: 60_000,
     });
+  const increment = async (node: Member) => {
+    const body = JSON.stringify({ ops: [{ op: 'increment', key: 'counter' }] });
+    const headers = { 'Content-Type': 'application/json', 'Flotilla-Timeout-Ms': '30000' };
+    return (await cluster.request('POST', '/v1/batch', { node, body, headers, timeoutMs: 60_000 })).json();
+  };
 
   await keepWriting();
   await replace(first, workingTree);
@@ -86,11 +91,13 @@ test('a rolling upgrade, a rollback and finalizing fail no write, lose none and 
   expect((await finalize()).json()).toMatchObject({ code: 'change_refused' });
 
   await replace(third, workingTree);
+  expect(await increment(first)).toMatchObject({ code: 'feature_not_enabled' });
   await replace(second, release);
   await replace(second, workingTree);
 
   await expect.poll(async () => (await finalize()).status, { timeout: 60_000 }).toBe(200);
-  for (const node of cluster.nodes) {
+  for (const [index, node] of cluster.nodes.entries()) {
+    expect(await increment(node)).toMatchObject({ results: [{ value: String(index + 1) }] });
     expect(await statusAt(node)).toMatchObject({ state: 'finalized', activeLevel: 2 });
     expect((await cluster.request('GET', '/metrics', { node })).text()).toMatch(/^flotilla_feature_level_active 2$/m);
   }
@@ -110,7 +117,7 @@ test('a rolling upgrade, a rollback and finalizing fail no write, lose none and 
     expect(watched).toEqual(watched.map((_, index) => watched[0]! + index));
   }
   for (const node of cluster.nodes) expect(node.stderr()).not.toMatch(/"level":60|quarantin|set aside|corrupt/i);
-});
+}, 600_000);
 
 test.each([
   ['coordinates', 'n1'],

@@ -95,7 +95,7 @@ export class Upgrade {
     return { type: levels.active() >= level ? 'active' : 'raising' };
   }
 
-  /** Safety does not depend on this check. It keeps a raise that cannot complete from ending the option to roll back. */
+  /** Not needed for safety. It keeps a raise that cannot complete from ending the option to roll back. */
   async #refusal(level: number): Promise<Refused | undefined> {
     const { levels, levelExchange } = this.#ports;
     if (levels.active() >= level) return undefined;

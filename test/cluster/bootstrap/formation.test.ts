@@ -291,10 +291,9 @@ describe('what peers say is checked', () => {
     world.start('n2');
     await world.clock.advance(10);
     const formation = world.founder('n2').process?.formation ?? expect.unreachable();
-    const state = serveNow(formation, 'formation.state', null, 'n1' as NodeId) as { nonce: string; founding: string };
+    const state = serveNow(formation, 'formation.state', null, 'n1') as { nonce: string; founding: string };
     const good = { clusterId: 'a'.repeat(32), founding: state.founding, nonce: state.nonce };
-    const prepare = (payload: unknown, from = 'n1'): unknown =>
-      serveNow(formation, 'formation.prepare', payload, from as NodeId);
+    const prepare = (payload: unknown, from = 'n1'): unknown => serveNow(formation, 'formation.prepare', payload, from);
     expect(prepare(null)).toEqual({ type: 'refused', reason: 'malformed request' });
     expect(prepare({ ...good, clusterId: 'short' })).toEqual({ type: 'refused', reason: 'malformed request' });
     expect(prepare(good, 'n3')).toEqual({ type: 'refused', reason: 'n3 is not the coordinator, n1 is' });

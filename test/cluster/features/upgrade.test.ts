@@ -8,6 +8,8 @@ import { metadataPartition } from '../../../src/cluster/map/records.ts';
 import type { NodeId } from '../../../src/ports/ids.ts';
 import type { AdminService } from '../../../src/service/admin-service.ts';
 import { Nodes } from '../../node/world.ts';
+import { encodeCommand } from '../../../src/kv/command.ts';
+import { unconditional } from '../../../src/kv/types.ts';
 
 const names = ['n1', 'n2', 'n3'];
 
@@ -102,6 +104,21 @@ test('a feature below its level is refused with the command that enables it', ()
     code: 'feature_not_enabled',
     detail: expect.stringMatching(/"increment" needs feature level 2.*"flotilla upgrade finalize"/) as unknown,
   });
+});
+
+test('replicas apply a command whose level they do not know to be active', async () => {
+  const nodes = await upgraded();
+  const key = Buffer.from('counter');
+  const operation = { type: 'increment', key, by: 5n, ttlMs: 0, conditions: unconditional } as const;
+  const body = encodeCommand({ type: 'batch', items: [{ operation, dedup: undefined }] });
+  // Below the service's check, as if a node that has learned the level had forwarded the command.
+  const proposed = ask(nodes, 'n1', (_admin, deadlineAt) =>
+    nodes.node('n1').execute({ type: 'write', key, body }, { route: 'forward', hops: 0, deadlineAt }),
+  );
+  expect((await nodes.done(proposed)).outcome.type).toBe('done');
+  const partition = nodes.world.map.partitionOf(0);
+  await nodes.until(() => nodes.all.every((node) => node.holds(partition, key)?.startsWith('5 of') === true));
+  expect(activeLevels(nodes)).toEqual([1, 1, 1]);
 });
 
 describe('finalize', () => {

@@ -91,7 +91,7 @@ describe('a word of a newer map', () => {
     const { exchange } = world.node('n2');
     exchange.peerUp('n1' as NodeId);
     world.down.add('n1');
-    serveNow(exchange, 'map.newer', { epoch: 9 }, 'n1' as NodeId);
+    serveNow(exchange, 'map.newer', { epoch: 9 }, 'n1');
     await world.clock.advance(0);
     world.down.delete('n1');
     exchange.peerUp('n3' as NodeId);
@@ -216,8 +216,8 @@ describe('what peers say is checked', () => {
       const world = new World();
       const { exchange, map } = world.node('n1');
       map.take(change);
-      expect(serveNow(exchange, 'map.since', payload, 'n2' as NodeId)).toBeNull();
-      expect(serveNow(exchange, 'map.newer', payload, 'n2' as NodeId)).toBeNull();
+      expect(serveNow(exchange, 'map.since', payload, 'n2')).toBeNull();
+      expect(serveNow(exchange, 'map.newer', payload, 'n2')).toBeNull();
       await world.clock.advance(0);
       expect(world.asked).toEqual([]);
     },
