@@ -9,7 +9,7 @@ import type { PartitionId } from '../ports/ids.ts';
 import type { InstallOutcome, StagedSnapshot } from '../ports/snapshot.ts';
 import type { Storage, StoredConfiguration } from '../ports/storage.ts';
 import type { Raft } from '../raft/raft.ts';
-import { type Entry, EntryKind } from '../raft/types.ts';
+import { type Entry, EntryKind, type LogIndex } from '../raft/types.ts';
 import { type LogClock, timeOf } from './expiry/log-clock.ts';
 import type { Sweeper } from './expiry/sweeper.ts';
 import type { ReplicaLimits, StateObserver } from './options.ts';
@@ -38,6 +38,8 @@ export class Applier {
   readonly #options: ApplierOptions;
   #state: MachineState;
   #isPaused = false;
+  /** Committed entries that the core has handed out and that wait for space in storage. */
+  #deferred: Entry[] = [];
   #onInstalled: () => void = () => undefined;
 
   constructor(options: ApplierOptions) {
@@ -70,19 +72,40 @@ export class Applier {
   checkBackpressure(): void {
     const { storage, limits, raft } = this.#options;
     const isFull = storage.stagedBytes() > limits.pendingBytesMax;
+    if (!isFull && this.#deferred.length > 0) {
+      this.#applyUntilFull(this.#deferred.splice(0));
+      return this.checkBackpressure();
+    }
     if (isFull === this.#isPaused) return;
     this.#isPaused = isFull;
     raft.holdCommitted(isFull);
   }
 
   apply(committed: readonly Entry[]): void {
-    for (const entry of committed) {
+    if (this.#deferred.length > 0) this.#deferred = this.#deferred.concat(committed);
+    else if (committed.length > 0) this.#applyUntilFull(committed);
+  }
+
+  /**
+   * The core limits entries by their own size, but a touch or a recorded read stages a whole value for a few bytes of
+   * log. If such an entry leaves storage full, the entries after it wait, on a leader too.
+   */
+  #applyUntilFull(entries: readonly Entry[]): void {
+    const { storage, limits, raft } = this.#options;
+    let stagedBytes = storage.stagedBytes();
+    for (let at = 0; at < entries.length; at += 1) {
+      const entry = entries[at] as Entry;
       assert(entry.index === this.#state.appliedIndex + 1, 'entries are applied one after the other, each once');
       if (entry.kind === EntryKind.command) this.#applyCommand(entry);
       else this.#applyRaftEntry(entry);
+      const stagedBefore = stagedBytes;
+      stagedBytes = storage.stagedBytes();
+      if (stagedBytes > limits.pendingBytesMax && stagedBytes - stagedBefore > usualStagedBytesMax(entry)) {
+        this.#deferred = entries.slice(at + 1);
+        break;
+      }
     }
-    const last = committed.at(-1);
-    if (last !== undefined) this.#options.raft.applied(last.index);
+    raft.applied(this.#state.appliedIndex as LogIndex);
   }
 
   /**
@@ -94,6 +117,8 @@ export class Applier {
     const { raft, logClock, sweeper, proposals, observer } = this.#options;
     if (raft.installSnapshot(request) === 'not_needed') return done('not_needed');
     this.#state = machineState;
+    // The core accepts only a snapshot beyond its commit index, which covers these.
+    this.#deferred = [];
     logClock.applied(timeOf(machineState));
     sweeper.installed();
     this.#onInstalled = () => {
@@ -132,4 +157,9 @@ export class Applier {
     if (this.hasExpiring) sweeper.applied(writes);
     observer?.applied(writes);
   }
+}
+
+/** A generous bound on what an entry stages if it copies no stored value. */
+function usualStagedBytesMax({ body }: Entry): number {
+  return 1024 + 16 * body.length;
 }

@@ -4,6 +4,7 @@ import { defaults } from '../../src/config/config.ts';
 import type { Message } from '../../src/raft/types.ts';
 import type { ReplicaOutcome } from '../../src/replica/options.ts';
 import type { NodeId } from '../../src/ports/ids.ts';
+import { batch, touch } from '../kv/partition.ts';
 import { World } from './world.ts';
 
 const [n1, n2, n3] = ['n1', 'n2', 'n3'] as NodeId[] as [NodeId, NodeId, NodeId];
@@ -351,6 +352,26 @@ describe('where the state is written slowly', () => {
     await world.ticks(20);
     expect(world.node('n3').status().appliedIndex).toBe(commitIndex);
     expect(world.node('n3').machineState()).toEqual(world.node('n1').machineState());
+  });
+
+  test('applying stops between small entries that rewrite large values', async () => {
+    const world = await World.start(undefined, { pendingBytesMax });
+    await world.elect('n1');
+    const keys = Array.from({ length: 8 }, (_, n) => `key ${n}`);
+    for (const key of keys) {
+      world.put('n1', key, 'x'.repeat(3000));
+      await world.ticks(2);
+    }
+    world.stateStalled.add(n1);
+    const touches = keys.map((key) => world.propose('n1', batch(touch(key, 60_000))));
+    await world.ticks(6);
+    expect(world.storage(n1).stagedBytes()).toBeGreaterThan(pendingBytesMax);
+    expect(world.storage(n1).stagedBytes()).toBeLessThan(pendingBytesMax + 4000);
+    world.stateStalled.clear();
+    await world.ticks(15);
+    expect(touches.map(({ outcomes }) => outcomes[0]?.type)).toEqual(keys.map(() => 'result'));
+    expect(world.node(n1).machineState()).toMatchObject({ expiring: keys.length });
+    expect(world.node(n1).status().appliedIndex).toBe(world.node('n2').status().appliedIndex);
   });
 
   test('a leader takes no more writes, and answers those that it took', async () => {
