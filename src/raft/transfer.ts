@@ -16,7 +16,7 @@ export function transferLeadership(member: Member, role: Leader, to: ReplicaId):
     role.transfer = undefined;
     return { type: 'done' };
   }
-  if (!configuration.voters.includes(to)) return { type: 'refused', reason: `replica ${to} is no voter` };
+  if (!configuration.voters.includes(to)) return { type: 'refused', reason: `replica ${to} is not a voter` };
   if (role.transfer?.to === to) return { type: 'started' };
   role.transfer = { to, elapsedTicks: 0, told: false };
   maybeTellTransferee(member, role);

@@ -71,7 +71,8 @@ it.each([
   [{ op: 'set', key: 'a', value: 'b' }, 'Use "put" instead of "set"'],
   [{ op: 'del', key: 'a' }, 'Use "delete" instead of "del"'],
   [{ op: 'GET', key: 'a' }, 'Use "get" instead of "GET"'],
-  [{ op: 1, key: 'a' }, 'op must be "get", "put" or "delete"'],
+  [{ op: 1, key: 'a' }, 'op must be "get", "put", "delete", "increment" or "touch"'],
+  [{ op: 'incr', key: 'a' }, 'Use "increment" instead of "incr"'],
   [{ op: 'get', key: 'a', keyBase64: 'YQ==' }, 'key or keyBase64, not both'],
 ])('explains the operation %j', async (operation, hint) => {
   const { post } = await startServer();

@@ -105,7 +105,7 @@ function mistake(error: ErrorObject | undefined): string {
       return described === undefined ? unknown : `${unknown} ${described}`;
     }
     case 'discriminator':
-      return `${within('op')} must be "get", "put" or "delete".${operationHint(error.params['tagValue'])}`;
+      return `${within('op')} must be "get", "put", "delete", "increment" or "touch".${operationHint(error.params['tagValue'])}`;
     case 'oneOf': {
       // Reported first only when both fields of a pair such as key and keyBase64 are present.
       const fields = (error.schema as { required: string[] }[]).flatMap(({ required }) => required);
@@ -122,6 +122,8 @@ const operationSynonyms = {
   get: /^(?:get|read)$/i,
   put: /^(?:put|set|write)$/i,
   delete: /^(?:delete|del|remove|rm)$/i,
+  increment: /^(?:increment|incr|incrby|inc|add)$/i,
+  touch: /^(?:touch|expire|renew)$/i,
 };
 
 function operationHint(sent: unknown): string {

@@ -128,7 +128,7 @@ describe('there is nothing to do', () => {
 
   test.each([9, 4])('to replica %i, which is none or a learner', (to) => {
     const network = led({ configuration: configurationOf([1, 2, 3], { learners: [replica(4)] }) });
-    expect(transfer(network, { from: 1, to })).toEqual({ type: 'refused', reason: `replica ${to} is no voter` });
+    expect(transfer(network, { from: 1, to })).toEqual({ type: 'refused', reason: `replica ${to} is not a voter` });
     network.pass(2);
     expect(network.leaders()).toEqual([1]);
   });
@@ -284,7 +284,7 @@ test('voters outgoing in a change are no targets, and the incoming ones are', ()
   const network = led({ configuration: configurationOf([1, 2, 3], { learners: [replica(4)] }) });
   network.pass(1);
   network.change(1, { type: 'changeVoters', voters: [1, 2, 4].map(replica) });
-  expect(transfer(network, { from: 1, to: 3 })).toEqual({ type: 'refused', reason: 'replica 3 is no voter' });
+  expect(transfer(network, { from: 1, to: 3 })).toEqual({ type: 'refused', reason: 'replica 3 is not a voter' });
   expect(transfer(network, { from: 1, to: 4 })).toEqual({ type: 'started' });
   network.pass(3);
   expect(network.leaders()).toEqual([4]);
