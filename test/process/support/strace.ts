@@ -18,8 +18,8 @@ export function straceMissing(): string | undefined {
   return tried.status === 0 ? undefined : `strace may not trace here (${tried.stderr.trim()}): fsyncs were NOT checked`;
 }
 
-/** What a disk without a cache takes. Whoever answers without waiting for it is then early by ms, not by chance. */
-const addedDelayUs = 5000;
+/** Longer than a put takes on a busy machine, so that a response that does not wait for a sync comes before its end. */
+const addedDelayUs = 40_000;
 
 /**
  * Makes each fsync and each positional write take a little longer. Resolves once every call is seen of every thread but the main one:
