@@ -1,6 +1,5 @@
 /**
- * Measures scaling with connections, value size, key count, partitions, nodes and batch size, and compares the log
- * stores.
+ * Measures scaling with connections, value size, key count, partitions, nodes, batch size and log store.
  *
  *   npm run bench -- curves [--curves connections,values,keys,partitions,nodes,batch,log-store]
  *       [--seconds 8] [--points 1,64,1024] [--turns 1] [--operations put,get] [--connections 64]

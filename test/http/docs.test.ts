@@ -189,6 +189,25 @@ describe('a schema', () => {
           valueBase64?: string
           // exactly one: key or keyBase64
           // exactly one: value or valueBase64
+        }
+        or {
+          op: "increment"
+          ifMatch?: string
+          ifNoneMatch?: string
+          by?: string | number
+          ttl?: string | number
+          key?: string
+          keyBase64?: string
+          // exactly one: key or keyBase64
+        }
+        or {
+          op: "touch"
+          ttl: string | number
+          ifMatch?: string
+          ifNoneMatch?: string
+          key?: string
+          keyBase64?: string
+          // exactly one: key or keyBase64
         }, … ] (at most 1000)
       }"
     `);
