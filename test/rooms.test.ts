@@ -202,8 +202,8 @@ describe('the code', () => {
     };
     const typed = new ESLint({ cwd: root, overrideConfigFile, overrideConfig: fromText });
     const code = `
-      import { Agent } from 'node:http';
-      export function careless(agent: Agent, value: 'a' | 'b', whatever: any): number {
+      import { EventEmitter } from 'node:events';
+      export function careless(emitter: EventEmitter, value: 'a' | 'b', whatever: any): number {
         work();
         setTimeout(async () => work(), 1);
         switch (value) { case 'a': return 1; }
