@@ -18,19 +18,20 @@ const long = [
   /^release\/(install|rolling-upgrade)$/,
   /^(rooms$|seeded-)/,
   /^cli\/(installed|launcher)$/,
-  /^sim\/(simulation|raft-judge-walk|disk)$/,
+  /^sim\/(simulation|checkers\/raft-judge-walk|world\/disk)$/,
   /^storage\/(damage|damage-campaign|leveldb-log-damage|power-cut)$/,
-  /^(node\/move-kills|raft\/random-faults|recovery\/unquarantine|cluster\/planner-scale)$/,
+  /^(node\/move-kills|raft\/random-faults|recovery\/unquarantine|cluster\/placement\/planner-scale)$/,
 ];
 
 /** These starve next to another file, so they run last and one at a time. */
-const serial = /^(process\/(crash|bad-input)|cluster\/planner-scale)$/;
+const serial = /^(process\/(crash|bad-input)|cluster\/placement\/planner-scale)$/;
 
 /**
  * These leave child processes, environment variables or patched modules behind, so each gets a process of its own. The
  * others share workers, which saves half a second of module loading per file.
  */
-const isolated = /^([^/]+|(cli|process|release)\/[^/]+|history\/cli|sim\/(simulation|short-run)|storage\/install)$/;
+const isolated =
+  /^([^/]+|(base|cli|config|process|release)\/[^/]+|history\/cli|sim\/(simulation|short-run)|storage\/install)$/;
 
 const modes = {
   isolated: { expect: { poll: { timeout: 10_000 } } },
