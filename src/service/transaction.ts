@@ -38,7 +38,9 @@ export async function runTransaction(
   if (outcome.type !== 'done') return outcome;
   if (outcome.result.type === 'aborted') {
     const { succeeded, position, reason } = outcome.result;
-    const detail = `${succeeded ? 'then' : 'else'}[${position}]: ${rejections[reason].detail} Nothing was changed.`;
+    // The client sends a lone increment as a transaction, and its caller knows no position.
+    const place = keys.length === 1 ? '' : `${succeeded ? 'then' : 'else'}[${position}]: `;
+    const detail = `${place}${rejections[reason].detail} Nothing was changed.`;
     return { ...rejections[reason], detail, origin: outcome.origin };
   }
   if (outcome.result.type !== 'result_too_large') return outcome;

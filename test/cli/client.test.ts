@@ -225,7 +225,7 @@ describe('increment and touch', () => {
   });
 
   it.each([
-    [['increment', 'not-a-number'], 4, 'not a decimal integer'],
+    [['increment', 'not-a-number'], 4, 'flotilla: The value is not a decimal integer'],
     [['increment', 'counter', '1.5'], 2, 'Expected an integer'],
     [['increment', 'counter', '1', '--by', '2'], 2, 'not both'],
     [['touch', 'counter'], 2, 'give one time to live'],
