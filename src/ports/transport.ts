@@ -11,7 +11,7 @@ export type Lane = 'main' | 'bulk';
 /** One node's question to another for all its replicas together: see `node/groups/term-stamps.ts`. The partition it is sent with means nothing. */
 export interface TermStampRequest {
   readonly type: 'TermStampRequest';
-  /** Of the start of the node that asks: its rounds are counted anew in each. */
+  /** The caller's start counter. Its rounds are numbered separately in each start. */
   readonly incarnation: number;
   readonly round: number;
 }

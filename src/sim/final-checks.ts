@@ -88,7 +88,7 @@ async function checkClusterSettles(simulation: Simulation): Promise<void> {
 
 async function pendingChange({ world, nodes, injector, hasFailed, run }: Simulation): Promise<string | undefined> {
   const [absent] = injector.absentNodes();
-  if (absent !== undefined) return `${absent} was emptied, and is not let in again`;
+  if (absent !== undefined) return `${absent} was wiped and has not rejoined`;
   const answers: (string | undefined)[] = [];
   findUnsettled(world, nodes).then((found) => void answers.push(found ?? findImbalance(world, nodes)), world.violated);
   // The node that was asked never responds if it has just been removed and stops.

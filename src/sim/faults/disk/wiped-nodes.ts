@@ -73,7 +73,7 @@ class WipedNodes implements FaultHooks {
         (outcome) => {
           const detail = 'detail' in outcome ? outcome.detail : '';
           world.trace.text(`again ${outcome.type}`);
-          world.trace.note(() => `${nodeId} asks to be let in again: ${outcome.type} ${detail}`);
+          world.trace.note(() => `${nodeId} asks to rejoin: ${outcome.type} ${detail}`);
         },
         (error: unknown) => world.violated(error),
       );
