@@ -10,6 +10,8 @@ if (directory === undefined) throw new Error('usage: node config/bundle.js <dire
 
 /** These load native code, threads or programs from files next to them, so they cannot move into the bundle. */
 const externalPackages = ['classic-level', '@node-rs/crc32', 'pino'];
+/** Only the commands that issue certificates load these, and `flotilla/testing` needs the installed copy anyway. */
+const certificatePackages = ['@peculiar/x509', 'reflect-metadata'];
 const externalCommands = /\/cli\/(?:sim|dev|check)\.js$/;
 /** Node defines these globals as getters, which cost 20 ns per use. Imports cost nothing. */
 const imported = {
@@ -25,7 +27,7 @@ const { output } = await build({
   // The package's main entry is UMD, whose `require` calls a bundler cannot follow.
   resolve: { alias: { 'jsonc-parser': 'jsonc-parser/lib/esm/main.js' } },
   transform: { inject: imported },
-  external: (id) => externalPackages.includes(id) || externalCommands.test(id),
+  external: (id) => externalPackages.includes(id) || certificatePackages.includes(id) || externalCommands.test(id),
   output: { dir: directory, format: 'esm', entryFileNames: 'flotilla.js', chunkFileNames: 'bundle/[name].js' },
   logLevel: 'warn',
 });

@@ -67,11 +67,13 @@ export const rooms = {
   client: { values: ['api', 'cluster/map/hash', ...shared], packages: ['node:'] },
   dashboard: { values: ['api'], packages: ['node:'] },
   history: { values: shared },
-  testing: { values: ['client', 'api', 'history', ...shared], packages: ['node:'] },
+  /** Issues certificates. A running node never loads it. */
+  pki: { values: [], packages: ['node:', '@peculiar/x509', 'reflect-metadata'] },
+  testing: { values: ['client', 'api', 'history', 'pki', ...shared], packages: ['node:'] },
   /** Uses the simulator's random numbers, and reads the peer handshake to learn who dials. */
   chaos: { values: ['testing', 'history', 'sim/random', 'transport', ...shared], packages: ['node:'] },
   cli: {
-    values: ['client', 'api', 'config', 'net/dial', 'testing', 'history', 'sim', 'chaos', 'recovery', ...shared],
+    values: ['client', 'api', 'config', 'net/dial', 'testing', 'history', 'sim', 'chaos', 'recovery', 'pki', ...shared],
     packages: ['node:', 'commander'],
   },
   sim: {
