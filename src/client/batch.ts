@@ -1,7 +1,7 @@
 /** Operations sent as JSON: a batch of them, or a single one that has no route of its own. */
 import type { Problem } from '../api/errors.ts';
 import { jsonOf, refusalOf } from './answers.ts';
-import type { Caller } from './caller.ts';
+import type { Caller, CallPolicy } from './caller.ts';
 import { invalidArgument } from './flotilla-error.ts';
 import type { BatchOperation, BatchResult } from './options.ts';
 import { labelledError, type RetryPolicy } from './outcome.ts';
@@ -19,18 +19,13 @@ interface JsonResult {
   readonly error?: Problem;
 }
 
-interface Writing extends RetryPolicy {
-  readonly timeoutMs: number;
-  readonly idempotencyKey: string;
-}
-
 const headers = { 'Content-Type': 'application/json' };
 
 /** The server derives each operation's idempotency record from the batch's key and the operation's position. */
 export async function runBatch(
   caller: Caller,
   operations: readonly BatchOperation[],
-  writing: Writing,
+  writing: CallPolicy,
 ): Promise<BatchResult[]> {
   const body = Buffer.from(JSON.stringify({ ops: operations.map(operationInJson) }));
   const answer = await caller.call({ method: 'POST', path: '/v1/batch', headers, body, ...writing });
@@ -41,17 +36,20 @@ export async function runBatch(
 
 /**
  * Sends one operation as a transaction. Unlike a batch, that goes straight to the key's leader and fails as a whole, so
- * it is retried like `set`. Returns the operation's result without its `type`.
+ * it is retried like `set`.
  */
-export async function runOperation(caller: Caller, operation: BatchOperation, writing: Writing): Promise<object> {
+export async function runOperation(
+  caller: Caller,
+  operation: BatchOperation,
+  writing: CallPolicy,
+): Promise<Exclude<BatchResult, { type: 'failed' }>> {
   const body = Buffer.from(JSON.stringify({ then: [operationInJson(operation)] }));
   const key = keyBytes(operation.key);
   const answer = await caller.call({ method: 'POST', path: '/v1/txn', key, headers, body, ...writing });
   const { results } = jsonOf(answer, 'unknown') as { readonly results: readonly [JsonResult] };
   const result = resultOf(operation, results[0], writing, answer.resent === true);
   if (result.type === 'failed') throw result.error;
-  const { type: _type, ...fields } = result;
-  return fields;
+  return result;
 }
 
 function operationInJson(operation: BatchOperation): object {

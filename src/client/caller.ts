@@ -6,6 +6,7 @@
  */
 import type { Agent } from 'node:http';
 import { performance } from 'node:perf_hooks';
+import { abortedRefusal, onAbort } from './abort.ts';
 import { closedRefusal, gaveUp, judge, noFreeConnection, numberHeader, type Refusal } from './answers.ts';
 import { ClusterPin } from './cluster-pin.ts';
 import type { FlotillaError } from './flotilla-error.ts';
@@ -16,10 +17,21 @@ import { MapLoader } from './map-loader.ts';
 import { Nodes } from './nodes.ts';
 import { changesState, labelledError, type RetryPolicy } from './outcome.ts';
 
-export interface Call extends RetryPolicy {
+export interface CallLimits {
+  readonly timeoutMs: number;
+  /**
+   * The application set no timeout. Time spent queued behind the store's own calls then does not count, as long as
+   * those calls succeed, so a burst of any size completes.
+   */
+  readonly defaultTimeout?: boolean;
+  readonly signal?: AbortSignal | undefined;
+}
+
+export type CallPolicy = CallLimits & RetryPolicy;
+
+export interface Call extends CallPolicy {
   readonly method: 'GET' | 'PUT' | 'DELETE' | 'POST';
   readonly path: string;
-  readonly timeoutMs: number;
   readonly headers?: Readonly<Record<string, string>>;
   readonly body?: Uint8Array;
   /** Leads to its partition's leader. Without it any node will do. */
@@ -49,6 +61,8 @@ interface Journey {
   /** It was sent once on a connection that was just being closed. */
   metOldConnection: boolean;
   mayApply: boolean;
+  /** An attempt awaits its response. */
+  sending: boolean;
   /** Nodes that refused since the last wait. */
   readonly refusedBy: Set<string>;
   last: Refusal | undefined;
@@ -106,16 +120,36 @@ export class Caller {
   }
 
   /** The answer with the result (2xx). Throws a FlotillaError for everything else. */
-  async call(call: Call): Promise<CallResult> {
+  call(call: Call): Promise<CallResult> {
     const journey = this.#begin(call);
+    const { signal } = call;
+    if (signal === undefined) return this.#run(journey);
+    // An attempt in flight runs to its end, which keeps its connection usable. `#run` starts no further one.
+    return new Promise((resolve, reject) => {
+      const abort = (): void =>
+        reject(labelledError(abortedRefusal(signal), call, journey.mayApply || journey.sending));
+      const stopListening = onAbort(signal, abort);
+      this.#run(journey).finally(stopListening).then(resolve, reject);
+    });
+  }
+
+  async #run(journey: Journey): Promise<CallResult> {
+    const { signal } = journey.call;
     for (;;) {
       if (this.#closed) throw this.#error(journey, closedRefusal);
+      if (signal?.aborted === true) throw this.#error(journey, abortedRefusal(signal));
       let leftMs = leftMsOf(journey);
       if (leftMs <= 0) throw this.#giveUp(journey);
       const isFree = this.#exchanger.connections.maybeTake(journey.target.node);
       if (!isFree) leftMs = await this.#waitForConnection(journey);
       const { node } = journey.target;
+      if (!isFree && journey.call.signal?.aborted === true) {
+        this.#exchanger.connections.giveBack(node);
+        continue;
+      }
+      journey.sending = true;
       const answer = await this.#send(journey, leftMs);
+      journey.sending = false;
       const next = answer.type === 'failure' ? this.#failed(journey, answer, leftMs) : this.#answered(journey, answer);
       if (next === 'result') {
         const result = answer as HttpAnswer;
@@ -145,6 +179,7 @@ export class Caller {
       attempts: 0,
       metOldConnection: false,
       mayApply: false,
+      sending: false,
       refusedBy: new Set(),
       last: undefined,
     };

@@ -36,7 +36,7 @@ export function connect(servers: string | readonly string[], options: ConnectOpt
   if (!Number.isInteger(connectionsPerNode) || connectionsPerNode < 1) {
     throw invalidArgument('connectionsPerNode must be a positive integer.');
   }
-  const { timeoutMs = clientLimits.timeoutMsDefault, clusterId } = options;
+  const { timeoutMs, clusterId } = options;
   if (clusterId !== undefined && !/^[0-9a-f]{32}$/.test(clusterId)) {
     throw invalidArgument('clusterId must be 32 hexadecimal digits, as returned by status().');
   }

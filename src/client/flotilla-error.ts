@@ -11,6 +11,8 @@ export type ClientErrorCode =
   | 'unexpected_answer'
   /** An argument was invalid. No request was sent. */
   | 'invalid_argument'
+  /** The call's `signal` was aborted. The error's `cause` is the signal's reason. */
+  | 'aborted'
   /** The store was closed before the call or during it. */
   | 'closed';
 

@@ -21,6 +21,8 @@ export interface ConnectOptions {
 export interface CallOptions {
   /** Overrides the store's timeout for this call. */
   readonly timeoutMs?: number;
+  /** Ends the call with the error `aborted`. A write that was already sent has outcome `unknown`. */
+  readonly signal?: AbortSignal;
 }
 
 export interface GetOptions extends CallOptions {

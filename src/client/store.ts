@@ -1,13 +1,11 @@
 /** The client's public methods. */
-import { randomUUID } from 'node:crypto';
-import { dateHeader, jsonOf, numberHeader } from './answers.ts';
-import { runBatch, runOperation } from './batch.ts';
-import { Caller, type Call, type CallerOptions } from './caller.ts';
+import { jsonOf } from './answers.ts';
+import { Caller, type CallerOptions, type CallLimits } from './caller.ts';
 import { ClusterCalls } from './cluster.ts';
 import { deletePrefix } from './delete-prefix.ts';
-import { FlotillaError, invalidArgument } from './flotilla-error.ts';
-import type { HttpAnswer } from './http-exchange.ts';
+import { invalidArgument } from './flotilla-error.ts';
 import { clientLimits } from './limits.ts';
+import { Operations, type WriteSettings } from './operations.ts';
 import type {
   BatchOperation,
   BatchOptions,
@@ -32,13 +30,13 @@ import type {
   Value,
   WriteOptions,
 } from './options.ts';
-import { bytesOf, keyBytes, keyPath, readQuery, ttlText } from './request-parts.ts';
 import { scanPages } from './scan.ts';
 import { Watches } from './watch.ts';
 import type { WatchBookmark, WatchChange, WatchCursorOptions, WatchOptions } from './watch-options.ts';
 
 export interface StoreOptions extends CallerOptions {
-  readonly timeoutMs: number;
+  /** Undefined selects the default. */
+  readonly timeoutMs: number | undefined;
 }
 
 /**
@@ -50,13 +48,17 @@ export class Store {
   readonly cluster: ClusterCalls;
   readonly #caller: Caller;
   readonly #watches: Watches;
+  readonly #operations: Operations;
   readonly #timeoutMs: number;
+  readonly #defaultTimeout: boolean;
 
   /** Use `connect`. */
   constructor(options: StoreOptions) {
-    this.#timeoutMs = checkTimeout(options.timeoutMs);
+    this.#timeoutMs = checkTimeout(options.timeoutMs ?? clientLimits.timeoutMsDefault);
+    this.#defaultTimeout = options.timeoutMs === undefined;
     const caller = new Caller(options);
     this.#caller = caller;
+    this.#operations = new Operations(caller);
     const learnNodes = (node: string): void => caller.learnNodes(node);
     this.#watches = new Watches({ nodes: caller.nodes, pin: caller.pin, failFast: options.failFast, learnNodes });
     this.cluster = new ClusterCalls(this.#caller, (own) => this.#timeoutOf(own));
@@ -64,15 +66,7 @@ export class Store {
 
   /** Reads a key. Returns undefined if it does not exist. */
   async get(key: Key, options: GetOptions = {}): Promise<Entry | undefined> {
-    const bytes = keyBytes(key);
-    const call: Call = {
-      method: 'GET',
-      path: keyPath(bytes) + readQuery(options),
-      timeoutMs: this.#timeoutOf(options),
-    };
-    // Any node has its own, or asks another one that has it.
-    const answer = await this.#unlessAbsent(options.consistency === 'stale' ? call : { ...call, key: bytes });
-    return answer === undefined ? undefined : entryOf(answer);
+    return this.#operations.get(key, options, this.#limits(options));
   }
 
   /**
@@ -80,28 +74,12 @@ export class Store {
    * met, fails with `precondition_failed`; the error has the current `etag` and `revision`.
    */
   async set(key: Key, value: Value, options: SetOptions = {}): Promise<SetResult> {
-    const bytes = keyBytes(key);
-    const { ifMatch, ifNoneMatch, contentType } = options;
-    const headers = headersOf({ 'If-Match': ifMatch, 'If-None-Match': ifNoneMatch, 'Content-Type': contentType });
-    const query = options.ttl === undefined ? '' : `?ttl=${encodeURIComponent(ttlText(options.ttl))}`;
-    const answer = await this.#caller.call({
-      ...{ method: 'PUT', path: `${keyPath(bytes)}${query}`, key: bytes, headers, body: bytesOf(value, 'value') },
-      ...this.#writing(options),
-    });
-    const { revision, created, expiresAt } = jsonOf(answer, 'unknown') as PutAnswer;
-    const due = expiresAt === undefined ? undefined : new Date(expiresAt);
-    return { revision, etag: answer.headers.etag ?? '', created, expiresAt: due };
+    return this.#operations.write({ ...options, op: 'put', key, value }, this.#writing(options));
   }
 
   /** Deletes a key. A missing key is not an error unless `ifMatch` is set. */
   async delete(key: Key, options: WriteOptions = {}): Promise<DeleteResult> {
-    const bytes = keyBytes(key);
-    const path = keyPath(bytes);
-    const headers = headersOf({ 'If-Match': options.ifMatch, 'If-None-Match': options.ifNoneMatch });
-    const call = { method: 'DELETE', path, key: bytes, headers, ...this.#writing(options) } as const;
-    const answer = await this.#unlessAbsent(call);
-    if (answer === undefined) return { deleted: false, revision: undefined };
-    return { deleted: true, revision: (jsonOf(answer, 'unknown') as { readonly revision: number }).revision };
+    return this.#operations.write({ ...options, op: 'delete', key }, this.#writing(options));
   }
 
   /**
@@ -112,7 +90,7 @@ export class Store {
     const options = typeof byOrOptions === 'object' ? byOrOptions : { by: byOrOptions };
     const { by = 1, ttl } = options;
     const operation = { op: 'increment', key, by, ...(ttl === undefined ? {} : { ttl }) } as const;
-    return (await runOperation(this.#caller, operation, this.#writing(options))) as IncrementResult;
+    return this.#operations.write(operation, this.#writing(options));
   }
 
   /**
@@ -123,7 +101,7 @@ export class Store {
     if (!['number', 'string'].includes(typeof ttl)) {
       throw invalidArgument('ttl must be a number of seconds or a duration, as in touch(key, "60s").');
     }
-    return (await runOperation(this.#caller, { op: 'touch', key, ttl }, this.#writing(options))) as TouchResult;
+    return this.#operations.write({ op: 'touch', key, ttl }, this.#writing(options));
   }
 
   /**
@@ -141,7 +119,7 @@ export class Store {
    * If a response is lost, the batch is retried. Writes are not applied twice, and each key keeps its order.
    */
   async batch(operations: readonly BatchOperation[], options: BatchOptions = {}): Promise<BatchResult[]> {
-    return runBatch(this.#caller, operations, this.#writing(options));
+    return this.#operations.batch(operations, this.#writing(options));
   }
 
   /**
@@ -195,64 +173,22 @@ export class Store {
     return Promise.resolve();
   }
 
-  /** Undefined where the answer is that the key is absent. */
-  async #unlessAbsent(call: Call): Promise<HttpAnswer | undefined> {
-    try {
-      return await this.#caller.call(call);
-    } catch (error) {
-      if (error instanceof FlotillaError && error.code === 'key_not_found') return undefined;
-      throw error;
-    }
-  }
-
   #timeoutOf({ timeoutMs }: CallOptions): number {
     return timeoutMs === undefined ? this.#timeoutMs : checkTimeout(timeoutMs);
   }
 
-  #writing(options: BatchOptions): {
-    readonly timeoutMs: number;
-    readonly idempotencyKey: string;
-    readonly keySupplied: boolean;
-  } {
-    const { idempotencyKey = randomUUID() } = options;
-    if (!/^[\x21-\x7e]{1,128}$/.test(idempotencyKey)) {
+  #limits(options: CallOptions): CallLimits {
+    const defaultTimeout = this.#defaultTimeout && options.timeoutMs === undefined;
+    return { timeoutMs: this.#timeoutOf(options), defaultTimeout, signal: options.signal };
+  }
+
+  #writing(options: BatchOptions): WriteSettings {
+    const { idempotencyKey } = options;
+    if (idempotencyKey !== undefined && !/^[\x21-\x7e]{1,128}$/.test(idempotencyKey)) {
       throw invalidArgument('idempotencyKey must be 1 to 128 visible ASCII characters, without spaces.');
     }
-    return { timeoutMs: this.#timeoutOf(options), idempotencyKey, keySupplied: options.idempotencyKey !== undefined };
+    return { ...this.#limits(options), idempotencyKey };
   }
-}
-
-interface PutAnswer {
-  readonly revision: number;
-  readonly created: boolean;
-  readonly expiresAt?: string;
-}
-
-/** Those that are given; throws a FlotillaError for what no header can carry. */
-function headersOf(given: Readonly<Record<string, string | undefined>>): Record<string, string> {
-  const headers: Record<string, string> = {};
-  for (const [name, value] of Object.entries(given)) {
-    if (value === undefined) continue;
-    if (!/^[\t\x20-\x7e\x80-\xff]*$/.test(value)) {
-      throw invalidArgument(
-        `Invalid ${name} ${JSON.stringify(value)}: it contains characters not allowed in an HTTP header.`,
-      );
-    }
-    headers[name] = value;
-  }
-  return headers;
-}
-
-function entryOf({ headers, body }: HttpAnswer): Entry {
-  return {
-    value: body,
-    text: () => body.toString('utf8'),
-    revision: numberHeader(headers, 'flotilla-revision') ?? 0,
-    etag: headers.etag ?? '',
-    contentType: headers['content-type'] ?? 'application/octet-stream',
-    expiresAt: dateHeader(headers, 'flotilla-expires-at'),
-    stalenessMs: numberHeader(headers, 'flotilla-staleness-ms'),
-  };
 }
 
 function checkTimeout(timeoutMs: number): number {
