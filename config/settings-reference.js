@@ -9,7 +9,7 @@ export const pageFile = new URL('../docs/configuration.md', import.meta.url);
 const marker = '<!-- The rest of this page is generated from src/config/ by `npm run docs`. -->';
 
 /** The public settings that describe the node and its cluster. The other public settings are for tuning. */
-const essential = /^(\w+$|http\.|peer\.|bootstrap\.)/;
+const essential = /^(\w+$|http\.|peer\.|tls\.|auth\.|bootstrap\.)/;
 
 const units = {
   bytes: { GiB: 2 ** 30, MiB: 2 ** 20, KiB: 2 ** 10, B: 1 },

@@ -8,8 +8,7 @@ const port = '(?:[1-9][0-9]{0,3}|[1-5][0-9]{4}|6[0-4][0-9]{3}|65[0-4][0-9]{2}|65
 
 export const nodeIdPattern = '^[A-Za-z0-9._-]{1,64}$';
 export const hostPortPattern = `^${host}:${port}$`;
-/** What nodes themselves speak. */
-export const plainHttpUrlPattern = `^http://${host}(?::${port})?$`;
+export const httpUrlPattern = `^https?://${host}(?::${port})?$`;
 
 export const nodeId: JsonSchema = {
   ...name,
@@ -23,11 +22,10 @@ export const peerAddress: JsonSchema = {
   pattern: hostPortPattern,
   description: 'host:port, such as 10.0.0.4:7101',
 };
-/** Clients may have to go through something that speaks TLS for the node. */
 export const httpAddress: JsonSchema = {
   ...name,
   maxLength: 300,
-  pattern: `^https?://${host}(?::${port})?$`,
+  pattern: httpUrlPattern,
   description: 'a URL such as http://10.0.0.4:7001, without a path or trailing slash',
 };
 export const labels: JsonSchema = {

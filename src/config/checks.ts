@@ -1,5 +1,6 @@
 /** What makes a configuration sound: each key by itself (ajv, from the schema), then keys against each other. */
 import { Ajv, type ErrorObject } from 'ajv';
+import { isSameAddress } from '../base/url-scheme.ts';
 import { defaults, type Config } from './config.ts';
 import { isSection, type Schema } from './declaration.ts';
 import { configKeys, configSchema } from './schema.ts';
@@ -85,7 +86,14 @@ function expectation(path: string): string {
 
 /** Rules between keys. Called with a configuration whose every key passed by itself. */
 export function checkTogether(config: Config): Problem[] {
-  return [...timing(config), ...sizes(config), ...addresses(config), ...founding(config), ...belonging(config)];
+  return [
+    ...timing(config),
+    ...sizes(config),
+    ...addresses(config),
+    ...tlsFiles(config),
+    ...founding(config),
+    ...belonging(config),
+  ];
 }
 
 /** A node founds a cluster, or joins one. */
@@ -249,6 +257,22 @@ function addresses(config: Config): Problem[] {
   ]);
 }
 
+function tlsFiles({ tls }: Config): Problem[] {
+  const { certFile, keyFile, caFile } = tls;
+  // A section that lacks only the certificate must not start a node in plaintext.
+  const needsPair = tls.http !== 'off' || tls.peer !== 'off' || (certFile ?? keyFile ?? caFile) !== undefined;
+  return rules([
+    [!needsPair || certFile !== undefined, 'tls.certFile', "the path of this node's certificate", certFile],
+    [!needsPair || keyFile !== undefined, 'tls.keyFile', "the path of this node's private key", keyFile],
+    [
+      tls.peer === 'off' || caFile !== undefined,
+      'tls.caFile',
+      'the path of the CA certificate that signs the nodes (or set tls.peer to off)',
+      caFile,
+    ],
+  ]);
+}
+
 function isLoopback(host: string): boolean {
   return host === 'localhost' || host === '::1' || /^127(\.[0-9]{1,3}){3}$/.test(host);
 }
@@ -278,7 +302,7 @@ function founding({ nodeId, http, peer, bootstrap }: Config): Problem[] {
     ],
     // The founders' list is what all nodes and clients are told.
     [
-      self === undefined || self.http === http.advertise,
+      self === undefined || isSameAddress(self.http, http.advertise),
       'http.advertise',
       `${self?.http ?? ''}, as in bootstrap.nodes`,
       http.advertise,

@@ -17,6 +17,7 @@ export interface Config extends Omit<Declared, 'bootstrap' | 'join'> {
   readonly join?: Values<'join'> | undefined;
   readonly http: HttpConfig;
   readonly peer: PeerConfig;
+  readonly tls: TlsConfig;
   readonly raft: RaftConfig;
   readonly state: StateConfig;
   readonly snapshots: SnapshotConfig;
@@ -33,6 +34,7 @@ export interface Config extends Omit<Declared, 'bootstrap' | 'join'> {
 export interface BootstrapConfig extends Values<'bootstrap'> {}
 export interface HttpConfig extends Values<'http'> {}
 export interface PeerConfig extends Values<'peer'> {}
+export interface TlsConfig extends Values<'tls'> {}
 export interface RaftConfig extends Values<'raft'> {}
 export interface StateConfig extends Values<'state'> {}
 export interface SnapshotConfig extends Values<'snapshots'> {}

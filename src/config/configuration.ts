@@ -2,6 +2,8 @@
  * Merges a node's configuration: flags override the environment, which overrides the file and then the defaults. Each
  * setting records its source, for error messages and `flotilla config`.
  */
+import { dirname, resolve } from 'node:path';
+import { withScheme } from '../base/url-scheme.ts';
 import type { Config } from './config.ts';
 import { checkKeys, checkTogether } from './checks.ts';
 import { isSection } from './declaration.ts';
@@ -88,7 +90,17 @@ function addFile(draft: Draft, file: string): boolean {
     else if (!isPlainObject(value)) draft.add({ path: name, expected: 'an object', found: value, source });
     else for (const [key, given] of Object.entries(value)) addValue(draft, { path: `${name}.${key}`, given, source });
   }
+  resolveFiles(draft, dirname(file), source);
   return true;
+}
+
+/** Lets a configuration file and the files that it names move together. */
+function resolveFiles(draft: Draft, directory: string, source: string): void {
+  for (const [path, { reads }] of configKeys) {
+    const value = draft.get(path);
+    if (reads === 'file' && typeof value === 'string' && value !== '')
+      draft.set(path, resolve(directory, value), source);
+  }
 }
 
 function addFlag(draft: Draft, { name, path, text }: Flag): void {
@@ -150,8 +162,16 @@ function derive(draft: Draft, file: string | undefined): void {
   if (byItself && typeof httpPort === 'number') fill('peer.port', httpPort + 100);
   fill('http.host', '127.0.0.1');
   fill('peer.host', '127.0.0.1');
+  for (const mode of ['tls.http', 'tls.peer']) {
+    if (draft.has('tls.certFile') && draft.sourceOf(mode) === 'default') draft.set(mode, 'required', 'derived');
+  }
   const listed = ownEntry(draft);
   fill('http.advertise', listed?.['http'] ?? reachable(draft, 'http', 'http://'));
+  const url = draft.get('http.advertise');
+  // A cluster that was created without TLS keeps its http:// URLs in `bootstrap.nodes`.
+  if (draft.get('tls.http') === 'required' && typeof url === 'string') {
+    draft.set('http.advertise', withScheme(url, 'https'), draft.sourceOf('http.advertise') ?? 'derived');
+  }
   fill('peer.advertise', listed?.['peer'] ?? reachable(draft, 'peer', ''));
   for (const listener of ['http', 'peer']) {
     const host = draft.get(`${listener}.host`);

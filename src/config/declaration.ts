@@ -32,8 +32,8 @@ type IntegerOptions = Options<number> & { readonly range: readonly [min: number,
 
 /** The values that a setting accepts. */
 export interface Format {
-  /** How `readValue` converts the text of a flag or variable. */
-  readonly reads: 'text' | 'path' | 'choice' | 'number' | 'boolean' | 'list' | 'json';
+  /** How `readValue` converts the text of a flag or variable. A `file` is relative to the configuration file. */
+  readonly reads: 'text' | 'path' | 'file' | 'choice' | 'number' | 'boolean' | 'list' | 'json';
   /** Completes "expected …" in an error. */
   readonly expected: string;
   /** The JSON schema of the value. */

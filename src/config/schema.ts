@@ -21,6 +21,7 @@ import { scrub } from './sections/scrub.ts';
 import { snapshots } from './sections/snapshots.ts';
 import { state } from './sections/state.ts';
 import { storage } from './sections/storage.ts';
+import { tls } from './sections/tls.ts';
 import { transport } from './sections/transport.ts';
 import { watch } from './sections/watch.ts';
 
@@ -70,12 +71,13 @@ export const configSchema = section('The settings of a node.', {
       'Members of an existing cluster to join, instead of `bootstrap`. With an empty list, the node waits for ' +
       '`flotilla node add`.',
   }),
+  tls,
   insecure: boolean({
     default: false,
     public: true,
     description:
-      'Allows binding to addresses other than loopback. There is no TLS or authentication, so use it only on a ' +
-      'trusted network.',
+      'Allows binding to addresses other than loopback without requiring TLS and tokens. Use it only on a trusted ' +
+      'network.',
   }),
   routing: oneOf(['redirect', 'forward'], {
     default: 'redirect',

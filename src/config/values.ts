@@ -8,6 +8,7 @@ export function readValue({ reads }: Format, given: string): unknown {
   switch (reads) {
     case 'path':
       return given; // Whitespace is legal in a path: trimming it could point a node away from its data.
+    case 'file':
     case 'text':
       return text;
     case 'choice':

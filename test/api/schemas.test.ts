@@ -1,7 +1,7 @@
 /** Our own schemas are taken at their word at each start: here they are held to the standard. */
 import { Ajv } from 'ajv';
 import { expect, test } from 'vitest';
-import { hostPortPattern, nodeIdPattern, plainHttpUrlPattern } from '../../src/api/member-fields.ts';
+import { hostPortPattern, nodeIdPattern, httpUrlPattern } from '../../src/api/member-fields.ts';
 import { requestSchemas, schemas, type SchemaName } from '../../src/api/schemas.ts';
 import { toJsonSchema } from '../../src/config/checks.ts';
 import { configSchema } from '../../src/config/schema.ts';
@@ -34,19 +34,9 @@ test.each([
     ['h', 'h:0', 'h:65536', 'h:99999', '::1:1', 'a b:1', ':1', 'u@h:1'],
   ],
   [
-    plainHttpUrlPattern,
-    ['http://h', 'http://h:65535', 'http://[::1]:1'],
-    [
-      'https://h',
-      'h:1',
-      'http://',
-      'http://h/',
-      'http://h?a',
-      'http://h#a',
-      'http://u@h',
-      'http://h:',
-      'http://h:65536',
-    ],
+    httpUrlPattern,
+    ['http://h', 'https://h', 'http://h:65535', 'http://[::1]:1'],
+    ['ftp://h', 'h:1', 'http://', 'http://h/', 'http://h?a', 'http://h#a', 'http://u@h', 'http://h:', 'http://h:65536'],
   ],
 ] as const)('%s is what a member may be called, or where it may be reached', (pattern, right, wrong) => {
   const validate = new Ajv().compile({ type: 'string', pattern });

@@ -104,7 +104,9 @@ describe('the schema', () => {
 
   it('knows exactly the keys that have a default, and those that can have none', () => {
     const withoutDefault = ['nodeId', 'dataDir', 'http', 'peer', 'bootstrap', 'join'];
-    const known = [...configKeys.keys()].filter((path) => !withoutDefault.includes(path.split('.')[0] ?? ''));
+    const known = [...configKeys]
+      .filter(([path, { reads }]) => reads !== 'file' && !withoutDefault.includes(path.split('.')[0] ?? ''))
+      .map(([path]) => path);
     expect(known.toSorted()).toEqual(leafPaths(defaults).toSorted());
   });
 

@@ -6,7 +6,7 @@ export const http = section('The listener for clients.', {
     defaultText: '`127.0.0.1`',
     required: true,
     public: true,
-    description: 'Address that the HTTP API binds to. Anything but loopback requires `insecure`.',
+    description: 'Address that the HTTP API binds to. Anything but loopback requires TLS and tokens, or `insecure`.',
   }),
   port: integer({
     defaultText: 'required, or 7001 in a quick start',

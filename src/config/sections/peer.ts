@@ -6,7 +6,8 @@ export const peer = section('The listener for other nodes.', {
     defaultText: '`127.0.0.1`',
     required: true,
     public: true,
-    description: 'Address that the listener for other nodes binds to. Anything but loopback requires `insecure`.',
+    description:
+      'Address that the listener for other nodes binds to. Anything but loopback requires TLS and tokens, or `insecure`.',
   }),
   port: integer({
     defaultText: 'required, or `http.port` + 100 in a quick start',
