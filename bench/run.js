@@ -14,6 +14,7 @@ for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP']) {
 
 const benches = {
   compare: async () => (await import('./compare.js')).compare(args),
+  client: async () => (await import('./client.js')).client(args),
   curves: async () => (await import('./curves.js')).runCurves(args),
   sustained: async () => (await import('./sustained.js')).sustained(args),
   values: async () => (await import('./values.js')).values(args),

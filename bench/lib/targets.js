@@ -143,6 +143,8 @@ export async function startEtcd() {
     return {
       name: 'etcd',
       pids: () => children.map((child) => child.pid),
+      urls: members.map(({ client }) => client),
+      leaderUrl: async () => (await poll(findLeader, 15_000, 'etcd has no leader')).url,
       servers: async (keys) => [{ url: leader.url, keys }],
       redirects: async () => 0,
       async preload(servers, value) {

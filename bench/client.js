@@ -1,0 +1,243 @@
+/**
+ * Compares the client library on three Flotilla nodes with the npm package etcd3 on three etcd nodes.
+ *
+ *   npm run bench -- client [--cases set:1,set:256,get:1,get:256,set:16:16384] [--targets flotilla,etcd3]
+ *       [--seconds 10] [--turns 3] [--warm-up 5] [--keys 10000] [--settings JSON] [--out FILE]
+ *
+ * A case is OPERATION:CALLERS[:VALUE_BYTES], with 256-byte values by default. The targets are:
+ *
+ *   flotilla    connect(urls), with default options
+ *   etcd3       new Etcd3({ hosts }) with only etcd's leader, so that no member forwards a call
+ *   etcd3-all   the same with all three members, of which etcd3 picks one at random for each call
+ *
+ * Each client runs in a process of its own. For each case, every target warms up for --warm-up seconds, and then the
+ * targets take turns in alternating order. --settings applies to the Flotilla nodes. A quick partial run:
+ *
+ *   npm run bench -- client --cases set:256 --targets flotilla --seconds 3 --turns 1 --warm-up 2 --keys 1000
+ *
+ * Exits with 1 if a call fails or a goal is missed.
+ */
+import { barChart } from './lib/charts.js';
+import { Helper } from './lib/helper.js';
+import { cpuSeconds, peakMemoryMiB, waitAtRest } from './lib/processes.js';
+import { Bars, median, parseFlags, Table, writeReport } from './lib/report.js';
+import { etcdAvailable, startEtcd, startFlotilla } from './lib/targets.js';
+
+const valueBytesDefault = 256;
+const nodeMemoryMiBMax = 400e6 / 2 ** 20;
+
+/** By case: the least throughput and the highest p99, as ratios to etcd3. */
+const goals = {
+  'set:1': { perSecond: 1.2 },
+  'get:1': { perSecond: 1.2 },
+  'set:256': { perSecond: 4, p99Ms: 1 },
+  'get:256': { perSecond: 6, p99Ms: 1 },
+  'set:16:16384': { perSecond: 1.2 },
+};
+
+/** The reported figures: column title and decimals. */
+const figures = {
+  perSecond: ['calls/s', 0],
+  p50Ms: ['p50 ms', 2],
+  p99Ms: ['p99 ms', 2],
+  clientCpuMicros: ['client µs/call', 0],
+  serverCpuMicros: ['servers µs/call', 0],
+  nodePeakMiB: ['node MiB', 0],
+};
+
+const clusters = {
+  flotilla: (settings) => startFlotilla({ settings }),
+  etcd: () => startEtcd(),
+};
+
+/** Each target's cluster, how its client connects (see lib/client-load.js), and the target that it is compared with. */
+const targets = {
+  flotilla: {
+    cluster: 'flotilla',
+    connection: ({ cluster }) => ({ library: 'flotilla', urls: cluster.nodes.map(({ url }) => url) }),
+    baseline: 'etcd3',
+  },
+  etcd3: { cluster: 'etcd', connection: async (etcd) => ({ library: 'etcd3', urls: [await etcd.leaderUrl()] }) },
+  'etcd3-all': { cluster: 'etcd', connection: ({ urls }) => ({ library: 'etcd3', urls }), baseline: 'etcd3' },
+};
+
+export async function client(args) {
+  const flags = parseFlags(args, {
+    cases: 'set:1,set:256,get:1,get:256,set:16:16384',
+    targets: 'flotilla,etcd3',
+    seconds: 10,
+    turns: 3,
+    'warm-up': 5,
+    keys: 10_000,
+    settings: '{}',
+  });
+  const cases = flags.cases.split(',').map(parseCase);
+  const names = parseTargets(flags.targets);
+  if (!(flags.seconds > 0) || ![flags.turns, flags.keys].every((count) => Number.isInteger(count) && count > 0)) {
+    throw new Error('--seconds must be positive, and --turns and --keys must be positive integers');
+  }
+  const started = new Map();
+  const contenders = [];
+  try {
+    for (const name of names) {
+      const { cluster, connection } = targets[name];
+      if (!started.has(cluster)) started.set(cluster, await clusters[cluster](JSON.parse(flags.settings)));
+      contenders.push(new Contender(name, started.get(cluster), connection));
+    }
+    const runs = await runAll(contenders, cases, flags);
+    const medians = mediansOf(runs);
+    printMedians(medians);
+    const summary = checkGoals(runs, medians);
+    writeReport(flags, { runs, medians, summary: summary.results }, pageOf(medians));
+    if (!summary.kept) process.exitCode = 1;
+  } finally {
+    for (const contender of contenders) await contender.stop();
+    for (const cluster of started.values()) await cluster.close();
+  }
+}
+
+function parseCase(text) {
+  const [, operation, callers, bytes = valueBytesDefault] = /^(set|get):([1-9]\d*)(?::([1-9]\d*))?$/.exec(text) ?? [];
+  if (operation === undefined) throw new Error(`--cases takes cases such as get:256 or set:16:16384, not "${text}"`);
+  const valueBytes = Number(bytes);
+  const name = valueBytes === valueBytesDefault ? `${operation}:${callers}` : text;
+  return { name, operation, callers: Number(callers), valueBytes };
+}
+
+function parseTargets(text) {
+  const names = [...new Set(text.split(','))];
+  const unknown = names.find((name) => !Object.hasOwn(targets, name));
+  if (unknown !== undefined) throw new Error(`--targets accepts ${Object.keys(targets).join(', ')}, not "${unknown}"`);
+  if (names.some((name) => targets[name].cluster === 'etcd') && !etcdAvailable()) {
+    throw new Error('etcd is not on the PATH: install it (Debian: apt-get install etcd-server) or use --targets');
+  }
+  return names;
+}
+
+/** A client process and the cluster that it calls. */
+class Contender {
+  #helper = new Helper('client-load.js');
+  #connection;
+
+  constructor(name, cluster, connection) {
+    this.name = name;
+    this.cluster = cluster;
+    this.#connection = connection;
+  }
+
+  async preload(args) {
+    await this.#helper.ask({ job: 'preload', connection: await this.#connection(this.cluster), ...args });
+  }
+
+  async run(args) {
+    const connection = await this.#connection(this.cluster);
+    const pids = this.cluster.pids();
+    const cpuBefore = cpuSeconds(pids);
+    const { calls, seconds, cpuMicros, ...rest } = await this.#helper.ask({ job: 'run', connection, ...args });
+    return {
+      target: this.name,
+      perSecond: calls / seconds,
+      ...rest,
+      clientCpuMicros: cpuMicros / calls,
+      serverCpuMicros: ((cpuSeconds(pids) - cpuBefore) * 1e6) / calls,
+      nodePeakMiB: peakMemoryMiB(pids),
+    };
+  }
+
+  stop() {
+    return this.#helper.stop();
+  }
+}
+
+async function runAll(contenders, cases, { keys, seconds, turns, 'warm-up': warmUpSeconds }) {
+  const sizesRead = new Set(cases.filter(({ operation }) => operation === 'get').map(({ valueBytes }) => valueBytes));
+  for (const valueBytes of sizesRead) {
+    for (const contender of contenders) await contender.preload({ keys, valueBytes });
+  }
+  const columns = Object.values(figures).map(([title]) => [title, 7]);
+  const table = new Table([['case', 12], ['target', 9], ['turn'], ...columns, ['errors']], 'Runs');
+  const runs = [];
+  for (const { name, ...load } of cases) {
+    if (warmUpSeconds > 0) {
+      for (const contender of contenders) await contender.run({ ...load, keys, seconds: warmUpSeconds });
+    }
+    for (let turn = 1; turn <= turns; turn += 1) {
+      for (const contender of turn % 2 === 1 ? contenders : contenders.toReversed()) {
+        // Compaction that one run leaves behind must not slow the next.
+        for (const { cluster } of contenders) await waitAtRest(cluster.pids());
+        const run = { case: name, turn, ...(await contender.run({ ...load, keys, seconds })) };
+        runs.push(run);
+        const cells = Object.entries(figures).map(([figure, [, decimals]]) => run[figure].toFixed(decimals));
+        const errors = Object.entries(run.errors).map(([error, count]) => `${count} x ${error}`);
+        table.row([name, run.target, turn, ...cells, errors.join(', ') || 0]);
+      }
+    }
+  }
+  return runs;
+}
+
+/** For each case and target, the medians over the turns, and their `ratios` to the baseline's if that ran too. */
+function mediansOf(runs) {
+  const byFigure = (value) => Object.fromEntries(Object.keys(figures).map((figure) => [figure, value(figure)]));
+  const of = (name, target) => {
+    const own = runs.filter((run) => run.case === name && run.target === target);
+    return own.length === 0 ? undefined : byFigure((figure) => median(own.map((run) => run[figure])));
+  };
+  return runs
+    .filter(({ turn }) => turn === 1)
+    .map(({ case: name, target }) => {
+      const { baseline } = targets[target];
+      const [own, other] = [of(name, target), of(name, baseline)];
+      const compared = other && { baseline, ratios: byFigure((figure) => own[figure] / other[figure]) };
+      return { case: name, target, ...own, ...compared };
+    });
+}
+
+function printMedians(medians) {
+  const columns = Object.values(figures).map(([title]) => [title, 15]);
+  const table = new Table([['case', 12], ['target', 9], ...columns, ['ratios to']], 'Medians over the turns');
+  for (const row of medians) {
+    const cells = Object.entries(figures).map(([figure, [, decimals]]) => {
+      const value = row[figure].toFixed(decimals);
+      return row.ratios === undefined ? value : `${value} (${row.ratios[figure].toFixed(2)}x)`;
+    });
+    table.row([row.case, row.target, ...cells, row.baseline ?? '']);
+  }
+}
+
+function checkGoals(runs, medians) {
+  const summary = new Bars();
+  console.log('');
+  for (const { case: name, target, ratios } of medians) {
+    if (target !== 'flotilla' || ratios === undefined) continue;
+    const { perSecond, p99Ms } = goals[name] ?? {};
+    if (perSecond !== undefined) summary.least(`${name}: throughput relative to etcd3`, ratios.perSecond, perSecond);
+    if (p99Ms !== undefined) summary.check(`${name}: p99 relative to etcd3`, ratios.p99Ms, p99Ms);
+  }
+  const peaks = runs.filter(({ target }) => targets[target].cluster !== 'etcd').map(({ nodePeakMiB }) => nodePeakMiB);
+  if (peaks.length > 0) {
+    summary.check('peak memory of a Flotilla node', Math.max(...peaks), Math.floor(nodeMemoryMiBMax), ' MiB');
+  }
+  const failed = runs.flatMap(({ errors }) => Object.values(errors)).reduce((sum, count) => sum + count, 0);
+  summary.check('failed calls', failed, 0);
+  return summary;
+}
+
+function pageOf(medians) {
+  const series = [...new Set(medians.map(({ target }) => target))];
+  const plot = (title, unit, figure) => {
+    const groups = [...new Set(medians.map((row) => row.case))].map((name) => ({
+      name,
+      bars: medians.filter((row) => row.case === name).map((row) => ({ series: row.target, value: row[figure] })),
+    }));
+    return barChart({ title, unit, series, groups });
+  };
+  const plots = [
+    plot('Throughput', 'calls per second; higher is better', 'perSecond'),
+    plot('Latency, 99th percentile', 'ms; lower is better', 'p99Ms'),
+    plot('CPU time of the client', 'µs per call; lower is better', 'clientCpuMicros'),
+    plot('CPU time of the servers', 'µs per call, all nodes; lower is better', 'serverCpuMicros'),
+  ];
+  const note = 'A case is OPERATION:CALLERS[:VALUE_BYTES]; a bar is the median over the turns.';
+  return { title: 'Client libraries, three nodes each', sections: [{ note, plots }] };
+}
