@@ -61,6 +61,12 @@ export function gaveUp(
   return { retryable: true, ...last, outcome, detail, code: last?.code ?? 'deadline_exceeded' };
 }
 
+/** `tried`: the nodes that failed, each with its reason and remedy. */
+export function tlsRefusal(tried: string, cause: unknown): Refusal {
+  const detail = `No TLS connection could be established (${tried}).`;
+  return { code: 'tls_failed', detail, outcome: 'not_applied', retryable: false, cause };
+}
+
 /** Undefined where there is none, or no number. */
 export function numberHeader(headers: IncomingHttpHeaders, name: string): number | undefined {
   const text = headers[name];
@@ -114,7 +120,7 @@ function unreadable(node: string, status: number): Verdict {
 function originOf(location: string | undefined): string | undefined {
   if (location === undefined || !URL.canParse(location)) return undefined;
   const { protocol, origin } = new URL(location);
-  return protocol === 'http:' ? origin : undefined;
+  return protocol === 'http:' || protocol === 'https:' ? origin : undefined;
 }
 
 function parse(body: Buffer): unknown {

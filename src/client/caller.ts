@@ -7,7 +7,8 @@
 import type { Agent } from 'node:http';
 import { performance } from 'node:perf_hooks';
 import { abortedRefusal, onAbort } from './abort.ts';
-import { closedRefusal, gaveUp, judge, noFreeConnection, numberHeader, type Refusal } from './answers.ts';
+import { usesTls } from './addresses.ts';
+import { closedRefusal, gaveUp, judge, noFreeConnection, numberHeader, tlsRefusal, type Refusal } from './answers.ts';
 import { ClusterPin } from './cluster-pin.ts';
 import type { FlotillaError } from './flotilla-error.ts';
 import { HttpExchanger, type HttpAnswer, type HttpFailure } from './http-exchange.ts';
@@ -16,6 +17,8 @@ import { clientLimits } from './limits.ts';
 import { MapLoader } from './map-loader.ts';
 import { Nodes } from './nodes.ts';
 import { changesState, labelledError, type RetryPolicy } from './outcome.ts';
+import { createAgents } from './tls.ts';
+import { TokenGuard, type TokenOptions } from './token-guard.ts';
 
 export interface CallLimits {
   readonly timeoutMs: number;
@@ -74,11 +77,13 @@ type Next = { readonly type: 'follow' } | { readonly type: 'look'; readonly wait
 /** The others would only send us back to the one that has too much to do or no room, or that still works at the first sending. */
 const refusedByLeader: ReadonlySet<string> = new Set(['overloaded', 'disk_full', 'request_in_progress']);
 
-export interface CallerOptions {
+export interface CallerOptions extends TokenOptions {
   readonly servers: readonly string[];
   readonly connectionsPerNode: number;
   readonly failFast: boolean;
   readonly clusterId?: string | undefined;
+  /** The trusted CAs as PEM, if `servers` use TLS. */
+  readonly ca?: readonly string[] | undefined;
   /** Opens the connections of all calls except watches, and is destroyed on close. A joining node passes its own. */
   readonly agent?: Agent;
 }
@@ -88,19 +93,24 @@ export class Caller {
   readonly pin: ClusterPin;
   readonly #exchanger: HttpExchanger;
   readonly #nodes: Nodes;
+  readonly #guard: TokenGuard;
   readonly #leaders = new Leaders();
   readonly #loader: MapLoader;
   readonly #failFast: boolean;
   readonly #sleepers = new Set<() => void>();
   #closed = false;
 
-  constructor({ servers, connectionsPerNode, failFast, clusterId, agent }: CallerOptions) {
+  constructor(options: CallerOptions) {
+    const { servers, connectionsPerNode, failFast, clusterId, ca, agent } = options;
     const nowMs = (): number => performance.now();
-    this.#exchanger = new HttpExchanger(connectionsPerNode, agent);
+    this.#guard = new TokenGuard(servers, options);
+    const agents = createAgents(servers.some(usesTls), ca);
+    this.#exchanger = new HttpExchanger(connectionsPerNode, { ...agents, calls: agent ?? agents.calls });
     this.#nodes = new Nodes(servers, nowMs);
-    this.pin = new ClusterPin(this.#exchanger, this.#nodes, clusterId);
+    this.pin = new ClusterPin(this.#exchanger, this.#nodes, this.#guard, clusterId);
     this.#loader = new MapLoader({
       pin: this.pin,
+      guard: this.#guard,
       exchanger: this.#exchanger,
       nodes: this.#nodes,
       leaders: this.#leaders,
@@ -250,8 +260,9 @@ export class Caller {
     // as long as ever has failed.
     const notLetIn = neverSent && leftMs >= clientLimits.connectTimeoutMs;
     if (cutShort && (journey.last !== undefined || !notLetIn)) return { type: 'look', waitMs: 0 };
-    this.#nodes.failed(node, reason);
+    this.#nodes.failed(node, reason, failure.tlsFailed);
     this.#leaders.dropNode(node);
+    if (this.#nodes.blockedByTls()) throw this.#error(journey, tlsRefusal(this.#nodes.describe(), cause));
     const code = timedOut && !neverSent ? 'deadline_exceeded' : 'unreachable';
     // What a node said tells more than that another one said nothing.
     if (timedOut && journey.last?.status !== undefined) return { type: 'look', waitMs: 0 };
@@ -287,7 +298,7 @@ export class Caller {
 
   #redirected(
     journey: Journey,
-    { node: leader, refusal }: { readonly node: string; readonly refusal: Refusal },
+    { node: location, refusal }: { readonly node: string; readonly refusal: Refusal },
     headers: HttpAnswer['headers'],
   ): Next {
     const { node: asked } = journey.target;
@@ -302,9 +313,12 @@ export class Caller {
     }
     const partition = numberHeader(headers, 'flotilla-partition');
     const term = numberHeader(headers, 'flotilla-term') ?? 0;
-    this.#nodes.add(leader);
-    if (!this.#leaders.hasMap) this.#loader.maybeLoad(asked);
-    const unreachable = this.#nodes.isCooling(leader) || leader === asked;
+    const leader = this.#nodes.urlOf(location) ?? asked;
+    // A redirect does not prove membership. Until the member list does, the node that was asked forwards the request.
+    const isAllowed = this.#guard.allows(leader);
+    if (isAllowed) this.#nodes.add(leader);
+    if (!this.#leaders.hasMap || !isAllowed) this.#loader.maybeLoad(asked);
+    const unreachable = !isAllowed || this.#nodes.isCooling(leader) || leader === asked;
     if (partition !== undefined) {
       this.#leaders.drop(partition, asked);
       if (!unreachable) this.#leaders.learn(partition, { node: leader, term });

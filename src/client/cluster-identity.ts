@@ -27,7 +27,8 @@ export async function identify(exchanger: HttpExchanger, node: string, timeoutMs
   const { status, headers, body } = response;
   if (headers['flotilla-node'] === undefined) return { type: 'unidentified', status };
   if (status === 429 || status === 503) return response;
-  const clusterId = clusterIdIn(body);
+  // A node that knows tokens also sends the header, as soon as it has a cluster.
+  const clusterId = status === 401 ? '' : clusterIdIn(body);
   return clusterId === undefined ? { type: 'unidentified', status } : { type: 'node', clusterId };
 }
 

@@ -7,6 +7,8 @@
  * 2. Older nodes and other servers ignore that header, so an address must identify itself before its first request and
  *    again after its connections were lost. A process cannot be replaced without losing its connections.
  * 3. A response that names another cluster is discarded.
+ *
+ * The token is added only here, after check 2 and only for addresses that `TokenGuard` trusts. Probes never carry it.
  */
 import { performance } from 'node:perf_hooks';
 import { errorTable } from '../api/errors.ts';
@@ -14,6 +16,7 @@ import { identify, mostCommonCluster } from './cluster-identity.ts';
 import { failureOf, type HttpAnswer, type HttpExchanger, type HttpFailure, type HttpRequest } from './http-exchange.ts';
 import type { Nodes } from './nodes.ts';
 import { openLines, type LineStream } from './stream-exchange.ts';
+import type { TokenGuard } from './token-guard.ts';
 
 /** Calls share one identity check per address, so it has a timeout of its own. */
 const identifyTimeoutMs = 5000;
@@ -26,6 +29,7 @@ type Rejection = HttpAnswer | HttpFailure;
 export class ClusterPin {
   readonly #exchanger: HttpExchanger;
   readonly #nodes: Nodes;
+  readonly #guard: TokenGuard;
   #clusterId: string | undefined;
   #vote: Promise<string> | undefined;
   readonly #checks = new Map<string, Promise<Rejection | undefined>>();
@@ -33,17 +37,20 @@ export class ClusterPin {
   readonly #possibleProxies: Set<string>;
 
   /** Without `clusterId`, the first call pins the cluster that most configured addresses belong to. */
-  constructor(exchanger: HttpExchanger, nodes: Nodes, clusterId: string | undefined) {
+  constructor(exchanger: HttpExchanger, nodes: Nodes, guard: TokenGuard, clusterId: string | undefined) {
     this.#exchanger = exchanger;
     this.#nodes = nodes;
+    this.#guard = guard;
     this.#clusterId = clusterId;
-    this.#possibleProxies = new Set(nodes.named);
+    // A token goes only to an address that has identified itself.
+    this.#possibleProxies = new Set(guard.hasToken ? [] : nodes.named);
   }
 
   /** Like `HttpExchanger.send`: returns the connection that the caller took, and never rejects. */
   async send(request: HttpRequest): Promise<HttpAnswer | HttpFailure> {
     const { node } = request;
-    const admitted = this.#exchanger.sessionWith(node)?.verified === true ? request : await this.#admit(request);
+    const isVerified = this.#exchanger.sessionWith(node)?.verified === true && this.#guard.allows(node);
+    const admitted = isVerified ? request : await this.#admit(request);
     if ('type' in admitted) {
       // Deferred, so that the caller records the failure before a queued call chooses its node.
       setImmediate(() => this.#exchanger.connections.giveBack(node));
@@ -57,7 +64,7 @@ export class ClusterPin {
   async openLines(request: HttpRequest, signal: AbortSignal): Promise<LineStream | HttpAnswer | HttpFailure> {
     const admitted = await this.#admit(request, signal);
     if ('type' in admitted) return admitted;
-    const response = await openLines(this.#pinned(admitted), signal);
+    const response = await openLines(this.#pinned(admitted), this.#exchanger.streamAgent, signal);
     const failure = this.#checkResponse(request.node, response);
     if (failure !== undefined && response.type === 'stream') response.close();
     return failure ?? response;
@@ -65,12 +72,15 @@ export class ClusterPin {
 
   #pinned(request: HttpRequest): HttpRequest {
     if (this.#clusterId === undefined) return request;
-    return { ...request, headers: { ...request.headers, 'Flotilla-Cluster': this.#clusterId } };
+    const headers = { ...request.headers, 'Flotilla-Cluster': this.#clusterId };
+    this.#guard.authorize(request.node, headers);
+    return { ...request, headers };
   }
 
   /** Waits for the identity check of the address, and returns the request with the time that it has left. */
   async #admit(request: HttpRequest, signal?: AbortSignal): Promise<HttpRequest | Rejection> {
     const { node, timeoutMs } = request;
+    if (!this.#guard.allows(node)) return { ...failureOf('is not a member of the cluster'), noEffect: true };
     const check = this.#checks.get(node) ?? this.#checkAddress(request).finally(() => this.#checks.delete(node));
     this.#checks.set(node, check);
     // Nothing is sent until the application yields; that time does not count against the node.
@@ -89,7 +99,8 @@ export class ClusterPin {
     if (identity.type === 'unidentified') {
       if (!this.#possibleProxies.has(node)) return notANode(identity.status);
     } else if (identity.clusterId === '') {
-      return this.#clusterId === undefined ? undefined : failureOf('has not joined a cluster yet');
+      const isUsable = this.#clusterId === undefined && !this.#guard.hasToken;
+      return isUsable ? undefined : failureOf('has not joined a cluster yet');
     } else {
       this.#possibleProxies.delete(node);
       if (this.#clusterId === undefined) await this.#pinByVote({ node, clusterId: identity.clusterId, timeoutMs });

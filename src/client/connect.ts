@@ -18,6 +18,7 @@ import { invalidArgument } from './flotilla-error.ts';
 import { clientLimits } from './limits.ts';
 import type { ConnectOptions } from './options.ts';
 import { Store } from './store.ts';
+import { trustedCas } from './tls.ts';
 
 export { FlotillaError, type ClientErrorCode } from './flotilla-error.ts';
 export type { ClusterCalls } from './cluster.ts';
@@ -25,9 +26,10 @@ export type * from './cluster-options.ts';
 export type * from './options.ts';
 export type * from './watch-options.ts';
 export type { Store } from './store.ts';
+export type { TlsOptions } from './tls.ts';
 
 /**
- * Creates a client. `servers` is an address (`localhost:7001`, `http://10.0.0.1:7001`), a comma-separated list or an
+ * Creates a client. `servers` is an address (`localhost:7001`, `https://10.0.0.1:7001`), a comma-separated list or an
  * array. Connections open on demand, so an unreachable address is reported by the first call. Throws a FlotillaError
  * (`invalid_argument`) for a malformed address.
  */
@@ -40,5 +42,8 @@ export function connect(servers: string | readonly string[], options: ConnectOpt
   if (clusterId !== undefined && !/^[0-9a-f]{32}$/.test(clusterId)) {
     throw invalidArgument('clusterId must be 32 hexadecimal digits, as returned by status().');
   }
-  return new Store({ servers: parseServers(servers), connectionsPerNode, failFast, timeoutMs, clusterId });
+  const { tls, token, allowTokenOverHttp } = options;
+  const security = { ca: tls === undefined ? undefined : trustedCas(tls), token, allowTokenOverHttp };
+  const urls = parseServers(servers, { tls: tls !== undefined });
+  return new Store({ servers: urls, connectionsPerNode, failFast, timeoutMs, clusterId, ...security });
 }

@@ -5,6 +5,8 @@ import type { ErrorCode, Outcome } from '../api/errors.ts';
 export type ClientErrorCode =
   /** No node could be reached, or all connections broke. */
   | 'unreachable'
+  /** No node passed the TLS handshake. The message says why, for example an untrusted or expired certificate. */
+  | 'tls_failed'
   /** The call timed out waiting for a response or a free connection. */
   | 'deadline_exceeded'
   /** The response is not a valid Flotilla response. The address is probably wrong. */

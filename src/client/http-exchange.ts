@@ -2,9 +2,12 @@
  * One request to one node and what came of it, over connections that are kept. On `node:http`: loading `undici` takes 220 ms
  * of one core, which every command would pay.
  */
-import { Agent, request as httpRequest, type ClientRequest, type IncomingHttpHeaders } from 'node:http';
+import { request as httpRequest, type Agent, type ClientRequest, type IncomingHttpHeaders } from 'node:http';
 import type { Socket } from 'node:net';
+import type { TLSSocket } from 'node:tls';
+import { portOf } from './addresses.ts';
 import { FreeConnections } from './free-connections.ts';
+import { handshakeFailure, type Agents } from './tls.ts';
 
 export interface HttpRequest {
   readonly method: string;
@@ -35,6 +38,8 @@ export interface HttpFailure {
   /** The cluster check stopped the request, so it had no effect even if the address was reached. */
   readonly noEffect?: boolean;
   readonly timedOut: boolean;
+  /** The TLS handshake failed in a way that a retry does not fix, such as an untrusted certificate. */
+  readonly tlsFailed?: boolean;
   /** On a connection from an earlier request, which the node may have closed just then: it says little about the node. */
   readonly onOldConnection: boolean;
   readonly cause: Error;
@@ -51,14 +56,16 @@ export interface Session {
 export class HttpExchanger {
   /** Whoever sends has taken one: a request that had to wait in the agent would use up its time there. */
   readonly connections: FreeConnections;
+  /** For streams, which have connections of their own. */
+  readonly streamAgent: Agent;
   readonly #agent: Agent;
   readonly #open = new Set<ClientRequest>();
   readonly #sessions = new Map<string, Session>();
   #closed = false;
 
-  // The last connection used comes first: the others grow idle and are closed by the nodes.
-  constructor(connectionsPerNode: number, agent = new Agent({ keepAlive: true, scheduling: 'lifo' })) {
-    this.#agent = agent;
+  constructor(connectionsPerNode: number, agents: Agents) {
+    this.#agent = agents.calls;
+    this.streamAgent = agents.streams;
     this.connections = new FreeConnections(connectionsPerNode);
   }
 
@@ -128,14 +135,14 @@ export function failureOf(reason: string): HttpFailure {
   return { type: 'failure', reason, neverSent: false, timedOut: false, onOldConnection: false, cause };
 }
 
-/** Not sent before it is ended. `agent` false: on a connection of its own, which ends with it. */
-export function beginRequest(request: HttpRequest, agent: Agent | false): ClientRequest {
+/** Nothing is sent until the request is ended. The agent provides TLS, and must match the scheme of the node's URL. */
+export function beginRequest(request: HttpRequest, agent: Agent): ClientRequest {
   const { method, node, path, headers, body } = request;
-  const { hostname, port } = new URL(node);
-  const host = hostname.replace(/^\[|\]$/g, '');
+  const url = new URL(node);
+  const host = url.hostname.replace(/^\[|\]$/g, '');
   const length = body === undefined || body.length === 0 ? {} : { 'Content-Length': String(body.length) };
   return httpRequest({
-    ...{ method, host, port: port === '' ? 80 : Number(port), path, agent },
+    ...{ method, protocol: url.protocol, host, port: portOf(url), path, agent },
     headers: { ...headers, ...length },
   });
 }
@@ -146,6 +153,8 @@ export class Attempt {
   readonly #timers: NodeJS.Timeout[] = [];
   #ended = false;
   #sent = false;
+  /** The socket, from its connection until the end of its TLS handshake. */
+  #handshaking: TLSSocket | undefined;
   #timedOut: string | undefined;
 
   constructor(outgoing: ClientRequest, { timeoutMs, connectTimeoutMs }: HttpRequest) {
@@ -171,11 +180,17 @@ export class Attempt {
       const connecting = limit(
         connectTimeoutMs,
         `no connection within ${connectTimeoutMs} ms`,
-        () => this.#sent || this.#ended,
+        () => !socket.connecting || this.#ended,
       );
       socket.once('connect', () => {
-        this.#sent = true;
         clearTimeout(connecting);
+        if ('encrypted' in socket) this.#handshaking = socket as TLSSocket;
+        else this.#sent = true;
+      });
+      // Node.js holds the request back until it has verified the certificate.
+      socket.once('secureConnect', () => {
+        this.#handshaking = undefined;
+        this.#sent = true;
       });
     });
   }
@@ -188,9 +203,11 @@ export class Attempt {
   failure(error: Error): HttpFailure {
     this.end();
     const timedOut = this.#timedOut !== undefined;
+    const tlsReason = this.#handshaking && handshakeFailure(error, Boolean(this.#handshaking.authorizationError));
     return {
       type: 'failure',
-      reason: this.#timedOut ?? reasonOf(error),
+      reason: this.#timedOut ?? tlsReason ?? reasonOf(error),
+      tlsFailed: tlsReason !== undefined,
       neverSent: !this.#sent,
       timedOut,
       onOldConnection: this.#outgoing.reusedSocket && !timedOut,

@@ -5,10 +5,12 @@ import type { Leaders } from './leaders.ts';
 import { clientLimits } from './limits.ts';
 import type { Nodes } from './nodes.ts';
 import type { NodeStatus, PartitionStatus } from './options.ts';
+import type { TokenGuard } from './token-guard.ts';
 
 interface Parts {
   readonly exchanger: HttpExchanger;
   readonly pin: ClusterPin;
+  readonly guard: TokenGuard;
   readonly nodes: Nodes;
   readonly leaders: Leaders;
   readonly nowMs: () => number;
@@ -38,10 +40,20 @@ export class MapLoader {
     ]);
     const members = (cluster as { readonly nodes?: readonly NodeStatus[] } | undefined)?.nodes;
     if (members === undefined || !Array.isArray(partitions)) return;
-    const present = members.filter(({ state }) => state !== 'removed');
-    const urls = new Map(present.map(({ nodeId, http }) => [nodeId, http.replace(/\/$/, '')]));
+    const urls = this.#usableUrls(members);
     this.#parts.nodes.replaceLearned([...urls.values()]);
     this.#parts.leaders.takeMap(partitions as readonly PartitionStatus[], urls);
+  }
+
+  /** By node id. A joining node is not trusted with the token until the cluster has admitted it. */
+  #usableUrls(members: readonly NodeStatus[]): Map<string, string> {
+    const { nodes, guard } = this.#parts;
+    const present = members.flatMap(({ nodeId, http, state }) => {
+      const url = nodes.urlOf(http);
+      return url === undefined || state === 'removed' ? [] : [{ nodeId, url, state }];
+    });
+    guard.setMembers(present.filter(({ state }) => state !== 'joining').map(({ url }) => url));
+    return new Map(present.filter(({ url }) => guard.allows(url)).map(({ nodeId, url }) => [nodeId, url]));
   }
 
   async #fetch(node: string, path: string): Promise<unknown> {

@@ -1,4 +1,5 @@
 /** The nodes that are known, named by the user or learned, and which of them failed lately. */
+import { usesTls, withTls } from './addresses.ts';
 import { clientLimits } from './limits.ts';
 
 interface Health {
@@ -6,6 +7,8 @@ interface Health {
   /** Not asked before, unless no other is left; on the clock of `nowMs`. */
   coolUntilMs: number;
   reason: string;
+  /** The last failure was a TLS handshake that a retry does not fix. */
+  tlsFailed?: boolean;
 }
 
 export class Nodes {
@@ -15,11 +18,20 @@ export class Nodes {
   /** By URL, those named first. */
   readonly #health = new Map<string, Health>();
   #turn = -1;
+  #anyAnswered = false;
 
   constructor(named: readonly string[], nowMs: () => number) {
     this.named = named;
     this.#nowMs = nowMs;
     for (const url of named) this.add(url);
+  }
+
+  /**
+   * The URL at which this client reaches an advertised address. The client keeps its own scheme: during a migration the
+   * members advertise either one and accept both, and a client that uses TLS must never be talked out of it.
+   */
+  urlOf(advertised: string): string | undefined {
+    return withTls(advertised, this.named.some(usesTls));
   }
 
   add(url: string): void {
@@ -63,14 +75,24 @@ export class Nodes {
     return [...this.#health.values()].every(({ failuresInARow }) => failuresInARow > 0);
   }
 
+  /**
+   * Whether retrying is pointless because of TLS. Once a node has responded, the client's CA is known to be right, so
+   * one bad certificate does not end the wait for the other nodes.
+   */
+  blockedByTls(): boolean {
+    const failed = [...this.#health.values()].map(({ tlsFailed }) => tlsFailed === true);
+    return this.allFailed() && (this.#anyAnswered ? !failed.includes(false) : failed.includes(true));
+  }
+
   answered(url: string): void {
+    this.#anyAnswered = true;
     const health = this.#health.get(url);
     if (health === undefined || health.failuresInARow === 0) return;
     health.failuresInARow = 0;
     health.coolUntilMs = 0;
   }
 
-  failed(url: string, reason: string): void {
+  failed(url: string, reason: string, tlsFailed = false): void {
     this.add(url);
     const health = this.#health.get(url) as Health;
     const coolMs = Math.min(clientLimits.coolDownMsMax, clientLimits.coolDownMsMin * 2 ** health.failuresInARow);
@@ -78,6 +100,7 @@ export class Nodes {
     if (!this.isCooling(url) || health.failuresInARow === 0) health.failuresInARow += 1;
     health.coolUntilMs = Math.max(health.coolUntilMs, this.#nowMs() + coolMs);
     health.reason = reason;
+    health.tlsFailed = tlsFailed;
   }
 
   /** It asked to be left alone for so long; it has not failed. */
@@ -89,7 +112,7 @@ export class Nodes {
   /** `127.0.0.1:7001: connection refused, …`, for an error. */
   describe(): string {
     const failed = [...this.#health].filter(([, { failuresInARow }]) => failuresInARow > 0);
-    return failed.map(([url, { reason }]) => `${url.slice('http://'.length)}: ${reason}`).join(', ');
+    return failed.map(([url, { reason }]) => `${url.replace(/^https?:\/\//, '')}: ${reason}`).join(', ');
   }
 
   #rested(except: ReadonlySet<string>): string[] {

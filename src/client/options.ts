@@ -1,5 +1,7 @@
 /** Option and result types of the client. */
 import type { FlotillaError } from './flotilla-error.ts';
+import type { TlsOptions } from './tls.ts';
+import type { TokenOptions } from './token-guard.ts';
 
 /** 1 to 1,024 bytes. Strings are encoded as UTF-8. */
 export type Key = string | Uint8Array;
@@ -7,7 +9,9 @@ export type Key = string | Uint8Array;
 /** Up to 1 MiB. Strings are encoded as UTF-8. */
 export type Value = string | Uint8Array;
 
-export interface ConnectOptions {
+export interface ConnectOptions extends TokenOptions {
+  /** Uses TLS for every node; an address without a scheme then means `https://`. */
+  readonly tls?: TlsOptions | undefined;
   /** The timeout of each call, including redirects and retries: 1 to 60,000 ms. Default 5,000. */
   readonly timeoutMs?: number;
   /** The maximum number of connections to each node. Default 64. */

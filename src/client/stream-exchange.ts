@@ -1,5 +1,5 @@
 /** One request to one node whose answer comes bit by bit, for as long as it may take: lines, read no faster than they are taken. */
-import type { ClientRequest, IncomingHttpHeaders, IncomingMessage } from 'node:http';
+import type { Agent, ClientRequest, IncomingHttpHeaders, IncomingMessage } from 'node:http';
 import {
   Attempt,
   beginRequest,
@@ -28,9 +28,13 @@ export interface LineStream {
  *
  * Each has a connection of its own: one that is kept would be taken from the calls for days.
  */
-export function openLines(request: HttpRequest, signal: AbortSignal): Promise<LineStream | HttpAnswer | HttpFailure> {
+export function openLines(
+  request: HttpRequest,
+  agent: Agent,
+  signal: AbortSignal,
+): Promise<LineStream | HttpAnswer | HttpFailure> {
   return new Promise((resolve) => {
-    const outgoing = beginRequest(request, false);
+    const outgoing = beginRequest(request, agent);
     const attempt = new Attempt(outgoing, request);
     const stop = (): void => void outgoing.destroy(new Error('request canceled'));
     signal.addEventListener('abort', stop, { once: true });

@@ -6,7 +6,7 @@
  */
 import { performance } from 'node:perf_hooks';
 import type { Problem } from '../api/errors.ts';
-import { gaveUp, judge, refusalOf, type Refusal } from './answers.ts';
+import { gaveUp, judge, refusalOf, tlsRefusal, type Refusal } from './answers.ts';
 import type { ClusterPin } from './cluster-pin.ts';
 import { FlotillaError } from './flotilla-error.ts';
 import type { HttpFailure } from './http-exchange.ts';
@@ -134,12 +134,15 @@ export class WatchLines {
   }
 
   /** `leftMs`: of the time within which it has to begin, as the attempt did. */
-  #failed(node: string, { reason, timedOut, neverSent, cause }: HttpFailure, leftMs: number): void {
+  #failed(node: string, { reason, timedOut, neverSent, tlsFailed, cause }: HttpFailure, leftMs: number): void {
     if (this.#stopped()) return;
     // Who had less time than others get has not failed, and what had come of earlier attempts tells more.
     const cutShort = timedOut && leftMs < this.#request.timeoutMs * clientLimits.attemptShare;
     if (cutShort && this.#last !== undefined) return;
-    this.#parts.nodes.failed(node, reason);
+    const { nodes } = this.#parts;
+    nodes.failed(node, reason, tlsFailed);
+    // A running watch outlasts an expired certificate, as it does any other outage.
+    if (!this.#begun && nodes.blockedByTls()) throw new FlotillaError(tlsRefusal(nodes.describe(), cause));
     const code = timedOut && !neverSent ? 'deadline_exceeded' : 'unreachable';
     // What a node said tells more than that another one said nothing.
     if (timedOut && this.#last?.status !== undefined) return;

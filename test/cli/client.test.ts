@@ -146,7 +146,7 @@ describe('wrong usage', () => {
     [['get', ''], 'flotilla: The key is empty. Pass a key of at least one byte.'],
     [['put', 'k', 'v', '--ttl', 'soon'], 'flotilla: Invalid ttl "soon".'],
     [['get', 'k', '--timeout', 'soon'], "flotilla: option '--timeout <time>' argument 'soon' is invalid."],
-    [['get', 'k', '--server', 'https://x'], 'flotilla: The server "https://x" must use plain HTTP'],
+    [['get', 'k', '--server', 'ftp://x'], 'flotilla: The server "ftp://x" must use HTTP or HTTPS'],
     [['scan', '--values', '--keys-only'], 'flotilla: use either --values or --keys-only, not both'],
   ])('is exit code 2 and one line: %o', async (words, message) => {
     const { code, stdout, stderr } = await flotilla(words);

@@ -80,7 +80,7 @@ describe('a wrong address', () => {
 
   it.each([
     ['', 'No server address was given'],
-    ['https://a:1', 'must use plain HTTP'],
+    ['ftp://a:1', 'must use HTTP or HTTPS'],
     ['http://a:1/v1', 'must not have a path, query or fragment'],
     ['u:p@a:1', 'must not contain credentials'],
     ['a b', 'is not a valid address'],

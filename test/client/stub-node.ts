@@ -1,5 +1,6 @@
 /** What answers as a node does, by a script: for what real nodes can't be made to do at will. */
 import { createServer, type IncomingMessage, type ServerResponse } from 'node:http';
+import { createServer as createTlsServer } from 'node:https';
 import type { AddressInfo } from 'node:net';
 import { problem, type ErrorCode } from '../../src/api/errors.ts';
 
@@ -27,14 +28,26 @@ export type Script = (request: StubRequest, count: number) => StubAnswer | StubS
 export interface StubNode {
   readonly url: string;
   readonly requests: readonly StubRequest[];
+  /** The headers of the identity checks. */
+  readonly probes: readonly IncomingMessage['headers'][];
   close(): Promise<void>;
 }
 
-export async function startStub(script: Script): Promise<StubNode> {
+export interface StubOptions {
+  readonly tls?: { readonly cert: string; readonly key: string };
+  /** The response to the identity check. */
+  readonly identity?: StubAnswer;
+}
+
+export async function startStub(script: Script, { tls, identity }: StubOptions = {}): Promise<StubNode> {
   const requests: StubRequest[] = [];
-  const server = createServer((incoming, response) => {
+  const probes: IncomingMessage['headers'][] = [];
+  const serve = (incoming: IncomingMessage, response: ServerResponse): void => {
     // The client's identity check is not part of any script.
-    if (incoming.url === '/livez') return give(response, ok({}, { 'Flotilla-Cluster': 'stub' }));
+    if (incoming.url === '/livez') {
+      probes.push(incoming.headers);
+      return give(response, identity ?? ok({}, { 'Flotilla-Cluster': 'stub' }));
+    }
     let body = '';
     incoming.setEncoding('utf8').on('data', (chunk: string) => (body += chunk));
     incoming.on('end', () => {
@@ -48,7 +61,8 @@ export async function startStub(script: Script): Promise<StubNode> {
       requests.push(request);
       give(response, script(request, requests.length));
     });
-  });
+  };
+  const server = tls === undefined ? createServer(serve) : createTlsServer(tls, serve);
   await new Promise<void>((resolve) => server.listen(0, '127.0.0.1', resolve));
   const { port } = server.address() as AddressInfo;
   const close = (): Promise<void> =>
@@ -56,7 +70,7 @@ export async function startStub(script: Script): Promise<StubNode> {
       server.close(() => resolve());
       server.closeAllConnections();
     });
-  return { url: `http://127.0.0.1:${port}`, requests, close };
+  return { url: `${tls === undefined ? 'http' : 'https'}://127.0.0.1:${port}`, requests, probes, close };
 }
 
 function give(response: ServerResponse, answer: ReturnType<Script>): void {
