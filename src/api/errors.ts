@@ -20,6 +20,10 @@ export const errorTable = {
   invalid_key: kind(400, 'Invalid key', 'not_applied', false),
   cross_partition: kind(400, 'Keys span multiple partitions', 'not_applied', false),
   invalid_ttl: kind(400, 'Invalid TTL', 'not_applied', false),
+  /** The request has no token, or one that is unknown, revoked or expired. */
+  unauthenticated: kind(401, 'Authentication required', 'not_applied', false),
+  /** The token's roles do not allow the request. */
+  forbidden: kind(403, 'Permission denied', 'not_applied', false),
   cross_site_refused: kind(403, 'Cross-site write rejected', 'not_applied', false),
   key_not_found: kind(404, 'Key not found', 'not_applied', false),
   route_not_found: kind(404, 'Route not found', 'not_applied', false),
@@ -49,6 +53,8 @@ export const errorTable = {
   /** A bug or a node failure. The outcome is `unknown` for writes and `not_applied` for reads. */
   internal_error: kind(500, 'Internal error', 'unknown', false),
   no_leader: kind(503, 'No leader available', 'not_applied', true),
+  /** The node could not confirm its tokens and roles with the metadata group recently enough to trust them. */
+  auth_unavailable: kind(503, 'Cannot verify tokens', 'not_applied', true),
   too_stale: kind(503, 'Replica too stale', 'not_applied', true),
   /** The transferee is shutting down, or did not catch up within an election timeout. */
   leader_not_moved: kind(503, 'Leadership transfer failed', 'not_applied', true),

@@ -2,3 +2,14 @@
 
 /** The most operations in a batch or in one branch of a transaction, and the most comparisons in a transaction. */
 export const operationsMax = 1000;
+
+export const authLimits = {
+  tokensMax: 2000,
+  rolesMax: 500,
+  rolesPerTokenMax: 32,
+  /** Read and write prefixes together. */
+  prefixesPerRoleMax: 256,
+  tokenNameCharactersMax: 128,
+  /** All roles and tokens as stored. They form one record, which every node holds in memory. */
+  policyBytesMax: 1024 * 1024,
+} as const;

@@ -244,14 +244,16 @@ function sizes({ raft, snapshots, storage, transport, limits }: Config): Problem
 const fieldBytes = 64 * 1024;
 
 function addresses(config: Config): Problem[] {
-  const { http, peer } = config;
+  const { http, peer, tls, auth } = config;
+  const isSecure = tls.http === 'required' && tls.peer === 'required' && auth.required;
   const exposed = [http, peer].find(({ host }) => !isLoopback(host));
   return rules([
     [http.port !== peer.port || http.host !== peer.host, 'peer.port', 'a port different from http.port', peer.port],
     [
-      exposed === undefined || config.insecure,
+      exposed === undefined || isSecure || config.insecure,
       'insecure',
-      `true, because ${exposed?.host ?? ''} is reachable from other machines and Flotilla has no TLS or authentication`,
+      `true, because ${exposed?.host ?? ''} is reachable from other machines and this node does not require both ` +
+        'TLS and tokens (run "flotilla init" for a secure configuration)',
       config.insecure,
     ],
   ]);

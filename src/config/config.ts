@@ -18,6 +18,7 @@ export interface Config extends Omit<Declared, 'bootstrap' | 'join'> {
   readonly http: HttpConfig;
   readonly peer: PeerConfig;
   readonly tls: TlsConfig;
+  readonly auth: AuthConfig;
   readonly raft: RaftConfig;
   readonly state: StateConfig;
   readonly snapshots: SnapshotConfig;
@@ -35,6 +36,7 @@ export interface BootstrapConfig extends Values<'bootstrap'> {}
 export interface HttpConfig extends Values<'http'> {}
 export interface PeerConfig extends Values<'peer'> {}
 export interface TlsConfig extends Values<'tls'> {}
+export interface AuthConfig extends Values<'auth'> {}
 export interface RaftConfig extends Values<'raft'> {}
 export interface StateConfig extends Values<'state'> {}
 export interface SnapshotConfig extends Values<'snapshots'> {}

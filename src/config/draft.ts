@@ -1,3 +1,4 @@
+import { redactTokens } from '../base/tokens.ts';
 import type { Problem } from './checks.ts';
 import { isSection } from './declaration.ts';
 import { configKeys, configSchema } from './schema.ts';
@@ -72,7 +73,7 @@ export class Draft {
 export function describeProblem({ path, expected, found, source }: Problem, place = source): string {
   const subject = place === undefined ? path : `${path} (${place})`;
   if (expected === undefined) return `${subject}: unknown setting${suggestion(path)}`;
-  return `${subject}: expected ${expected}, found ${found === undefined ? 'nothing' : shorten(JSON.stringify(found))}`;
+  return `${subject}: expected ${expected}, found ${found === undefined ? 'nothing' : shorten(redactTokens(JSON.stringify(found)))}`;
 }
 
 function shorten(json: string): string {

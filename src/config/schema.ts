@@ -10,6 +10,7 @@ import {
   type Section,
 } from './declaration.ts';
 import { httpUrl, labels, name } from './formats.ts';
+import { auth } from './sections/auth.ts';
 import { bootstrap } from './sections/bootstrap.ts';
 import { http } from './sections/http.ts';
 import { limits } from './sections/limits.ts';
@@ -72,6 +73,7 @@ export const configSchema = section('The settings of a node.', {
       '`flotilla node add`.',
   }),
   tls,
+  auth,
   insecure: boolean({
     default: false,
     public: true,

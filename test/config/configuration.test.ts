@@ -105,7 +105,10 @@ describe('the schema', () => {
   it('knows exactly the keys that have a default, and those that can have none', () => {
     const withoutDefault = ['nodeId', 'dataDir', 'http', 'peer', 'bootstrap', 'join'];
     const known = [...configKeys]
-      .filter(([path, { reads }]) => reads !== 'file' && !withoutDefault.includes(path.split('.')[0] ?? ''))
+      .filter(
+        ([path, { reads }]) =>
+          reads !== 'file' && !path.endsWith('TokenHash') && !withoutDefault.includes(path.split('.')[0] ?? ''),
+      )
       .map(([path]) => path);
     expect(known.toSorted()).toEqual(leafPaths(defaults).toSorted());
   });
@@ -311,7 +314,7 @@ describe('one clear line for each mistake', () => {
     [
       'an open port unsaid',
       ['http.host=10.0.0.7'],
-      'insecure (default): expected true, because 10.0.0.7 is reachable from other machines and Flotilla has no TLS or authentication, found false',
+      'insecure (default): expected true, because 10.0.0.7 is reachable from other machines and this node does not require both TLS and tokens (run "flotilla init" for a secure configuration), found false',
     ],
     [
       'every address and none to tell',

@@ -37,6 +37,9 @@ export const routeDescriptions: readonly RouteDescription[] = [
 /** What any request may meet, whatever its route. */
 const everywhere: readonly ErrorCode[] = [
   'invalid_request',
+  'unauthenticated',
+  'forbidden',
+  'auth_unavailable',
   'request_timeout',
   'uri_too_long',
   'expectation_failed',
