@@ -35,7 +35,11 @@ export const rooms = {
   cluster: { values: core, packages: ['node:'] },
   snapshot: { values: core, types: ['metrics/ports', 'cluster/map', 'node/admission/disk-watch'], packages: ['node:'] },
   scrub: { values: core, types: ['cluster'], packages: ['node:'] },
-  service: { values: ['api/limits', 'cluster', ...core], types: ['api/errors'], packages: ['node:'] },
+  service: {
+    values: ['api/limits', 'api/session-keys', 'cluster', ...core],
+    types: ['api/errors'],
+    packages: ['node:'],
+  },
   node: {
     values: ['storage', 'transport', 'net', 'cluster', 'snapshot', 'scrub', 'service', ...core],
     types: ['metrics/ports'],

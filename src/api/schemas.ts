@@ -97,6 +97,13 @@ export const schemas = {
   putResult: withKey({ revision: count, partition: count, created: { type: 'boolean' } }, { expiresAt: time }),
   deleteResult: withKey({ revision: count, deleted: { const: true } }),
   batch: object({ results: list(result) }),
+  batchesLine: {
+    oneOf: [
+      object({ batch: count, servedBy: list(name), results: list(result) }),
+      object({ batch: count, error: problem }),
+    ],
+  },
+  session: object({ id: name, ttlMs: count }),
   transaction: object({ succeeded: { type: 'boolean' }, results: list(result) }),
   simpleSet: {
     oneOf: [withKey({ value: text, revision: count }), withKey({ valueBase64: base64, revision: count })],
@@ -167,9 +174,15 @@ export interface JsonComparison extends KeyFields, ValueFields {
   readonly etag?: string;
 }
 
+export interface JsonBatch {
+  readonly ops: readonly JsonOperation[];
+  readonly idempotencyKey?: string;
+}
+
 /** What a request body holds once its schema has passed it. */
 export interface RequestBodies {
   readonly batch: { readonly ops: readonly JsonOperation[] };
+  readonly batches: { readonly batches: readonly JsonBatch[] };
   readonly transaction: {
     readonly compare?: readonly JsonComparison[];
     readonly then?: readonly JsonOperation[];
@@ -204,6 +217,11 @@ function operationList(conditions: Readonly<Record<string, JsonSchema>>, descrip
   return { ...list(operation), maxItems: operationsMax };
 }
 
+const idempotencyKey: JsonSchema = {
+  type: 'string',
+  pattern: '^[!-~]{1,128}$',
+  description: '1 to 128 visible ASCII characters, without spaces',
+};
 const batchOperations = operationList({ ifMatch: text, ifNoneMatch: text });
 /** One that failed by itself would leave the others done. */
 const transactionOperations = operationList(
@@ -219,6 +237,14 @@ const comparison: JsonSchema = {
 
 export const requestSchemas = {
   batch: object({ ops: batchOperations }),
+  batches: object({
+    batches: {
+      type: 'array',
+      minItems: 1,
+      maxItems: operationsMax,
+      items: object({ ops: batchOperations }, { idempotencyKey }),
+    },
+  }),
   transaction: object(
     {},
     {

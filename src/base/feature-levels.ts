@@ -19,6 +19,7 @@ export const supportedLevel = 2;
 export const featureLevels = {
   increment: 2,
   touch: 2,
+  sessions: 2,
 } as const satisfies Record<string, number>;
 
 export type Feature = keyof typeof featureLevels;

@@ -10,6 +10,8 @@ import { RequestMemory } from '../service/memory-budget.ts';
 import { releaseWhenSent } from './response-memory.ts';
 import { routeNotFound, setSlashHint } from './route-hints.ts';
 import { batchRoute } from './routes/batch.ts';
+import { batchesRoute } from './routes/batches.ts';
+import { sessionsRoute } from './routes/sessions.ts';
 import { clusterRoutes } from './routes/cluster.ts';
 import { dashboardRoute } from './routes/dashboard.ts';
 import { docsRoute } from './routes/docs.ts';
@@ -34,6 +36,8 @@ export const routes: readonly Route[] = [
   ...clusterRoutes,
   keysRoute,
   batchRoute,
+  batchesRoute,
+  sessionsRoute,
   transactionRoute,
   dashboardRoute,
   ...simpleRoutes,

@@ -3,10 +3,12 @@ import { asBuffer } from '../base/bytes.ts';
 import { appended, emptyList } from '../base/lists.ts';
 import {
   isDue,
+  type IdempotencyRecord,
   type MachineState,
   type RecordHeader,
   type RememberedResult,
   type RequestName,
+  type SessionRecord,
   type StateEvent,
   type StateReader,
   type StateWrite,
@@ -40,7 +42,10 @@ export class EntryEffects {
   #byName: Map<string, Touched> | undefined;
   /** Changes to idempotency records, in order. Few entries have any. */
   #tableWrites: StateWrite[] | undefined;
-  #names: Map<string, RememberedResult | undefined> | undefined;
+  #names: Map<string, IdempotencyRecord | undefined> | undefined;
+  /** Session records that this entry created, and may therefore still change. */
+  #ownSessions: Set<SessionRecord> | undefined;
+  #sessionHorizon: number | undefined;
   #remembered = 0;
   #rewrittenBytes = 0;
 
@@ -98,9 +103,32 @@ export class EntryEffects {
     return expired && original?.revision === version.revision && original.incarnation === version.incarnation;
   }
 
-  remembered(name: RequestName, expectedAt?: number): RememberedResult | undefined {
+  remembered(name: RequestName, expectedAt?: number): IdempotencyRecord | undefined {
+    const names = (this.#names ??= new Map<string, IdempotencyRecord | undefined>());
     const text = nameOf(name);
-    return this.#names?.has(text) === true ? this.#names.get(text) : this.#reader.remembered(name, expectedAt);
+    if (!names.has(text)) names.set(text, this.#reader.remembered(name, expectedAt));
+    return names.get(text);
+  }
+
+  /** The session's record for this sequence number, to add results to. `create` makes it on the entry's first call. */
+  writeSession(name: RequestName, sequence: number, create: (before?: SessionRecord) => SessionRecord): SessionRecord {
+    const before = this.remembered(name) as SessionRecord | undefined;
+    if (before?.sequence === sequence && this.#ownSessions?.has(before) === true) return before;
+    const record = create(before);
+    (this.#ownSessions ??= new Set()).add(record);
+    this.#changeName(name, record, { type: 'remember', name, remembered: record, previousAt: before?.at });
+    if (before === undefined) this.#remembered += 1;
+    return record;
+  }
+
+  sessionHorizon(): number {
+    return (this.#sessionHorizon ??= this.#reader.sessionHorizon());
+  }
+
+  raiseSessionHorizon(issuedAt: number): void {
+    if (issuedAt <= this.sessionHorizon()) return;
+    this.#sessionHorizon = issuedAt;
+    (this.#tableWrites ??= []).push({ type: 'horizon', issuedAt });
   }
 
   remember(name: RequestName, remembered: RememberedResult): void {
@@ -115,7 +143,7 @@ export class EntryEffects {
     return true;
   }
 
-  #changeName(name: RequestName, now: RememberedResult | undefined, write: StateWrite): void {
+  #changeName(name: RequestName, now: IdempotencyRecord | undefined, write: StateWrite): void {
     (this.#names ??= new Map()).set(nameOf(name), now);
     (this.#tableWrites ??= []).push(write);
   }

@@ -5,30 +5,51 @@
 import { writeBytes } from '../base/bytes.ts';
 import { CommandFormatError, type ByteReader } from './byte-reader.ts';
 import type { EntryEffects } from './entry-effects.ts';
-import type { CommandResult, Dedup, RequestName } from './types.ts';
+import { findInSession, isSessionName, recordInSession } from './sessions.ts';
+import type { CommandResult, Dedup, RememberedResult, RequestName, StateReader } from './types.ts';
 
 /** A digest is the first 16 bytes of a SHA-256. */
 export const dedupDigestBytes = 16;
 /** A name's length is one byte. */
 export const requestNameBytesMax = 255;
 
+/** Why a request with an idempotency key is neither applied nor replayed. */
+type Rejection = Extract<CommandResult, { type: 'key_reused' | 'session_expired' }>;
+
 /** Runs `effect` and records its result, unless the name already has one. Results that decide nothing are not recorded. */
 export function runOnce<Result extends CommandResult>(
   entry: EntryEffects,
-  { name, digest }: Dedup,
+  dedup: Dedup,
   effect: () => Result,
-): { readonly result: Result | { readonly type: 'key_reused' }; readonly replayed: boolean } {
-  const before = entry.remembered(name);
-  if (before === undefined) {
-    const result = effect();
-    if (result.type !== 'wrong_epoch' && result.type !== 'result_too_large') {
-      entry.remember(name, { digest, at: entry.logTime, result });
-    }
-    return { result, replayed: false };
-  }
-  if (Buffer.compare(before.digest, digest) !== 0) return { result: { type: 'key_reused' }, replayed: false };
+): { readonly result: Result | Rejection; readonly replayed: boolean } {
   // The same request has the same type of result.
-  return { result: before.result as Result, replayed: true };
+  const earlier = earlierResult(entry, dedup) as Result | Rejection | undefined;
+  if (earlier !== undefined) return { result: earlier, replayed: isReplay(earlier) };
+  const result = effect();
+  if (result.type !== 'wrong_epoch' && result.type !== 'result_too_large') {
+    const { name, digest } = dedup;
+    if (isSessionName(name)) recordInSession(entry, name, { digest, result });
+    else entry.remember(name, { digest, at: entry.logTime, result });
+  }
+  return { result, replayed: false };
+}
+
+/** The result of a request that must not be applied now. Undefined for a new request. */
+export function earlierResult(
+  state: Pick<StateReader, 'remembered' | 'sessionHorizon'>,
+  { name, digest }: Dedup,
+): CommandResult | undefined {
+  const found = isSessionName(name)
+    ? findInSession(state, name)
+    : (state.remembered(name) as RememberedResult | undefined);
+  if (found === undefined) return undefined;
+  if (found === 'expired') return { type: 'session_expired' };
+  return Buffer.compare(found.digest, digest) === 0 ? found.result : { type: 'key_reused' };
+}
+
+/** Whether an `earlierResult` is the recorded result of the same request. */
+export function isReplay({ type }: CommandResult): boolean {
+  return type !== 'key_reused' && type !== 'session_expired';
 }
 
 export function dedupBytes({ name }: Dedup): number {

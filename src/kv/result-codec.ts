@@ -26,6 +26,7 @@ const Code = {
   key_reused: 6,
   /** u8 position in `rejectionReasons` */
   rejected: 7,
+  session_expired: 8,
   /** u16 results, each as here */
   batch: 16,
   /** u8 succeeded, u16 results, each as here */
@@ -53,7 +54,7 @@ export function decodeResult(bytes: Buffer): CommandResult {
   return result;
 }
 
-function resultBytes(result: CommandResult): number {
+export function resultBytes(result: CommandResult): number {
   switch (result.type) {
     case 'put':
       return 1 + versionBytes + 1 + 8;
@@ -61,6 +62,7 @@ function resultBytes(result: CommandResult): number {
       return 1 + 8;
     case 'not_found':
     case 'key_reused':
+    case 'session_expired':
     case 'result_too_large':
       return 1;
     case 'value': {
@@ -88,7 +90,8 @@ function sum(results: readonly OperationResult[]): number {
   return results.reduce((bytes, result) => bytes + resultBytes(result), 0);
 }
 
-function writeResult(bytes: Buffer, from: number, result: CommandResult): number {
+/** Returns the end of the encoding. */
+export function writeResult(bytes: Buffer, from: number, result: CommandResult): number {
   const at = bytes.writeUInt8(Code[result.type], from);
   switch (result.type) {
     case 'put': {
@@ -102,6 +105,7 @@ function writeResult(bytes: Buffer, from: number, result: CommandResult): number
       return at + 8;
     case 'not_found':
     case 'key_reused':
+    case 'session_expired':
     case 'result_too_large':
       return at;
     case 'value':
@@ -175,6 +179,8 @@ function readOperationResult(reader: ByteReader, code: number): OperationResult 
       return { type: 'not_found' };
     case Code.key_reused:
       return { type: 'key_reused' };
+    case Code.session_expired:
+      return { type: 'session_expired' };
     case Code.rejected:
       return { type: 'rejected', reason: readReason(reader) };
     case Code.value:

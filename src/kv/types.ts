@@ -33,14 +33,30 @@ export interface Version {
   readonly revision: number;
 }
 
-/** What a command that was sent under an idempotency key came to, kept for its repeats. */
-export interface RememberedResult {
-  /** Of the request: a repeat has the same one. */
+/** The result of a request, kept for its retries. */
+export interface RecordedResult {
+  /** A retry has the same request digest. */
   readonly digest: Uint8Array;
-  /** Log time in ms at which it was applied. */
-  readonly at: number;
   readonly result: CommandResult;
 }
+
+/** The result of a request with an ordinary idempotency key. */
+export interface RememberedResult extends RecordedResult {
+  /** Log time in ms at which it was applied. */
+  readonly at: number;
+}
+
+/** The latest request of a client session (`sessions.ts`). */
+export interface SessionRecord {
+  /** Log time in ms from which its retention counts. */
+  readonly at: number;
+  readonly sequence: number;
+  /** By position in the request. Only the entry that creates this object adds to them. */
+  readonly results: Map<number, RecordedResult>;
+}
+
+/** The record's name tells which of the two it is. */
+export type IdempotencyRecord = RememberedResult | SessionRecord;
 
 /** A key and when it is due, in ms of log time; the version is the one that is due then. */
 export interface DueKey extends Version {
@@ -89,14 +105,23 @@ export interface StateReader {
   /** Far cheaper than `get` for keys used lately. */
   header(key: Uint8Array): RecordHeader | undefined;
   /** `expectedAt` does not change the result. Finding a record of that log time is cheaper. */
-  remembered(name: RequestName, expectedAt?: number): RememberedResult | undefined;
+  remembered(name: RequestName, expectedAt?: number): IdempotencyRecord | undefined;
+  /** The latest issue time of any session whose record was removed, or -1. */
+  sessionHorizon(): number;
 }
 
 /** `expiresBefore`: when the record that gives way was due, 0 for never: the index of due times loses that entry. */
 export type StateWrite =
   | { readonly type: 'put'; readonly key: Uint8Array; readonly record: ValueRecord; readonly expiresBefore: number }
   | { readonly type: 'delete'; readonly key: Uint8Array; readonly expiresBefore: number }
-  | { readonly type: 'remember'; readonly name: RequestName; readonly remembered: RememberedResult }
+  | {
+      readonly type: 'remember';
+      readonly name: RequestName;
+      readonly remembered: IdempotencyRecord;
+      /** The time of the record that it replaces. */
+      readonly previousAt?: number | undefined;
+    }
+  | { readonly type: 'horizon'; readonly issuedAt: number }
   | { readonly type: 'forget'; readonly name: RequestName; readonly at: number };
 
 /** The part of the state that is not keys: written in the same batch as the writes it belongs to. */
@@ -156,7 +181,9 @@ export type OperationResult =
   /** Nothing was changed. */
   | { readonly type: 'rejected'; readonly reason: RejectionReason }
   /** The same idempotency key was used for another request: nothing was changed. */
-  | { readonly type: 'key_reused' };
+  | { readonly type: 'key_reused' }
+  /** The request's session no longer has its result. This attempt changed nothing, but an earlier one may have. */
+  | { readonly type: 'session_expired' };
 
 /** What one command came to. */
 export type CommandResult =

@@ -14,6 +14,8 @@ export type Operation =
   | 'scan'
   | 'delete_prefix'
   | 'batch'
+  | 'batches'
+  | 'session'
   | 'txn'
   | 'watch'
   | 'cluster'

@@ -15,7 +15,7 @@ import { allowAll, type AccessKind, type Authorize, type KeyBounds } from './acc
 import type { ServicePorts } from './backend.ts';
 import { Batches, type BatchOutcome } from './batch/batches.ts';
 import { deadlineOf, routed, type RequestContext } from './context.ts';
-import { dedupOf } from './idempotency.ts';
+import { dedupFor } from './idempotency.ts';
 import { checkCount, checkKey, checkOperation, checkScanLimit } from './limits.ts';
 import { LoadShedder } from './load-shedder.ts';
 import { MemoryBudget, type RequestMemory } from './memory-budget.ts';
@@ -23,6 +23,7 @@ import { deletePrefix, type PrefixDeleteOutcome, type PrefixDeleteRequest } from
 import { refusal, type Refusal } from './refusal.ts';
 import { readPage, streamScan, type PageOutcome, type ScanEvent, type ScanRequest } from './scan/delivery.ts';
 import { prefixBounds } from './scan/merge.ts';
+import { checkSession, issueSession, type IssuedSession } from './sessions.ts';
 import { readOrFallBack, readStale, type Consistency } from './stale-reads.ts';
 import { runTransaction, type TransactionOutcome } from './transaction.ts';
 import type { WatchCall, WatchOutcome } from './watch/hub.ts';
@@ -67,10 +68,10 @@ export class KvService {
 
   /** Puts or deletes one key. */
   write(operation: PutOperation | DeleteOperation, context: RequestContext, caller: Caller): void {
-    const refused = this.#admitOperation(context, operation);
+    const refused = this.#admitOperation(context, operation) ?? checkSession(this.#ports, context.idempotencyKey);
     if (refused !== undefined) return caller.answer(refused);
     const { idempotencyKey } = context;
-    const dedup = idempotencyKey === undefined ? undefined : dedupOf(idempotencyKey, operation);
+    const dedup = idempotencyKey === undefined ? undefined : dedupFor(idempotencyKey)(operation);
     const request = { type: 'write', key: operation.key, body: encodeCommand(operation, dedup) } as const;
     this.#ports.backend.perform(request, routed(this.#ports, context), caller);
   }
@@ -82,7 +83,11 @@ export class KvService {
 
   /** Each operation is atomic, but the batch is not. If one is invalid or forbidden, none is sent. */
   async batch(operations: readonly Operation[], context: RequestContext, memory: RequestMemory): Promise<BatchOutcome> {
-    return this.#admitOperations(context, operations) ?? this.#batches.run(operations, context, memory);
+    return (
+      this.#admitOperations(context, operations) ??
+      checkSession(this.#ports, context.idempotencyKey) ??
+      this.#batches.run(operations, context, memory)
+    );
   }
 
   /** Safety: a comparison reveals its key's state, and either branch may run, so all three lists are authorized. */
@@ -92,6 +97,7 @@ export class KvService {
       checkList(compare, ({ key }) => this.#admitKey(context, 'read', key)) ??
       this.#admitOperations(context, then) ??
       this.#admitOperations(context, otherwise) ??
+      checkSession(this.#ports, context.idempotencyKey) ??
       runTransaction(this.#ports, transaction, context)
     );
   }
@@ -123,6 +129,10 @@ export class KvService {
     const refused =
       type === 'key' ? this.#admitKey(context, 'read', bytes) : this.#authorize(context, 'read', prefixBounds(bytes));
     return refused ?? this.#ports.backend.watch({ ...request, deadlineAt: deadlineOf(this.#ports, context) });
+  }
+
+  issueSession(): IssuedSession | Refusal {
+    return issueSession(this.#ports);
   }
 
   /** Ends all watches on this node and refuses new ones, because the node is about to stop. */

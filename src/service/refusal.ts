@@ -3,7 +3,7 @@ import { touchedBytesMax } from '../kv/commands/touch.ts';
 import type { RejectionReason } from '../kv/types.ts';
 import type { ErrorCode } from '../api/errors.ts';
 
-/** An operation that the service rejected. Nothing was changed. */
+/** An operation that the service rejected. This attempt changed nothing. */
 export interface Refusal {
   readonly type: 'refused';
   readonly code: ErrorCode;
@@ -16,6 +16,12 @@ export interface Refusal {
 export function refusal(code: Refusal['code'], detail: string): Refusal {
   return { type: 'refused', code, detail };
 }
+
+export const sessionExpired = refusal(
+  'session_expired',
+  'The session of this Idempotency-Key has expired or moved on, so the result of an earlier attempt is lost. Read the ' +
+    'key to find out whether it was applied.',
+);
 
 /** Why the state machine rejected an operation. */
 export const rejections: Readonly<Record<RejectionReason, Refusal>> = {

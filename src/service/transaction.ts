@@ -5,7 +5,7 @@ import { anyCommand } from '../kv/commands/table.ts';
 import { transactionReadBytesMax, type TransactionCommand } from '../kv/commands/transaction.ts';
 import type { ServicePorts } from './backend.ts';
 import { routed, type RequestContext } from './context.ts';
-import { dedupOf } from './idempotency.ts';
+import { dedupFor } from './idempotency.ts';
 import { refusal, rejections, type Refusal } from './refusal.ts';
 
 /** `empty`: the transaction names no key, so it succeeded without reaching a partition. */
@@ -28,7 +28,7 @@ export async function runTransaction(
     return refusal('cross_partition', detail);
   }
   const { idempotencyKey } = context;
-  const dedup = idempotencyKey === undefined ? undefined : dedupOf(idempotencyKey, transaction);
+  const dedup = idempotencyKey === undefined ? undefined : dedupFor(idempotencyKey)(transaction);
   const body = encodeCommand(transaction, dedup);
   if (body.length > limits.commandBytesMax) {
     const detail = `The encoded transaction has ${body.length} bytes; at most ${limits.commandBytesMax} are allowed.`;

@@ -422,7 +422,12 @@ test('`__proto__` is a key like any other', () => {
 
 test('a command of unknown version stops the replica', () => {
   const body = Buffer.from([9, 0, 0, 0]);
-  const nothing = { get: () => undefined, header: () => undefined, remembered: () => undefined };
+  const nothing = {
+    get: () => undefined,
+    header: () => undefined,
+    remembered: () => undefined,
+    sessionHorizon: () => -1,
+  };
   const apply = () => applyCommand({ epoch: 1 }, nothing, emptyMachineState, { index: 1, term: 1, body });
   expect(apply).toThrow(CommandFormatError);
 });

@@ -1,7 +1,8 @@
 /** One partition's state in plain maps, changed by nothing but what its entries come to. */
 import { encodeCommand, stampCommand } from '../../src/kv/command.ts';
 import { applyCommand, emptyMachineState, type Applied } from '../../src/kv/machine.ts';
-import { decodeResult, encodeResult } from '../../src/kv/result-codec.ts';
+import { ByteReader } from '../../src/kv/byte-reader.ts';
+import { idempotencyTable } from '../../src/storage/system-tables/idempotency.ts';
 import type { DeleteOperation } from '../../src/kv/commands/delete.ts';
 import type { GetOperation } from '../../src/kv/commands/get.ts';
 import type { PutOperation } from '../../src/kv/commands/put.ts';
@@ -13,7 +14,7 @@ import {
   type Conditions,
   type Dedup,
   type MachineState,
-  type RememberedResult,
+  type IdempotencyRecord,
   type StateReader,
   type StateWrite,
   type ValueRecord,
@@ -30,7 +31,8 @@ interface When {
 
 export class Partition {
   readonly records = new Map<string, ValueRecord>();
-  readonly remembered = new Map<string, RememberedResult>();
+  readonly remembered = new Map<string, IdempotencyRecord>();
+  #sessionHorizon = -1;
   state: MachineState = emptyMachineState;
   readonly #reader: StateReader = {
     get: (key) => this.records.get(text(key)),
@@ -39,6 +41,7 @@ export class Partition {
       return record && { ...record, valueBytes: record.value.length };
     },
     remembered: (name) => this.remembered.get(text(name)),
+    sessionHorizon: () => this.#sessionHorizon,
   };
 
   /** Applies the next entry. */
@@ -67,12 +70,14 @@ export class Partition {
         this.records.delete(text(write.key));
         break;
       case 'remember': {
-        const { remembered, name } = write;
         // As storage has it: in bytes.
-        const result = decodeResult(encodeResult(remembered.result));
-        this.remembered.set(text(name), { ...remembered, result });
+        const fields = Buffer.from(idempotencyTable.encode(write.remembered));
+        this.remembered.set(text(write.name), idempotencyTable.decode(new ByteReader(fields)));
         break;
       }
+      case 'horizon':
+        this.#sessionHorizon = write.issuedAt;
+        break;
       case 'forget':
         this.remembered.delete(text(write.name));
     }

@@ -13,6 +13,7 @@ test('a transaction stops reading once it is over its limit, and still removes t
     get: () => ((reads += 1), { ...version, value, contentType: '' }),
     header: (key) => ({ ...version, valueBytes: value.length, expiresAt: expired.equals(key) ? 1 : 0 }),
     remembered: () => undefined,
+    sessionHorizon: () => -1,
   };
   const then = Array.from({ length: 1000 }, (_, i) => ({ type: 'get', key: Buffer.from(`k${i}`) }) as const);
   const body = encodeCommand({ type: 'transaction', compare: [], then, otherwise: [] });

@@ -134,6 +134,8 @@ function contentOf(content: ContentDescription): Json {
       return { 'text/html; charset=utf-8': { schema: { type: 'string' } } };
     case 'metrics':
       return { 'text/plain; version=0.0.4; charset=utf-8': { schema: { type: 'string' } } };
+    case 'lines':
+      return { 'application/x-ndjson': { schema: reference('schemas', content.lines) } };
     case 'events':
       return {
         'text/event-stream': { schema: { type: 'string' } },

@@ -9,6 +9,9 @@ export const requestExamples: RequestBodies = {
       { op: 'delete', key: 'user/3' },
     ],
   },
+  batches: {
+    batches: [{ ops: [{ op: 'put', key: 'user/1', value: 'Ada' }] }, { ops: [{ op: 'get', key: 'user/2' }] }],
+  },
   transaction: {
     compare: [{ key: '{user/1}/name', exists: false }],
     then: [{ op: 'put', key: '{user/1}/name', value: 'Ada' }],

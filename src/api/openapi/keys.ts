@@ -11,6 +11,7 @@ export const writeProblems = [
   'request_in_progress',
   'precondition_failed',
   'idempotency_key_reused',
+  'session_expired',
   'cross_site_refused',
   'no_leader',
   'partition_stopped',

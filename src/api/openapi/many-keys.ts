@@ -98,7 +98,48 @@ export const manyKeysRoutes: readonly RouteDescription[] = [
           'value_too_large',
           'unsupported_media_type',
           'no_leader',
+          'session_expired',
         ],
+      },
+    },
+  },
+  {
+    path: '/v1/batches',
+    operations: {
+      post: {
+        operationId: 'batches',
+        tag: 'many keys',
+        summary: 'Run independent batches concurrently',
+        description:
+          'Each batch runs as in `POST /v1/batch`, with its own `idempotencyKey`. The response has one line per batch, ' +
+          'sent when that batch completes, so a slow partition delays only the batches that use it. A line has the ' +
+          "batch's index, and its results or the error that refused it. `servedBy` lists the leaders that served it.",
+        parameters: ['route', 'routeHeader', 'timeoutMs', 'requestId'],
+        body: { type: 'json', schema: 'batches' },
+        answers: [
+          {
+            status: 200,
+            description: 'One line per batch, in order of completion.',
+            content: { type: 'lines', lines: 'batchesLine' },
+          },
+        ],
+        problems: ['cross_site_refused', 'value_too_large', 'unsupported_media_type'],
+      },
+    },
+  },
+  {
+    path: '/v1/sessions',
+    operations: {
+      post: {
+        operationId: 'createSession',
+        tag: 'many keys',
+        summary: 'Get a session id',
+        description:
+          'For `ttlMs`, writes may use `flotilla-session:ID:SLOT:SEQUENCE` as their `Idempotency-Key`. Each slot is a ' +
+          'session with one request in flight. A higher sequence number releases the results of earlier requests.',
+        parameters: ['requestId'],
+        answers: [{ status: 200, description: 'A new session id.', content: { type: 'json', schema: 'session' } }],
+        problems: ['cross_site_refused', 'feature_not_enabled', 'no_leader'],
       },
     },
   },

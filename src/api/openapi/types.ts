@@ -41,6 +41,8 @@ export type ContentDescription =
   | { readonly type: 'html' }
   /** Prometheus's text format. */
   | { readonly type: 'metrics' }
+  /** Lines of JSON, each by this schema. */
+  | { readonly type: 'lines'; readonly lines: SchemaName }
   /** Server-sent events; `lines` as below. */
   | { readonly type: 'events'; readonly lines: SchemaName }
   /** `lines`: the same as lines of JSON, each by this schema, for whoever accepts `application/x-ndjson`. */

@@ -9,7 +9,7 @@ import type { Config } from '../../config/config.ts';
 import type { Operation } from '../../kv/commands/table.ts';
 import { unconditional, type Conditions, type OperationResult } from '../../kv/types.ts';
 import { checkValue } from '../../service/limits.ts';
-import { rejections } from '../../service/refusal.ts';
+import { rejections, sessionExpired } from '../../service/refusal.ts';
 import { parseWanted } from './conditions.ts';
 import { storedContentType } from './content-type.ts';
 import { failure, refusalFailure, type Failure } from '../failure.ts';
@@ -166,6 +166,8 @@ export function resultInJson(key: Uint8Array, result: OperationResult, context: 
     }
     case 'rejected':
       return failedInJson(key, refusalFailure(rejections[result.reason]), context);
+    case 'session_expired':
+      return failedInJson(key, refusalFailure(sessionExpired), context);
     case 'key_reused': {
       const detail = 'This Idempotency-Key was used for a different request. Use a new key for each new request.';
       return failedInJson(key, failure('idempotency_key_reused', detail), context);

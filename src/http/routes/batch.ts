@@ -9,6 +9,7 @@ import type { FrontContext } from '../front-context.ts';
 import { readJson } from '../parse/json-body.ts';
 import { failedInJson, parseOperation, resultInJson, type JsonResult } from '../parse/json-operations.ts';
 import { parseRequestOptions } from '../parse/key-options.ts';
+import type { RequestContext } from '../../service/context.ts';
 import type { RequestMemory } from '../../service/memory-budget.ts';
 import { outcomeFailure } from '../outcome-failure.ts';
 import { at } from './transaction.ts';
@@ -17,18 +18,35 @@ import type { Route } from './route.ts';
 export const batchRoute: Route = { path: '/v1/batch', operation: 'batch', methods: ['POST'], answer: answerBatch };
 
 async function answerBatch(context: FrontContext, exchange: Exchange, _: string, memory: RequestMemory): Promise<void> {
-  const { kv, config } = context;
+  const { config } = context;
   const { limits } = config;
   const options = parseRequestOptions(exchange, config);
   if (options.type === 'failure') return exchange.problem(options);
   const body = await readJson(exchange, 'batch', limits, memory);
   if (body.type === 'aborted') return exchange.abandon();
   if (body.type === 'failure') return exchange.problem(body);
-  const operations = parseOperations(body.value.ops, limits);
-  if (!Array.isArray(operations)) return exchange.problem(operations);
+  const done = await runJsonBatch(context, exchange, { ops: body.value.ops, request: options, memory });
+  if (done.type === 'failure') exchange.problem(done);
+  else exchange.json(200, { results: done.results });
+}
 
-  const outcome = await kv.batch(operations, options, memory);
-  if (outcome.type === 'refused') return exchange.problem(refusalFailure(outcome));
+interface BatchRequest {
+  readonly ops: readonly JsonOperation[];
+  readonly request: RequestContext;
+  readonly memory: RequestMemory;
+}
+
+export async function runJsonBatch(
+  { kv, config: { limits } }: FrontContext,
+  exchange: Exchange,
+  { ops, request, memory }: BatchRequest,
+): Promise<
+  { readonly type: 'results'; readonly results: JsonResult[]; readonly servedBy: readonly string[] } | Failure
+> {
+  const operations = parseOperations(ops, limits);
+  if (!Array.isArray(operations)) return operations;
+  const outcome = await kv.batch(operations, request, memory);
+  if (outcome.type === 'refused') return refusalFailure(outcome);
   const inJson = (result: BatchResult, i: number): JsonResult => {
     const { key, type } = operations[i] as Operation;
     const { partition } = result;
@@ -40,7 +58,7 @@ async function answerBatch(context: FrontContext, exchange: Exchange, _: string,
     const timeOfDay = (expiresAt: number): string => kv.expiryOf(expiresAt, result.logTime).toISOString();
     return resultInJson(key, result.result, { partition, requestId, timeOfDay });
   };
-  exchange.json(200, { results: outcome.results.map(inJson) });
+  return { type: 'results', results: outcome.results.map(inJson), servedBy: outcome.servedBy };
 }
 
 function failureOf(

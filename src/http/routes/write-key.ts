@@ -20,6 +20,7 @@ import {
 } from './key-call.ts';
 import { keyInJson } from '../parse/key.ts';
 import { freeBytesPerRequest, RequestMemory } from '../../service/memory-budget.ts';
+import { sessionExpired } from '../../service/refusal.ts';
 import type { KeyOutcome } from '../../service/kv-service.ts';
 import { releaseWhenSent } from '../response-memory.ts';
 
@@ -125,6 +126,8 @@ export function refuseWrite(call: Call, outcome: KeyOutcome): void {
       return refuseAbsent(call, origin, replayedHeader(outcome));
     case 'condition_failed':
       return refuseCondition(call, origin, { current: result.current, headers: replayedHeader(outcome) });
+    case 'session_expired':
+      return refuse(call, sessionExpired);
     case 'key_reused': {
       const detail = 'This Idempotency-Key was already used for a different request. Use a new key for each request.';
       const { partition } = origin;

@@ -10,6 +10,7 @@
 import { writeU16, writeU64 } from '../../base/bytes.ts';
 import { writeName } from '../idempotency.ts';
 import { readVersion, versionBytes, writeKey, writeVersion } from '../operation-head.ts';
+import { isSessionName, issueTimeOf } from '../sessions.ts';
 import type { RememberedAt, Version } from '../types.ts';
 import { compoundHeadBytes, readCompoundHead, writeCompoundHead } from './compound.ts';
 import type { CommandSpec } from './spec.ts';
@@ -55,7 +56,8 @@ export const sweep: CommandSpec<SweepCommand> = {
   implies: ({ expire }) => expire.map(({ key }) => ({ type: 'expire', key, operation: 0 })),
   apply(entry, { expire, forget }) {
     const expired = expire.filter(({ key, version }) => entry.expire(key, version)).length;
-    const forgotten = forget.filter(({ name, at }) => entry.forget(name, at)).length;
-    return { type: 'swept', expired, forgotten };
+    const forgotten = forget.filter(({ name, at }) => entry.forget(name, at));
+    for (const { name } of forgotten) if (isSessionName(name)) entry.raiseSessionHorizon(issueTimeOf(name));
+    return { type: 'swept', expired, forgotten: forgotten.length };
   },
 };

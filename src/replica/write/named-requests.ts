@@ -4,13 +4,16 @@
  * request itself is still under way; and nothing new is begun once no more results can be kept (safety: none is ever
  * forgotten early, as its repeat would be applied a second time).
  */
+import { asBuffer } from '../../base/bytes.ts';
 import { decodeCommand, requestNames } from '../../kv/command.ts';
+import { earlierResult, isReplay } from '../../kv/idempotency.ts';
+import { recordNameOf } from '../../kv/sessions.ts';
 import type { CommandResult, Dedup, OperationResult, RequestName, StateReader } from '../../kv/types.ts';
 import type { ReplicaOutcome } from '../options.ts';
 import type { Waiting } from '../pending.ts';
 
 export interface NamedRequestsOptions {
-  readonly state: Pick<StateReader, 'remembered'>;
+  readonly state: Pick<StateReader, 'remembered' | 'sessionHorizon'>;
   /** Results that are kept now. */
   readonly kept: () => number;
   readonly limits: {
@@ -42,8 +45,9 @@ export class NamedRequests {
         refused: `idempotency record limit (${idempotencyEntriesMax}) reached; retry later or without Idempotency-Key`,
       };
     }
-    const isRepeat = names.map((name) => this.#enter(text(name))).some((before) => before > 0);
-    const leave = (): void => names.forEach((name) => this.#leave(text(name)));
+    const texts = names.map(text);
+    const isRepeat = texts.map((name) => this.#enter(name)).some((before) => before > 0);
+    const leave = (): void => texts.forEach((name) => this.#leave(name));
     if (!isRepeat) return { ...waiting, answer: (outcome) => (leave(), waiting.answer(outcome)) };
     return {
       // Whoever asked this replica gives up by itself at the deadline, and knows less.
@@ -59,7 +63,7 @@ export class NamedRequests {
    * The response to a write that cannot be proposed now. A refusal means "not applied", which would mislead a client
    * whose earlier attempt was applied or is in flight here.
    *
-   * Safety: an idempotency record comes from a committed entry and never changes, so returning it needs no quorum.
+   * Safety: a recorded result comes from a committed entry and never changes, so returning it needs no quorum.
    */
   refuse(
     body: Buffer,
@@ -70,7 +74,7 @@ export class NamedRequests {
     if (names.length === 0) return refusal;
     const { dedup, command } = decodeCommand(body);
     const result = this.#recordedResult(dedup);
-    if (result !== undefined) return { type: 'result', result, replayed: result.type !== 'key_reused', ...now };
+    if (result !== undefined) return { type: 'result', result, replayed: isReplay(result), ...now };
     const results = command.type === 'batch' ? command.items.map((item) => this.#recordedResult(item.dedup)) : [];
     const recorded = results.filter((one) => one !== undefined) as OperationResult[];
     if (recorded.length > 0) {
@@ -83,17 +87,14 @@ export class NamedRequests {
   }
 
   #recordedResult(dedup: Dedup | undefined): CommandResult | undefined {
-    if (dedup === undefined) return undefined;
-    const record = this.#options.state.remembered(dedup.name);
-    if (record === undefined) return undefined;
-    return Buffer.compare(record.digest, dedup.digest) === 0 ? record.result : { type: 'key_reused' };
+    return dedup && earlierResult(this.#options.state, dedup);
   }
 
   /** As long as there is room for all that is under way, nothing is looked up. */
   #isFull(names: readonly RequestName[]): boolean {
     const { state, kept, limits } = this.#options;
     if (kept() + this.#underWay.size + names.length <= limits.idempotencyEntriesMax) return false;
-    return names.some((name) => !this.#underWay.has(text(name)) && state.remembered(name) === undefined);
+    return names.some((name) => !this.#underWay.has(text(name)) && state.remembered(recordNameOf(name)) === undefined);
   }
 
   /** How often it was under way before. */
@@ -111,5 +112,5 @@ export class NamedRequests {
 }
 
 function text(name: RequestName): string {
-  return Buffer.from(name).toString('latin1');
+  return asBuffer(name).toString('latin1');
 }

@@ -2,7 +2,7 @@
 import { asBuffer } from '../../base/bytes.ts';
 import { anyOperation, type Operation } from '../../kv/commands/table.ts';
 import type { BatchItem } from '../../kv/commands/batch.ts';
-import type { Dedup } from '../../kv/types.ts';
+import type { DedupOf } from '../idempotency.ts';
 
 export interface PlannedOperation extends BatchItem {
   /** The index in the request. */
@@ -16,9 +16,6 @@ export interface BatchStep {
   readonly type: 'read' | 'write';
   readonly operations: PlannedOperation[];
 }
-
-/** Derives the name of an operation's idempotency record from the batch's idempotency key. */
-export type DedupOf = (operation: Operation, position: number) => Dedup;
 
 /** The header and frame of a batch command. */
 const commandOverheadBytes = 64;

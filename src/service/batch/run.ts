@@ -10,7 +10,8 @@ import { encodeCommand } from '../../kv/command.ts';
 import type { Operation } from '../../kv/commands/table.ts';
 import type { OperationResult } from '../../kv/types.ts';
 import type { PartitionId } from '../../ports/ids.ts';
-import { planOperations, planSteps, type DedupOf, type PlannedOperation } from './plan.ts';
+import type { DedupOf } from '../idempotency.ts';
+import { planOperations, planSteps, type PlannedOperation } from './plan.ts';
 import { ReadQueue, type ReadSlots } from './reads.ts';
 import type { KvOutcome, KvRequest } from '../../cluster/routing/requests.ts';
 

@@ -87,6 +87,8 @@ export function outputOf({ op }: Part, result: OperationResult): Operation['outp
       return { refused: result.current?.revision ?? null };
     case 'rejected':
       throw new Error(`a put, get or delete was rejected: ${result.reason}`);
+    case 'session_expired':
+      throw new Error('a session lost the result of its latest request');
     case 'key_reused':
       throw new Error('an idempotency key was taken for that of another request');
   }

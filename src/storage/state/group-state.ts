@@ -5,8 +5,8 @@ import type {
   DueKey,
   MachineState,
   RecordHeader,
+  IdempotencyRecord,
   RememberedAt,
-  RememberedResult,
   RequestName,
   StateReader,
   StateWrite,
@@ -22,7 +22,7 @@ import { putRecord } from '../format/sealing.ts';
 import { encodeConfigurationRecord, type StagedSnapshot, type StateHead } from '../format/state-records.ts';
 import type { StoredGroup } from '../recovery.ts';
 import { encodeRowWrite, GroupTables } from '../system-tables/group-tables.ts';
-import { idempotencyTable } from '../system-tables/idempotency.ts';
+import { idempotencyTable, sessionHorizonName, sessionHorizonTable } from '../system-tables/idempotency.ts';
 import { rowWriteBytes, type RowWrite } from '../system-tables/system-table.ts';
 import { rowWriteOf } from '../system-tables/table-list.ts';
 import { GroupValues, isValueWrite, valueWriteBytes, type StagedValues, type ValueCaches } from './group-values.ts';
@@ -141,8 +141,12 @@ export class GroupState implements StateReader {
     return this.#values.readHeaders(mayGoOn);
   }
 
-  remembered(name: RequestName, expectedAt?: number): RememberedResult | undefined {
+  remembered(name: RequestName, expectedAt?: number): IdempotencyRecord | undefined {
     return this.#tables.get(idempotencyTable, name, expectedAt);
+  }
+
+  sessionHorizon(): number {
+    return this.#tables.get(sessionHorizonTable, sessionHorizonName) ?? -1;
   }
 
   rememberedResults(range: TimeRange): Promise<readonly RememberedAt[]> {

@@ -103,7 +103,8 @@ export function encodeRowWrite(write: RowWrite, place: Place, batch: DatabaseBat
   const { table, name, put, previousTime } = write;
   const { timeIndex } = table;
   let bytes = 0;
-  if (timeIndex !== undefined && previousTime !== undefined) {
+  const keepsIndexEntry = put !== undefined && timeIndex?.timeOf(put.row) === previousTime;
+  if (timeIndex !== undefined && previousTime !== undefined && !keepsIndexEntry) {
     batch.delete(timedKey(place, timeIndex.prefix, previousTime, name));
     bytes += name.length;
   }
@@ -112,6 +113,6 @@ export function encodeRowWrite(write: RowWrite, place: Place, batch: DatabaseBat
     return bytes + name.length;
   }
   bytes += putRecord(batch, encodeRow(scratch, place, table, name, put.fields));
-  if (timeIndex === undefined) return bytes;
+  if (timeIndex === undefined || keepsIndexEntry) return bytes;
   return bytes + putRecord(batch, encodeIndexEntry(scratch, place, table, { at: timeIndex.timeOf(put.row), name }));
 }

@@ -1,14 +1,16 @@
 /** All system tables, and how the state machine's writes map to their rows. */
 import type { StateWrite } from '../../kv/types.ts';
-import { idempotencyTable } from './idempotency.ts';
+import { idempotencyTable, sessionHorizonName, sessionHorizonTable } from './idempotency.ts';
 import { deleteRow, putRow, type RowWrite, type SystemTable } from './system-table.ts';
 
-export const systemTables: readonly SystemTable[] = [idempotencyTable];
+export const systemTables: readonly SystemTable[] = [idempotencyTable, sessionHorizonTable];
 
 export function rowWriteOf(write: Exclude<StateWrite, { type: 'put' | 'delete' }>): RowWrite {
   switch (write.type) {
     case 'remember':
-      return putRow(idempotencyTable, write.name, write.remembered);
+      return putRow(idempotencyTable, write.name, write.remembered, write.previousAt);
+    case 'horizon':
+      return putRow(sessionHorizonTable, sessionHorizonName, write.issuedAt);
     case 'forget':
       return deleteRow(idempotencyTable, write.name, write.at);
   }

@@ -5,7 +5,7 @@
  * that is compared as well.
  */
 import { emptyMachineState } from '../../../kv/machine.ts';
-import { encodeResult } from '../../../kv/result-codec.ts';
+import { idempotencyTable } from '../../../storage/system-tables/idempotency.ts';
 import type { MachineState, StateWrite, ValueRecord } from '../../../kv/types.ts';
 import type { PartitionId } from '../../../ports/ids.ts';
 import { Violation } from '../../violation.ts';
@@ -88,13 +88,14 @@ function isSameWrite(a: StateWrite, b: StateWrite): boolean {
       return b.type === 'delete' && a.expiresBefore === b.expiresBefore && isSameBytes(a.key, b.key);
     case 'forget':
       return b.type === 'forget' && a.at === b.at && isSameBytes(a.name, b.name);
+    case 'horizon':
+      return b.type === 'horizon' && a.issuedAt === b.issuedAt;
     case 'remember':
       return (
         b.type === 'remember' &&
         isSameBytes(a.name, b.name) &&
-        a.remembered.at === b.remembered.at &&
-        isSameBytes(a.remembered.digest, b.remembered.digest) &&
-        isSameBytes(encodeResult(a.remembered.result), encodeResult(b.remembered.result))
+        a.previousAt === b.previousAt &&
+        isSameBytes(idempotencyTable.encode(a.remembered), idempotencyTable.encode(b.remembered))
       );
   }
 }

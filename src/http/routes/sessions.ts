@@ -1,0 +1,16 @@
+/** Issues the id with which a client makes its writes exactly-once cheaply. */
+import { refusalFailure } from '../failure.ts';
+import { maybeRefuseQuery } from './no-query.ts';
+import type { Route } from './route.ts';
+
+export const sessionsRoute: Route = {
+  path: '/v1/sessions',
+  operation: 'session',
+  methods: ['POST'],
+  answer: ({ kv }, exchange) => {
+    if (maybeRefuseQuery(exchange)) return;
+    const session = kv.issueSession();
+    if (session.type === 'refused') exchange.problem(refusalFailure(session));
+    else exchange.json(200, { id: session.id, ttlMs: session.ttlMs });
+  },
+};
