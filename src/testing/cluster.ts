@@ -21,6 +21,7 @@ import { HttpClient, type RequestOptions, type Response } from './http.ts';
 import { NodeProcess, type Exit, type NodeProcessState } from './node-process.ts';
 import { freePorts } from './ports.ts';
 import { everyPartitionReads } from './readiness.ts';
+import { createSecurity, type Security } from './security.ts';
 
 export type { RequestOptions, Response } from './http.ts';
 export type { Exit, NodeProcessState } from './node-process.ts';
@@ -40,6 +41,8 @@ export interface ClusterOptions {
   /** Default: `nodes`, or one less when that is even. */
   readonly replicationFactor?: number;
   readonly settings?: ClusterSettings;
+  /** Requires TLS and tokens, with a new CA and admin token. Default false. */
+  readonly secure?: boolean;
   /** Directory for data, configuration and logs. Default: a new temporary one. */
   readonly dataRoot?: string;
   /** Keeps the directory after `close`. Default: true if `dataRoot` is set, otherwise false. */
@@ -83,6 +86,10 @@ export interface TestCluster {
   readonly nodes: readonly TestNode[];
   /** The directory with the data, configuration and logs of all nodes. */
   readonly dataRoot: string;
+  /** In a secure cluster, the CA certificate in PEM. It is also in `ca.pem` in `dataRoot`. */
+  readonly ca?: string | undefined;
+  /** In a secure cluster, an admin token. It is also in `admin.token` in `dataRoot`. */
+  readonly token?: string | undefined;
   /** Sends an HTTP request. `path` must start with a slash. Rejects if there is no response. */
   request(method: string, path: string, options?: ClusterRequestOptions): Promise<Response>;
   /** Returns the partition's leader, or undefined if the first running node knows of none. */
@@ -97,10 +104,17 @@ export interface TestCluster {
   close(): Promise<void>;
 }
 
+export interface SecureTestCluster extends TestCluster {
+  readonly ca: string;
+  readonly token: string;
+}
+
 const startTimeoutMs = 20_000;
 const portAttempts = 5;
 
 /** Starts a cluster and waits until every partition serves reads through every node. Cleans up if startup fails. */
+export function startCluster(options: ClusterOptions & { readonly secure: true }): Promise<SecureTestCluster>;
+export function startCluster(options?: ClusterOptions): Promise<TestCluster>;
 export async function startCluster(options: ClusterOptions = {}): Promise<TestCluster> {
   for (let attempt = 1; ; attempt += 1) {
     const cluster = await prepare(options);
@@ -120,28 +134,43 @@ async function prepare(options: ClusterOptions): Promise<RunningCluster> {
   const ports = await freePorts(2 * count);
   const dataRoot = options.dataRoot ?? mkdtempSync(join(tmpdir(), 'flotilla-'));
   mkdirSync(dataRoot, { recursive: true });
+  const security = options.secure === true ? await createSecurity(dataRoot) : undefined;
   const founders: { readonly nodeId: string; readonly http: string; readonly peer: string }[] = [];
   for (let index = 0; index < count; index += 1) {
     const nodeId = `n${index + 1}`;
     const [http = 0, peer = 0] = ports.slice(2 * index);
     const front = (await options.peerFront?.(nodeId, peer)) ?? peer;
-    founders.push({ nodeId, http: `http://127.0.0.1:${http}`, peer: `127.0.0.1:${front}` });
+    founders.push({ nodeId, http: urlOf(http, security), peer: `127.0.0.1:${front}` });
   }
   const bootstrap = {
     partitions: options.partitions ?? 12,
     replicationFactor: options.replicationFactor ?? count - (1 - (count % 2)),
     nodes: founders,
   };
-  const client = new HttpClient();
+  const client = new HttpClient({ ca: security?.ca, token: security?.token });
   const settings = options.settings ?? {};
   const environment = options.environment ?? ((): Readonly<Record<string, string>> => ({}));
-  const nodes = founders.map(({ nodeId, peer: advertise }, index) => {
-    const at: [number, number] = [ports[2 * index] ?? 0, ports[2 * index + 1] ?? 0];
-    const config = { ...settings, bootstrap };
-    return prepareNode({ nodeId, dataRoot, ports: at, advertise, config, environment: environment(nodeId) });
-  });
+  const nodes = await Promise.all(
+    founders.map(({ nodeId, peer: advertise }, index) => {
+      const at: [number, number] = [ports[2 * index] ?? 0, ports[2 * index + 1] ?? 0];
+      const config = { ...settings, bootstrap };
+      return prepareNode({
+        nodeId,
+        dataRoot,
+        ports: at,
+        advertise,
+        config,
+        security,
+        environment: environment(nodeId),
+      });
+    }),
+  );
   const removeData = !(options.keepData ?? options.dataRoot !== undefined);
-  return new RunningCluster({ nodes, client, dataRoot, removeData, settings, environment });
+  return new RunningCluster({ nodes, client, dataRoot, removeData, settings, security, environment });
+}
+
+function urlOf(port: number, security: Security | undefined): string {
+  return `${security === undefined ? 'http' : 'https'}://127.0.0.1:${port}`;
 }
 
 interface NodePlan {
@@ -151,15 +180,20 @@ interface NodePlan {
   readonly ports: readonly [number, number];
   /** Where other nodes find it, when that is not its own port. */
   readonly advertise?: string;
-  readonly config: object;
+  readonly config: ClusterSettings;
+  readonly security: Security | undefined;
   readonly environment: Readonly<Record<string, string>>;
 }
 
-function prepareNode({ nodeId, dataRoot, ports: [http, peer], advertise, config, environment }: NodePlan): ClusterNode {
+async function prepareNode(plan: NodePlan): Promise<ClusterNode> {
+  const { nodeId, dataRoot, ports, advertise, config, security, environment } = plan;
+  const [http, peer] = ports;
+  const secure = await security?.settingsFor(nodeId);
   const dataDir = join(dataRoot, nodeId);
   const configFile = join(dataRoot, `${nodeId}.json`);
   const whole = {
     ...config,
+    ...(secure && { tls: { ...secure.tls, ...config.tls }, auth: { ...secure.auth, ...config.auth } }),
     nodeId,
     dataDir,
     http: { host: '127.0.0.1', port: http },
@@ -167,7 +201,7 @@ function prepareNode({ nodeId, dataRoot, ports: [http, peer], advertise, config,
   };
   writeFileSync(configFile, `${JSON.stringify(whole, undefined, 2)}\n`);
   const logFile = join(dataRoot, `${nodeId}.log`);
-  const [url, peerAddress] = [`http://127.0.0.1:${http}`, advertise ?? `127.0.0.1:${peer}`];
+  const [url, peerAddress] = [urlOf(http, security), advertise ?? `127.0.0.1:${peer}`];
   return new ClusterNode({
     url,
     peer: peerAddress,
@@ -240,13 +274,17 @@ interface RunningClusterOptions {
   readonly dataRoot: string;
   readonly removeData: boolean;
   readonly settings: ClusterSettings;
+  readonly security: Security | undefined;
   readonly environment: (nodeId: string) => Readonly<Record<string, string>>;
 }
 
 class RunningCluster implements TestCluster {
   readonly nodes: ClusterNode[];
   readonly dataRoot: string;
+  readonly ca: string | undefined;
+  readonly token: string | undefined;
   readonly #settings: ClusterSettings;
+  readonly #security: Security | undefined;
   readonly #environment: (nodeId: string) => Readonly<Record<string, string>>;
   readonly #client: HttpClient;
   readonly #removeData: boolean;
@@ -258,7 +296,10 @@ class RunningCluster implements TestCluster {
   constructor(options: RunningClusterOptions) {
     this.nodes = [...options.nodes];
     this.#named = this.nodes.length;
+    this.ca = options.security?.ca;
+    this.token = options.security?.token;
     this.#settings = options.settings;
+    this.#security = options.security;
     this.#environment = options.environment;
     this.dataRoot = options.dataRoot;
     this.#client = options.client;
@@ -294,11 +335,12 @@ class RunningCluster implements TestCluster {
     const nodeId = `n${this.#named}`;
     const [http = 0, peer = 0] = await freePorts(2);
     const config = { ...this.#settings, join: members };
-    const node = prepareNode({
+    const node = await prepareNode({
       nodeId,
       dataRoot: this.dataRoot,
       ports: [http, peer],
       config,
+      security: this.#security,
       environment: this.#environment(nodeId),
     });
     this.nodes.push(node);

@@ -3,6 +3,7 @@
  * two cores) than a node takes to start.
  */
 import { Agent, request as httpRequest, type IncomingHttpHeaders } from 'node:http';
+import { Agent as HttpsAgent, request as httpsRequest } from 'node:https';
 
 export interface RequestOptions {
   readonly headers?: Readonly<Record<string, string>>;
@@ -11,6 +12,8 @@ export interface RequestOptions {
   readonly timeoutMs?: number;
   /** The maximum number of 307 redirects to follow. Default 0. */
   readonly redirectsMax?: number;
+  /** The bearer token, or null to send none. Default: the admin token in a secure cluster. */
+  readonly token?: string | null;
 }
 
 export interface Response {
@@ -24,12 +27,25 @@ export interface Response {
   json(): unknown;
 }
 
+export interface HttpClientOptions {
+  /** Idle connections to keep per node. Default 256. */
+  readonly idleConnectionsMax?: number | undefined;
+  /** The CA certificate to trust for https:// URLs, in PEM. */
+  readonly ca?: string | undefined;
+  /** The default bearer token. */
+  readonly token?: string | undefined;
+}
+
 export class HttpClient {
   readonly #agent: Agent;
+  readonly #httpsAgent: HttpsAgent;
+  readonly #token: string | null;
 
-  /** `idleConnectionsMax`: kept to each node for the next request; those beyond are closed. */
-  constructor({ idleConnectionsMax = 256 }: { readonly idleConnectionsMax?: number | undefined } = {}) {
-    this.#agent = new Agent({ keepAlive: true, maxSockets: 256, maxFreeSockets: idleConnectionsMax });
+  constructor({ idleConnectionsMax = 256, ca, token }: HttpClientOptions = {}) {
+    const pool = { keepAlive: true, maxSockets: 256, maxFreeSockets: idleConnectionsMax };
+    this.#agent = new Agent(pool);
+    this.#httpsAgent = new HttpsAgent({ ...pool, ca });
+    this.#token = token ?? null;
   }
 
   /** Rejects when there is no answer: refused, reset, or nothing within `timeoutMs`. The request may have been acted upon. */
@@ -46,26 +62,25 @@ export class HttpClient {
 
   close(): void {
     this.#agent.destroy();
+    this.#httpsAgent.destroy();
   }
 
   #exchange(method: string, url: string, options: RequestOptions): Promise<Response> {
-    const timeoutMs = options.timeoutMs ?? 10_000;
+    const { timeoutMs = 10_000, token = this.#token } = options;
+    const headers = { ...(token === null ? {} : { Authorization: `Bearer ${token}` }), ...options.headers };
+    const [send, agent] = url.startsWith('https:') ? [httpsRequest, this.#httpsAgent] : [httpRequest, this.#agent];
     return new Promise((resolve, reject) => {
-      const outgoing = httpRequest(
-        url,
-        { method, headers: { ...options.headers }, agent: this.#agent, signal: AbortSignal.timeout(timeoutMs) },
-        (incoming) => {
-          const chunks: Buffer[] = [];
-          incoming.on('data', (chunk: Buffer) => chunks.push(chunk));
-          incoming.on('error', reject);
-          incoming.on('end', () => {
-            const body = Buffer.concat(chunks);
-            const text = (): string => body.toString('utf8');
-            const json = (): unknown => JSON.parse(text()) as unknown;
-            resolve({ status: incoming.statusCode ?? 0, headers: incoming.headers, body, text, json });
-          });
-        },
-      );
+      const outgoing = send(url, { method, headers, agent, signal: AbortSignal.timeout(timeoutMs) }, (incoming) => {
+        const chunks: Buffer[] = [];
+        incoming.on('data', (chunk: Buffer) => chunks.push(chunk));
+        incoming.on('error', reject);
+        incoming.on('end', () => {
+          const body = Buffer.concat(chunks);
+          const text = (): string => body.toString('utf8');
+          const json = (): unknown => JSON.parse(text()) as unknown;
+          resolve({ status: incoming.statusCode ?? 0, headers: incoming.headers, body, text, json });
+        });
+      });
       outgoing.on('error', reject);
       outgoing.end(options.body);
     });
