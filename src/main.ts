@@ -3,7 +3,6 @@
  * node loads what a node needs. Exit codes: 0 asked to stop, 1 could not start, 2 wrong usage or configuration, 70 a
  * bug, 74 the disk failed, 128 + n stopped at once by signal n.
  */
-import { askToJoin } from './cli/join.ts';
 import { runCommandLine, type NodeStart } from './cli/program.ts';
 import { onStopRequest } from './cli/stop-signals.ts';
 import { AssertionError } from './base/assert.ts';
@@ -28,8 +27,9 @@ await runCommandLine(process.argv.slice(2), (start) => {
 /** The process lives until it is asked to stop, or the node can't go on. */
 async function runNode({ config, notices }: NodeStart): Promise<void> {
   const nodePart = import('./node/node.ts');
-  const ask = (addresses: readonly string[]): Promise<void> =>
-    askToJoin({ config, addresses, onWaiting: (reason) => logger.info(reason) });
+  const joinPart = import('./cli/join.ts');
+  const ask = async (addresses: readonly string[]): Promise<void> =>
+    (await joinPart).askToJoin({ config, addresses, onWaiting: (reason) => logger.info(reason) });
   const startNode = (joinAt: readonly string[] | undefined): Promise<RunningNode> =>
     reportingWaits({ config, logger }, async (onWaiting) =>
       (await nodePart).startNode({ config, logger, joinAt, askToJoin: ask, onWaiting, meter }),
@@ -43,6 +43,7 @@ async function runNode({ config, notices }: NodeStart): Promise<void> {
     batchBegun: (database, batch) => metrics?.storage.batchBegun(database, batch) ?? ((): void => undefined),
   };
   for (const notice of notices) logger.warn(notice);
+  void joinPart.then(({ warnOfBadJoinToken }) => warnOfBadJoinToken(config, (problem) => logger.warn(problem)));
   // Until it serves there is nothing to finish: all that matters is on disk already, or was never promised.
   let stopServing = (): Promise<void> => Promise.resolve();
   const stopInOrder = (exitCode: number): void => {

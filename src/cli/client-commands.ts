@@ -154,6 +154,9 @@ export function clientCommand(program: Command, name: string): Command {
     .command(name)
     .addOption(server)
     .addOption(timeout)
+    .option('--ca <file>', 'connect with TLS and trust the CAs in this file (env: FLOTILLA_CA)')
+    .option('--token-file <file>', 'file with the token (env: FLOTILLA_TOKEN_FILE, or the token in FLOTILLA_TOKEN)')
+    .option('--allow-token-over-http', 'send the token without TLS to addresses other than loopback')
     .option('--json', 'print JSON')
     .hook('preAction', (command) => {
       command.setOptionValue('serverIsDefault', command.getOptionValueSource('server') === 'default');
@@ -168,8 +171,9 @@ export function commandFirst(program: Command, words: readonly string[]): readon
   for (let command: Command | undefined = program; command !== undefined && command.commands.length > 0;) {
     const [word] = rest;
     if (word === undefined) return names;
-    if (/^--(server|timeout)$/.test(word)) options.push(...rest.splice(0, 2));
-    else if (/^--(json$|server=|timeout=)/.test(word)) options.push(...rest.splice(0, 1));
+    if (/^--(server|timeout|ca|token-file)$/.test(word)) options.push(...rest.splice(0, 2));
+    else if (/^--((json|allow-token-over-http)$|(server|timeout|ca|token-file)=)/.test(word))
+      options.push(...rest.splice(0, 1));
     else {
       names.push(...rest.splice(0, 1));
       command = command.commands.find((one) => one.name() === word || one.aliases().includes(word));

@@ -1,10 +1,12 @@
 /** Shared by all commands that contact a cluster: the connection, output, error messages and exit codes. */
+import { redactTokens } from '../base/tokens.ts';
 import { connect, FlotillaError, type Store } from '../client/connect.ts';
+import { credentialsOf, type CredentialWords } from './client-credentials.ts';
 import { chooseServer, otherDevServers } from './default-server.ts';
 import { usageExitCode } from './report.ts';
 import { escapeField, escapeLines } from './terminal-text.ts';
 
-export interface ClientWords {
+export interface ClientWords extends CredentialWords {
   readonly server: string;
   /** Neither `--server` nor FLOTILLA_SERVER was given. */
   readonly serverIsDefault?: boolean;
@@ -13,17 +15,16 @@ export interface ClientWords {
   readonly json?: boolean;
 }
 
-export const exitCodes = { other: 1, notFound: 3, conflict: 4, unavailable: 5 } as const;
+export const exitCodes = { other: 1, notFound: 3, conflict: 4, unavailable: 5, denied: 6 } as const;
 
 /** Fails at once, without waiting for the timeout, if no node is reachable. */
-export async function withStore(
-  { server, serverIsDefault, timeout }: ClientWords,
-  work: (store: Store) => Promise<unknown>,
-): Promise<void> {
+export async function withStore(words: ClientWords, work: (store: Store) => Promise<unknown>): Promise<void> {
+  const { server, serverIsDefault, timeout } = words;
   let store: Store | undefined;
   try {
+    const credentials = await credentialsOf(words, process.env);
     const address = serverIsDefault === true ? await chooseServer(server, otherDevServers(server), timeout) : server;
-    store = connect(address, { timeoutMs: timeout, failFast: true });
+    store = connect(address, { ...credentials, timeoutMs: timeout, failFast: true });
     await work(store);
   } catch (error) {
     if (!(error instanceof FlotillaError)) throw error;
@@ -33,15 +34,27 @@ export async function withStore(
   }
 }
 
+const hints: Partial<Record<FlotillaError['code'], string>> = {
+  unreachable: ' Set the address with --server or FLOTILLA_SERVER.',
+  unauthenticated: ' Pass a valid token with --token-file or FLOTILLA_TOKEN.',
+  forbidden: ' See what the token allows with: flotilla auth whoami',
+};
+
+/** Advice for programs, and its counterpart on the command line. */
+const rewordings = [
+  ['GET /v1/watch/cursor', 'flotilla cursor'],
+  ['set allowTokenOverHttp', 'pass --allow-token-over-http'],
+  ['as tls.ca or --ca', 'with --ca or FLOTILLA_CA'],
+] as const;
+
 function refuse(error: FlotillaError): void {
   const { code, detail, idempotencyKey } = error;
-  const hint = code === 'unreachable' ? ' Set the address with --server or FLOTILLA_SERVER.' : '';
-  // Advice for programs is replaced with advice for the command line.
   const said =
     idempotencyKey === undefined
       ? detail
       : detail.replace(/: repeat it with the idempotencyKey.*$/, '; read it to find out.');
-  printNotice(said.replace('GET /v1/watch/cursor', 'flotilla cursor').replaceAll(/\s+/g, ' ') + hint);
+  const reworded = rewordings.reduce((text, [from, to]) => text.replaceAll(from, to), said);
+  printNotice(reworded.replaceAll(/\s+/g, ' ') + (hints[code] ?? ''));
   process.exitCode = exitCodeOf(error);
 }
 
@@ -61,6 +74,9 @@ function exitCodeOf({ code, status = 0 }: FlotillaError): number {
     case 'invalid_key':
     case 'invalid_ttl':
       return usageExitCode;
+    case 'unauthenticated':
+    case 'forbidden':
+      return exitCodes.denied;
     case 'unreachable':
     case 'deadline_exceeded':
     case 'not_leader':
@@ -74,7 +90,7 @@ function exitCodeOf({ code, status = 0 }: FlotillaError): number {
 }
 
 export function printNotice(message: string): void {
-  process.stderr.write(`flotilla: ${escapeField(message)}\n`);
+  process.stderr.write(`flotilla: ${escapeField(redactTokens(message))}\n`);
 }
 
 /**
@@ -86,6 +102,11 @@ export function print(data: string | Uint8Array): Promise<boolean> {
   return new Promise((resolve) => {
     process.stdout.write(chunk, (error) => resolve(error === undefined || error === null));
   });
+}
+
+/** Prints `value` with `--json`, and otherwise `lines`. */
+export function printLines({ json }: ClientWords, value: object, lines: readonly string[]): Promise<boolean> {
+  return print(json === true ? line(value) : `${lines.join('\n')}\n`);
 }
 
 export function line(value: object): string {

@@ -1,7 +1,7 @@
 /** What the commands on the cluster itself do. */
 import type { ClusterCalls, Plan, UpgradeStatus } from '../client/connect.ts';
 import { FlotillaError } from '../client/flotilla-error.ts';
-import { line, print, printNotice, withStore, type ClientWords } from './client-session.ts';
+import { printLines, printNotice, withStore, type ClientWords } from './client-session.ts';
 import { nodeLines, operationLines, partitionLines, planLines } from './cluster-lines.ts';
 import { upgradeLines } from './upgrade-lines.ts';
 
@@ -95,8 +95,4 @@ async function runUpgrade(words: ClientWords, call: (cluster: ClusterCalls) => P
 function printPlan(plan: Plan, words: ChangeWords, said: string): Promise<boolean> {
   const end = words.dryRun === true ? 'Dry run: nothing was changed.' : `${said} Follow progress with: flotilla ops`;
   return printLines(words, plan, [...planLines(plan), end]);
-}
-
-function printLines({ json }: ClientWords, value: object, lines: readonly string[]): Promise<boolean> {
-  return print(json === true ? line(value) : `${lines.join('\n')}\n`);
 }

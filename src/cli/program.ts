@@ -1,6 +1,8 @@
 /** The commands. Wrong usage and a wrong configuration end in exit code 2, one line for each mistake, never a stack trace. */
 import { Command, CommanderError, InvalidArgumentError, Option } from 'commander';
+import { redactTokens } from '../base/tokens.ts';
 import type { Config } from '../config/config.ts';
+import { addAuthCommands } from './auth-commands.ts';
 import { addClientCommands, commandFirst } from './client-commands.ts';
 import { addClusterCommands } from './cluster-commands.ts';
 import { addRecover } from './recover.ts';
@@ -23,12 +25,13 @@ export async function runCommandLine(
     .description('A strongly consistent, partitioned key-value store')
     .version(version(), '-v, --version', 'print the version')
     .exitOverride()
-    .configureOutput({ outputError: (message, write) => write(message.replace(/^error: /, 'flotilla: ')) });
+    .configureOutput({ outputError: (message, write) => write(usageError(message)) });
   addStart(program, runNode);
   addConfig(program);
   addDev(program);
   addClientCommands(program);
   addClusterCommands(program);
+  addAuthCommands(program);
   addCheck(program);
   addSim(program);
   addChaos(program);
@@ -39,6 +42,14 @@ export async function runCommandLine(
     if (!(error instanceof CommanderError)) throw error;
     process.exitCode = error.exitCode === 0 ? 0 : usageExitCode;
   }
+}
+
+/** No flag takes a token, because other users of a machine can read the arguments of its processes. */
+function usageError(message: string): string {
+  if (/unknown option '--token['=]/.test(message)) {
+    return "flotilla: unknown option '--token'. Use --token-file or FLOTILLA_TOKEN, which keep it out of process lists.\n";
+  }
+  return redactTokens(message.replace(/^error: /, 'flotilla: '));
 }
 
 function addStart(program: Command, runNode: (start: NodeStart) => Promise<void>): void {

@@ -1,4 +1,5 @@
 /** Parses the addresses that a user gives (`localhost:7001`, `https://db1:7001`) and those that a cluster advertises. */
+import { redactTokens } from '../base/tokens.ts';
 import { invalidArgument } from './flotilla-error.ts';
 
 const portDefault = 7001;
@@ -66,5 +67,5 @@ function bad(word: string, problem: string): Error {
 
 /** Hides a token that was written into an address by mistake. */
 function quoted(word: string): string {
-  return JSON.stringify(word.replaceAll(/flt_[\w-]{20,}/g, 'flt_...'));
+  return JSON.stringify(redactTokens(word));
 }

@@ -21,6 +21,8 @@ import { Store } from './store.ts';
 import { trustedCas } from './tls.ts';
 
 export { FlotillaError, type ClientErrorCode } from './flotilla-error.ts';
+export type { AuthCalls } from './auth.ts';
+export type * from './auth-options.ts';
 export type { ClusterCalls } from './cluster.ts';
 export type * from './cluster-options.ts';
 export type * from './options.ts';

@@ -1,5 +1,6 @@
 /** The client's public methods. */
 import { jsonOf } from './answers.ts';
+import { AuthCalls } from './auth.ts';
 import { Caller, type CallerOptions, type CallLimits } from './caller.ts';
 import { ClusterCalls } from './cluster.ts';
 import { deletePrefix } from './delete-prefix.ts';
@@ -46,6 +47,8 @@ export interface StoreOptions extends CallerOptions {
 export class Store {
   /** Membership changes, rebalancing and leadership transfer. */
   readonly cluster: ClusterCalls;
+  /** Roles and tokens. */
+  readonly auth: AuthCalls;
   readonly #caller: Caller;
   readonly #watches: Watches;
   readonly #operations: Operations;
@@ -61,6 +64,7 @@ export class Store {
     this.#operations = new Operations(caller);
     const learnNodes = (node: string): void => caller.learnNodes(node);
     this.#watches = new Watches({ nodes: caller.nodes, pin: caller.pin, failFast: options.failFast, learnNodes });
+    this.auth = new AuthCalls(caller, (own) => this.#timeoutOf(own));
     this.cluster = new ClusterCalls(this.#caller, (own) => this.#timeoutOf(own));
   }
 

@@ -13,7 +13,13 @@ export interface EnvironmentSettings {
 }
 
 /** Read by the client commands, not by a node. */
-const clientVariables = new Set(['FLOTILLA_SERVER']);
+const clientVariables = new Set([
+  'FLOTILLA_SERVER',
+  'FLOTILLA_CA',
+  'FLOTILLA_TOKEN',
+  'FLOTILLA_TOKEN_FILE',
+  'FLOTILLA_ALLOW_TOKEN_OVER_HTTP',
+]);
 const pathsByVariable = new Map([...configKeys.keys()].map((path) => [environmentName(path), path]));
 
 export function readEnvironment(environment: Environment): EnvironmentSettings {
