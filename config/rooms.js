@@ -63,7 +63,7 @@ export const rooms = {
   /** Other modules count through `metrics/ports`. Only this one knows the exposition format. */
   metrics: {
     values: ['api/errors', ...shared],
-    types: ['cluster', 'replica/options'],
+    types: ['cluster', 'replica/options', 'net/certificates'],
     packages: ['node:', 'prom-client'],
   },
   api: { values: shared, types: ['kv/types'], packages: ['node:', 'ajv'] },
@@ -85,7 +85,7 @@ export const rooms = {
     packages: ['node:'],
   },
   /** Passes the code that runs a node to the command line, which does not import it. */
-  main: { values: ['cli', 'node', 'http', 'metrics', ...shared], packages: ['node:'] },
+  main: { values: ['cli', 'node', 'http', 'metrics', 'net/certificates', ...shared], packages: ['node:'] },
   /** The launcher runs before anything is built. */
   flotilla: { values: [], packages: ['node:'] },
 };

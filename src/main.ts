@@ -10,8 +10,10 @@ import type { WaitingServer } from './http/server/waiting-server.ts';
 import type { Logger } from './base/logger.ts';
 import type { Metrics } from './metrics/metrics.ts';
 import type { StorageMeter } from './metrics/ports.ts';
+import type { Certificates } from './net/certificates.ts';
+import { systemClock } from './node/clock.ts';
 import { fitToDescriptors } from './node/descriptor-budget.ts';
-import type { RunningNode } from './node/node.ts';
+import type { NodeOptions, RunningNode } from './node/node.ts';
 
 const exitCodes = { startFailed: 1, bug: 70, diskFailed: 74 } as const;
 
@@ -31,8 +33,8 @@ async function runNode({ config, notices }: NodeStart): Promise<void> {
   const ask = async (addresses: readonly string[]): Promise<void> =>
     (await joinPart).askToJoin({ config, addresses, onWaiting: (reason) => logger.info(reason) });
   const startNode = (joinAt: readonly string[] | undefined): Promise<RunningNode> =>
-    reportingWaits({ config, logger }, async (onWaiting) =>
-      (await nodePart).startNode({ config, logger, joinAt, askToJoin: ask, onWaiting, meter }),
+    reportingWaits({ config, certificates, logger }, async (onWaiting) =>
+      (await nodePart).startNode({ config, certificates, logger, joinAt, askToJoin: ask, onWaiting, meter }),
     );
   const { createLogger } = await import('./base/logger.ts');
   const logger = createLogger({ nodeId: config.nodeId, level: config.logLevel, pretty: process.stderr.isTTY });
@@ -59,6 +61,7 @@ async function runNode({ config, notices }: NodeStart): Promise<void> {
     },
     stopAtOnce: (exitCode) => process.exit(exitCode),
   });
+  const certificates = await openCertificates(config, logger).catch(exitForFailedStart);
   let joinAt = config.bootstrap === undefined ? (config.join ?? []) : undefined;
   for (let isSaid = false; ;) {
     const starting = startNode(joinAt);
@@ -68,11 +71,13 @@ async function runNode({ config, notices }: NodeStart): Promise<void> {
       import('./http/server/server.ts'),
       import('./metrics/metrics.ts'),
     ]);
-    const counted = (metrics ??= new Metrics(config.metrics));
+    const counted = (metrics ??= new Metrics(config.metrics, certificates));
     const node = await starting.catch(exitForFailedStart);
     counted.followNode(() => node.readings());
     const { kv, admin } = node;
-    const http = await startHttp({ kv, admin, config, logger, metrics: counted }).catch(exitForFailedStart);
+    const http = await startHttp({ kv, admin, config, certificates, logger, metrics: counted }).catch(
+      exitForFailedStart,
+    );
     const leave = async (): Promise<void> => {
       await node.handOver();
       await http.close(config.limits.drainTimeoutMs);
@@ -104,9 +109,16 @@ async function runNode({ config, notices }: NodeStart): Promise<void> {
   }
 }
 
+/** Runs before the data directory is opened, so that a bad file changes nothing. Undefined without TLS. */
+async function openCertificates(config: NodeStart['config'], logger: Logger): Promise<Certificates | undefined> {
+  if (config.tls.http === 'off' && config.tls.peer === 'off') return undefined;
+  const { Certificates } = await import('./net/certificates.ts');
+  return Certificates.open({ config, clock: systemClock, logger });
+}
+
 /** Runs `start`, and reports what it waits for in the log and on `/readyz`. The HTTP port is free again afterwards. */
 async function reportingWaits(
-  { config, logger }: { readonly config: NodeStart['config']; readonly logger: Logger },
+  { config, certificates, logger }: Pick<NodeOptions, 'config' | 'certificates' | 'logger'>,
   start: (onWaiting: (reason: string) => void) => Promise<RunningNode>,
 ): Promise<RunningNode> {
   const waiting: { reason: string; server?: Promise<WaitingServer> } = { reason: '' };
@@ -114,7 +126,7 @@ async function reportingWaits(
     logger.warn(reason);
     waiting.reason = reason;
     waiting.server ??= import('./http/server/waiting-server.ts').then(({ startWaitingServer }) =>
-      startWaitingServer({ config, logger, reason: () => waiting.reason }),
+      startWaitingServer({ config, certificates, logger, reason: () => waiting.reason }),
     );
   });
   await (await waiting.server)?.close();

@@ -24,6 +24,8 @@ export const errorTable = {
   unauthenticated: kind(401, 'Authentication required', 'not_applied', false),
   /** The token's roles do not allow the request. */
   forbidden: kind(403, 'Permission denied', 'not_applied', false),
+  /** A plain HTTP request reached a port that serves only HTTPS. */
+  tls_required: kind(400, 'TLS required', 'not_applied', false),
   cross_site_refused: kind(403, 'Cross-site write rejected', 'not_applied', false),
   key_not_found: kind(404, 'Key not found', 'not_applied', false),
   route_not_found: kind(404, 'Route not found', 'not_applied', false),

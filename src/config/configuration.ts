@@ -122,9 +122,15 @@ interface GivenValue {
   readonly source: string;
 }
 
+/** PEM, PEM in base64, or a token. Taken for a path, it would appear in errors and in `flotilla config`. */
+const inlineSecret = /-----BEGIN |LS0tLS1CRUdJT|flt_[\w-]{43}/;
+
 function addValue(draft: Draft, { path, given, source }: GivenValue): void {
   const declaration = configKeys.get(path);
   if (declaration === undefined) return draft.add({ path, expected: undefined, found: undefined, source });
+  if (declaration.reads === 'file' && inlineSecret.test(JSON.stringify(given))) {
+    return draft.add({ path, expected: 'the path of a file, not its content', found: '(hidden)', source });
+  }
   const value = typeof given === 'string' ? readValue(declaration, given) : given;
   if (value === undefined) return draft.add({ path, expected: declaration.expected, found: given, source });
   if (typeof value === 'string' && value !== value.trim()) {

@@ -4,12 +4,14 @@
  */
 import { Registry } from 'prom-client';
 import type { MetricsConfig } from '../config/config.ts';
+import type { Certificates } from '../net/certificates.ts';
 import { NodeGauges } from './node-gauges.ts';
 import type { Exposition, FrontMetrics, FrontReadings, NodeReadings, StorageMeter } from './ports.ts';
 import { ProcessMetrics } from './process-metrics.ts';
 import { FrontGauges, RequestMetrics } from './request-metrics.ts';
 import { ReplicaGauges } from './replica-gauges.ts';
 import { StorageMetrics } from './storage-metrics.ts';
+import { registerTlsGauges } from './tls-gauges.ts';
 
 export class Metrics implements FrontMetrics {
   readonly requests: RequestMetrics;
@@ -22,7 +24,7 @@ export class Metrics implements FrontMetrics {
   #frontReadings: () => FrontReadings | undefined = () => undefined;
   #nodeReadings: () => NodeReadings | undefined = () => undefined;
 
-  constructor(config: MetricsConfig) {
+  constructor(config: MetricsConfig, certificates?: Pick<Certificates, 'readings'>) {
     const registry = this.#registry;
     this.requests = new RequestMetrics(registry);
     this.#front = new FrontGauges(registry);
@@ -30,6 +32,7 @@ export class Metrics implements FrontMetrics {
     this.storage = new StorageMetrics(registry);
     this.#node = new NodeGauges(registry);
     this.#process = new ProcessMetrics(registry, config.loopSampleMs);
+    registerTlsGauges(registry, () => certificates?.readings());
   }
 
   followFront(readings: () => FrontReadings): void {

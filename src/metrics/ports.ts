@@ -54,6 +54,7 @@ export interface RequestMeter {
 export interface FrontReadings {
   readonly requests: number;
   readonly connections: number;
+  readonly plaintextConnections: number;
 }
 
 /** What `/metrics` answers. */

@@ -75,6 +75,7 @@ export class RequestMetrics implements RequestMeter {
 export class FrontGauges {
   readonly #requests: Gauge;
   readonly #connections: Gauge;
+  readonly #plaintextConnections: Gauge;
 
   constructor(registry: Registry) {
     const registers = [registry];
@@ -88,10 +89,16 @@ export class FrontGauges {
       help: 'Gauge, connections: open client connections.',
       registers,
     });
+    this.#plaintextConnections = new Gauge({
+      name: 'flotilla_http_plaintext_connections',
+      help: 'Gauge, connections: open client connections without TLS.',
+      registers,
+    });
   }
 
-  take({ requests, connections }: FrontReadings): void {
+  take({ requests, connections, plaintextConnections }: FrontReadings): void {
     this.#requests.set(requests);
     this.#connections.set(connections);
+    this.#plaintextConnections.set(plaintextConnections);
   }
 }

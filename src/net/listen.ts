@@ -1,7 +1,8 @@
-/** Creates every server of a node: the peer listener and the HTTP listeners. None of them uses TLS. */
+/** Creates every server of a node: the peer listener and the HTTP listeners. TLS is added by tls-acceptor.ts. */
 import { once } from 'node:events';
 import * as http from 'node:http';
 import { createServer, Server, type AddressInfo, type Socket } from 'node:net';
+import type { TLSSocket } from 'node:tls';
 import type { Address } from './dial.ts';
 
 export function createPeerServer(onConnection: (socket: Socket) => void): Server {
@@ -10,6 +11,10 @@ export function createPeerServer(onConnection: (socket: Socket) => void): Server
 
 export function createHttpServer(options: http.ServerOptions = {}): http.Server {
   return http.createServer(options);
+}
+
+export function isTls(socket: Socket): socket is TLSSocket {
+  return 'encrypted' in socket;
 }
 
 /** Resolves with the port, which is a free one if 0 was given. Rejects with the system's error. */
@@ -27,18 +32,18 @@ export function stopAccepting(server: Server): Promise<void> {
 }
 
 /**
- * Passes new connections to `onConnection` instead of Node's HTTP parser. `readByNode` hands one to the parser, at once
- * or later. It is undefined if Node does not attach its parser through an event listener, which is not documented. Node
- * then reads the connection itself, and `onConnection` must not.
+ * Passes new connections to `onConnection` instead of Node's HTTP parser. Returns a function that hands one to the
+ * parser, at once or later. Returns undefined if Node does not attach its parser through an event listener, which is not
+ * documented. Node then reads each connection itself, and `onConnection` must not.
  */
 export function interceptConnections(
   server: http.Server,
-  onConnection: (socket: Socket, readByNode: ((socket: Socket) => void) | undefined) => void,
-): void {
+  onConnection: (socket: Socket) => void,
+): ((socket: Socket) => void) | undefined {
   const listeners = server.listeners('connection');
-  const readByNode = (socket: Socket): void => {
+  server.removeAllListeners('connection').on('connection', onConnection);
+  if (listeners.length === 0) return undefined;
+  return (socket) => {
     for (const listener of listeners) listener.call(server, socket);
   };
-  server.removeAllListeners('connection');
-  server.on('connection', (socket) => onConnection(socket, listeners.length > 0 ? readByNode : undefined));
 }

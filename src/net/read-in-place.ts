@@ -42,6 +42,8 @@ interface PrivateFields {
 function moveHandle(accepted: Socket & PrivateFields, onBytes: OnBytes): Socket | undefined {
   // A TLS socket keeps its session in the socket object, so its handle cannot move.
   if ('encrypted' in accepted) return undefined;
+  // Its first bytes were read to tell it from TLS, and wait in the socket object.
+  if (accepted.readableLength > 0) return undefined;
   const { _handle: handle, _server: server } = accepted;
   if (typeof handle?.useUserBuffer !== 'function' || !(server instanceof Server)) return undefined;
   const options = { handle, allowHalfOpen: accepted.allowHalfOpen, onread: sharedBufferReader(onBytes) };

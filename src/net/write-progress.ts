@@ -2,7 +2,14 @@ import type { Socket } from 'node:net';
 
 /** Undocumented fields of a socket. Node's own socket timeout uses `writeQueueSize` in the same way. */
 interface PrivateFields {
-  readonly _handle?: { readonly bytesWritten?: unknown; readonly writeQueueSize?: unknown } | null;
+  readonly _handle?: Handle | null;
+}
+
+interface Handle {
+  readonly bytesWritten?: unknown;
+  readonly writeQueueSize?: unknown;
+  /** The TCP handle below a TLS handle, which itself counts only completed writes. */
+  readonly _parent?: Handle;
 }
 
 /**
@@ -11,7 +18,8 @@ interface PrivateFields {
  * progress until it ends.
  */
 export function bytesFlushed(socket: Socket): number {
-  const { bytesWritten, writeQueueSize } = (socket as PrivateFields)._handle ?? {};
+  const handle = (socket as PrivateFields)._handle;
+  const { bytesWritten, writeQueueSize } = handle?._parent ?? handle ?? {};
   if (typeof bytesWritten === 'number' && typeof writeQueueSize === 'number') return bytesWritten - writeQueueSize;
   return socket.bytesWritten - socket.writableLength;
 }

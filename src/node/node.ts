@@ -1,7 +1,9 @@
 /** One node on a real machine: its data directory, LevelDB, TCP and the machine's clocks. */
 import { randomBytes } from 'node:crypto';
+import { assert } from '../base/assert.ts';
 import type { Config } from '../config/config.ts';
 import type { Logger } from '../base/logger.ts';
+import type { Certificates } from '../net/certificates.ts';
 import type { AdminService } from '../service/admin-service.ts';
 import type { KvService } from '../service/kv-service.ts';
 import type { NodeReadings, StorageMeter } from '../metrics/ports.ts';
@@ -23,6 +25,7 @@ import {
   setAside,
   type Doubt,
 } from '../storage/directory/set-aside.ts';
+import type { PeerTls } from '../transport/peer-tls.ts';
 import { systemClock } from './clock.ts';
 import type { NodeTransport, TransportBinding } from './composition.ts';
 import { addressesOfOthers, DirectoryInDoubt, irreplaceable } from './quarantine/doubt.ts';
@@ -35,6 +38,8 @@ import { supportedLevel } from '../base/feature-levels.ts';
 export interface NodeOptions {
   readonly config: Config;
   readonly logger: Logger;
+  /** Required unless `tls.peer` is off. */
+  readonly certificates?: Certificates | undefined;
   /**
    * HTTP addresses of members: with an empty directory it waits to be let into the cluster that is there. Undefined: it is one of the
    * founders.
@@ -132,8 +137,9 @@ async function startOn(options: NodeOptions): Promise<RunningNode> {
       import('./composition.ts'),
       import('../transport/tcp-transport.ts'),
     ]);
+    const tls = peerTlsOf(options);
     const listen = (binding: TransportBinding): Promise<NodeTransport> =>
-      startTransport({ ...binding, listen: config.peer, config: config.transport, clock, random, logger });
+      startTransport({ ...binding, listen: config.peer, config: config.transport, tls, clock, random, logger });
     // Behind the opening: a start that ends there, as a disk is damaged, is one that nobody has seen.
     const storage = await opening;
     opened.storage = storage;
@@ -200,6 +206,12 @@ async function startOn(options: NodeOptions): Promise<RunningNode> {
     await opened.identity?.close();
     throw doubt;
   }
+}
+
+function peerTlsOf({ config, certificates }: NodeOptions): PeerTls | undefined {
+  if (config.tls.peer === 'off') return undefined;
+  assert(certificates !== undefined, 'a node with TLS has loaded its certificate');
+  return { mode: config.tls.peer, certificates };
 }
 
 interface Starting {

@@ -5,6 +5,7 @@ import type { Clock } from '../ports/clock.ts';
 import type { NodeId } from '../ports/ids.ts';
 import type { Hello, Lane, TransportHandlers } from '../ports/transport.ts';
 import type { LimitedLog } from './limited-log.ts';
+import type { PeerTls } from './peer-tls.ts';
 
 export interface TransportSelf {
   readonly nodeId: NodeId;
@@ -20,6 +21,7 @@ export interface TransportSelf {
 export interface TransportContext {
   readonly self: () => TransportSelf;
   readonly config: TransportConfig;
+  readonly tls?: PeerTls | undefined;
   readonly handlers: TransportHandlers;
   readonly verifyHello: (hello: Hello) => string | undefined;
   readonly clock: Clock;

@@ -9,6 +9,7 @@ export type WarningKind =
   | 'bad_frame'
   | 'connection_refused'
   | 'handshake_failed'
+  | 'tls_failed'
   | 'queue_full'
   | 'message_too_large'
   | 'raft_before_formation';

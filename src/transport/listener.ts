@@ -4,12 +4,14 @@ import { AssertionError } from '../base/assert.ts';
 import type { Address } from '../net/dial.ts';
 import { createPeerServer, listen } from '../net/listen.ts';
 import { readInPlace } from '../net/read-in-place.ts';
+import type { TlsAcceptor } from '../net/tls-acceptor.ts';
 import type { NodeId } from '../ports/ids.ts';
 import type { Hello, Lane } from '../ports/transport.ts';
 import { Connection } from './connection.ts';
 import { carriesRaft, helloTo, refusalOf, type TransportContext } from './context.ts';
 import type { Frame } from './frames.ts';
 import { encodePayload } from './payloads.ts';
+import { createPeerAcceptor, impersonation } from './peer-tls.ts';
 
 /** The peer listener could not start. `code` is stable; the message names the address for a person. */
 export class ListenError extends Error {
@@ -57,6 +59,7 @@ export class Listener {
   readonly #context: TransportContext;
   readonly #peers: ListenerPeers;
   readonly #server: Server;
+  readonly #acceptor: TlsAcceptor | undefined;
   readonly #sockets = new Set<Socket>();
   readonly #pending = new Set<Connection>();
   readonly #established = new Set<Inbound>();
@@ -64,7 +67,14 @@ export class Listener {
   constructor(context: TransportContext, peers: ListenerPeers) {
     this.#context = context;
     this.#peers = peers;
-    this.#server = createPeerServer((socket) => this.#accept(socket));
+    const { tls, config, warnings } = context;
+    const onAccepted = (socket: Socket): void => this.#accept(socket);
+    // The TLS handshake and the hello share one limit.
+    const pendingMax = (): number => config.pendingConnectionsMax - this.#pending.size;
+    const timeoutMs = config.handshakeTimeoutMs;
+    const acceptor = tls && createPeerAcceptor({ tls, timeoutMs, pendingMax, warnings, onAccepted });
+    this.#acceptor = acceptor;
+    this.#server = createPeerServer(acceptor === undefined ? onAccepted : (socket) => acceptor.accept(socket));
   }
 
   /** Resolves with the port, which is a free one where 0 was asked for; rejects with a ListenError. */
@@ -96,6 +106,7 @@ export class Listener {
   close(): Promise<void> {
     return new Promise((resolve) => {
       this.#server.close(() => resolve());
+      this.#acceptor?.closePending();
       for (const socket of this.#sockets) socket.destroy();
     });
   }
@@ -140,7 +151,11 @@ export class Listener {
       connection.close(reason);
       return undefined;
     }
-    const refusal = hello === undefined ? 'the first frame must be a hello' : refusalOf(hello, this.#context);
+    // Safety: the certificate comes first, because `refusalOf` records the hello (see peer-tls.ts).
+    const refusal =
+      hello === undefined
+        ? 'the first frame must be a hello'
+        : (impersonation(connection.socket, hello.nodeId) ?? refusalOf(hello, this.#context));
     if (hello === undefined || refusal !== undefined) {
       const reason = refusal ?? '';
       this.#context.warnings.warn('handshake_failed', 'peer refused', { peer: hello?.nodeId, remote, reason });

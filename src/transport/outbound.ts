@@ -1,12 +1,13 @@
 /** One connection that this node dials to a peer, on either lane, from the first packet to its end. */
 import type { Socket } from 'node:net';
-import { dial } from '../net/dial.ts';
+import { dial, dialTls } from '../net/dial.ts';
 import type { OnBytes } from '../net/read-in-place.ts';
 import type { NodeId, PartitionId } from '../ports/ids.ts';
 import type { Hello, Lane, PeerMessage } from '../ports/transport.ts';
 import { Connection, type ConnectionEnd, type SendResult } from './connection.ts';
 import { carriesRaft, helloTo, refusalOf, type TransportContext } from './context.ts';
 import type { Frame } from './frames.ts';
+import { dialsTls } from './peer-tls.ts';
 import { requestFailure, RequestTable, type EncodedRequest } from './requests.ts';
 
 export interface PeerAddress {
@@ -41,7 +42,7 @@ export class Outbound {
   readonly #options: OutboundOptions;
   readonly #connection: Connection;
   readonly #requests: RequestTable;
-  #phase: 'connecting' | 'shaking_hands' | 'up' | 'ended' = 'connecting';
+  #phase: 'connecting' | 'securing' | 'shaking_hands' | 'up' | 'ended' = 'connecting';
   #carriesRaft = false;
   #upSince = 0;
   #flushPlanned = false;
@@ -49,9 +50,10 @@ export class Outbound {
   constructor(options: OutboundOptions) {
     this.#options = options;
     const { address, lane, context } = options;
-    const { config, clock } = context;
+    const { config, clock, tls } = context;
     this.#requests = new RequestTable(clock);
-    const open = (onBytes: OnBytes): Socket => dial(address, onBytes);
+    const open = (onBytes: OnBytes): Socket =>
+      dialsTls(tls) ? dialTls(address, tls.certificates.current.context, onBytes) : dial(address, onBytes);
     this.#connection = new Connection(open, config, {
       onFrame: (frame) => this.#onFrame(frame),
       onClosed: (end) => {
@@ -62,14 +64,22 @@ export class Outbound {
     let cancelTimeout = clock.after(config.connectTimeoutMs, () => {
       this.#connection.close(`no connection within ${config.connectTimeoutMs} ms`);
     });
-    this.#connection.socket.once('connect', () => {
+    const { socket } = this.#connection;
+    const greet = (): void => {
+      if (this.#phase === 'ended') return;
+      this.#phase = 'shaking_hands';
+      this.#connection.sendHello(helloTo(context.self(), { to: address.nodeId, lane }));
+    };
+    socket.once('connect', () => {
       cancelTimeout();
       if (this.#phase !== 'connecting') return;
-      this.#phase = 'shaking_hands';
       cancelTimeout = clock.after(config.handshakeTimeoutMs, () => {
         if (!this.up) this.#connection.close(`no handshake within ${config.handshakeTimeoutMs} ms`);
       });
-      this.#connection.sendHello(helloTo(context.self(), { to: address.nodeId, lane }));
+      if (!dialsTls(tls)) return greet();
+      // Safety: nothing is sent or believed until the certificate has proved the peer's id (see peer-tls.ts).
+      this.#phase = 'securing';
+      socket.once('secureConnect', greet);
     });
   }
 
@@ -192,13 +202,17 @@ export class Outbound {
     if (kind === 'bad_frame') {
       context.warnings.warn('bad_frame', 'bad frame: connection closed', { peer: nodeId, lane, host, port, reason });
     }
+    if (phase === 'securing') {
+      const message = 'TLS handshake with peer failed; check its certificate and that its tls.peer is not off';
+      context.warnings.warn('tls_failed', message, { peer: nodeId, lane, host, port, reason });
+    }
     context.logger.debug({ peer: nodeId, lane, host, port, reason }, 'connection to peer ended');
     this.#failRequests(reason);
     if (phase === 'up') {
       return handlers.onEnded({ type: 'lost', reason, upMs: context.clock.monotonicMs() - this.#upSince });
     }
     if (kind === 'nobody_listens') return handlers.onEnded({ type: 'nobody_listens', reason });
-    const cutShort = phase === 'shaking_hands' && kind === 'lost';
+    const cutShort = phase !== 'connecting' && kind === 'lost';
     return handlers.onEnded({ type: cutShort ? 'cut_short' : 'failed', reason });
   }
 

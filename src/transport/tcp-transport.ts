@@ -9,6 +9,7 @@ import { LimitedLog } from './limited-log.ts';
 import { Listener } from './listener.ts';
 import type { PeerAddress } from './outbound.ts';
 import { Peer } from './peer.ts';
+import type { PeerTls } from './peer-tls.ts';
 import { requestFailure } from './requests.ts';
 
 export interface TransportOptions {
@@ -16,11 +17,13 @@ export interface TransportOptions {
   readonly listen: { readonly host: string; readonly port: number };
   readonly self: TransportSelf;
   readonly config: TransportConfig;
+  /** Undefined for plaintext only. */
+  readonly tls?: PeerTls | undefined;
   readonly handlers: TransportHandlers;
   /**
    * Why to refuse the sender of `hello`, undefined to accept it: an incarnation that has been overtaken, say. Called in
-   * each handshake, whoever dialed, after the transport's own checks (addressee, cluster id) and before anything else
-   * of that connection is looked at. What must be remembered of the peer is to be durable when this returns.
+   * each handshake, whoever dialed, after the transport's own checks (certificate, addressee, cluster id) and before
+   * anything else of that connection is looked at. What must be remembered of the peer is to be durable when this returns.
    */
   readonly verifyHello: (hello: Hello) => string | undefined;
   readonly clock: Clock;
@@ -73,10 +76,10 @@ class TcpNodeTransport implements TcpTransport {
 
   constructor(options: TransportOptions) {
     this.#self = options.self;
-    const { config, verifyHello, clock, random, logger } = options;
+    const { config, tls, verifyHello, clock, random, logger } = options;
     const warnings = new LimitedLog(logger, clock);
     const handlers = this.#handlersUntilClosed(options.handlers);
-    this.#context = { self: () => this.#self, config, handlers, verifyHello, clock, random, logger, warnings };
+    this.#context = { self: () => this.#self, config, tls, handlers, verifyHello, clock, random, logger, warnings };
     // A peer that reaches us is up, and so is its listener, most likely: no need to wait out the delay.
     this.#listener = new Listener(this.#context, {
       onMet: (peer) => this.#peers.get(peer)?.dialNow(),

@@ -2,8 +2,10 @@
  * A plain HTTP/1.1 client that sends exactly what it is told (no path normalising, no redirects), and a raw one for
  * what no well-behaved client would send.
  */
+import { once } from 'node:events';
 import { Agent, request as httpRequest, type IncomingHttpHeaders } from 'node:http';
 import { connect, type Socket } from 'node:net';
+import { connect as connectTls, type ConnectionOptions } from 'node:tls';
 
 export interface Call {
   readonly method?: string;
@@ -66,6 +68,13 @@ export class RawConnection {
         resolve(new RawConnection(socket));
       });
     });
+  }
+
+  static async openTls(baseUrl: string, options: ConnectionOptions): Promise<RawConnection> {
+    const { hostname, port } = new URL(baseUrl);
+    const socket = connectTls({ host: hostname, port: Number(port), ...options });
+    await once(socket, 'secureConnect');
+    return new RawConnection(socket);
   }
 
   write(bytes: string | Uint8Array): void {

@@ -3,6 +3,7 @@ import { defaults, type Config, type LimitsConfig } from '../../src/config/confi
 import { startHttp, type HttpServer } from '../../src/http/server/server.ts';
 import { silentLogger, type Logger } from '../../src/base/logger.ts';
 import { Metrics } from '../../src/metrics/metrics.ts';
+import type { Certificates } from '../../src/net/certificates.ts';
 import { FakeNode } from './fake-node.ts';
 
 export interface Front {
@@ -18,13 +19,14 @@ export async function startFront(
     readonly limits?: Partial<LimitsConfig>;
     readonly config?: Partial<Config>;
     readonly logger?: Logger;
+    readonly certificates?: Certificates;
   } = {},
 ): Promise<Front> {
   const node = new FakeNode();
   const config = frontConfig(options);
-  const metrics = new Metrics(config.metrics);
-  const { logger = silentLogger } = options;
-  const server = await startHttp({ kv: node.service(config), admin: node, config, logger, metrics });
+  const metrics = new Metrics(config.metrics, options.certificates);
+  const { logger = silentLogger, certificates } = options;
+  const server = await startHttp({ kv: node.service(config), admin: node, config, certificates, logger, metrics });
   const close = (): Promise<void> => server.close(0).finally(() => metrics.close());
   return { baseUrl: server.url, node, server, metrics, close };
 }

@@ -7,7 +7,7 @@ it("holds a connection back from all of Node's listeners until it is handed over
   const server = createHttpServer().removeAllListeners('connection');
   for (const listener of listeners) server.on('connection', listener);
   let handOver = (): void => undefined;
-  interceptConnections(server, (socket, readByNode) => (handOver = () => readByNode?.(socket)));
+  const readByNode = interceptConnections(server, (socket) => (handOver = () => readByNode?.(socket)));
   const socket = new Socket();
   server.emit('connection', socket);
   for (const listener of listeners) expect(listener).not.toHaveBeenCalled();
@@ -18,8 +18,8 @@ it("holds a connection back from all of Node's listeners until it is handed over
 it('offers no hand-over if Node has no connection listener', () => {
   const server = createHttpServer().removeAllListeners('connection');
   const onConnection = vi.fn();
-  interceptConnections(server, onConnection);
+  expect(interceptConnections(server, onConnection)).toBeUndefined();
   const socket = new Socket();
   server.emit('connection', socket);
-  expect(onConnection).toHaveBeenCalledExactlyOnceWith(socket, undefined);
+  expect(onConnection).toHaveBeenCalledExactlyOnceWith(socket);
 });

@@ -1,12 +1,22 @@
+import { createCa } from '../../src/pki/certificates.ts';
 import type { NodeId } from '../../src/ports/ids.ts';
 import type { Transport } from '../../src/ports/transport.ts';
 import { MemoryNetwork, type MemoryTransport } from '../../src/transport/memory-transport.ts';
+import type { PeerTls } from '../../src/transport/peer-tls.ts';
 import type { TcpTransport } from '../../src/transport/tcp-transport.ts';
+import { issue, openCertificates, writePem } from '../net/pki.ts';
 import { transportContract, type ContractNetwork } from './contract.ts';
 import { addressOf, startNode, systemClock, type Witness } from './world.ts';
 
 transportContract('memory', memoryNetwork);
-transportContract('TCP', tcpNetwork);
+transportContract('TCP', () => tcpNetwork(() => Promise.resolve(undefined)));
+transportContract('TLS', () => tcpNetwork(requiredTls));
+
+const ca = await createCa();
+
+async function requiredTls(nodeId: NodeId): Promise<PeerTls> {
+  return { mode: 'required', certificates: await openCertificates(nodeId, writePem(await issue(ca, nodeId))) };
+}
 
 function memoryNetwork(): ContractNetwork {
   const network = new MemoryNetwork(systemClock);
@@ -26,14 +36,14 @@ function memoryNetwork(): ContractNetwork {
   };
 }
 
-function tcpNetwork(): ContractNetwork {
+function tcpNetwork(tlsOf: (nodeId: NodeId) => Promise<PeerTls | undefined>): ContractNetwork {
   const running = new Map<NodeId, TcpTransport>();
   const ports = new Map<NodeId, number>();
   const addresses = () => [...ports].map(([nodeId, port]) => addressOf(nodeId, { port }));
   return {
     async start(nodes): Promise<ReadonlyMap<NodeId, Transport>> {
       for (const [nodeId, witness] of nodes) {
-        const transport = await startNode(nodeId, witness);
+        const transport = await startNode(nodeId, witness, { tls: await tlsOf(nodeId) });
         running.set(nodeId, transport);
         ports.set(nodeId, transport.port);
       }
@@ -45,7 +55,11 @@ function tcpNetwork(): ContractNetwork {
     },
     async restart(nodeId, witness) {
       const listen = { host: '127.0.0.1', port: ports.get(nodeId) ?? 0 };
-      const transport = await startNode(nodeId, witness, { listen, self: { incarnation: 2 } });
+      const transport = await startNode(nodeId, witness, {
+        listen,
+        tls: await tlsOf(nodeId),
+        self: { incarnation: 2 },
+      });
       running.set(nodeId, transport);
       transport.setPeers(addresses());
       return transport;

@@ -8,6 +8,7 @@
  * the emptied node for an old copy, nor an old copy of its disk for the new node.
  */
 import type { Logger } from '../../base/logger.ts';
+import { isSameAddress } from '../../base/url-scheme.ts';
 import type { PlacementConfig } from '../../config/config.ts';
 import type { Clock } from '../../ports/clock.ts';
 import type { NodeId } from '../../ports/ids.ts';
@@ -78,7 +79,7 @@ export class Admission {
     const { nodeId, peer, http } = node;
     const revision = records.nodes.get(nodeId)?.revision ?? 0;
     const others = memberNodes(map).filter((other) => other.nodeId !== nodeId);
-    const clash = others.find((other) => other.peer === peer || other.http === http);
+    const clash = others.find((other) => other.peer === peer || isSameAddress(other.http, http));
     if (clash !== undefined) {
       return { refused: `${clash.nodeId} already has the address ${clash.peer === peer ? peer : http}` };
     }

@@ -2,6 +2,7 @@
 import type { PartitionStatus } from '../../cluster/admin/status-types.ts';
 import { metadataPartition, type AdminService } from '../../service/admin-service.ts';
 import { failure } from '../failure.ts';
+import { clusterStatusFor } from '../member-urls.ts';
 import { keyInJson, parsePathKey } from '../parse/key.ts';
 import { leaderRoute } from './leader.ts';
 import { maybeRefuseQuery } from './no-query.ts';
@@ -18,7 +19,7 @@ export const clusterRoutes: readonly Route[] = [
     methods: reading,
     answer: async (context, exchange) => {
       if (maybeRefuseQuery(exchange)) return;
-      exchange.json(200, await context.admin.clusterStatus());
+      exchange.json(200, await clusterStatusFor(context, exchange));
     },
   },
   {

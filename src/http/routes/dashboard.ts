@@ -1,4 +1,5 @@
 /** The state of the cluster in one piece, for programs; people are led to the page. */
+import { clusterStatusFor } from '../member-urls.ts';
 import { maybeRefuseQuery } from './no-query.ts';
 import { reading, type Route } from './route.ts';
 
@@ -6,13 +7,16 @@ export const dashboardRoute: Route = {
   path: '/dashboard',
   operation: 'cluster',
   methods: reading,
-  answer: async ({ admin }, exchange) => {
+  answer: async (context, exchange) => {
     if (maybeRefuseQuery(exchange)) return;
     const vary = ['Vary', 'Accept'];
     if (exchange.request.headers.accept?.includes('text/html') === true) {
       return exchange.answer(303, ['Location', '/', 'Cache-Control', 'no-store', ...vary], '');
     }
-    const [cluster, partitions] = await Promise.all([admin.clusterStatus(), admin.partitionStatus()]);
+    const [cluster, partitions] = await Promise.all([
+      clusterStatusFor(context, exchange),
+      context.admin.partitionStatus(),
+    ]);
     exchange.json(200, { cluster, partitions }, vary);
   },
 };

@@ -8,6 +8,7 @@ import type { Exchange } from '../server/exchange.ts';
 import { failure } from '../failure.ts';
 import type { FrontContext } from '../front-context.ts';
 import type { KeyOptions } from '../parse/key-options.ts';
+import { memberUrl } from '../member-urls.ts';
 import { outcomeFailure } from '../outcome-failure.ts';
 import { originForm } from '../parse/target.ts';
 
@@ -44,9 +45,11 @@ export function failed({ context, exchange }: Call, error: unknown): void {
 }
 
 export function refuse(call: Call, outcome: KeyOutcome): void {
-  const { exchange } = call;
+  const { context, exchange } = call;
   const kind = exchange.safe ? 'read' : 'write';
-  exchange.problem(outcomeFailure(outcome, kind, originForm(exchange.request.url ?? '')));
+  const shown =
+    outcome.type === 'not_leader' ? { ...outcome, http: memberUrl(context, exchange, outcome.http) } : outcome;
+  exchange.problem(outcomeFailure(shown, kind, originForm(exchange.request.url ?? '')));
 }
 
 /** 404. `headers`: name, value, name, value. */

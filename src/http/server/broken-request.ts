@@ -64,7 +64,10 @@ function describe(code: string | undefined): Description | undefined {
   }
 }
 
-function rawProblem({ code, detail }: Description, host: ExchangeHost): string {
+export type ProblemHost = Pick<ExchangeHost, 'nodeId' | 'newRequestId' | 'refused'>;
+
+/** A whole response that closes the connection. */
+export function rawProblem({ code, detail }: Description, host: ProblemHost): string {
   host.refused(code);
   const requestId = host.newRequestId();
   const body = `${JSON.stringify(problem({ code, detail, requestId }))}\n`;

@@ -146,9 +146,12 @@ export class DirectConnection implements Responder {
     const { socket } = this;
     this.#isLeft = true;
     socket.off('data', this.#onBytes).off('end', this.#onEnd).off('error', ignore);
+    // A socket that does not read in place may have buffered more, which Node's direct reads must not overtake.
+    const received = [chunk];
+    while (socket.readableLength > 0) received.push(socket.read() as Buffer);
     this.#options.leaveToNode();
     // Node's listener reads the socket below its stream from now on; what was taken from there already it takes as an event.
-    socket.emit('data', Buffer.from(chunk));
+    socket.emit('data', Buffer.concat(received));
     if (this.#halfClosed) socket.emit('end');
   }
 }

@@ -2,13 +2,16 @@
 import type { IncomingMessage, Server, ServerOptions, ServerResponse } from 'node:http';
 import type { Socket } from 'node:net';
 import type { ErrorCode } from '../../api/errors.ts';
+import { assert } from '../../base/assert.ts';
 import type { FrontReadings } from '../../metrics/ports.ts';
 import type { Address } from '../../net/dial.ts';
-import { createHttpServer, interceptConnections, listen, stopAccepting } from '../../net/listen.ts';
+import { createHttpServer, interceptConnections, isTls, listen, stopAccepting } from '../../net/listen.ts';
+import type { TlsAcceptor } from '../../net/tls-acceptor.ts';
 import type { LoadShedder } from '../../service/load-shedder.ts';
 import { createApplication, type Application } from '../application.ts';
 import { answerBeforeRequest, answerBrokenRequest } from './broken-request.ts';
 import type { DirectCarrier, NodeCarrier } from './carrier.ts';
+import { createClientAcceptor } from './client-tls.ts';
 import { Connection } from './connection.ts';
 import { DirectConnection } from './direct-connection.ts';
 import { Exchange, type ExchangeHost } from './exchange.ts';
@@ -54,8 +57,9 @@ export async function startHttp(options: FrontContext): Promise<HttpServer> {
   options.metrics.followFront(() => front.readings());
   // A connection that could not be taken in (no file descriptors left) is no reason to stop serving the others.
   front.server.on('error', (error) => options.logger.error({ err: error }, 'HTTP listener error'));
+  const scheme = options.config.tls.http === 'required' ? 'https' : 'http';
   return {
-    url: `http://${host.includes(':') ? `[${host}]` : host}:${port}`,
+    url: `${scheme}://${host.includes(':') ? `[${host}]` : host}:${port}`,
     connections: () => front.openConnections,
     close: (graceMs) => front.close(graceMs),
   };
@@ -91,6 +95,7 @@ class Front implements ExchangeHost {
   readonly #requestIds = new RequestIds();
   readonly #watch: RequestWatch;
   readonly #shedder: LoadShedder;
+  readonly #acceptor: TlsAcceptor | undefined;
   /** Connections let in until now. */
   opened = 0;
   #requests = 0;
@@ -118,6 +123,7 @@ class Front implements ExchangeHost {
     // Without this undocumented flag, Node drops pending responses when a client half-closes after its request.
     // There is no public equivalent. A Node that ignores it closes such a connection without a response.
     Object.assign(this.server, { httpAllowHalfOpen: true });
+    this.#acceptor = this.#takeConnections();
     this.#listen();
     const checks = setInterval(() => this.#checkConnections(), context.config.limits.connectionCheckIntervalMs);
     checks.unref();
@@ -156,7 +162,8 @@ class Front implements ExchangeHost {
   }
 
   readings(): FrontReadings {
-    return { requests: this.#requests, connections: this.#connections.size };
+    const plaintextConnections = [...this.#connections.keys()].filter((socket) => !isTls(socket)).length;
+    return { requests: this.#requests, connections: this.#connections.size, plaintextConnections };
   }
 
   get openConnections(): number {
@@ -179,6 +186,7 @@ class Front implements ExchangeHost {
     this.#context.kv.endWatches();
     await this.#untilUnused();
     this.#draining = true;
+    this.#acceptor?.closePending();
     // Connections with a request under way are closed by its answer, which says so.
     for (const connection of this.#connections.values()) {
       if (connection.unanswered === 0) answerBeforeRequest(connection, this);
@@ -212,7 +220,9 @@ class Front implements ExchangeHost {
     const startedAt = performance.now();
     return new Promise((resolve) => {
       const look = (): void => {
-        const idle = [...this.#connections.values()].some(({ unanswered }) => unanswered === 0);
+        const idle =
+          (this.#acceptor?.pending ?? 0) > 0 ||
+          [...this.#connections.values()].some(({ unanswered }) => unanswered === 0);
         if (idle && performance.now() - startedAt < drainIdleMs) setTimeout(look, drainLookMs);
         else resolve();
       };
@@ -241,27 +251,39 @@ class Front implements ExchangeHost {
     }
   }
 
+  /** Passes each new connection through TLS, if that is on, and then to the fast path or to Node's parser. */
+  #takeConnections(): TlsAcceptor | undefined {
+    const acceptor = createClientAcceptor(this.#context, this, (socket) => this.#read(socket, readByNode));
+    const readByNode = interceptConnections(this.server, (socket) => {
+      this.opened += 1;
+      if (acceptor === undefined) this.#read(socket, readByNode);
+      else acceptor.accept(socket);
+    });
+    assert(acceptor === undefined || readByNode !== undefined, 'Node lets TLS precede its HTTP parser');
+    return acceptor;
+  }
+
+  #read(accepted: Socket, readByNode: ((socket: Socket) => void) | undefined): void {
+    const { limits } = this.#context.config;
+    if (!limits.fastPath || readByNode === undefined) {
+      this.#welcome(accepted);
+      return readByNode?.(accepted);
+    }
+    const direct = new DirectConnection({
+      accepted,
+      limits,
+      serve: (request, response) => this.#accept({ request, response }, connection, false),
+      leaveToNode: () => {
+        connection.direct = undefined;
+        readByNode(direct.socket);
+      },
+    });
+    const connection = this.#welcome(direct.socket);
+    connection.direct = direct;
+  }
+
   #listen(): void {
     const { server } = this;
-    interceptConnections(server, (accepted, readByNode) => {
-      this.opened += 1;
-      const { limits } = this.#context.config;
-      if (!limits.fastPath || readByNode === undefined) {
-        this.#welcome(accepted);
-        return readByNode?.(accepted);
-      }
-      const direct = new DirectConnection({
-        accepted,
-        limits,
-        serve: (request, response) => this.#accept({ request, response }, connection, false),
-        leaveToNode: () => {
-          connection.direct = undefined;
-          readByNode(direct.socket);
-        },
-      });
-      const connection = this.#welcome(direct.socket);
-      connection.direct = direct;
-    });
     const connectionOf = (request: IncomingMessage): Connection | undefined => this.#connections.get(request.socket);
     const accept = (request: IncomingMessage, response: ServerResponse, awaitsContinue: boolean): void =>
       this.#accept({ request, response }, connectionOf(request), awaitsContinue);

@@ -1,8 +1,11 @@
 /** Holds the HTTP port while a node waits to rejoin its cluster, so that probes and clients learn why. */
 import { problem, problemContentType } from '../../api/errors.ts';
 import type { Config } from '../../config/config.ts';
+import { assert } from '../../base/assert.ts';
 import type { Logger } from '../../base/logger.ts';
-import { createHttpServer, listen } from '../../net/listen.ts';
+import { createHttpServer, interceptConnections, listen } from '../../net/listen.ts';
+import type { FrontContext } from '../front-context.ts';
+import { createClientAcceptor } from './client-tls.ts';
 import { RequestIds } from './request-ids.ts';
 import { eventSourceCursor, eventStream, retryEvent } from '../watch-resume.ts';
 
@@ -16,7 +19,8 @@ export interface WaitingServer {
 
 /** Never rejects: if the port is unavailable, the node keeps waiting and its regular listener reports the error. */
 export async function startWaitingServer(options: {
-  readonly config: Pick<Config, 'nodeId' | 'http'>;
+  readonly config: Pick<Config, 'nodeId' | 'http' | 'tls'>;
+  readonly certificates?: FrontContext['certificates'];
   readonly logger: Logger;
   readonly reason: () => string;
 }): Promise<WaitingServer> {
@@ -43,6 +47,10 @@ export async function startWaitingServer(options: {
       else send(200, retryEvent(cursor, refusal), eventStream);
     });
   });
+  const host = { nodeId, newRequestId: () => requestIds.next(), refused: () => undefined };
+  const acceptor = createClientAcceptor(options, host, (socket) => readByNode?.(socket));
+  const readByNode = acceptor && interceptConnections(server, (socket) => acceptor.accept(socket));
+  assert(acceptor === undefined || readByNode !== undefined, 'Node lets TLS precede its HTTP parser');
   server.maxConnections = connectionsMax;
   server.timeout = idleTimeoutMs;
   server.on('error', (error) => logger.warn({ err: error }, 'cannot serve health checks while waiting to rejoin'));
@@ -51,6 +59,7 @@ export async function startWaitingServer(options: {
     close: () =>
       new Promise((resolve) => {
         server.close(() => resolve());
+        acceptor?.closePending();
         server.closeAllConnections();
       }),
   };
