@@ -67,7 +67,8 @@ export class Load {
     this.#options = options;
     this.#random = options.random ?? Math.random;
     this.#ways = new Ways(this.#random);
-    this.#client = new HttpClient({ idleConnectionsMax: options.idleConnectionsMax });
+    const { ca, token } = options.cluster;
+    this.#client = new HttpClient({ ca, token, idleConnectionsMax: options.idleConnectionsMax });
     this.#idle = [...writers];
     this.#keys = writers.map(keyOf);
     this.#pump = setInterval(() => this.#begin(), pumpIntervalMs);

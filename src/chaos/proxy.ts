@@ -1,18 +1,20 @@
 /**
  * Stands at a node's advertised peer address, before the node itself: all that other nodes say to it, and it to them on the same
- * connection, goes through here. Who dials is read from the first frame, the hello.
+ * connection, goes through here. The dialer is identified by its source address if it has its own, or else by its hello.
  */
 import { connect, createServer, type Server, type Socket } from 'node:net';
 import { decodeFrame } from '../transport/frames.ts';
 import { frameHeaderBytes } from '../transport/wire.ts';
 import type { Links } from './links.ts';
 import { Pipe } from './pipe.ts';
+import type { SourceAddresses } from './source-addresses.ts';
 
 export interface PeerProxyOptions {
   readonly nodeId: string;
   /** Where the node itself listens, on 127.0.0.1. */
   readonly target: number;
   readonly links: Links;
+  readonly sources?: SourceAddresses | undefined;
 }
 
 interface Relay {
@@ -63,11 +65,12 @@ export class PeerProxy {
 
   #accept(socket: Socket): void {
     socket.on('error', () => undefined);
+    const source = this.#options.sources?.nodeAt(socket.remoteAddress);
     const chunks: Buffer[] = [];
     const onData = (chunk: Buffer): void => {
       chunks.push(chunk);
       const bytes = Buffer.concat(chunks);
-      const dialer = dialerOf(bytes);
+      const dialer: Dialer = source === undefined ? dialerOf(bytes) : { type: 'known', nodeId: source };
       if (dialer.type === 'unfinished') return;
       socket.off('data', onData);
       if (dialer.type === 'known') this.#relay(socket, dialer.nodeId, bytes);

@@ -1,15 +1,15 @@
 /** Whether all replicas hold the same: each is read by itself, without asking the leader. */
 import { setTimeout as delay } from 'node:timers/promises';
 import { HttpClient } from '../testing/http.ts';
-import type { TestNode } from '../testing/cluster.ts';
+import type { TestCluster, TestNode } from '../testing/cluster.ts';
 
 /** A follower applies a little after its leader. */
 const agreeWithinMs = 20_000;
 const tryEveryMs = 100;
 
 /** The keys under which nodes differ in the end, with what each holds. */
-export async function differences(nodes: readonly TestNode[], keys: readonly string[]): Promise<string[]> {
-  const client = new HttpClient();
+export async function differences({ nodes, ca, token }: TestCluster, keys: readonly string[]): Promise<string[]> {
+  const client = new HttpClient({ ca, token });
   const differing: string[] = [];
   const giveUpAt = performance.now() + agreeWithinMs;
   const waiting = [...keys];

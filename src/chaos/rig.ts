@@ -8,11 +8,14 @@ import { freePorts } from '../testing/ports.ts';
 import { FaultyDisks } from './disk.ts';
 import { Links } from './links.ts';
 import { PeerProxy } from './proxy.ts';
+import { SourceAddresses } from './source-addresses.ts';
 
 export interface RigOptions {
   readonly nodes: number;
   readonly partitions: number;
   readonly settings?: ClusterSettings;
+  /** The nodes require TLS and tokens. */
+  readonly secure?: boolean;
   /** Default: that of this program. */
   readonly startCluster?: typeof startCluster;
   /** How long a node may take to be ready again. */
@@ -51,17 +54,18 @@ export class Rig {
   }
 
   /** Rejects with the reason when the cluster does not start, and leaves nothing behind. */
-  static async start({ nodes, partitions, settings, ...options }: RigOptions): Promise<Rig> {
+  static async start({ nodes, partitions, settings, secure = false, ...options }: RigOptions): Promise<Rig> {
     const directory = mkdtempSync(join(tmpdir(), 'flotilla-chaos-'));
     const dataRoot = join(directory, 'nodes');
     mkdirSync(dataRoot);
     const links = new Links();
     const disks = FaultyDisks.prepare(directory);
+    const sources = secure ? new SourceAddresses() : undefined;
     const proxies = new Map<string, PeerProxy>();
     const peerFront = async (nodeId: string, target: number): Promise<number> => {
       // Of an attempt to start that has failed.
       await proxies.get(nodeId)?.stopListening();
-      const proxy = new PeerProxy({ nodeId, target, links });
+      const proxy = new PeerProxy({ nodeId, target, links, sources });
       const [port = 0] = await freePorts(1);
       await proxy.listen(port);
       proxies.set(nodeId, proxy);
@@ -75,8 +79,12 @@ export class Rig {
         dataRoot,
         keepData: false,
         peerFront,
+        secure,
         ...(settings === undefined ? {} : { settings }),
-        ...(typeof disks === 'string' ? {} : { environment: (nodeId) => disks.environment(nodeId) }),
+        environment: (nodeId) => ({
+          ...(typeof disks === 'string' ? {} : disks.environment(nodeId)),
+          ...sources?.environment(nodeId),
+        }),
       });
       const { restartMsMax = restartMsDefault } = options;
       return new Rig({ cluster, links, disks, directory, proxies, restartMsMax });

@@ -63,7 +63,7 @@ export async function run(options: RunOptions): Promise<RunResult> {
     const kinds = await Promise.race([inflictAll(rig, load, options), rig.unbelieved()]).finally(() => load.stop());
     const history = await load.readBack();
     say(`checking ${history.writes.length} writes and ${history.reads.length} reads`);
-    const differing = await differences(rig.nodes, load.keys());
+    const differing = await differences(cluster, load.keys());
     const verdict = checkHistory(operationsOf(history), { stepsMax });
     const lines = verdict.type === 'violation' ? describeViolation(verdict) : [];
     const broken = [...lines, ...load.unexpected, ...differing.map((line) => `replicas differ for key ${line}`)];

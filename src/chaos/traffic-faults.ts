@@ -1,6 +1,7 @@
 /** What clients can do to a node: too many, too slow, all at one key, too much at a time. */
 import { connect, type Socket } from 'node:net';
 import { setTimeout as delay } from 'node:timers/promises';
+import { connect as connectTls } from 'node:tls';
 import { HttpClient } from '../testing/http.ts';
 import type { FaultMaker } from './faults.ts';
 
@@ -31,8 +32,10 @@ export const trafficFaults = {
       words: `${node.nodeId}, ${slowSenders} connections`,
       lastsMs: random.magnitude(500, 5000),
       begin: async () => {
-        sockets = Array.from({ length: slowSenders }, () => dial(node.url));
-        const head = 'PUT /v1/kv/slow HTTP/1.1\r\nHost: flotilla\r\nContent-Length: 100000\r\n\r\n';
+        const { ca, token } = rig.cluster;
+        sockets = Array.from({ length: slowSenders }, () => dial(node.url, ca));
+        const authorization = token === undefined ? '' : `Authorization: Bearer ${token}\r\n`;
+        const head = `PUT /v1/kv/slow HTTP/1.1\r\nHost: flotilla\r\n${authorization}Content-Length: 100000\r\n\r\n`;
         for (const socket of sockets) socket.write(head);
         timer = setInterval(() => sockets.forEach((socket) => socket.writable && socket.write('x')), 100);
       },
@@ -53,7 +56,7 @@ export const trafficFaults = {
 function traffic(send: (url: string, client: HttpClient, turn: number) => Promise<void>, senders: number): FaultMaker {
   return async (rig, random) => {
     const node = random.pick(rig.nodes);
-    const client = new HttpClient();
+    const client = new HttpClient({ ca: rig.cluster.ca, token: rig.cluster.token });
     let over = false;
     let sending: Promise<unknown> = Promise.resolve();
     return {
@@ -79,9 +82,11 @@ async function put(client: HttpClient, url: string, body: string | Buffer): Prom
   await client.request('PUT', url, { body, timeoutMs: requestMsMax, redirectsMax: 2 });
 }
 
-function dial(url: string): Socket {
+/** Without `ca`, a connection to a secure node never starts its handshake. */
+function dial(url: string, ca?: string): Socket {
   const { hostname, port } = new URL(url);
-  const socket = connect({ host: hostname, port: Number(port) });
+  const address = { host: hostname, port: Number(port) };
+  const socket = ca === undefined ? connect(address) : connectTls({ ...address, ca });
   socket.on('error', () => undefined);
   return socket;
 }

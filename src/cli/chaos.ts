@@ -10,6 +10,7 @@ export interface ChaosWords {
   readonly nodes: number;
   readonly partitions: number;
   readonly rate: number;
+  readonly secure?: boolean;
   readonly kinds: readonly FaultKind[];
   /** Where counts add up over runs. */
   readonly totals: string | undefined;
@@ -37,9 +38,8 @@ export async function runChaos(words: ChaosWords): Promise<void> {
   const endsAt = performance.now() + words.minutes * 60_000;
   for (let seed = words.seed; performance.now() < endsAt && process.exitCode === undefined; seed += 1) {
     const seconds = Math.min(runSecondsMax, (endsAt - performance.now()) / 1000);
-    say(
-      `seed ${seed}: ${words.nodes} nodes, ${words.partitions} partitions, ${words.rate} writes and reads per second`,
-    );
+    const load = `${words.rate} writes and reads per second${words.secure === true ? ', with TLS and tokens' : ''}`;
+    say(`seed ${seed}: ${words.nodes} nodes, ${words.partitions} partitions, ${load}`);
     try {
       const result = await run({ ...words, seed, seconds, perSecond: words.rate, say: (line) => say(`  ${line}`) });
       totals = added(totals, result.totals);

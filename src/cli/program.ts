@@ -151,6 +151,7 @@ function addChaos(program: Command): void {
     .option('--partitions <count>', 'number of partitions', countNumber, 12)
     .option('--rate <perSecond>', 'writes per second, and the same number of reads', countNumber, 300)
     .option('--faults <kinds>', 'comma-separated kinds of fault to inject')
+    .option('--secure', 'require TLS and tokens (Linux only)')
     .option('--totals <file>', 'accumulate results across runs in this JSON file')
     .action(async (options: ChaosOptions) => {
       const { faultsNamed, runChaos } = await import('./chaos.ts');
@@ -166,6 +167,7 @@ interface ChaosOptions {
   readonly nodes: string;
   readonly partitions: number;
   readonly rate: number;
+  readonly secure?: boolean;
   readonly faults?: string;
   readonly totals?: string;
 }
