@@ -101,7 +101,7 @@ export default tseslint.config(
           paths: socketModules.map((name) => ({
             name,
             allowTypeImports: true,
-            allowImportNames: ['STATUS_CODES'],
+            allowImportNames: ['STATUS_CODES', 'isIP'],
             message: throughNet,
           })),
           patterns: [{ group: ['**/client/connect.ts'], allowTypeImports: true, message: throughNet }],

@@ -72,7 +72,10 @@ export const rooms = {
   dashboard: { values: ['api'], packages: ['node:'] },
   history: { values: shared },
   /** Issues certificates. A running node never loads it. */
-  pki: { values: [], packages: ['node:', '@peculiar/x509', 'reflect-metadata'] },
+  pki: {
+    values: ['base', 'api/member-fields', 'config/file'],
+    packages: ['node:', '@peculiar/x509', 'reflect-metadata'],
+  },
   testing: { values: ['client', 'api', 'history', 'pki', ...shared], packages: ['node:'] },
   /** Uses the simulator's random numbers, and reads the peer handshake to learn who dials. */
   chaos: { values: ['testing', 'history', 'sim/random', 'transport', ...shared], packages: ['node:'] },

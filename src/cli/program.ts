@@ -5,6 +5,7 @@ import type { Config } from '../config/config.ts';
 import { addAuthCommands } from './auth-commands.ts';
 import { addClientCommands, commandFirst } from './client-commands.ts';
 import { addClusterCommands } from './cluster-commands.ts';
+import { addInitCommands } from './init.ts';
 import { addRecover } from './recover.ts';
 import { loadConfiguration, type ConfigurationResult, type Flag } from '../config/configuration.ts';
 import { reportProblems, usageExitCode } from './report.ts';
@@ -26,6 +27,7 @@ export async function runCommandLine(
     .version(version(), '-v, --version', 'print the version')
     .exitOverride()
     .configureOutput({ outputError: (message, write) => write(usageError(message)) });
+  addInitCommands(program);
   addStart(program, runNode);
   addConfig(program);
   addDev(program);

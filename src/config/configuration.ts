@@ -101,6 +101,10 @@ function resolveFiles(draft: Draft, directory: string, source: string): void {
     if (reads === 'file' && typeof value === 'string' && value !== '')
       draft.set(path, resolve(directory, value), source);
   }
+  // A plain relative `dataDir` must keep pointing into the working directory, where existing nodes have their data.
+  const dataDir = draft.get('dataDir');
+  const within = typeof dataDir === 'string' ? /^\$\{configDir\}(\/.*)?$/s.exec(dataDir) : null;
+  if (within !== null) draft.set('dataDir', resolve(directory, `.${within[1] ?? ''}`), source);
 }
 
 function addFlag(draft: Draft, { name, path, text }: Flag): void {

@@ -53,7 +53,9 @@ export const configSchema = section('The settings of a node.', {
     defaultText: 'required, or `data/<nodeId>` in a quick start',
     required: true,
     public: true,
-    description: "Directory for this node's data. A relative path is resolved against the working directory.",
+    description:
+      "Directory for this node's data. A relative path is resolved against the working directory. In a configuration " +
+      "file, a leading `${configDir}` stands for that file's directory.",
   }),
   http,
   peer,

@@ -1,0 +1,128 @@
+/** Runs `flotilla init` and `flotilla cert`, and prints what to do next. No secret is printed. */
+import { join, resolve } from 'node:path';
+import { redactTokens } from '../base/tokens.ts';
+import { nodeDays } from '../pki/certificates.ts';
+import { addNodes, clusterFiles, createCluster, renewNodes, type Issued } from '../pki/cluster-directory.ts';
+import { nodeFiles, urlOf } from '../pki/node-config.ts';
+import { parseHost, parseNodes } from '../pki/node-list.ts';
+import { SetupError } from '../pki/setup-error.ts';
+import { commandName, shellQuote } from './installation.ts';
+import { usageExitCode } from './report.ts';
+import { escapeField } from './terminal-text.ts';
+
+export interface InitOptions {
+  readonly nodes: readonly string[];
+  readonly out: string;
+  readonly clusterName: string;
+  readonly partitions: number;
+  readonly replicationFactor?: string;
+  readonly altNames?: readonly string[];
+  readonly days?: number;
+}
+
+export interface CertOptions {
+  readonly dir: string;
+  readonly days?: number;
+}
+
+/** The limit of `bootstrap.nodes`. */
+const initialMembersMax = 256;
+
+export function runInit(options: InitOptions): Promise<void> {
+  return report(async () => {
+    const { out: directory, clusterName, partitions, altNames = [], days = nodeDays } = options;
+    const count = options.nodes.length;
+    if (count < 1 || count > initialMembersMax) {
+      throw new SetupError(`--nodes takes 1 to ${initialMembersMax} nodes, like n1=10.0.0.1,n2=10.0.0.2,n3=10.0.0.3.`);
+    }
+    const replicationFactor = Number(options.replicationFactor ?? (count < 3 ? 1 : 3));
+    if (replicationFactor > count) {
+      throw new SetupError(`--replication-factor ${replicationFactor} needs at least as many nodes, not ${count}.`);
+    }
+    const inventory = { clusterName, altNames: altNames.map(parseHost), nodes: parseNodes(options.nodes) };
+    const issued = await createCluster({ directory, days }, inventory, { partitions, replicationFactor });
+    return [
+      `Created cluster ${clusterName} in ${directory} (partitions: ${partitions}, replicas of each: ${replicationFactor}).`,
+      ...(replicationFactor === 1 ? ['Data is not replicated, and adding nodes later does not change that.'] : []),
+      `Keep ${clusterFiles.caKey} and ${clusterFiles.adminToken} secret, and back them up. The nodes need neither.`,
+      expiry(issued, directory),
+      '',
+      ...startLines(issued, directory),
+      '',
+      ...clientLines(issued, directory),
+    ];
+  });
+}
+
+export function runIssue(entries: readonly string[], { dir: directory, days = nodeDays }: CertOptions): Promise<void> {
+  return report(async () => {
+    if (entries.length === 0) throw new SetupError('name the node to add, like n4=10.0.0.4.');
+    const issued = await addNodes({ directory, days }, entries);
+    return [
+      `Created ${names(issued)} in ${directory}. A node joins the cluster when it starts.`,
+      expiry(issued, directory),
+      '',
+      ...startLines(issued, directory),
+    ];
+  });
+}
+
+export function runRenew(nodeIds: readonly string[], { dir: directory, days = nodeDays }: CertOptions): Promise<void> {
+  return report(async () => {
+    const issued = await renewNodes({ directory, days }, nodeIds);
+    return [
+      `Renewed ${names(issued)} in ${directory}.`,
+      expiry(issued, directory),
+      `Copy each node's ${nodeFiles.cert} and ${nodeFiles.key} to its machine. A running node loads them by itself.`,
+    ];
+  });
+}
+
+function startLines({ nodes }: Issued, directory: string): string[] {
+  return [
+    "Copy each node's directory to its machine, and start the node there. It keeps its data in that directory.",
+    '',
+    ...nodes.map(({ nodeId }) => `  ${commandName()} start --config ${pathWord(directory, nodeId, nodeFiles.config)}`),
+  ];
+}
+
+function clientLines({ nodes }: Issued, directory: string): string[] {
+  const servers = shellQuote(nodes.map(urlOf).join(','));
+  // The variables must keep working in another working directory.
+  const ca = pathWord(resolve(directory), clusterFiles.ca);
+  const token = pathWord(resolve(directory), clusterFiles.adminToken);
+  return [
+    'When all nodes are running:',
+    '',
+    `  export FLOTILLA_SERVER=${servers}`,
+    `  export FLOTILLA_CA=${ca}`,
+    `  export FLOTILLA_TOKEN_FILE=${token}`,
+    `  ${commandName()} status`,
+    `  ${commandName()} put hello world`,
+  ];
+}
+
+function expiry({ expires }: Issued, directory: string): string {
+  const renew = `${commandName()} cert renew --dir ${shellQuote(directory)}`;
+  return `The certificates expire on ${expires.toISOString().slice(0, 10)}. Before then, run: ${renew}`;
+}
+
+function names({ nodes }: Issued): string {
+  return nodes.map(({ nodeId }) => nodeId).join(', ');
+}
+
+function pathWord(...parts: readonly string[]): string {
+  return shellQuote(join(...parts));
+}
+
+/** Prints the lines that `work` returns, or its error in one line. */
+async function report(work: () => Promise<readonly string[]>): Promise<void> {
+  try {
+    process.stdout.write(`${(await work()).map(escapeField).join('\n')}\n`);
+  } catch (error) {
+    const isUsage = error instanceof SetupError;
+    if (!isUsage && !(error instanceof Error && 'syscall' in error)) throw error;
+    process.stderr.write(`flotilla: ${escapeField(redactTokens(error.message))}\n`);
+    process.exitCode = isUsage ? usageExitCode : 1;
+  }
+}
