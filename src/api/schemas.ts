@@ -166,7 +166,12 @@ export type JsonOperation =
   | (KeyFields & ConditionFields & { readonly op: 'touch'; readonly ttl: string | number })
   | (KeyFields &
       ValueFields &
-      ConditionFields & { readonly op: 'put'; readonly ttl?: string | number; readonly contentType?: string });
+      ConditionFields & {
+        readonly op: 'put';
+        readonly ttl?: string | number;
+        readonly keepTtl?: boolean;
+        readonly contentType?: string;
+      });
 
 export interface JsonComparison extends KeyFields, ValueFields {
   readonly exists?: boolean;
@@ -206,10 +211,11 @@ const amount: JsonSchema = { type: ['string', 'number'] };
  * field that it does not have is told it.
  */
 function operationList(conditions: Readonly<Record<string, JsonSchema>>, description?: string): JsonSchema {
+  const putOptions = { ...conditions, ttl: lifetime, keepTtl: { type: 'boolean' }, contentType: text } as const;
   const oneOf = [
     oneOfPairs({ op: { const: 'get' } }, {}, ['key']),
     oneOfPairs({ op: { const: 'delete' } }, conditions, ['key']),
-    oneOfPairs({ op: { const: 'put' } }, { ...conditions, ttl: lifetime, contentType: text }, ['key', 'value']),
+    oneOfPairs({ op: { const: 'put' } }, putOptions, ['key', 'value']),
     oneOfPairs({ op: { const: 'increment' } }, { ...conditions, by: amount, ttl: lifetime }, ['key']),
     oneOfPairs({ op: { const: 'touch' }, ttl: lifetime }, conditions, ['key']),
   ].map((one) => (description === undefined ? one : { ...one, description }));

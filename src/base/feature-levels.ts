@@ -20,6 +20,7 @@ export const featureLevels = {
   increment: 2,
   touch: 2,
   sessions: 2,
+  keepTtl: 2,
 } as const satisfies Record<string, number>;
 
 export type Feature = keyof typeof featureLevels;

@@ -62,7 +62,7 @@ export class EntryEffects {
   }
 
   /** Undefined for a key that is absent or expired. */
-  header(key: Uint8Array): Version | undefined {
+  header(key: Uint8Array): Omit<RecordHeader, 'valueBytes'> | undefined {
     const { current, original } = this.#touch(key);
     return current === 'original' ? original : current;
   }

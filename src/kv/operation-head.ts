@@ -3,7 +3,8 @@
  *
  * ```
  * u8  code
- * u8  flags: bit 0 = a TTL follows, bit 1 = If-Match follows, bit 2 = If-None-Match follows
+ * u8  flags: bit 0 = a TTL follows, bit 1 = If-Match follows, bit 2 = If-None-Match follows,
+ *            bit 3 = keep the key's TTL (only in a put)
  * u16 key length | key
  * u64 TTL in ms                                                         if bit 0
  * u8  count, 0 for "any" | count x (u32 incarnation, u64 revision)      if bit 1
@@ -53,9 +54,8 @@ export function writeHead(body: Buffer, at: number, { key, ttlMs = 0, conditions
   return noneMatch === undefined ? end : writeWanted(body, end, noneMatch);
 }
 
-/** Starts after the code. */
-export function readHead(reader: ByteReader): OperationHead {
-  const flags = reader.u8();
+/** Starts after the code. An operation with a flag of its own reads the flags itself and passes the others. */
+export function readHead(reader: ByteReader, flags = reader.u8()): OperationHead {
   if ((flags & ~knownFlags) !== 0) throw new CommandFormatError('unknown operation flags');
   const key = reader.bytes(reader.u16());
   if (key.length === 0) throw new CommandFormatError('empty key');

@@ -163,13 +163,14 @@ export class KvService {
     return (
       checkOperation(operation, this.#ports.limits) ??
       this.#authorize(context, kind, operation.key) ??
-      this.#checkFeature(operation.type)
+      this.#checkFeature(operation)
     );
   }
 
-  /** Safety: a node of an earlier version stops when it finds an unknown operation in its log. */
-  #checkFeature(type: Operation['type']): Refusal | undefined {
-    const refused = isFeature(type) ? featureRefusal(type, this.#ports.backend.activeLevel()) : undefined;
+  /** Safety: a node of an earlier version stops when it finds an unknown operation or flag in its log. */
+  #checkFeature(operation: Operation): Refusal | undefined {
+    const name = operation.type === 'put' && operation.keepTtl === true ? 'keepTtl' : operation.type;
+    const refused = isFeature(name) ? featureRefusal(name, this.#ports.backend.activeLevel()) : undefined;
     return refused && refusal(refused.code, refused.detail);
   }
 

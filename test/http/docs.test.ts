@@ -182,6 +182,7 @@ describe('a schema', () => {
           ifMatch?: string
           ifNoneMatch?: string
           ttl?: string | number
+          keepTtl?: boolean
           contentType?: string
           key?: string
           keyBase64?: string

@@ -41,6 +41,8 @@ test('the status lists the features and names an absent member', async () => {
     features: [
       { name: 'increment', level: 2, enabled: false },
       { name: 'touch', level: 2, enabled: false },
+      { name: 'sessions', level: 2, enabled: false },
+      { name: 'keepTtl', level: 2, enabled: false },
     ],
     nodes: [
       { nodeId: 'n1', reachable: true, supportedLevel: 2, promisedLevel: 1, activeLevel: 1 },

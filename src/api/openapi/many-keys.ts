@@ -80,7 +80,8 @@ export const manyKeysRoutes: readonly RouteDescription[] = [
           'Operations on one key run in order, also across retries with the same `Idempotency-Key`, and each write has ' +
           'its own ETag. An operation that could overtake a failed one on its key is skipped and reports the same error. ' +
           'One malformed operation refuses the whole batch. `increment` adds `by` (default 1) to a 64-bit decimal ' +
-          'counter and returns it as `value`; its `ttl` applies only on creation. `touch` sets a new TTL and keeps the ETag.',
+          'counter and returns it as `value`; its `ttl` applies only on creation. `touch` sets a new TTL and keeps the ETag. ' +
+          'A `put` with `keepTtl` leaves the expiry time of an existing key unchanged.',
         parameters: ['route', 'routeHeader', 'timeoutMs', 'idempotencyKey', 'requestId'],
         body: { type: 'json', schema: 'batch' },
         answers: [

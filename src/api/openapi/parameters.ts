@@ -65,6 +65,10 @@ export const parameters = {
   simpleKeyInQuery: { ...inQuery('key', 'The key.', someText), required: true, example: 'user/1' },
   simpleValueInQuery: { ...inQuery('value', 'The value, as text.'), required: true, example: 'Ada' },
   ttl: { ...inQuery('ttl', `Time to live: ${lifetime}`), example: '60s' },
+  keepTtl: inQuery('keep_ttl', 'An existing key keeps its expiry time. Cannot be combined with `ttl`.', {
+    type: 'boolean',
+    default: false,
+  }),
   route: inQuery(
     'route',
     'With `forward`, the node proxies the request to the leader instead of redirecting with 307.',

@@ -45,7 +45,10 @@ export function parseOperation(fields: JsonOperation, limits: Limits): ParsedOpe
   if (tooLarge !== undefined) return refusalFailure(tooLarge);
   const contentType = storedContentType(fields.contentType, limits.contentTypeBytesMax);
   if (typeof contentType !== 'string') return contentType;
-  return { type: 'operation', operation: { type: 'put', key, value, contentType, ttlMs, conditions } };
+  const operation = { type: 'put', key, value, contentType, ttlMs, conditions } as const;
+  if (fields.keepTtl !== true) return { type: 'operation', operation };
+  if (ttlMs !== 0) return failure('invalid_request', 'Use either ttl or keepTtl, not both.');
+  return { type: 'operation', operation: { ...operation, keepTtl: true } };
 }
 
 /** A JSON number beyond the safe range has already lost digits, so it is rejected. */

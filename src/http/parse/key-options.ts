@@ -22,6 +22,7 @@ export interface KeyOptions extends RequestContext {
   readonly conditions: Conditions;
   /** 0 for a key that stays. */
   readonly ttlMs: number;
+  readonly keepTtl: boolean;
   readonly consistency: Consistency;
 }
 
@@ -31,7 +32,7 @@ type Settings = Pick<Config, 'routing' | 'limits'>;
 const parametersOf: Readonly<Record<KeyMethod, readonly string[]>> = {
   GET: ['route', 'consistency', 'max_staleness', 'fallback'],
   HEAD: ['route', 'consistency', 'max_staleness', 'fallback'],
-  PUT: ['route', 'consistency', 'ttl'],
+  PUT: ['route', 'consistency', 'ttl', 'keep_ttl'],
   DELETE: ['route', 'consistency'],
   POST: ['route'],
 };
@@ -50,6 +51,9 @@ export function parseKeyOptions(
   if (refused !== undefined) return refused;
   const ttlMs = parseLifetime(values.get('ttl'));
   if (typeof ttlMs !== 'number') return ttlMs;
+  const keepTtl = values.has('keep_ttl') && parseSwitch(values, 'keep_ttl');
+  if (typeof keepTtl !== 'boolean') return keepTtl;
+  if (keepTtl && ttlMs !== 0) return failure('invalid_request', 'Use either ttl or keep_ttl, not both.');
   const parsed = parseConditions(headers);
   if (parsed.type === 'failure') return parsed;
   const idempotencyKey = parseIdempotencyKey(headers);
@@ -64,7 +68,18 @@ export function parseKeyOptions(
   const hops = wholeNumber(headers['flotilla-hops'], 0);
   if (hops < 0) return failure('invalid_request', 'Flotilla-Hops must be a whole number.');
   const { conditions } = parsed;
-  return { type: 'options', principal, route, timeoutMs, hops, conditions, ttlMs, idempotencyKey, consistency };
+  return {
+    type: 'options',
+    principal,
+    route,
+    timeoutMs,
+    hops,
+    conditions,
+    ttlMs,
+    keepTtl,
+    idempotencyKey,
+    consistency,
+  };
 }
 
 /** For a request that names its keys in its body. */

@@ -209,6 +209,7 @@ function callFor(
     consistency: linearizable,
     hops: 0,
     ttlMs: 0,
+    keepTtl: false,
     conditions: parsed.conditions,
   } as const;
   return { type: 'call', context, exchange, key, options: { ...options, idempotencyKey } };

@@ -82,8 +82,9 @@ function putBody(call: KeyCall, contentType: string, body: BodyResult): void {
 }
 
 function putOperation(call: KeyCall, contentType: string, value: Buffer): PutOperation {
-  const { ttlMs, conditions } = call.options;
-  return { type: 'put', key: call.key, value, contentType, ttlMs, conditions };
+  const { ttlMs, keepTtl, conditions } = call.options;
+  const operation = { type: 'put', key: call.key, value, contentType, ttlMs, conditions } as const;
+  return keepTtl ? { ...operation, keepTtl } : operation;
 }
 
 function answerPut(call: KeyCall, outcome: KeyOutcome): void {

@@ -9,31 +9,39 @@ export interface PutOperation extends OperationHead {
   readonly value: Uint8Array;
   /** Empty for `application/octet-stream`. */
   readonly contentType: string;
+  /** An existing key keeps its expiry time, or its lack of one. Needs the feature `keepTtl`. */
+  readonly keepTtl?: true;
 }
+
+/** In the flags of the head. A put without it is encoded as in the first release. */
+const keepTtlFlag = 8;
 
 export const put: OperationSpec<PutOperation> = {
   code: 1,
   bytes: (operation) => headBytes(operation) + 2 + Buffer.byteLength(operation.contentType) + operation.value.length,
   write(body, from, operation) {
     const at = writeHead(body, from, operation);
+    if (operation.keepTtl === true) body[from + 1] = body.readUInt8(from + 1) | keepTtlFlag;
     const contentTypeBytes = body.write(operation.contentType, at + 2);
     const valueAt = writeU16(body, contentTypeBytes, at) + contentTypeBytes;
     writeBytes(body, operation.value, valueAt);
     return valueAt + operation.value.length;
   },
   read(reader) {
-    const { key, ttlMs, conditions } = readHead(reader);
+    const flags = reader.u8();
+    const { key, ttlMs, conditions } = readHead(reader, flags & ~keepTtlFlag);
     const contentType = reader.text(reader.u16());
-    return { type: 'put', key, contentType, ttlMs, conditions, value: reader.rest() };
+    const operation = { type: 'put', key, contentType, ttlMs, conditions, value: reader.rest() } as const;
+    return flags & keepTtlFlag ? { ...operation, keepTtl: true } : operation;
   },
   keys: ownKey,
   grows: () => true,
   implies: onOwnKey('put'),
-  apply(entry, { key, value, contentType, ttlMs, conditions }) {
+  apply(entry, { key, value, contentType, ttlMs, conditions, keepTtl }) {
     const current = entry.header(key);
     if (!conditionsHold(conditions, current)) return conditionFailed(current);
     const { revision, incarnation } = entry;
-    const expiresAt = entry.expiryAfter(ttlMs);
+    const expiresAt = keepTtl === true && current !== undefined ? current.expiresAt : entry.expiryAfter(ttlMs);
     entry.put(key, { value, contentType, revision, incarnation, expiresAt });
     return { type: 'put', revision, incarnation, created: current === undefined, expiresAt };
   },
