@@ -205,6 +205,7 @@ export interface RequestBodies {
 const lifetime: JsonSchema = { type: ['string', 'number'] };
 /** Decimal text carries the 64-bit integers that a JSON number cannot. */
 const amount: JsonSchema = { type: ['string', 'number'] };
+const conditionFields = { ifMatch: text, ifNoneMatch: text };
 
 /**
  * Operations are told apart by `op` first, so that a mistake is named by what was meant. `description`: of each of them; whoever sends a
@@ -216,8 +217,8 @@ function operationList(conditions: Readonly<Record<string, JsonSchema>>, descrip
     oneOfPairs({ op: { const: 'get' } }, {}, ['key']),
     oneOfPairs({ op: { const: 'delete' } }, conditions, ['key']),
     oneOfPairs({ op: { const: 'put' } }, putOptions, ['key', 'value']),
-    oneOfPairs({ op: { const: 'increment' } }, { ...conditions, by: amount, ttl: lifetime }, ['key']),
-    oneOfPairs({ op: { const: 'touch' }, ttl: lifetime }, conditions, ['key']),
+    oneOfPairs({ op: { const: 'increment' } }, { ...conditionFields, by: amount, ttl: lifetime }, ['key']),
+    oneOfPairs({ op: { const: 'touch' }, ttl: lifetime }, conditionFields, ['key']),
   ].map((one) => (description === undefined ? one : { ...one, description }));
   const operation = { type: 'object', required: ['op'], discriminator: { propertyName: 'op' }, oneOf };
   return { ...list(operation), maxItems: operationsMax };
@@ -228,11 +229,12 @@ const idempotencyKey: JsonSchema = {
   pattern: '^[!-~]{1,128}$',
   description: '1 to 128 visible ASCII characters, without spaces',
 };
-const batchOperations = operationList({ ifMatch: text, ifNoneMatch: text });
-/** One that failed by itself would leave the others done. */
+const batchOperations = operationList(conditionFields);
+/** An operation that failed alone would leave the others applied. The route checks the exception. */
 const transactionOperations = operationList(
   {},
-  'Operations in a transaction cannot have their own conditions. Use compare with etag or exists.',
+  'Operations in a transaction cannot have their own conditions, except an increment or touch that is alone in its ' +
+    'branch. Use compare with etag or exists.',
 );
 /** A command carries no larger number. */
 const revision: JsonSchema = { ...count, maximum: Number.MAX_SAFE_INTEGER };

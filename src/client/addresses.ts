@@ -9,7 +9,11 @@ const portDefault = 7001;
  * for it. Throws a FlotillaError (`invalid_argument`) that names the bad address.
  */
 export function parseServers(servers: string | readonly string[], { tls = false } = {}): string[] {
-  const named = (typeof servers === 'string' ? [servers] : servers).flatMap((text) => text.split(','));
+  const given: unknown[] = [servers].flat();
+  if (!given.every((text) => typeof text === 'string')) {
+    throw invalidArgument('The servers must be a string or an array of strings, as in connect("localhost:7001").');
+  }
+  const named = given.flatMap((text) => text.split(','));
   const words = named.map((word) => word.trim()).filter((word) => word !== '');
   if (words.length === 0)
     throw invalidArgument('No server address was given. Pass at least one, such as localhost:7001.');

@@ -3,6 +3,7 @@ import { isUtf8 } from 'node:buffer';
 import type { CreatedTokenBody, GrantsBody, RoleBody, SelfBody, TokenBody } from '../api/auth-schemas.ts';
 import { isToken, tokenHash, tokenIdOf } from '../base/tokens.ts';
 import { jsonOf } from './answers.ts';
+import { optionCheckers, partCheckers } from './arguments.ts';
 import type {
   AuthStatus,
   CreatedToken,
@@ -14,7 +15,7 @@ import type {
   Role,
   TokenInfo,
 } from './auth-options.ts';
-import type { Call, Caller } from './caller.ts';
+import type { Call, Caller, CallLimits } from './caller.ts';
 import { FlotillaError, invalidArgument } from './flotilla-error.ts';
 import type { CallOptions, Key } from './options.ts';
 import { bytesOf, ttlText } from './request-parts.ts';
@@ -24,39 +25,46 @@ type Request = Pick<Call, 'method' | 'path' | 'once' | 'repeatable'> & { readonl
 /** Roles and tokens, available as `store.auth`. Once tokens are required, all calls but `whoami` need the admin role. */
 export class AuthCalls {
   readonly #caller: Caller;
-  readonly #timeoutOf: (options: CallOptions) => number;
+  readonly #limitsOf: (options: CallOptions) => CallLimits;
 
   /** Use `connect`. */
-  constructor(caller: Caller, timeoutOf: (options: CallOptions) => number) {
+  constructor(caller: Caller, limitsOf: (options: CallOptions) => CallLimits) {
     this.#caller = caller;
-    this.#timeoutOf = timeoutOf;
+    this.#limitsOf = limitsOf;
   }
 
   /** Creates a role, or replaces all its grants. Safe to retry. */
   async putRole(name: string, grants: Partial<Grants>, options: CallOptions = {}): Promise<Role> {
+    optionCheckers.putRole.check(options);
+    partCheckers.grants.check(grants);
     const request = { method: 'PUT', path: rolePath(name), json: grantsInJson(grants), repeatable: true } as const;
     return roleOf(await this.#send<RoleBody>(request, options));
   }
 
   /** Returns undefined if the role does not exist. */
   async getRole(name: string, options: CallOptions = {}): Promise<Role | undefined> {
+    optionCheckers.getRole.check(options);
     const body = await this.#find<RoleBody>(rolePath(name), options);
     return body && roleOf(body);
   }
 
   /** Includes the built-in roles. */
   async listRoles(options: CallOptions = {}): Promise<Role[]> {
+    optionCheckers.listRoles.check(options);
     const { roles } = await this.#send<{ roles: RoleBody[] }>({ method: 'GET', path: '/v1/auth/roles' }, options);
     return roles.map(roleOf);
   }
 
   /** `deleted` is false if the role did not exist. */
   async deleteRole(name: string, options: CallOptions = {}): Promise<{ readonly deleted: boolean }> {
+    optionCheckers.deleteRole.check(options);
     return { deleted: await this.#delete(rolePath(name), options) };
   }
 
   /** If the response is lost, the call is not retried: look for the token with `listTokens`, and revoke it. */
   async createToken(token: NewToken, options: CallOptions = {}): Promise<CreatedToken> {
+    optionCheckers.createToken.check(options);
+    partCheckers.token.check(token);
     const json = {
       name: token.name,
       roles: token.roles,
@@ -69,11 +77,13 @@ export class AuthCalls {
 
   /** Takes a token's id, or the token itself. Returns undefined if it does not exist. */
   async getToken(id: string, options: CallOptions = {}): Promise<TokenInfo | undefined> {
+    optionCheckers.getToken.check(options);
     const body = await this.#find<TokenBody>(tokenPath(idOf(id)), options);
     return body && tokenOf(body);
   }
 
   async listTokens(options: CallOptions = {}): Promise<TokenInfo[]> {
+    optionCheckers.listTokens.check(options);
     const { tokens } = await this.#send<{ tokens: TokenBody[] }>({ method: 'GET', path: '/v1/auth/tokens' }, options);
     return tokens.map(tokenOf);
   }
@@ -83,12 +93,14 @@ export class AuthCalls {
     token: string,
     options: RevokeOptions = {},
   ): Promise<{ readonly id: string; readonly deleted: boolean }> {
+    optionCheckers.revokeToken.check(options);
     const id = idOf(token);
     return { id, deleted: await this.#delete(tokenPath(id) + (options.force === true ? '?force=true' : ''), options) };
   }
 
   /** Describes this store's token. Any valid token may ask. */
   async whoami(options: CallOptions = {}): Promise<Principal> {
+    optionCheckers.whoami.check(options);
     const body = await this.#send<SelfBody>({ method: 'GET', path: '/v1/auth/self' }, options);
     const { id, name, roles, required } = body;
     return { id: id ?? undefined, name, roles, ...grantsOf(body), expiresAt: dateOf(body.expiresAt), required };
@@ -96,11 +108,13 @@ export class AuthCalls {
 
   /** Reports which nodes require tokens, and what blocks `enable`. */
   async status(options: CallOptions = {}): Promise<AuthStatus> {
+    optionCheckers.status.check(options);
     return this.#send({ method: 'GET', path: '/v1/auth' }, options);
   }
 
   /** Makes every node require tokens, permanently. The store must use an admin token. Safe to retry. */
   async enable(options: EnableAuthOptions = {}): Promise<AuthStatus> {
+    optionCheckers.enable.check(options);
     const json = { insecure: options.insecure === true };
     return this.#send({ method: 'POST', path: '/v1/auth/enable', json, repeatable: true }, options);
   }
@@ -127,7 +141,7 @@ export class AuthCalls {
 
   async #send<Body>({ json, ...request }: Request, options: CallOptions): Promise<Body> {
     const body = json && { headers: { 'Content-Type': 'application/json' }, body: Buffer.from(JSON.stringify(json)) };
-    const limits = { timeoutMs: this.#timeoutOf(options), signal: options.signal };
+    const limits = this.#limitsOf(options);
     const response = await this.#caller.call({ ...request, ...body, ...limits, newRoute: true });
     return jsonOf(response, request.method === 'GET' ? 'not_applied' : 'unknown') as Body;
   }

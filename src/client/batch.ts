@@ -3,11 +3,13 @@ import type { Problem } from '../api/errors.ts';
 import { jsonOf, refusalOf } from './answers.ts';
 import type { Caller, CallPolicy } from './caller.ts';
 import { invalidArgument } from './flotilla-error.ts';
-import type { BatchOperation, BatchResult } from './options.ts';
+import type { KeyOperation } from './key-operation.ts';
+import type { BatchResult } from './options.ts';
 import { labelledError, type RetryPolicy } from './outcome.ts';
 import { bytesOf, jsonBytes, keyBytes, ttlText } from './request-parts.ts';
+import { valueOf } from './values.ts';
 
-interface JsonResult {
+export interface JsonResult {
   readonly status: number;
   readonly revision?: number;
   readonly etag?: string;
@@ -24,7 +26,7 @@ const headers = { 'Content-Type': 'application/json' };
 /** The server derives each operation's idempotency record from the batch's key and the operation's position. */
 export async function runBatch(
   caller: Caller,
-  operations: readonly BatchOperation[],
+  operations: readonly KeyOperation[],
   writing: CallPolicy,
 ): Promise<BatchResult[]> {
   const body = Buffer.from(JSON.stringify({ ops: operations.map(operationInJson) }));
@@ -40,7 +42,7 @@ export async function runBatch(
  */
 export async function runOperation(
   caller: Caller,
-  operation: BatchOperation,
+  operation: KeyOperation,
   writing: CallPolicy,
 ): Promise<Exclude<BatchResult, { type: 'failed' }>> {
   const body = Buffer.from(JSON.stringify({ then: [operationInJson(operation)] }));
@@ -52,7 +54,7 @@ export async function runOperation(
   return result;
 }
 
-function operationInJson(operation: BatchOperation): object {
+export function operationInJson(operation: KeyOperation): object {
   const key = jsonBytes('key', keyBytes(operation.key));
   if (operation.op === 'get') return { op: 'get', ...key };
   const { ifMatch, ifNoneMatch } = operation;
@@ -66,7 +68,9 @@ function operationInJson(operation: BatchOperation): object {
   if (operation.op === 'touch') return { op: 'touch', ...fields };
   if (operation.op === 'increment') return { op: 'increment', ...fields, by: amountText(operation.by) };
   const value = jsonBytes('value', bytesOf(operation.value, 'value'));
-  return { op: 'put', ...fields, ...value, contentType: operation.contentType };
+  // Older nodes reject the field, even if it is false.
+  const keepTtl = operation.keepTtl === true ? true : undefined;
+  return { op: 'put', ...fields, ...value, keepTtl, contentType: operation.contentType };
 }
 
 function amountText(by: number | bigint = 1): string {
@@ -74,7 +78,7 @@ function amountText(by: number | bigint = 1): string {
   throw invalidArgument('by must be a safe integer, or a bigint from -(2^63) to 2^63 - 1.');
 }
 
-function resultOf({ op }: BatchOperation, result: JsonResult, policy: RetryPolicy, resent: boolean): BatchResult {
+export function resultOf({ op }: KeyOperation, result: JsonResult, policy: RetryPolicy, resent: boolean): BatchResult {
   const { error, revision = 0, etag = '' } = result;
   if (error !== undefined) {
     if (op === 'get' && error.code === 'key_not_found') return { type: 'get', entry: undefined };
@@ -105,13 +109,4 @@ function resultOf({ op }: BatchOperation, result: JsonResult, policy: RetryPolic
       };
     }
   }
-}
-
-/** A value as JSON has it. */
-export function valueOf({ value, valueBase64 }: { readonly value?: string; readonly valueBase64?: string }): {
-  readonly value: Uint8Array;
-  readonly text: () => string;
-} {
-  const bytes = value === undefined ? Buffer.from(valueBase64 ?? '', 'base64') : Buffer.from(value);
-  return { value: bytes, text: () => bytes.toString('utf8') };
 }

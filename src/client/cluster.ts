@@ -1,8 +1,10 @@
 /** Cluster administration calls. */
 import { jsonOf } from './answers.ts';
-import type { Call, Caller } from './caller.ts';
+import { optionCheckers, partCheckers } from './arguments.ts';
+import type { Call, Caller, CallLimits } from './caller.ts';
 import type { ChangeOptions, LeaderMoved, NewNode, Operation, Plan, UpgradeStatus } from './cluster-options.ts';
-import type { CallOptions } from './options.ts';
+import { invalidArgument } from './flotilla-error.ts';
+import type { CallOptions, PartitionStatus, StoreStatus } from './options.ts';
 
 /**
  * Cluster administration, available as `store.cluster`. A call returns once the change is committed. Replicas then move
@@ -11,48 +13,62 @@ import type { CallOptions } from './options.ts';
  */
 export class ClusterCalls {
   readonly #caller: Caller;
-  readonly #timeoutOf: (options: CallOptions) => number;
+  readonly #limitsOf: (options: CallOptions) => CallLimits;
 
   /** Use `connect`. */
-  constructor(caller: Caller, timeoutOf: (options: CallOptions) => number) {
+  constructor(caller: Caller, limitsOf: (options: CallOptions) => CallLimits) {
     this.#caller = caller;
-    this.#timeoutOf = timeoutOf;
+    this.#limitsOf = limitsOf;
   }
 
   /** Adds a node and moves its share of replicas to it. */
-  addNode(node: NewNode, options: ChangeOptions = {}): Promise<Plan> {
-    return this.#change({ method: 'POST', path: '/v1/cluster/nodes', ...jsonBody(node) }, options);
+  async addNode(node: NewNode, options: ChangeOptions = {}): Promise<Plan> {
+    optionCheckers.addNode.check(options);
+    partCheckers.node.check(node);
+    const { nodeId, http, peer, labels, weight } = node;
+    const body = jsonBody({ nodeId, http, peer, labels, weight });
+    return this.#change({ method: 'POST', path: '/v1/cluster/nodes', ...body }, options);
   }
 
   /** Moves a node's replicas to other nodes, then removes it from the cluster. */
-  removeNode(nodeId: string, options: ChangeOptions = {}): Promise<Plan> {
+  async removeNode(nodeId: string, options: ChangeOptions = {}): Promise<Plan> {
+    optionCheckers.removeNode.check(options);
+    checkNodeId(nodeId);
     return this.#change({ method: 'DELETE', path: `/v1/cluster/nodes/${encodeURIComponent(nodeId)}` }, options);
   }
 
   /** Balances replicas across the nodes. */
-  rebalance(options: ChangeOptions = {}): Promise<Plan> {
+  async rebalance(options: ChangeOptions = {}): Promise<Plan> {
+    optionCheckers.rebalance.check(options);
     return this.#change({ method: 'POST', path: '/v1/cluster/rebalance' }, options);
   }
 
   /** Transfers a partition's leadership. Fails with `leader_not_moved` if the node cannot take over. Safe to retry. */
   async moveLeader(partition: number, nodeId: string, options: CallOptions = {}): Promise<LeaderMoved> {
+    optionCheckers.moveLeader.check(options);
+    if (!Number.isSafeInteger(partition) || partition < 0) {
+      throw invalidArgument('The partition must be a whole number, as in moveLeader(3, "n2").');
+    }
+    checkNodeId(nodeId);
     const path = `/v1/cluster/partitions/${partition}/leader`;
-    const call = { method: 'POST', path, ...jsonBody({ nodeId }), timeoutMs: this.#timeoutOf(options) } as const;
+    const call = { method: 'POST', path, ...jsonBody({ nodeId }), ...this.#limitsOf(options) } as const;
     const { leader, term } = jsonOf(await this.#caller.call({ ...call, repeatable: true }), 'unknown') as LeaderMoved;
     return { leader, term };
   }
 
   /** Lists running and queued replica moves. */
   async operations(options: CallOptions = {}): Promise<Operation[]> {
-    const timeoutMs = this.#timeoutOf(options);
-    const answer = await this.#caller.call({ method: 'GET', path: '/v1/cluster/operations', timeoutMs });
+    optionCheckers.operations.check(options);
+    const limits = this.#limitsOf(options);
+    const answer = await this.#caller.call({ method: 'GET', path: '/v1/cluster/operations', ...limits });
     const { operations } = jsonOf(answer, 'not_applied') as { readonly operations: readonly OperationInJson[] };
     return operations.map((one) => ({ ...one, since: new Date(one.since), blockedBy: one.blockedBy }));
   }
 
   /** Reports the feature levels of the cluster and its nodes. Fails with `route_not_found` if no node is upgraded. */
   async upgradeStatus(options: CallOptions = {}): Promise<UpgradeStatus> {
-    const call = { method: 'GET', path: '/v1/cluster/upgrade', timeoutMs: this.#timeoutOf(options) } as const;
+    optionCheckers.upgradeStatus.check(options);
+    const call = { method: 'GET', path: '/v1/cluster/upgrade', ...this.#limitsOf(options) } as const;
     return jsonOf(await this.#caller.call({ ...call, newRoute: true }), 'not_applied') as UpgradeStatus;
   }
 
@@ -61,20 +77,34 @@ export class ClusterCalls {
    * a member is unreachable or runs an older version. Safe to retry.
    */
   async finalizeUpgrade(options: CallOptions = {}): Promise<UpgradeStatus> {
-    const call = { method: 'POST', path: '/v1/cluster/upgrade/finalize', timeoutMs: this.#timeoutOf(options) } as const;
+    optionCheckers.finalizeUpgrade.check(options);
+    const call = { method: 'POST', path: '/v1/cluster/upgrade/finalize', ...this.#limitsOf(options) } as const;
     return jsonOf(await this.#caller.call({ ...call, repeatable: true, newRoute: true }), 'unknown') as UpgradeStatus;
   }
 
   async #change(call: Omit<Call, 'timeoutMs'>, options: ChangeOptions): Promise<Plan> {
-    const timeoutMs = this.#timeoutOf(options);
-    // What changes nothing may be asked as often as it takes.
+    const limits = this.#limitsOf(options);
+    // A dry run changes nothing, so it is retried like a read.
     const asked: Call =
       options.dryRun === true
-        ? { ...call, timeoutMs, path: `${call.path}?dry_run=true` }
-        : { ...call, timeoutMs, once: true };
+        ? { ...call, ...limits, path: `${call.path}?dry_run=true` }
+        : { ...call, ...limits, once: true };
     const answer = await this.#caller.call(asked);
     return (jsonOf(answer, asked.once === true ? 'unknown' : 'not_applied') as { readonly plan: Plan }).plan;
   }
+}
+
+export async function clusterStatus(caller: Caller, limits: CallLimits): Promise<StoreStatus> {
+  const read = async (path: string): Promise<unknown> =>
+    jsonOf(await caller.call({ method: 'GET', path, ...limits }), 'not_applied');
+  const [cluster, partitions] = await Promise.all([read('/v1/cluster'), read('/v1/cluster/partitions')]);
+  const { clusterId, name, nodes } = cluster as StoreStatus;
+  return { clusterId, name, nodes, partitions: partitions as readonly PartitionStatus[] };
+}
+
+function checkNodeId(nodeId: unknown): void {
+  if (typeof nodeId === 'string' && nodeId !== '') return;
+  throw invalidArgument('The node id must be a non-empty string, such as "n3".');
 }
 
 type OperationInJson = Omit<Operation, 'since' | 'blockedBy'> & {

@@ -14,7 +14,7 @@
  * One address is enough: the client discovers the other nodes. Stores share no state.
  */
 import { parseServers } from './addresses.ts';
-import { invalidArgument } from './flotilla-error.ts';
+import { optionCheckers } from './arguments.ts';
 import { clientLimits } from './limits.ts';
 import type { ConnectOptions } from './options.ts';
 import { Store } from './store.ts';
@@ -33,18 +33,12 @@ export type { TlsOptions } from './tls.ts';
 /**
  * Creates a client. `servers` is an address (`localhost:7001`, `https://10.0.0.1:7001`), a comma-separated list or an
  * array. Connections open on demand, so an unreachable address is reported by the first call. Throws a FlotillaError
- * (`invalid_argument`) for a malformed address.
+ * (`invalid_argument`) for a malformed address or option.
  */
 export function connect(servers: string | readonly string[], options: ConnectOptions = {}): Store {
+  optionCheckers.connect.check(options);
   const { connectionsPerNode = clientLimits.connectionsPerNodeDefault, failFast = false } = options;
-  if (!Number.isInteger(connectionsPerNode) || connectionsPerNode < 1) {
-    throw invalidArgument('connectionsPerNode must be a positive integer.');
-  }
-  const { timeoutMs, clusterId } = options;
-  if (clusterId !== undefined && !/^[0-9a-f]{32}$/.test(clusterId)) {
-    throw invalidArgument('clusterId must be 32 hexadecimal digits, as returned by status().');
-  }
-  const { tls, token, allowTokenOverHttp } = options;
+  const { timeoutMs, clusterId, tls, token, allowTokenOverHttp } = options;
   const security = { ca: tls === undefined ? undefined : trustedCas(tls), token, allowTokenOverHttp };
   const urls = parseServers(servers, { tls: tls !== undefined });
   return new Store({ servers: urls, connectionsPerNode, failFast, timeoutMs, clusterId, ...security });

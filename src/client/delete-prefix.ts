@@ -2,7 +2,7 @@
 import { performance } from 'node:perf_hooks';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { jsonOf } from './answers.ts';
-import type { Caller } from './caller.ts';
+import type { Caller, CallLimits } from './caller.ts';
 import { FlotillaError, invalidArgument } from './flotilla-error.ts';
 import type { DeletePrefixResult, Key } from './options.ts';
 import { bytesOf, jsonBytes } from './request-parts.ts';
@@ -19,7 +19,7 @@ interface Progress {
  * Safety: a request whose response is lost is not resent (`once`). A frozen node could still run it after this call had
  * reported success, and delete keys written since.
  */
-export async function deletePrefix(caller: Caller, prefix: Key, timeoutMs: number): Promise<DeletePrefixResult> {
+export async function deletePrefix(caller: Caller, prefix: Key, limits: CallLimits): Promise<DeletePrefixResult> {
   const bytes = bytesOf(prefix, 'prefix');
   if (bytes.length === 0) throw invalidArgument('The prefix is empty. Pass a prefix of at least one byte.');
   const query = new URLSearchParams({ ...jsonBytes('prefix', bytes), ...jsonBytes('confirm', bytes), cursor: '0' });
@@ -28,7 +28,7 @@ export async function deletePrefix(caller: Caller, prefix: Key, timeoutMs: numbe
   let progressAtMs = performance.now();
   for (;;) {
     try {
-      const answer = await caller.call({ method: 'DELETE', path: `/v1/kv?${query.toString()}`, timeoutMs, once: true });
+      const answer = await caller.call({ method: 'DELETE', path: `/v1/kv?${query.toString()}`, ...limits, once: true });
       const progress = jsonOf(answer, 'unknown') as Progress;
       deleted += progress.deleted;
       if (progress.cursor === undefined) return { deleted };
@@ -45,7 +45,7 @@ export async function deletePrefix(caller: Caller, prefix: Key, timeoutMs: numbe
       deleted += reported;
       if (reported > 0) progressAtMs = performance.now();
       mayHaveDeleted ||= deleted > 0 || error.outcome === 'unknown';
-      if (error.code !== 'outcome_unknown' || performance.now() - progressAtMs >= timeoutMs) {
+      if (error.code !== 'outcome_unknown' || performance.now() - progressAtMs >= limits.timeoutMs) {
         throw mayHaveDeleted ? incomplete(error, deleted) : error;
       }
       await sleep(retryDelayMs);

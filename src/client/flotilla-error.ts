@@ -13,6 +13,8 @@ export type ClientErrorCode =
   | 'unexpected_answer'
   /** An argument was invalid. No request was sent. */
   | 'invalid_argument'
+  /** `json()` was called on a value that is not JSON. */
+  | 'invalid_json'
   /** The call's `signal` was aborted. The error's `cause` is the signal's reason. */
   | 'aborted'
   /** The store was closed before the call or during it. */

@@ -2,7 +2,8 @@
 import { randomUUID } from 'node:crypto';
 import { runBatch } from './batch.ts';
 import type { Caller, CallLimits, CallPolicy } from './caller.ts';
-import type { BatchOperation, BatchResult, Entry, GetOptions, Key } from './options.ts';
+import type { KeyOperation } from './key-operation.ts';
+import type { BatchResult, Entry, GetOptions, Key } from './options.ts';
 import { keyBytes } from './request-parts.ts';
 import { readKey, sendSingle, type Success } from './single.ts';
 
@@ -11,7 +12,7 @@ export interface WriteSettings extends CallLimits {
   readonly idempotencyKey?: string | undefined;
 }
 
-type Write = Exclude<BatchOperation, { op: 'get' }>;
+type Write = Exclude<KeyOperation, { op: 'get' }>;
 
 /** The result of a write, without its `type`. */
 type ResultOf<Operation extends Write> = Omit<Extract<Success, { type: Operation['op'] }>, 'type'>;
@@ -34,7 +35,7 @@ export class Operations {
     return fields as unknown as ResultOf<Operation>;
   }
 
-  batch(operations: readonly BatchOperation[], settings: WriteSettings): Promise<BatchResult[]> {
+  batch(operations: readonly KeyOperation[], settings: WriteSettings): Promise<BatchResult[]> {
     return this.once(settings, (policy) => runBatch(this.#caller, operations, policy));
   }
 

@@ -42,8 +42,11 @@ export interface GetOptions extends CallOptions {
 }
 
 export interface Conditions {
-  /** Fails with `precondition_failed` unless the key has this ETag (quotes included). `*` matches any existing key. */
-  readonly ifMatch?: string;
+  /**
+   * Fails with `precondition_failed` unless the key has this ETag (quotes included). `*` matches any existing key, and
+   * null only an absent one. Undefined is no condition, so write `entry?.etag ?? null`, or use `update`.
+   */
+  readonly ifMatch?: string | null;
   /** Pass `*` to create only: the call fails with `precondition_failed` if the key exists. */
   readonly ifNoneMatch?: string;
 }
@@ -59,6 +62,8 @@ export interface WriteOptions extends CallOptions, Conditions {
 export interface SetOptions extends WriteOptions {
   /** Time to live: a number of seconds, or a duration such as `1500ms`, `60s` or `1h30m`. Default: no expiry. */
   readonly ttl?: number | string;
+  /** An existing key keeps its expiry time. Cannot be combined with `ttl`. Default false. */
+  readonly keepTtl?: boolean;
   /** Stored with the value and returned on reads. Default `application/octet-stream`. */
   readonly contentType?: string;
 }
@@ -85,7 +90,7 @@ export interface DeletePrefixResult {
   readonly deleted: number;
 }
 
-export interface IncrementOptions extends BatchOptions {
+export interface IncrementOptions extends WriteOptions {
   /** The amount to add, which may be negative: a safe integer, or a bigint within 64 bits. Default 1. */
   readonly by?: number | bigint;
   /** Time to live, as in `set`. Applies only if this call creates the counter. */
@@ -109,10 +114,15 @@ export interface TouchResult {
   readonly expiresAt: Date | undefined;
 }
 
-export interface Entry {
+export interface Content {
   readonly value: Uint8Array;
   /** The value as UTF-8. */
   readonly text: () => string;
+  /** Parses the value as JSON, or throws `invalid_json`. The result is not checked against `Type`. */
+  readonly json: <Type = unknown>() => Type;
+}
+
+export interface Entry extends Content {
   readonly revision: number;
   /** The value's version, including quotes. Pass it as `ifMatch`. */
   readonly etag: string;
@@ -122,19 +132,36 @@ export interface Entry {
   readonly stalenessMs: number | undefined;
 }
 
-export type BatchOperation =
+/** Returns the new value, null to delete the key, or undefined to leave it as it is. It may run several times. */
+export type Updater<Result = Value | null | undefined> = (entry: Entry | undefined) => Result | PromiseLike<Result>;
+
+export interface UpdateOptions extends CallOptions {
+  /** Bounds the whole update. By default each request has the store's timeout, and conflicts are retried for 60 s. */
+  readonly timeoutMs?: number;
+  /** A new time to live, as in `set`. With `keepTtl: true`, it applies only if the key is created. */
+  readonly ttl?: number | string;
+  /** An existing key keeps its expiry time. Default: true unless `ttl` is set. */
+  readonly keepTtl?: boolean;
+  /** Default: the content type of the current value. */
+  readonly contentType?: string;
+}
+
+type OperationWith<Extra> =
   | { readonly op: 'get'; readonly key: Key }
-  | ({ readonly op: 'delete'; readonly key: Key } & Conditions)
-  | ({ readonly op: 'increment'; readonly key: Key } & Pick<IncrementOptions, 'by' | 'ttl'> & Conditions)
-  | ({ readonly op: 'touch'; readonly key: Key; readonly ttl: number | string } & Conditions)
+  | ({ readonly op: 'delete'; readonly key: Key } & Extra)
+  | ({ readonly op: 'increment'; readonly key: Key } & Pick<IncrementOptions, 'by' | 'ttl'> & Extra)
+  | ({ readonly op: 'touch'; readonly key: Key; readonly ttl: number | string } & Extra)
   | ({
       readonly op: 'put';
       readonly key: Key;
       readonly value: Value;
       /** Time to live, as in `set`. */
       readonly ttl?: number | string;
+      readonly keepTtl?: boolean;
       readonly contentType?: string;
-    } & Conditions);
+    } & Extra);
+
+export type BatchOperation = OperationWith<Conditions>;
 
 /** The result of one operation. A failure does not roll back the other operations. */
 export type BatchResult =
@@ -147,6 +174,35 @@ export type BatchResult =
 
 export interface BatchOptions extends CallOptions {
   readonly idempotencyKey?: string;
+}
+
+/** Has no conditions of its own: use `compare`. */
+export type TxnOperation = OperationWith<unknown>;
+
+/** Holds if all its tests do. It needs at least one. */
+export interface Comparison {
+  readonly key: Key;
+  readonly exists?: boolean;
+  /** Null matches an absent key. */
+  readonly etag?: string | null;
+  /** 0 matches an absent key. */
+  readonly revision?: number;
+  readonly value?: Value;
+}
+
+/** Each list has at most 1,000 items. `then` is not a function, so awaiting this object is harmless. */
+export interface Transaction {
+  readonly compare?: readonly Comparison[];
+  /** Runs if every comparison holds. */
+  readonly then?: readonly TxnOperation[];
+  readonly else?: readonly TxnOperation[];
+}
+
+export interface TxnResult {
+  /** True if every comparison held, so that `then` ran. */
+  readonly succeeded: boolean;
+  /** One result for each operation of the branch that ran. */
+  readonly results: readonly Exclude<BatchResult, { type: 'failed' }>[];
 }
 
 export interface ScanOptions extends CallOptions {
@@ -167,16 +223,14 @@ export interface ScanOptions extends CallOptions {
 export interface ScanKey {
   /** A string if the key is valid UTF-8, otherwise bytes. Other calls accept either. */
   readonly key: Key;
+  /** The key as UTF-8. Invalid bytes become U+FFFD, so pass `key` to other calls. */
+  readonly keyText: string;
   readonly revision: number;
   readonly etag: string;
   readonly expiresAt: Date | undefined;
 }
 
-export interface ScanEntry extends ScanKey {
-  readonly value: Uint8Array;
-  /** The value as UTF-8. */
-  readonly text: () => string;
-}
+export interface ScanEntry extends ScanKey, Content {}
 
 export interface NodeStatus {
   readonly nodeId: string;

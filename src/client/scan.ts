@@ -1,11 +1,12 @@
-/** Pages of keys in order, one after the other, as fast as they are read and no faster. */
+/** Fetches the pages of a scan, each when the consumer has finished the previous one. */
+import { abortedRefusal } from './abort.ts';
 import { jsonOf } from './answers.ts';
-import { valueOf } from './batch.ts';
-import type { Caller } from './caller.ts';
-import { invalidArgument } from './flotilla-error.ts';
+import type { Caller, CallLimits } from './caller.ts';
+import { FlotillaError, invalidArgument } from './flotilla-error.ts';
 import { clientLimits } from './limits.ts';
 import type { ScanEntry, ScanKey, ScanOptions } from './options.ts';
 import { bytesOf, jsonBytes } from './request-parts.ts';
+import { keyOf, valueOf } from './values.ts';
 
 interface JsonItem {
   readonly key?: string;
@@ -28,7 +29,7 @@ type Options = ScanOptions & { readonly keysOnly?: boolean };
 export async function* scanPages(
   caller: Caller,
   options: Options,
-  timeoutMs: number,
+  limits: CallLimits,
 ): AsyncGenerator<ScanKey | ScanEntry, void, undefined> {
   const { keysOnly = false, limit = Infinity } = options;
   const query = rangeQuery(options);
@@ -38,9 +39,12 @@ export async function* scanPages(
   while (left > 0) {
     query.set('limit', String(Math.min(left, pageSize)));
     if (cursor !== undefined) query.set('cursor', cursor);
-    const answer = await caller.call({ method: 'GET', path: `/v1/kv?${query.toString()}`, timeoutMs });
+    const answer = await caller.call({ method: 'GET', path: `/v1/kv?${query.toString()}`, ...limits });
     const page = jsonOf(answer, 'not_applied') as JsonPage;
-    for (const item of page.items.slice(0, left)) yield entryOf(item, keysOnly);
+    for (const item of page.items.slice(0, left)) {
+      if (limits.signal?.aborted === true) throw new FlotillaError(abortedRefusal(limits.signal));
+      yield entryOf(item, keysOnly);
+    }
     left -= page.items.length;
     cursor = page.cursor;
     if (cursor === undefined) return;
@@ -70,8 +74,7 @@ function checkedPageSize({ pageSize, limit = 1, keysOnly = false }: Options): nu
 
 function entryOf(item: JsonItem, keysOnly: boolean): ScanKey | ScanEntry {
   const { revision, etag } = item;
-  const key = item.key ?? Buffer.from(item.keyBase64 ?? '', 'base64');
   const expiresAt = item.expiresAt === undefined ? undefined : new Date(item.expiresAt);
-  const found: ScanKey = { key, revision, etag, expiresAt };
+  const found: ScanKey = { ...keyOf(item), revision, etag, expiresAt };
   return keysOnly ? found : { ...found, ...valueOf(item) };
 }

@@ -4,12 +4,14 @@ import { runOperation } from './batch.ts';
 import type { Call, Caller, CallPolicy } from './caller.ts';
 import { FlotillaError, invalidArgument } from './flotilla-error.ts';
 import type { HttpAnswer } from './http-exchange.ts';
-import type { BatchOperation, BatchResult, Entry, GetOptions } from './options.ts';
+import type { KeyOperation } from './key-operation.ts';
+import type { BatchResult, Entry, GetOptions } from './options.ts';
 import { bytesOf, keyBytes, keyPath, readQuery, ttlText } from './request-parts.ts';
+import { contentOf } from './values.ts';
 
 export type Success = Exclude<BatchResult, { type: 'failed' }>;
 
-export async function sendSingle(caller: Caller, operation: BatchOperation, policy: CallPolicy): Promise<Success> {
+export async function sendSingle(caller: Caller, operation: KeyOperation, policy: CallPolicy): Promise<Success> {
   const key = keyBytes(operation.key);
   if (operation.op === 'get') return { type: 'get', entry: await readKey(caller, key, {}, policy) };
   if (operation.op === 'increment' || operation.op === 'touch') return runOperation(caller, operation, policy);
@@ -23,7 +25,8 @@ export async function sendSingle(caller: Caller, operation: BatchOperation, poli
     return { type: 'delete', deleted: true, revision };
   }
   const headers = headersOf({ ...conditions, 'Content-Type': operation.contentType });
-  const query = operation.ttl === undefined ? '' : `?ttl=${encodeURIComponent(ttlText(operation.ttl))}`;
+  const ttlQuery = operation.ttl === undefined ? '' : `?ttl=${encodeURIComponent(ttlText(operation.ttl))}`;
+  const query = operation.keepTtl === true ? '?keep_ttl=true' : ttlQuery;
   const body = bytesOf(operation.value, 'value');
   const answer = await caller.call({ method: 'PUT', path: path + query, key, headers, body, ...policy });
   const { revision, created, expiresAt } = jsonOf(answer, 'unknown') as PutResponse;
@@ -75,8 +78,7 @@ function headersOf(given: Readonly<Record<string, string | undefined>>): Record<
 
 function entryOf({ headers, body }: HttpAnswer): Entry {
   return {
-    value: body,
-    text: () => body.toString('utf8'),
+    ...contentOf(body),
     revision: numberHeader(headers, 'flotilla-revision') ?? 0,
     etag: headers.etag ?? '',
     contentType: headers['content-type'] ?? 'application/octet-stream',

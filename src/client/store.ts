@@ -1,12 +1,13 @@
-/** The client's public methods. */
-import { jsonOf } from './answers.ts';
-import { AuthCalls } from './auth.ts';
-import { Caller, type CallerOptions, type CallLimits } from './caller.ts';
-import { ClusterCalls } from './cluster.ts';
+/** The client's public methods. Each checks its arguments, applies the namespace and delegates. */
+import { optionCheckers, withAmount, withPrefix } from './arguments.ts';
+import type { AuthCalls } from './auth.ts';
+import { clusterStatus, type ClusterCalls } from './cluster.ts';
+import { Connection, type StoreOptions } from './connection.ts';
 import { deletePrefix } from './delete-prefix.ts';
 import { invalidArgument } from './flotilla-error.ts';
-import { clientLimits } from './limits.ts';
-import { Operations, type WriteSettings } from './operations.ts';
+import { getMany } from './get-many.ts';
+import { checkedOperations, deleteOf, incrementOf, putOf, touchOf } from './key-operation.ts';
+import { KeySpace } from './key-space.ts';
 import type {
   BatchOperation,
   BatchOptions,
@@ -19,8 +20,6 @@ import type {
   IncrementOptions,
   IncrementResult,
   Key,
-  NodeStatus,
-  PartitionStatus,
   ScanEntry,
   ScanKey,
   ScanOptions,
@@ -28,49 +27,55 @@ import type {
   SetResult,
   StoreStatus,
   TouchResult,
+  Transaction,
+  TxnResult,
+  UpdateOptions,
+  Updater,
   Value,
   WriteOptions,
 } from './options.ts';
 import { scanPages } from './scan.ts';
-import { Watches } from './watch.ts';
+import { prepareTransaction, sendTransaction } from './txn.ts';
+import { Update } from './update.ts';
+import { jsonText } from './values.ts';
 import type { WatchBookmark, WatchChange, WatchCursorOptions, WatchOptions } from './watch-options.ts';
 
-export interface StoreOptions extends CallerOptions {
-  /** Undefined selects the default. */
-  readonly timeoutMs: number | undefined;
-}
+type AnyScanOptions = ScanOptions & { readonly keysOnly?: boolean };
 
 /**
  * A cluster client, created by `connect`. Calls may run concurrently. Each ends within its `timeoutMs` and may fail
  * with a `FlotillaError`. By default, a read sees every write acknowledged before it started.
  */
 export class Store {
-  /** Membership changes, rebalancing and leadership transfer. */
+  /** Membership changes, rebalancing and leadership transfer. Not limited by a namespace. */
   readonly cluster: ClusterCalls;
-  /** Roles and tokens. */
+  /** Roles and tokens. Not limited by a namespace. */
   readonly auth: AuthCalls;
-  readonly #caller: Caller;
-  readonly #watches: Watches;
-  readonly #operations: Operations;
-  readonly #timeoutMs: number;
-  readonly #defaultTimeout: boolean;
+  readonly #connection: Connection;
+  readonly #keys: KeySpace;
 
   /** Use `connect`. */
-  constructor(options: StoreOptions) {
-    this.#timeoutMs = checkTimeout(options.timeoutMs ?? clientLimits.timeoutMsDefault);
-    this.#defaultTimeout = options.timeoutMs === undefined;
-    const caller = new Caller(options);
-    this.#caller = caller;
-    this.#operations = new Operations(caller);
-    const learnNodes = (node: string): void => caller.learnNodes(node);
-    this.#watches = new Watches({ nodes: caller.nodes, pin: caller.pin, failFast: options.failFast, learnNodes });
-    this.auth = new AuthCalls(caller, (own) => this.#timeoutOf(own));
-    this.cluster = new ClusterCalls(this.#caller, (own) => this.#timeoutOf(own));
+  constructor(source: StoreOptions | Connection, keys = KeySpace.root) {
+    this.#connection = source instanceof Connection ? source : new Connection(source);
+    this.#keys = keys;
+    this.cluster = this.#connection.cluster;
+    this.auth = this.#connection.auth;
   }
 
   /** Reads a key. Returns undefined if it does not exist. */
   async get(key: Key, options: GetOptions = {}): Promise<Entry | undefined> {
-    return this.#operations.get(key, options, this.#limits(options));
+    optionCheckers.get.check(options);
+    return this.#connection.operations.get(this.#keys.key(key), options, this.#connection.limits(options));
+  }
+
+  /**
+   * Reads any number of keys and returns their entries in order, with undefined for a missing key. It is not a snapshot,
+   * and `timeoutMs` applies to each read. Fails if any read fails.
+   */
+  async getMany(keys: Iterable<Key> & object, options: GetOptions = {}): Promise<(Entry | undefined)[]> {
+    optionCheckers.getMany.check(options);
+    const limits = this.#connection.limits(options);
+    return getMany(keys, this.#keys, (key) => this.#connection.operations.get(key, options, limits));
   }
 
   /**
@@ -78,34 +83,65 @@ export class Store {
    * met, fails with `precondition_failed`; the error has the current `etag` and `revision`.
    */
   async set(key: Key, value: Value, options: SetOptions = {}): Promise<SetResult> {
-    return this.#operations.write({ ...options, op: 'put', key, value }, this.#writing(options));
+    optionCheckers.set.check(options);
+    const operation = putOf(this.#keys.key(key), value, options);
+    return this.#connection.operations.write(operation, this.#connection.writing(options));
+  }
+
+  /** Like `set`, but stores `JSON.stringify(value)`, by default as `application/json`. Read it with `entry.json()`. */
+  async setJson(key: Key, value: unknown, options: SetOptions = {}): Promise<SetResult> {
+    optionCheckers.setJson.check(options);
+    const operation = putOf(this.#keys.key(key), jsonText(value), options, options.contentType ?? 'application/json');
+    return this.#connection.operations.write(operation, this.#connection.writing(options));
+  }
+
+  /**
+   * Atomically replaces a value with what `updater` makes of it, and returns the resulting entry. If another writer
+   * changes the key first, waits briefly and calls `updater` again. Keeps the TTL and content type by default. After an
+   * error with outcome `unknown`, the last result of `updater` may have been stored.
+   */
+  update(key: Key, updater: Updater<Value>, options?: UpdateOptions): Promise<Entry>;
+  update(key: Key, updater: Updater, options?: UpdateOptions): Promise<Entry | undefined>;
+  async update(key: Key, updater: Updater, options: UpdateOptions = {}): Promise<Entry | undefined> {
+    optionCheckers.update.check(options);
+    const limits = this.#connection.limits(options);
+    return new Update(this.#connection.operations, this.#keys.key(key), options, limits).run(updater);
   }
 
   /** Deletes a key. A missing key is not an error unless `ifMatch` is set. */
   async delete(key: Key, options: WriteOptions = {}): Promise<DeleteResult> {
-    return this.#operations.write({ ...options, op: 'delete', key }, this.#writing(options));
+    optionCheckers.delete.check(options);
+    const operation = deleteOf(this.#keys.key(key), options);
+    return this.#connection.operations.write(operation, this.#connection.writing(options));
   }
 
   /**
    * Atomically adds to a counter, which starts at 0 if the key does not exist. A number in place of the options is the
    * amount. Automatic retries apply at most once. Fails with `not_an_integer` or `integer_overflow`, changing nothing.
    */
-  async increment(key: Key, byOrOptions: number | bigint | IncrementOptions = {}): Promise<IncrementResult> {
-    const options = typeof byOrOptions === 'object' ? byOrOptions : { by: byOrOptions };
-    const { by = 1, ttl } = options;
-    const operation = { op: 'increment', key, by, ...(ttl === undefined ? {} : { ttl }) } as const;
-    return this.#operations.write(operation, this.#writing(options));
+  increment(key: Key, byOrOptions?: number | bigint | IncrementOptions): Promise<IncrementResult>;
+  increment(key: Key, by: number | bigint, options: Omit<IncrementOptions, 'by'>): Promise<IncrementResult>;
+  async increment(
+    key: Key,
+    first: number | bigint | IncrementOptions = {},
+    second?: IncrementOptions,
+  ): Promise<IncrementResult> {
+    const options = withAmount(first, second);
+    const operation = incrementOf(this.#keys.key(key), options);
+    return this.#connection.operations.write(operation, this.#connection.writing(options));
   }
 
   /**
    * Makes a key expire `ttl` from now: a number of seconds, or a duration such as `60s`. The value and ETag stay, and
    * watchers see no event. A missing or expired key is not an error, and is not revived.
    */
-  async touch(key: Key, ttl: number | string, options: BatchOptions = {}): Promise<TouchResult> {
+  async touch(key: Key, ttl: number | string, options: WriteOptions = {}): Promise<TouchResult> {
     if (!['number', 'string'].includes(typeof ttl)) {
       throw invalidArgument('ttl must be a number of seconds or a duration, as in touch(key, "60s").');
     }
-    return this.#operations.write({ op: 'touch', key, ttl }, this.#writing(options));
+    optionCheckers.touch.check(options);
+    const operation = touchOf(this.#keys.key(key), ttl, options);
+    return this.#connection.operations.write(operation, this.#connection.writing(options));
   }
 
   /**
@@ -113,7 +149,8 @@ export class Store {
    * a key written meanwhile may survive, and after an error with outcome `unknown` some keys may be deleted.
    */
   async deletePrefix(prefix: Key, options: CallOptions = {}): Promise<DeletePrefixResult> {
-    return deletePrefix(this.#caller, prefix, this.#timeoutOf(options));
+    optionCheckers.deletePrefix.check(options);
+    return deletePrefix(this.#connection.caller, this.#keys.key(prefix, 'prefix'), this.#connection.limits(options));
   }
 
   /**
@@ -123,7 +160,22 @@ export class Store {
    * If a response is lost, the batch is retried. Writes are not applied twice, and each key keeps its order.
    */
   async batch(operations: readonly BatchOperation[], options: BatchOptions = {}): Promise<BatchResult[]> {
-    return this.#operations.batch(operations, this.#writing(options));
+    optionCheckers.batch.check(options);
+    const checked = checkedOperations('batch', operations, this.#keys);
+    return this.#connection.operations.batch(checked, this.#connection.writing(options));
+  }
+
+  /**
+   * Atomically runs `then` if every comparison holds, and `else` otherwise. All keys must be in one partition, which a
+   * common `{tag}` guarantees; otherwise it fails with `cross_partition`. Automatic retries apply at most once.
+   */
+  async txn(transaction: Transaction, options: BatchOptions = {}): Promise<TxnResult> {
+    optionCheckers.txn.check(options);
+    const prepared = prepareTransaction(transaction, this.#keys);
+    const { caller, operations } = this.#connection;
+    // One that only reads needs no idempotency record.
+    if (!prepared.writes) return sendTransaction(caller, prepared, this.#connection.limits(options));
+    return operations.once(this.#connection.writing(options), (policy) => sendTransaction(caller, prepared, policy));
   }
 
   /**
@@ -132,9 +184,13 @@ export class Store {
    */
   scan(options: ScanOptions & { readonly keysOnly: true }): AsyncIterable<ScanKey>;
   scan(options?: ScanOptions & { readonly keysOnly?: false }): AsyncIterable<ScanEntry>;
-  scan(options: ScanOptions & { readonly keysOnly?: boolean }): AsyncIterable<ScanKey | ScanEntry>;
-  scan(options: ScanOptions & { readonly keysOnly?: boolean } = {}): AsyncIterable<ScanKey | ScanEntry> {
-    return scanPages(this.#caller, options, this.#timeoutOf(options));
+  scan(options: AnyScanOptions): AsyncIterable<ScanKey | ScanEntry>;
+  scan(prefix: Key, options: ScanOptions & { readonly keysOnly: true }): AsyncIterable<ScanKey>;
+  scan(prefix: Key, options?: ScanOptions & { readonly keysOnly?: false }): AsyncIterable<ScanEntry>;
+  scan(prefix: Key, options: AnyScanOptions): AsyncIterable<ScanKey | ScanEntry>;
+  scan(first: Key | AnyScanOptions = {}, second?: AnyScanOptions): AsyncIterable<ScanKey | ScanEntry> {
+    const options = this.#keys.range(withPrefix(optionCheckers.scan, first, second));
+    return this.#keys.strip(scanPages(this.#connection.caller, options, this.#connection.limits(options)));
   }
 
   /**
@@ -144,58 +200,46 @@ export class Store {
    */
   watch(options?: WatchOptions & { readonly bookmarks?: false }): AsyncIterable<WatchChange>;
   watch(options: WatchOptions): AsyncIterable<WatchChange | WatchBookmark>;
-  watch(options: WatchOptions = {}): AsyncIterable<WatchChange | WatchBookmark> {
-    return this.#watches.begin(options, this.#timeoutOf(options));
+  watch(prefix: Key, options?: WatchOptions & { readonly bookmarks?: false }): AsyncIterable<WatchChange>;
+  watch(prefix: Key, options: WatchOptions): AsyncIterable<WatchChange | WatchBookmark>;
+  watch(first: Key | WatchOptions = {}, second?: WatchOptions): AsyncIterable<WatchChange | WatchBookmark> {
+    const options = this.#keys.target(withPrefix(optionCheckers.watch, first, second));
+    return this.#keys.strip(this.#connection.watches.begin(options, this.#connection.limits(options).timeoutMs));
   }
 
   /**
    * Returns a cursor for the current moment. Take a cursor, read the keys, then `watch` the same key or prefix `from`
    * it: no change is missed. The watch may repeat changes that the read already saw.
    */
-  async watchCursor(options: WatchCursorOptions = {}): Promise<string> {
-    return this.#watches.cursor(options, this.#timeoutOf(options));
+  watchCursor(options?: WatchCursorOptions): Promise<string>;
+  watchCursor(prefix: Key, options?: CallOptions): Promise<string>;
+  async watchCursor(first: Key | WatchCursorOptions = {}, second?: WatchCursorOptions): Promise<string> {
+    const options = this.#keys.target(withPrefix(optionCheckers.watchCursor, first, second));
+    return this.#connection.watches.cursor(options, this.#connection.limits(options).timeoutMs);
+  }
+
+  /**
+   * Returns a view of the keys that begin with `prefix`. Its calls add the prefix to keys and remove it from results. It
+   * shares this store's connections, so closing either closes both. `cluster`, `auth` and `status` ignore the prefix.
+   */
+  namespace(prefix: Key): Store {
+    return new Store(this.#connection, this.#keys.child(prefix));
   }
 
   /** Returns one node's view of the cluster's members and partitions. */
   async status(options: CallOptions = {}): Promise<StoreStatus> {
-    const timeoutMs = this.#timeoutOf(options);
-    const [cluster, partitions] = await Promise.all(
-      ['/v1/cluster', '/v1/cluster/partitions'].map(async (path) => {
-        return jsonOf(await this.#caller.call({ method: 'GET', path, timeoutMs }), 'not_applied');
-      }),
-    );
-    const { clusterId, name, nodes } = cluster as Pick<StoreStatus, 'clusterId' | 'name'> & {
-      readonly nodes: readonly NodeStatus[];
-    };
-    return { clusterId, name, nodes, partitions: partitions as readonly PartitionStatus[] };
+    optionCheckers.status.check(options);
+    return clusterStatus(this.#connection.caller, this.#connection.limits(options));
   }
 
   /** Closes all connections. In-flight calls fail with `closed`; writes already sent have outcome `unknown`. */
   close(): Promise<void> {
-    this.#watches.close();
-    this.#caller.close();
+    this.#connection.close();
     return Promise.resolve();
   }
 
-  #timeoutOf({ timeoutMs }: CallOptions): number {
-    return timeoutMs === undefined ? this.#timeoutMs : checkTimeout(timeoutMs);
+  /** Closes the store at the end of an `await using` scope. */
+  [Symbol.asyncDispose](): Promise<void> {
+    return this.close();
   }
-
-  #limits(options: CallOptions): CallLimits {
-    const defaultTimeout = this.#defaultTimeout && options.timeoutMs === undefined;
-    return { timeoutMs: this.#timeoutOf(options), defaultTimeout, signal: options.signal };
-  }
-
-  #writing(options: BatchOptions): WriteSettings {
-    const { idempotencyKey } = options;
-    if (idempotencyKey !== undefined && !/^[\x21-\x7e]{1,128}$/.test(idempotencyKey)) {
-      throw invalidArgument('idempotencyKey must be 1 to 128 visible ASCII characters, without spaces.');
-    }
-    return { ...this.#limits(options), idempotencyKey };
-  }
-}
-
-function checkTimeout(timeoutMs: number): number {
-  if (timeoutMs >= 1 && timeoutMs <= clientLimits.timeoutMsMax) return timeoutMs;
-  throw invalidArgument(`timeoutMs must be from 1 to ${clientLimits.timeoutMsMax} milliseconds.`);
 }

@@ -1,5 +1,5 @@
 /** Option and event types of `store.watch`. */
-import type { CallOptions, Key } from './options.ts';
+import type { CallOptions, Content, Key } from './options.ts';
 
 /** `timeoutMs` applies only to starting the watch. An established watch has no time limit. */
 export interface WatchOptions extends CallOptions {
@@ -18,11 +18,13 @@ export interface WatchOptions extends CallOptions {
   readonly bookmarks?: boolean;
 }
 
-export type WatchCursorOptions = Pick<WatchOptions, 'prefix' | 'key' | 'timeoutMs'>;
+export type WatchCursorOptions = Pick<WatchOptions, 'prefix' | 'key'> & CallOptions;
 
 interface ChangeOfKey {
   /** A string if the key is valid UTF-8, otherwise bytes. Other calls accept either. */
   readonly key: Key;
+  /** The key as UTF-8. Invalid bytes become U+FFFD, so pass `key` to other calls. */
+  readonly keyText: string;
   /** The revision of the change. A key's revisions increase over time. */
   readonly revision: number;
   readonly etag: string;
@@ -31,11 +33,8 @@ interface ChangeOfKey {
   readonly cursor: string;
 }
 
-export interface WatchPut extends ChangeOfKey {
+export interface WatchPut extends ChangeOfKey, Content {
   readonly type: 'put';
-  readonly value: Uint8Array;
-  /** The value as UTF-8. */
-  readonly text: () => string;
   readonly contentType: string;
 }
 

@@ -1,8 +1,9 @@
 /** Changes of keys as they happen: what a loop takes is what it is told next. */
+import { abortedRefusal } from './abort.ts';
 import { closedRefusal } from './answers.ts';
-import { valueOf } from './batch.ts';
 import { FlotillaError, invalidArgument } from './flotilla-error.ts';
 import { bytesOf, jsonBytes, keyBytes } from './request-parts.ts';
+import { keyOf, valueOf } from './values.ts';
 import { WatchLines, type WatchLine, type WatchParts, type WatchRequest } from './watch-lines.ts';
 import type { WatchBookmark, WatchChange, WatchCursorOptions, WatchOptions } from './watch-options.ts';
 
@@ -49,10 +50,16 @@ export class Watches {
 
   /** The first event of a watch is a bookmark. Unlike `/v1/watch/cursor`, this also works on older nodes. */
   async cursor(options: WatchCursorOptions, timeoutMs: number): Promise<string> {
-    const given: unknown = options;
-    if (typeof given !== 'object') throw invalidArgument('watchCursor takes an object: { prefix } or { key }.');
-    const signal = AbortSignal.timeout(Math.ceil(timeoutMs));
-    for await (const { cursor } of this.begin({ ...options, bookmarks: true, signal }, timeoutMs)) return cursor;
+    const { signal } = options;
+    const events = this.begin({ ...options, bookmarks: true }, timeoutMs);
+    // The watch's own deadline does not cover a node that accepts it and then sends nothing.
+    const timer = setTimeout(() => void events.return?.(), timeoutMs);
+    try {
+      for await (const { cursor } of events) return cursor;
+    } finally {
+      clearTimeout(timer);
+    }
+    if (signal?.aborted === true) throw new FlotillaError(abortedRefusal(signal));
     const detail = `No node returned a cursor within ${timeoutMs} ms.`;
     throw new FlotillaError({ code: 'deadline_exceeded', detail, outcome: 'not_applied', retryable: true });
   }
@@ -106,7 +113,6 @@ function eventOf({ event: type, cursor = '', data }: WatchLine): WatchEvent | un
   if (type === 'bookmark') return { type, cursor };
   if (type !== 'put' && type !== 'delete' && type !== 'expire') return undefined;
   const { revision, etag, partition, contentType = 'application/octet-stream', ...change } = data as JsonChange;
-  const key = change.key ?? Buffer.from(change.keyBase64 ?? '', 'base64');
-  const told = { key, revision, etag, partition, cursor };
+  const told = { ...keyOf(change), revision, etag, partition, cursor };
   return type === 'put' ? { type, ...told, ...valueOf(change), contentType } : { type, ...told };
 }

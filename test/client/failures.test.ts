@@ -347,7 +347,9 @@ describe('a scan', () => {
     for await (const entry of storeOf(node.url).scan({ limit: 3, pageSize: 2, reverse: true, keysOnly: true }))
       found.push(entry);
     // The stub gives two where one was asked for: the limit holds all the same.
-    expect(found).toEqual(['a', 'b', 'a'].map((key) => ({ key, revision: 1, etag: '"1-1"', expiresAt: undefined })));
+    expect(found).toEqual(
+      ['a', 'b', 'a'].map((key) => ({ key, keyText: key, revision: 1, etag: '"1-1"', expiresAt: undefined })),
+    );
     const queries = node.requests.map(({ url }) => Object.fromEntries(url.searchParams));
     expect(queries).toEqual([
       { limit: '2', reverse: 'true', keys_only: 'true' },

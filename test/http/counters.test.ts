@@ -97,3 +97,17 @@ test.each([increment('{t}n'), touch('{t}n', 5)])('$op waits for the upgrade to b
   }
   expect(await batch([get('{t}first')])).toMatchObject([{ status: 404 }]);
 });
+
+test('in a transaction, an increment or touch may have a condition only if it is alone in its branch', async () => {
+  const { batch, post } = await startServer();
+  const create = increment('{t}n', { ifNoneMatch: '*' });
+  for (const branches of [
+    { then: [put('{t}k'), create] },
+    { else: [touch('{t}n', 5, { ifMatch: '*' }), get('{t}n')] },
+  ]) {
+    expect(expectProblem(await post('/v1/txn', branches), 'invalid_request').detail).toContain('alone in its branch');
+  }
+  const [created] = resultsOf(await post('/v1/txn', { then: [create] }));
+  expect(resultsOf(await post('/v1/txn', { then: [create] }))).toMatchObject([{ status: 412, etag: created!.etag }]);
+  expect(await batch([get('{t}n'), get('{t}k')])).toMatchObject([{ value: '1' }, { status: 404 }]);
+});

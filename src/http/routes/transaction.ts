@@ -8,7 +8,13 @@ import type { Exchange } from '../server/exchange.ts';
 import { failure, refusalFailure, type Failure } from '../failure.ts';
 import type { FrontContext } from '../front-context.ts';
 import { readJson } from '../parse/json-body.ts';
-import { parseJsonKey, parseJsonValue, parseOperation, resultInJson } from '../parse/json-operations.ts';
+import {
+  parseJsonKey,
+  parseJsonValue,
+  parseOperation,
+  resultInJson,
+  type ParsedOperation,
+} from '../parse/json-operations.ts';
 import { originHeaders, timeOfDay, type Call } from './key-call.ts';
 import { parseRequestOptions } from '../parse/key-options.ts';
 import type { RequestMemory } from '../../service/memory-budget.ts';
@@ -69,9 +75,9 @@ interface Fields {
 function parseTransaction(fields: Fields, limits: Limits): TransactionCommand | Failure {
   const compare = each(fields.compare, 'compare', (one) => parseComparison(one, limits));
   if (!Array.isArray(compare)) return compare;
-  const then = each(fields.then, 'then', (one) => parseOperation(one, limits));
+  const then = parseBranch(fields.then, 'then', limits);
   if (!Array.isArray(then)) return then;
-  const otherwise = each(fields.else, 'else', (one) => parseOperation(one, limits));
+  const otherwise = parseBranch(fields.else, 'else', limits);
   if (!Array.isArray(otherwise)) return otherwise;
   return {
     type: 'transaction',
@@ -79,6 +85,22 @@ function parseTransaction(fields: Fields, limits: Limits): TransactionCommand | 
     then: then.map(({ operation }) => operation),
     otherwise: otherwise.map(({ operation }) => operation),
   };
+}
+
+/**
+ * Safety: a failed condition skips only its own operation, so it is atomic only if the branch has no other. `increment`
+ * and `touch` have no route of their own, and this is how a client sends a conditional one.
+ */
+function parseBranch(
+  operations: readonly JsonOperation[] = [],
+  name: string,
+  limits: Limits,
+): ParsedOperation[] | Failure {
+  return each(operations, name, (one) =>
+    operations.length > 1 && ('ifMatch' in one || 'ifNoneMatch' in one)
+      ? failure('invalid_request', 'An operation with a condition must be alone in its branch. Use compare.')
+      : parseOperation(one, limits),
+  );
 }
 
 /** A mistake is named by where it stands. */

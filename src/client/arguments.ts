@@ -1,0 +1,284 @@
+/** What each call accepts. To add an option, add it to its type and add one line to its table here. */
+import type { EnableAuthOptions, NewToken, RevokeOptions, Role } from './auth-options.ts';
+import type { ChangeOptions, NewNode } from './cluster-options.ts';
+import { invalidArgument } from './flotilla-error.ts';
+import { clientLimits } from './limits.ts';
+import { OptionChecker, isRecord, type Rule, type Rules } from './option-checker.ts';
+import type * as Options from './options.ts';
+import type { WatchCursorOptions, WatchOptions } from './watch-options.ts';
+
+function rule(expected: string, accepts: Rule['accepts'], ...aliases: string[]): Rule {
+  return { accepts, problem: `must be ${expected}`, aliases };
+}
+
+const text = (...aliases: string[]) => rule('a string', (value) => typeof value === 'string', ...aliases);
+const number = (...aliases: string[]) => rule('a number', (value) => typeof value === 'number', ...aliases);
+const flag = (...aliases: string[]) => rule('true or false', (value) => typeof value === 'boolean', ...aliases);
+const list = (...aliases: string[]) => rule('an array', Array.isArray, ...aliases);
+const bytes = (...aliases: string[]) => rule('a string or a Uint8Array', isBytes, ...aliases);
+const oneOf = (values: readonly unknown[], ...aliases: string[]) =>
+  rule(`"${values.join('" or "')}"`, (value) => values.includes(value), ...aliases);
+const matching = (pattern: RegExp, expected: string, ...aliases: string[]) =>
+  rule(expected, (value) => typeof value === 'string' && pattern.test(value), ...aliases);
+const required = (base: Rule): Rule => ({ ...base, required: true });
+
+/** Rejects an option under any of its names. `false` asks for nothing, so it passes. */
+function unsupported({ aliases = [] }: Rule, advice: string): Rule {
+  return { accepts: (value) => value === false, problem: `is not supported: ${advice}`, unsupported: true, aliases };
+}
+
+export function isBytes(value: unknown): value is string | Uint8Array {
+  return typeof value === 'string' || value instanceof Uint8Array;
+}
+
+const timeoutMs = rule(
+  `a number from 1 to ${clientLimits.timeoutMsMax}`,
+  (value) => typeof value === 'number' && value >= 1 && value <= clientLimits.timeoutMsMax,
+  ...['timeout', 'deadline', 'requestTimeout', 'commandTimeout', 'maxTimeMS'],
+);
+/** Null passes, as in `fetch`. Tested by shape, because test runners and polyfills have their own class. */
+const signal = rule(
+  'an AbortSignal',
+  (value) => value === null || (typeof value === 'object' && 'aborted' in value && 'addEventListener' in value),
+  'abortSignal',
+);
+const ttl = rule(
+  'a number of seconds or a duration such as "60s"',
+  (value) => typeof value === 'number' || typeof value === 'string',
+  ...['EX', 'PX', 'EXAT', 'PXAT', 'expire', 'expires', 'expiry', 'expiresIn', 'expireIn', 'expiresAt', 'expireAt'],
+  ...['expiration', 'expirationTtl', 'ttlMs', 'ttlSeconds', 'timeToLive', 'maxAge', 'lifetime', 'lease'],
+);
+const etag = (...aliases: string[]) =>
+  rule('an ETag, or null for an absent key', (value) => value === null || typeof value === 'string', ...aliases);
+const ifMatch = etag(
+  'XX',
+  'etag',
+  'cas',
+  'revision',
+  'version',
+  'prevValue',
+  'prevIndex',
+  'ifExists',
+  'onlyIf',
+  'condition',
+);
+const ifNoneMatch = text('NX', 'ifNotExists', 'ifAbsent', 'onlyIfNew', 'prevExist', 'createOnly', 'overwrite');
+const idempotencyKey = matching(
+  /^[\x21-\x7e]{1,128}$/,
+  '1 to 128 visible ASCII characters, without spaces',
+  'idempotencyToken',
+);
+const dryRun = flag('dry', 'preview', 'simulate', 'whatIf', 'validateOnly', 'noop');
+const by = rule(
+  'a number or a bigint',
+  (value) => typeof value === 'number' || typeof value === 'bigint',
+  ...['amount', 'delta', 'step', 'increment', 'incrBy', 'value'],
+);
+const prefix = bytes('match', 'pattern', 'startsWith', 'keyPrefix', 'withPrefix');
+const key = required(bytes());
+
+const call = { timeoutMs, signal } satisfies Rules<Options.CallOptions>;
+const change = { ...call, dryRun: unsupported(dryRun, 'this call always takes effect') };
+const write = { ...change, idempotencyKey };
+const conditions = { ifMatch, ifNoneMatch } satisfies Rules<Options.Conditions>;
+const stored = { ttl, keepTtl: flag('preserveTtl', 'preserveExpiry', 'ignoreLease'), contentType: text('mimeType') };
+const read = {
+  ...call,
+  consistency: oneOf(['linearizable', 'stale'], 'stale', 'serializable', 'consistent', 'consistentRead'),
+  maxStalenessMs: number('maxStale', 'maxStalenessSeconds'),
+  fallback: oneOf(['stale']),
+} satisfies Rules<Options.GetOptions>;
+const watched = { ...call, prefix, key: bytes() } satisfies Rules<WatchCursorOptions>;
+
+function noConditions(advice: string): Rules<Options.Conditions> {
+  return { ifMatch: unsupported(ifMatch, advice), ifNoneMatch: unsupported(ifNoneMatch, advice) };
+}
+
+/** The compiler checks that `rules` covers `Type`. Further rules are for unsupported options. */
+function optionsOf<Type>(method: string, rules: Rules<Type> & Readonly<Record<string, Rule>>): OptionChecker {
+  return new OptionChecker(`the options of ${method}`, rules);
+}
+
+export const optionCheckers = {
+  connect: optionsOf<Options.ConnectOptions>('connect', {
+    timeoutMs,
+    connectionsPerNode: rule(
+      'a positive integer',
+      (value) => Number.isInteger(value) && (value as number) >= 1,
+      ...['maxSockets', 'maxConnections', 'poolSize'],
+    ),
+    failFast: flag(),
+    tls: rule('an object: { ca } for a private CA, or {}', isRecord, 'ssl', 'https', 'secure', 'ca', 'credentials'),
+    token: text('auth', 'authToken', 'accessToken', 'bearerToken', 'apiKey', 'password'),
+    allowTokenOverHttp: flag(),
+    clusterId: matching(/^[0-9a-f]{32}$/, '32 hexadecimal digits, as returned by status()'),
+    namespace: unsupported(text('prefix', 'keyPrefix'), 'call namespace(prefix) on the store'),
+  }),
+  get: optionsOf<Options.GetOptions>('get', read),
+  getMany: optionsOf<Options.GetOptions>('getMany', read),
+  set: optionsOf<Options.SetOptions>('set', { ...stored, ...conditions, ...write }),
+  setJson: optionsOf<Options.SetOptions>('setJson', { ...stored, ...conditions, ...write }),
+  delete: optionsOf<Options.WriteOptions>('delete', {
+    ...conditions,
+    ...write,
+    prefix: unsupported(text('recursive', 'recurse'), 'call deletePrefix'),
+  }),
+  increment: optionsOf<Options.IncrementOptions>('increment', { by, ttl, ...conditions, ...write }),
+  touch: optionsOf<Options.WriteOptions>('touch', { ...conditions, ...write }),
+  update: optionsOf<Options.UpdateOptions>('update', {
+    ...stored,
+    ...change,
+    ...noConditions('test the entry in the function'),
+    idempotencyKey: unsupported(idempotencyKey, 'each attempt is a different write'),
+  }),
+  deletePrefix: optionsOf<Options.CallOptions>('deletePrefix', {
+    ...change,
+    ...noConditions('every key with the prefix is deleted'),
+    limit: unsupported(number('start', 'end'), 'every key with the prefix is deleted'),
+  }),
+  batch: optionsOf<Options.BatchOptions>('batch', {
+    ...write,
+    ...noConditions('set it on an operation'),
+    atomic: unsupported(flag('transaction'), 'call txn'),
+  }),
+  txn: optionsOf<Options.BatchOptions>('txn', { ...write, ...noConditions('use compare') }),
+  scan: optionsOf<Options.ScanOptions & { keysOnly: boolean }>('scan', {
+    prefix,
+    start: bytes('gt', 'gte', 'from', 'after', 'startAfter', 'startKey', 'min', 'cursor'),
+    end: bytes('lt', 'lte', 'to', 'before', 'endKey', 'rangeEnd', 'max'),
+    limit: number('count', 'take', 'maxKeys'),
+    reverse: flag('reversed', 'desc', 'descending', 'order', 'sortOrder'),
+    keysOnly: flag('onlyKeys', 'values'),
+    pageSize: number('batchSize'),
+    ...call,
+  }),
+  watch: optionsOf<WatchOptions>('watch', {
+    ...watched,
+    from: text('cursor', 'since', 'after', 'resumeAfter', 'revision', 'startRevision', 'fromRevision'),
+    bookmarks: flag('progressNotify'),
+  }),
+  watchCursor: optionsOf<WatchCursorOptions>('watchCursor', watched),
+  status: optionsOf<Options.CallOptions>('status', call),
+  addNode: optionsOf<ChangeOptions>('addNode', { dryRun, ...call }),
+  removeNode: optionsOf<ChangeOptions>('removeNode', { dryRun, ...call }),
+  rebalance: optionsOf<ChangeOptions>('rebalance', { dryRun, ...call }),
+  moveLeader: optionsOf<Options.CallOptions>('moveLeader', change),
+  operations: optionsOf<Options.CallOptions>('operations', call),
+  upgradeStatus: optionsOf<Options.CallOptions>('upgradeStatus', call),
+  finalizeUpgrade: optionsOf<Options.CallOptions>('finalizeUpgrade', change),
+  putRole: optionsOf<Options.CallOptions>('putRole', change),
+  getRole: optionsOf<Options.CallOptions>('getRole', call),
+  listRoles: optionsOf<Options.CallOptions>('listRoles', call),
+  deleteRole: optionsOf<Options.CallOptions>('deleteRole', change),
+  createToken: optionsOf<Options.CallOptions>('createToken', {
+    ...change,
+    ttl: unsupported(ttl, 'pass it in the first argument'),
+  }),
+  getToken: optionsOf<Options.CallOptions>('getToken', call),
+  listTokens: optionsOf<Options.CallOptions>('listTokens', call),
+  revokeToken: optionsOf<RevokeOptions>('revokeToken', { force: flag(), ...change }),
+  whoami: optionsOf<Options.CallOptions>('whoami', call),
+  enable: optionsOf<EnableAuthOptions>('enable', { insecure: flag(), ...change }),
+};
+
+function operationsOf(method: string, conditionRules: Rules<Options.Conditions>): ReadonlyMap<unknown, OptionChecker> {
+  const op = text();
+  const tables: Record<Options.BatchOperation['op'], Record<string, Rule>> = {
+    get: { op, key },
+    put: { op, key, value: required(bytes()), ...stored, ...conditionRules },
+    delete: { op, key, ...conditionRules },
+    increment: { op, key, by, ttl, ...conditionRules },
+    touch: { op, key, ttl: required(ttl), ...conditionRules },
+  };
+  return new Map(
+    Object.entries(tables).map(([name, rules]) => [name, new OptionChecker(`a ${method} operation "${name}"`, rules)]),
+  );
+}
+
+const operationCheckers = {
+  batch: operationsOf('batch', conditions),
+  txn: operationsOf('txn', noConditions('use compare')),
+};
+
+export function checkOperation(method: keyof typeof operationCheckers, operation: unknown): void {
+  const checkers = operationCheckers[method];
+  const op = isRecord(operation) ? operation.op : undefined;
+  const checker = checkers.get(op);
+  if (checker !== undefined) return checker.check(operation);
+  const given = typeof op === 'string' ? `, not ${JSON.stringify(op)}` : '';
+  throw invalidArgument(`Each ${method} operation needs an op: one of ${[...checkers.keys()].join(', ')}${given}.`);
+}
+
+const secondArgument = (base: Rule) => unsupported(base, 'pass it in the second argument');
+
+export const partCheckers = {
+  transaction: new OptionChecker('the transaction', {
+    compare: list('if', 'when', 'check', 'checks', 'condition', 'conditions', 'comparisons'),
+    then: list('success', 'ops', 'operations'),
+    else: list('failure', 'otherwise'),
+    timeoutMs: secondArgument(timeoutMs),
+    signal: secondArgument(signal),
+    idempotencyKey: secondArgument(idempotencyKey),
+    dryRun: change.dryRun,
+    ...noConditions('use compare'),
+  } satisfies Rules<Options.Transaction> & Record<string, Rule>),
+  comparison: new OptionChecker('a comparison', {
+    key,
+    exists: flag('absent', 'missing', 'notExists', 'ifNoneMatch', 'createRevision'),
+    etag: etag('ifMatch', 'version', 'versionstamp'),
+    revision: number('modRevision', 'rev'),
+    value: bytes('equals'),
+    op: unsupported(text('operator', 'result', 'target', 'not'), 'a comparison tests only for equality'),
+  } satisfies Rules<Options.Comparison> & Record<string, Rule>),
+  node: new OptionChecker('the node to add', {
+    nodeId: required(text('id', 'name')),
+    http: required(text('url')),
+    peer: required(text()),
+    labels: rule('an object', isRecord),
+    weight: number(),
+    dryRun: secondArgument(dryRun),
+  } satisfies Rules<NewNode> & Record<string, Rule>),
+  grants: new OptionChecker('the grants', {
+    read: list('readOnly', 'prefix', 'prefixes'),
+    write: list('readWrite'),
+    // Ignored, so that a role from `getRole` can be passed back.
+    name: text(),
+    builtIn: flag(),
+  } satisfies Rules<Role>),
+  token: new OptionChecker('the token to create', {
+    name: required(text()),
+    roles: required(list('scopes', 'policies')),
+    ttl,
+    dryRun: change.dryRun,
+  } satisfies Rules<NewToken> & Record<string, Rule>),
+};
+
+/** Merges the forms `call(options)` and `call(prefix, options)`, and checks the result. */
+export function withPrefix<Type extends object>(
+  checker: OptionChecker,
+  first: Options.Key | Type,
+  second?: Type,
+): Type {
+  return merged(checker, isBytes(first) ? 'prefix' : undefined, first, second) as Type;
+}
+
+/** The same for `increment(key, options)` and `increment(key, by, options)`. */
+export function withAmount(first: unknown, second: unknown): Options.IncrementOptions {
+  return merged(optionCheckers.increment, typeof first === 'object' ? undefined : 'by', first, second);
+}
+
+/** `name` is the option that `first` stands for, or undefined if `first` holds the options. */
+function merged(checker: OptionChecker, name: string | undefined, first: unknown, second: unknown): object {
+  if (name === undefined) {
+    checker.check(first);
+    if (second === undefined) return first as object;
+    throw invalidArgument('Pass all options in one object.');
+  }
+  if (second !== undefined) checker.check(second);
+  if (isRecord(second) && second[name] !== undefined) {
+    throw invalidArgument(`Pass ${name} either as an argument or as an option, not both.`);
+  }
+  const options = { ...(second as object | undefined), [name]: first };
+  checker.check(options);
+  return options;
+}

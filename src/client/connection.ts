@@ -1,0 +1,49 @@
+/** What a store shares with its namespaces: the connections, the watches and the default timeout. */
+import { AuthCalls } from './auth.ts';
+import { Caller, type CallerOptions, type CallLimits } from './caller.ts';
+import { ClusterCalls } from './cluster.ts';
+import { clientLimits } from './limits.ts';
+import { Operations, type WriteSettings } from './operations.ts';
+import type { BatchOptions, CallOptions } from './options.ts';
+import { Watches } from './watch.ts';
+
+export interface StoreOptions extends CallerOptions {
+  /** Undefined selects the default. */
+  readonly timeoutMs: number | undefined;
+}
+
+export class Connection {
+  readonly caller: Caller;
+  readonly operations: Operations;
+  readonly watches: Watches;
+  readonly cluster: ClusterCalls;
+  readonly auth: AuthCalls;
+  readonly #timeoutMs: number | undefined;
+
+  constructor(options: StoreOptions) {
+    const caller = new Caller(options);
+    this.caller = caller;
+    this.operations = new Operations(caller);
+    const learnNodes = (node: string): void => caller.learnNodes(node);
+    this.watches = new Watches({ nodes: caller.nodes, pin: caller.pin, failFast: options.failFast, learnNodes });
+    this.cluster = new ClusterCalls(caller, (own) => this.limits(own));
+    this.auth = new AuthCalls(caller, (own) => this.limits(own));
+    this.#timeoutMs = options.timeoutMs;
+  }
+
+  limits({ timeoutMs = this.#timeoutMs, signal }: CallOptions): CallLimits {
+    const defaultTimeout = timeoutMs === undefined;
+    // JavaScript callers may pass a null signal.
+    return { timeoutMs: timeoutMs ?? clientLimits.timeoutMsDefault, defaultTimeout, signal: signal ?? undefined };
+  }
+
+  writing(options: BatchOptions): WriteSettings {
+    const { timeoutMs, defaultTimeout = false, signal } = this.limits(options);
+    return { timeoutMs, defaultTimeout, signal, idempotencyKey: options.idempotencyKey };
+  }
+
+  close(): void {
+    this.watches.close();
+    this.caller.close();
+  }
+}
