@@ -13,13 +13,24 @@ const comeBackMsMax = 10000;
 
 const followers = new Set();
 
+async function* linesOf(body) {
+  const reader = body.pipeThrough(new TextDecoderStream()).getReader();
+  let partial = '';
+  for (let chunk = await reader.read(); !chunk.done; chunk = await reader.read()) {
+    const lines = chunk.value.split('\n');
+    lines[0] = partial + lines[0];
+    partial = lines.pop();
+    yield* lines;
+  }
+}
+
 /*
  * Follows the keys that 'query' names. 'read' reads and draws them anew: each time the stream opens, so that nothing is missed
  * whatever happened before, and after changes that concern what is shown. How it stands is told in 'line'.
  */
 class Follower {
   #url; #line; #read; #concerns;
-  #source; #silence; #hiding; #return;
+  #source; #cursor; #silence; #hiding; #return;
   #comeBackMs = comeBackMs;
   #busy = false; #dirty = false;
   #seen = 0; #news = '';
@@ -55,11 +66,12 @@ class Follower {
 
   #rest() {
     this.#close();
+    this.#cursor = undefined;
     this.#say('warn', 'paused while the tab is hidden');
   }
 
   #close() {
-    this.#source?.close();
+    this.#source?.abort();
     this.#source = undefined;
     clearTimeout(this.#silence);
     clearTimeout(this.#return);
@@ -68,13 +80,29 @@ class Follower {
 
   #open() {
     this.#close();
-    const source = new EventSource(this.#url);
+    const source = new AbortController();
     this.#source = source;
-    source.addEventListener('open', () => this.#opened());
-    for (const type of ['put', 'delete', 'expire']) source.addEventListener(type, (event) => this.#changed(type, event.data));
-    source.addEventListener('bookmark', () => this.#heard());
-    source.addEventListener('end', (event) => this.#ended(JSON.parse(event.data)));
-    source.addEventListener('error', () => this.#broken(source));
+    this.#heard();
+    const lost = () => {
+      if (source === this.#source) this.#comeBack('Connection lost.');
+    };
+    this.#stream(source.signal).then(lost, lost);
+  }
+
+  /* Uses fetch, because an EventSource cannot send the Authorization header. */
+  async #stream(signal) {
+    const resume = this.#cursor === undefined ? {} : { 'Last-Event-ID': this.#cursor };
+    const response = await request(this.#url, { headers: { Accept: 'application/x-ndjson', ...resume }, signal });
+    if (!response.ok) return this.#ended(await response.json());
+    this.#opened();
+    for await (const text of linesOf(response.body)) {
+      if (signal.aborted) return;
+      const { event, cursor, data } = JSON.parse(text);
+      if (event === 'end') return this.#ended(data);
+      this.#cursor = cursor ?? this.#cursor;
+      this.#heard();
+      if (['put', 'delete', 'expire'].includes(event)) this.#changed(event, data);
+    }
   }
 
   #opened() {
@@ -89,50 +117,25 @@ class Follower {
     this.#silence = setTimeout(() => this.#comeBack('No data received for ' + silentMsMax / 1000 + ' s.'), silentMsMax);
   }
 
-  #changed(type, data) {
-    this.#heard();
+  #changed(type, change) {
     this.#seen += 1;
     this.lastType = type;
-    /* It will be read anyway: the change is not even looked into. */
-    if (this.#dirty) return;
-    const change = JSON.parse(data);
-    if (!this.#concerns(type, change)) return;
+    if (this.#dirty || !this.#concerns(type, change)) return;
     this.#news = type + ' ' + shortened(change.key ?? 'base64 ' + change.keyBase64) + ' at ' + new Date().toLocaleTimeString();
     this.#mark();
   }
 
-  /* The browser comes back by itself, with the last cursor. Not behind a cursor that is too old, and not where it makes no sense. */
+  /* The node refused the stream or ended it. */
   #ended(problem) {
-    if (problem.code === 'cursor_expired') return this.#comeBack('The watch cursor expired. Reloading.');
-    if (!problem.retryable) return this.#giveUp(problem.detail);
-    this.#say('warn', 'reconnecting… ' + problem.detail);
-  }
-
-  /* After a broken connection the browser tries again by itself; after an answer that is no stream it does not, and does not say why. */
-  #broken(source) {
-    clearTimeout(this.#silence);
-    if (source.readyState === EventSource.CLOSED) return void this.#askWhy(source);
-    if (!this.#line.textContent.startsWith('reconnecting')) this.#say('warn', 'reconnecting… Connection lost.');
-  }
-
-  async #askWhy(source) {
-    const asking = new AbortController();
-    const timeout = setTimeout(() => asking.abort(), timeoutMs);
-    let problem;
-    try {
-      const answer = await fetch(this.#url, { cache: 'no-store', headers: { Accept: 'text/event-stream' }, signal: asking.signal });
-      if (!answer.ok) problem = await answer.json();
-    } catch {
-      /* Nobody can say. */
+    if (problem.code === 'unauthenticated') return askToSignIn();
+    if (problem.code === 'cursor_expired') {
+      this.#cursor = undefined;
+      return this.#comeBack('The watch cursor expired. Reloading.');
     }
-    clearTimeout(timeout);
-    asking.abort();
-    if (source !== this.#source) return;
-    if (problem !== undefined && !problem.retryable) return this.#giveUp(problem.detail);
-    this.#comeBack(problem?.detail ?? '');
+    if (!problem.retryable) return this.#giveUp(problem.detail);
+    this.#comeBack(problem.detail);
   }
 
-  /* From now on, and without a cursor: what is shown is read anew as soon as the stream is there. */
   #comeBack(why) {
     this.#close();
     this.#say('warn', 'reconnecting… ' + why);

@@ -4,9 +4,22 @@ export const markup = `
   <h1><span class="mark" aria-hidden="true"></span>Flotilla</h1>
   <p class="where"><span id="cluster-name">…</span> · connected to <strong id="node-id">…</strong></p>
   <p class="pill" id="health" role="status">connecting…</p>
+  <p class="account" id="account" hidden><span id="account-name"></span> <button type="button" id="sign-out">Sign out</button></p>
 </header>
+<section class="sign-in" id="sign-in" aria-labelledby="sign-in-title" hidden>
+  <h2 id="sign-in-title">Sign in</h2>
+  <p class="quiet">This cluster requires a token, such as the contents of admin.token. Only this tab keeps it.</p>
+  <form id="sign-in-form" autocomplete="off">
+    <label for="token">Token</label>
+    <input id="token" type="password" required placeholder="flt_…">
+    <label id="plaintext" class="warn" hidden><input id="allow-plaintext" type="checkbox" required> Send it although this connection is not encrypted</label>
+    <button type="submit" class="main">Sign in</button>
+  </form>
+  <p class="bad" id="sign-in-problem" role="alert"></p>
+</section>
 <p class="banner" id="banner" role="alert" hidden></p>
 <main>
+  <p class="quiet wide" id="grants" hidden></p>
   <section aria-labelledby="try-title" class="try">
     <h2 id="try-title">Try it</h2>
     <form id="form" autocomplete="off">

@@ -40,14 +40,17 @@ function showMoves(operations, unknown) {
 
 /* Beside the rest, which does not wait for it: whoever decides on moves may be without a leader while all keys are served. */
 let askingForMoves = false;
+/* A token's roles never change, and each refusal is audited, so a refused request is not repeated. */
+let mayListMoves = true;
 async function refreshMoves() {
-  if (askingForMoves) return;
+  if (askingForMoves || !mayListMoves) return;
   askingForMoves = true;
   try {
     const { body } = await fetchJson('/v1/cluster/operations', { 'Flotilla-Timeout-Ms': String(refreshMs) });
     showMoves(body.operations, undefined);
   } catch (error) {
-    showMoves([], clearWords(error));
+    mayListMoves = error.status !== 403;
+    showMoves([], mayListMoves ? clearWords(error) : undefined);
   } finally {
     askingForMoves = false;
   }

@@ -5,6 +5,7 @@
 import { liveScript } from './live-script.ts';
 import { movesScript } from './moves-script.ts';
 import { searchScript } from './search-script.ts';
+import { signInScript } from './sign-in-script.ts';
 import { tryScript } from './try-script.ts';
 
 const mainScript = String.raw`
@@ -31,8 +32,8 @@ function flash(shown) {
 /* ---- the state of the cluster ---- */
 
 async function fetchJson(path, headers = {}) {
-  const answer = await fetch(path, { cache: 'no-store', headers, signal: AbortSignal.timeout(timeoutMs) });
-  if (!answer.ok) throw new Error((await answer.json()).detail);
+  const answer = await request(path, { headers, signal: AbortSignal.timeout(timeoutMs) });
+  if (!answer.ok) throw Object.assign(new Error((await answer.json()).detail), { status: answer.status });
   return { body: await answer.json(), nodeId: answer.headers.get('Flotilla-Node') };
 }
 
@@ -99,6 +100,8 @@ function showHealth(nodes, partitions) {
 }
 
 async function refresh() {
+  if (mustSignIn()) return;
+  void showAccount();
   const banner = element('banner');
   void refreshMoves();
   try {
@@ -111,6 +114,7 @@ async function refresh() {
     element('updated').textContent = 'updated at ' + new Date().toLocaleTimeString();
     banner.hidden = true;
   } catch (error) {
+    if (mustSignIn()) return;
     const words = 'This node is not responding. Showing the last known state. ' + clearWords(error);
     if (banner.textContent !== words) banner.textContent = words;
     banner.hidden = false;
@@ -133,4 +137,4 @@ document.addEventListener('visibilitychange', () => { if (!document.hidden) void
 void keepRefreshing();
 `;
 
-export const script = mainScript + movesScript + liveScript + tryScript + searchScript + start;
+export const script = mainScript + signInScript + movesScript + liveScript + tryScript + searchScript + start;

@@ -75,8 +75,8 @@ function foundSummary(items, { more, nodeId, tookMs }) {
 
 async function find(prefix) {
   const started = performance.now();
-  const answer = await fetch('/v1/kv?prefix=' + encodeURIComponent(prefix) + '&limit=' + shownKeysMax,
-    { cache: 'no-store', headers: { 'Flotilla-Timeout-Ms': String(timeoutMs) }, signal: AbortSignal.timeout(timeoutMs + 1000) });
+  const answer = await request('/v1/kv?prefix=' + encodeURIComponent(prefix) + '&limit=' + shownKeysMax,
+    { headers: { 'Flotilla-Timeout-Ms': String(timeoutMs) }, signal: AbortSignal.timeout(timeoutMs + 1000) });
   const body = await answer.json();
   return { ok: answer.status === 200, body, more: body.cursor !== undefined, nodeId: answer.headers.get('Flotilla-Node'), tookMs: performance.now() - started };
 }

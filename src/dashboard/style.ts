@@ -56,6 +56,9 @@ button:disabled { opacity: 0.55; cursor: progress; }
 @keyframes changed-wide { from { background: var(--good-soft); box-shadow: 0 0 0 0.45rem var(--good-soft); } }
 @keyframes pulse { 50% { opacity: 0.35; } }
 @media (prefers-reduced-motion: reduce) { * { animation: none !important; } }
+.account { margin: 0; overflow-wrap: anywhere; } .account button { padding: 0.15rem 0.7rem; margin-left: 0.4rem; }
+.sign-in { max-width: 30rem; margin: 3rem auto; } .sign-in p { margin: 0.75rem 0; } .sign-in p:last-child { margin-bottom: 0; }
+#allow-plaintext { width: auto; } #grants { overflow-wrap: anywhere; }
 .stack { display: grid; gap: 1rem; min-width: 0; }
 .line { display: flex; gap: 0.5rem; align-items: start; } .line input { flex: 1; min-width: 0; }
 .told { font-size: 0.92rem; }

@@ -102,10 +102,10 @@ function showFailure(heading, detail, rows, who) {
 
 async function ask(action, key, { body: value, headers, ttl = '' } = {}) {
   const started = performance.now();
-  const options = { method: methods[action], body: value, cache: 'no-store', signal: AbortSignal.timeout(timeoutMs + 1000),
+  const options = { method: methods[action], body: value, signal: AbortSignal.timeout(timeoutMs + 1000),
     headers: { ...headers, 'Flotilla-Route': 'forward', 'Flotilla-Timeout-Ms': String(timeoutMs) } };
   const lifetime = ttl !== '' ? '?ttl=' + encodeURIComponent(ttl) : '';
-  const answer = await fetch(keyPath(key) + lifetime, options);
+  const answer = await request(keyPath(key) + lifetime, options);
   const bytes = new Uint8Array(await answer.arrayBuffer());
   const tookMs = performance.now() - started;
   const body = answer.ok && action === 'get' ? undefined : JSON.parse(new TextDecoder().decode(bytes));
