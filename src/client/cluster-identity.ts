@@ -1,5 +1,6 @@
 /** Asks addresses which cluster they belong to. */
-import type { HttpAnswer, HttpExchanger, HttpFailure } from './http-exchange.ts';
+import { errorTable } from '../api/errors.ts';
+import { failureOf, type HttpAnswer, type HttpExchanger, type HttpFailure } from './http-exchange.ts';
 import { clientLimits } from './limits.ts';
 
 export type Identity =
@@ -18,6 +19,8 @@ export async function identify(exchanger: HttpExchanger, node: string, timeoutMs
   const health = await exchanger.probe({ ...request, path: '/livez' });
   // Each such retry discards one dead connection of the pool, so the retries end.
   if (health.type === 'failure') return health.onOldConnection ? identify(exchanger, node, timeoutMs) : health;
+  const refused = plaintextRefused(health);
+  if (refused !== undefined) return refused;
   const header = health.headers['flotilla-cluster'];
   if (typeof header === 'string') return { type: 'node', clusterId: header };
 
@@ -30,6 +33,13 @@ export async function identify(exchanger: HttpExchanger, node: string, timeoutMs
   // A node that knows tokens also sends the header, as soon as it has a cluster.
   const clusterId = status === 401 ? '' : clusterIdIn(body);
   return clusterId === undefined ? { type: 'unidentified', status } : { type: 'node', clusterId };
+}
+
+/** A node that requires TLS counts as failed, so that a plaintext client moves on to those that still accept it. */
+export function plaintextRefused({ status, body }: HttpAnswer): HttpFailure | undefined {
+  if (status !== errorTable.tls_required.status || !body.includes('"code":"tls_required"')) return undefined;
+  const reason = "it requires TLS; use https:// and pass the cluster's ca.pem as tls.ca or --ca";
+  return { ...failureOf(reason), noEffect: true, tlsFailed: true };
 }
 
 /**

@@ -12,7 +12,7 @@
  */
 import { performance } from 'node:perf_hooks';
 import { errorTable } from '../api/errors.ts';
-import { identify, mostCommonCluster } from './cluster-identity.ts';
+import { identify, mostCommonCluster, plaintextRefused } from './cluster-identity.ts';
 import { failureOf, type HttpAnswer, type HttpExchanger, type HttpFailure, type HttpRequest } from './http-exchange.ts';
 import type { Nodes } from './nodes.ts';
 import { openLines, type LineStream } from './stream-exchange.ts';
@@ -132,7 +132,10 @@ export class ClusterPin {
     return failure;
   }
 
-  #checkSender(node: string, { status, headers }: LineStream | HttpAnswer): HttpFailure | undefined {
+  #checkSender(node: string, response: LineStream | HttpAnswer): HttpFailure | undefined {
+    const refused = response.type === 'answer' ? plaintextRefused(response) : undefined;
+    if (refused !== undefined) return refused;
+    const { status, headers } = response;
     if (headers['flotilla-node'] === undefined) {
       // With no other address left to try, the caller reports the response itself.
       return this.#nodes.hasRested(new Set([node])) ? notANode(status) : undefined;

@@ -139,6 +139,15 @@ describe('a plaintext client', () => {
     await storeOf(node.url, {}).set('k', 'v');
     expect(leader.requests).toHaveLength(1);
   });
+
+  it('moves on from a node that has begun to require TLS, and says what to do when none is left', async () => {
+    const strict = await stub(() => refusal('tls_required'), {});
+    const lenient = await stub(() => written, {});
+    expect(await storeOf([strict.url, lenient.url], {}).set('k', 'v')).toMatchObject({ revision: 7 });
+    const error = await errorOf(storeOf(strict.url, {}).set('k', 'v'));
+    expect(error).toMatchObject({ code: 'tls_failed', outcome: 'not_applied' });
+    expect(error.message).toContain('it requires TLS; use https://');
+  });
 });
 
 describe('the token', () => {
@@ -177,19 +186,17 @@ describe('the token', () => {
     expect(urls.map(isLoopback)).toEqual([true, true, true, false, false]);
   });
 
-  it.each([
-    ['unauthenticated', 401],
-    ['forbidden', 403],
-  ])('is not tried again after %s, which keeps an earlier attempt unknown', async (code, status) => {
-    const body = JSON.stringify({ code, status, detail: 'No.', outcome: 'not_applied', retryable: false });
-    const refused = { ...refusal('invalid_request'), status, body };
-    const node = await stub((_, count) => (count === 2 ? undefined : refused));
-    const store = storeOf(node.url);
-    expect(await errorOf(store.set('k', 'v'))).toMatchObject({ code, outcome: 'not_applied', retryable: false });
-    expect(await errorOf(store.set('k', 'v'))).toMatchObject({ code, outcome: 'unknown' });
-    expect(await errorOf(firstEvent(store))).toMatchObject({ code });
-    expect(node.requests).toHaveLength(4);
-  });
+  it.each(['unauthenticated', 'forbidden'] as const)(
+    'is not tried again after %s, which keeps an earlier attempt unknown',
+    async (code) => {
+      const node = await stub((_, count) => (count === 2 ? undefined : refusal(code)));
+      const store = storeOf(node.url);
+      expect(await errorOf(store.set('k', 'v'))).toMatchObject({ code, outcome: 'not_applied', retryable: false });
+      expect(await errorOf(store.set('k', 'v'))).toMatchObject({ code, outcome: 'unknown' });
+      expect(await errorOf(firstEvent(store))).toMatchObject({ code });
+      expect(node.requests).toHaveLength(4);
+    },
+  );
 });
 
 describe('the options', () => {
