@@ -24,6 +24,10 @@ export function judge(answer: HttpAnswer, node: string): Verdict {
   const refusal = refusalOf(problem, headers);
   const location = status === 307 ? originOf(headers.location) : undefined;
   if (location !== undefined) return { type: 'redirect', node: location, refusal };
+  return refusedWith(problem, refusal);
+}
+
+export function refusedWith(problem: Problem, refusal = refusalOf(problem)): Verdict {
   // A repeat under the same idempotency key finds out what came of the first.
   return { type: 'refused', again: problem.retryable || problem.code === 'outcome_unknown', refusal };
 }

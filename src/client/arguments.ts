@@ -108,6 +108,7 @@ export const optionCheckers = {
       ...['maxSockets', 'maxConnections', 'poolSize'],
     ),
     failFast: flag(),
+    autoBatch: flag(),
     tls: rule(
       'an object: { ca } for a private CA, or {}',
       isRecord,

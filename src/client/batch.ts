@@ -1,11 +1,13 @@
 /** Operations sent as JSON: a batch of them, or a single one that has no route of its own. */
 import type { Problem } from '../api/errors.ts';
+import { parseSessionKey } from '../api/session-keys.ts';
 import { jsonOf, refusalOf } from './answers.ts';
 import type { Caller, CallPolicy } from './caller.ts';
 import { invalidArgument } from './flotilla-error.ts';
+import type { HttpAnswer } from './http-exchange.ts';
 import type { KeyOperation } from './key-operation.ts';
 import type { BatchResult } from './options.ts';
-import { labelledError, type RetryPolicy } from './outcome.ts';
+import { isDecided, labelledError, type RetryPolicy } from './outcome.ts';
 import { bytesOf, jsonBytes, keyBytes, ttlText } from './request-parts.ts';
 import { valueOf } from './values.ts';
 
@@ -37,21 +39,32 @@ export async function runBatch(
 }
 
 /**
- * Sends one operation as a transaction. Unlike a batch, that goes straight to the key's leader and fails as a whole, so
- * it is retried like `set`.
+ * Sends one operation as JSON, and retries it like `set`. A transaction goes straight to the key's leader and fails as
+ * a whole. The retry of an operation from a shared request must be a batch again, to have the same digest.
  */
 export async function runOperation(
   caller: Caller,
   operation: KeyOperation,
   writing: CallPolicy,
 ): Promise<Exclude<BatchResult, { type: 'failed' }>> {
-  const body = Buffer.from(JSON.stringify({ then: [operationInJson(operation)] }));
-  const key = keyBytes(operation.key);
-  const answer = await caller.call({ method: 'POST', path: '/v1/txn', key, headers, body, ...writing });
+  const ops = [operationInJson(operation)];
+  const route = isFromBatch(writing)
+    ? { path: '/v1/batch', body: Buffer.from(JSON.stringify({ ops })), problemIn: undecidedProblem }
+    : { path: '/v1/txn', body: Buffer.from(JSON.stringify({ then: ops })) };
+  const answer = await caller.call({ method: 'POST', key: keyBytes(operation.key), headers, ...route, ...writing });
   const { results } = jsonOf(answer, 'unknown') as { readonly results: readonly [JsonResult] };
   const result = resultOf(operation, results[0], writing, answer.resent === true);
   if (result.type === 'failed') throw result.error;
   return result;
+}
+
+export function isFromBatch({ idempotencyKey }: RetryPolicy): boolean {
+  return idempotencyKey !== undefined && parseSessionKey(idempotencyKey)?.position !== undefined;
+}
+
+function undecidedProblem(answer: HttpAnswer): Problem | undefined {
+  const error = (jsonOf(answer, 'unknown') as { readonly results?: readonly JsonResult[] }).results?.[0]?.error;
+  return error === undefined || isDecided(error.code) ? undefined : error;
 }
 
 export function operationInJson(operation: KeyOperation): object {

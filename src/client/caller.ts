@@ -6,17 +6,26 @@
  */
 import type { Agent } from 'node:http';
 import { performance } from 'node:perf_hooks';
+import type { Problem } from '../api/errors.ts';
 import { abortedRefusal, onAbort } from './abort.ts';
 import { usesTls } from './addresses.ts';
-import { closedRefusal, gaveUp, judge, noFreeConnection, numberHeader, tlsRefusal, type Refusal } from './answers.ts';
+import {
+  closedRefusal,
+  gaveUp,
+  judge,
+  noFreeConnection,
+  numberHeader,
+  refusedWith,
+  tlsRefusal,
+  type Refusal,
+} from './answers.ts';
 import { ClusterPin } from './cluster-pin.ts';
 import type { FlotillaError } from './flotilla-error.ts';
 import { HttpExchanger, type HttpAnswer, type HttpFailure } from './http-exchange.ts';
-import { Leaders } from './leaders.ts';
 import { clientLimits } from './limits.ts';
-import { MapLoader } from './map-loader.ts';
 import { Nodes } from './nodes.ts';
 import { changesState, labelledError, type RetryPolicy } from './outcome.ts';
+import { Routing, type Target } from './routing.ts';
 import { createAgents } from './tls.ts';
 import { TokenGuard, type TokenOptions } from './token-guard.ts';
 
@@ -26,8 +35,10 @@ export interface CallLimits {
    * The application set no timeout. Time spent queued behind the store's own calls then does not count, as long as
    * those calls succeed, so a burst of any size completes.
    */
-  readonly defaultTimeout?: boolean;
+  readonly defaultTimeout?: boolean | undefined;
   readonly signal?: AbortSignal | undefined;
+  /** Set for a call that has already spent some of its time, on the clock of `performance.now`. */
+  readonly deadlineAtMs?: number | undefined;
 }
 
 export type CallPolicy = CallLimits & RetryPolicy;
@@ -41,6 +52,8 @@ export interface Call extends CallPolicy {
   readonly key?: Uint8Array;
   /** Older nodes lack the route, so `route_not_found` is final only when no other node is left to try. */
   readonly newRoute?: true;
+  /** Finds an error inside a successful response, to be retried like an error response. */
+  readonly problemIn?: (answer: HttpAnswer) => Problem | undefined;
 }
 
 export interface CallResult extends HttpAnswer {
@@ -48,16 +61,20 @@ export interface CallResult extends HttpAnswer {
   readonly resent?: true;
 }
 
-interface Target {
-  readonly node: string;
-  /** The leader's address does not work from here: the node asked is to fetch the answer. */
-  readonly forward: boolean;
+/** A request that is sent once, to a given node. */
+export interface SingleAttempt {
+  readonly path: string;
+  /** JSON. */
+  readonly body: Uint8Array;
+  /** The timeout of the calls that it carries, of which it gets its share. */
+  readonly timeoutMs: number;
+  readonly onLine: (line: string) => void;
 }
 
 /** One call under way. */
 interface Journey {
   readonly call: Call;
-  readonly deadlineAtMs: number;
+  deadlineAtMs: number;
   target: Target;
   redirects: number;
   attempts: number;
@@ -91,11 +108,11 @@ export interface CallerOptions extends TokenOptions {
 export class Caller {
   /** Shared with watches, which open their own connections. */
   readonly pin: ClusterPin;
+  readonly routing: Routing;
   readonly #exchanger: HttpExchanger;
   readonly #nodes: Nodes;
-  readonly #guard: TokenGuard;
-  readonly #leaders = new Leaders();
-  readonly #loader: MapLoader;
+  /** When each node last served a call. */
+  readonly #servedAtMs = new Map<string, number>();
   readonly #failFast: boolean;
   readonly #sleepers = new Set<() => void>();
   #closed = false;
@@ -103,19 +120,12 @@ export class Caller {
   constructor(options: CallerOptions) {
     const { servers, connectionsPerNode, failFast, clusterId, ca, agent } = options;
     const nowMs = (): number => performance.now();
-    this.#guard = new TokenGuard(servers, options);
+    const guard = new TokenGuard(servers, options);
     const agents = createAgents(servers.some(usesTls), ca);
     this.#exchanger = new HttpExchanger(connectionsPerNode, { ...agents, calls: agent ?? agents.calls });
     this.#nodes = new Nodes(servers, nowMs);
-    this.pin = new ClusterPin(this.#exchanger, this.#nodes, this.#guard, clusterId);
-    this.#loader = new MapLoader({
-      pin: this.pin,
-      guard: this.#guard,
-      exchanger: this.#exchanger,
-      nodes: this.#nodes,
-      leaders: this.#leaders,
-      nowMs,
-    });
+    this.pin = new ClusterPin(this.#exchanger, this.#nodes, guard, clusterId);
+    this.routing = new Routing({ pin: this.pin, guard, exchanger: this.#exchanger, nodes: this.#nodes });
     this.#failFast = failFast;
   }
 
@@ -126,7 +136,7 @@ export class Caller {
 
   /** `node` has just answered: it may know others by now. */
   learnNodes(node: string): void {
-    this.#loader.maybeLoad(node);
+    void this.routing.loader.maybeLoad(node);
   }
 
   /** The answer with the result (2xx). Throws a FlotillaError for everything else. */
@@ -173,6 +183,40 @@ export class Caller {
     }
   }
 
+  /**
+   * Sends a request without retries. Never rejects. `mayApply` is false if the request certainly had no effect, and
+   * `status` is that of the response, if one was received in full.
+   */
+  async attempt(
+    node: string,
+    { path, body, timeoutMs: callTimeoutMs, onLine }: SingleAttempt,
+  ): Promise<{ readonly mayApply: boolean; readonly status?: number }> {
+    const timeoutMs = this.#nodes.count === 1 ? callTimeoutMs : callTimeoutMs * clientLimits.attemptShare;
+    if (this.#closed || !(await this.#exchanger.connections.take(node, timeoutMs))) return { mayApply: false };
+    const headers = { 'Content-Type': 'application/json', 'Flotilla-Timeout-Ms': nodeTimeout(timeoutMs) };
+    const { connectTimeoutMs } = clientLimits;
+    const answer = await this.pin.send({
+      method: 'POST',
+      node,
+      path,
+      headers,
+      body,
+      timeoutMs,
+      connectTimeoutMs,
+      onLine,
+    });
+    if (answer.type === 'failure') {
+      if (!answer.onOldConnection) {
+        this.#nodes.failed(node, answer.reason, answer.tlsFailed);
+        this.routing.leaders.dropNode(node);
+      }
+      return { mayApply: !answer.neverSent && answer.noEffect !== true };
+    }
+    if (answer.headers['flotilla-node'] !== undefined) this.#nodes.answered(node);
+    const verdict = judge(answer, node);
+    return { mayApply: verdict.type === 'result' || verdict.refusal.outcome === 'unknown', status: answer.status };
+  }
+
   /** Calls under way fail with `closed`. */
   close(): void {
     this.#closed = true;
@@ -183,12 +227,12 @@ export class Caller {
   #begin(call: Call): Journey {
     const journey: Journey = {
       call,
-      deadlineAtMs: performance.now() + call.timeoutMs,
+      deadlineAtMs: call.deadlineAtMs ?? performance.now() + call.timeoutMs,
       target: { node: '', forward: false },
       redirects: 0,
       attempts: 0,
       metOldConnection: false,
-      mayApply: false,
+      mayApply: call.sentBefore === true,
       sending: false,
       refusedBy: new Set(),
       last: undefined,
@@ -198,12 +242,10 @@ export class Caller {
   }
 
   #choose({ call, refusedBy }: Journey): Target {
-    if (call.key === undefined) return { node: this.#nodes.next(refusedBy), forward: false };
-    const partition = this.#leaders.partitionOf(call.key);
-    const leader = partition === undefined ? undefined : this.#leaders.leaderOf(partition);
-    const known = leader !== undefined && !refusedBy.has(leader);
-    if (known && !this.#nodes.isCooling(leader)) return { node: leader, forward: false };
-    return { node: this.#nodes.any(refusedBy), forward: known };
+    const { routing } = this;
+    return call.key === undefined
+      ? routing.anyNode(refusedBy)
+      : routing.choose(routing.leaders.partitionOf(call.key), refusedBy);
   }
 
   /** Returns how much of the call's time is left then, in ms; throws when that is over. Nobody was asked: it says nothing of the node. */
@@ -212,7 +254,12 @@ export class Caller {
     for (;;) {
       const { node } = journey.target;
       const isTaken = await connections.take(node, leftMsOf(journey));
+      if (journey.call.defaultTimeout === true && journey.attempts === 0) {
+        const servedAtMs = this.#servedAtMs.get(node) ?? -Infinity;
+        journey.deadlineAtMs = Math.max(journey.deadlineAtMs, servedAtMs + journey.call.timeoutMs);
+      }
       const leftMs = leftMsOf(journey);
+      if (!isTaken && !this.#closed && leftMs >= 1) continue;
       const isWanted = isTaken && !this.#closed && leftMs > 0;
       // Those before it may have found that the node does not answer.
       if (isWanted && !(this.#nodes.isCooling(node) && this.#nodes.hasRested(journey.refusedBy))) return leftMs;
@@ -225,13 +272,13 @@ export class Caller {
   }
 
   #send({ call, target }: Journey, leftMs: number): Promise<HttpAnswer | HttpFailure> {
-    const { attemptShare, answerReturnShare, connectTimeoutMs } = clientLimits;
+    const { attemptShare, connectTimeoutMs } = clientLimits;
     // With nobody else to ask, or no second asking, there is nothing to keep time for.
     const timeoutMs =
       this.#nodes.count === 1 || call.once === true ? leftMs : Math.min(leftMs, call.timeoutMs * attemptShare);
     const headers: Record<string, string> = {
       ...call.headers,
-      'Flotilla-Timeout-Ms': String(Math.max(1, Math.floor(timeoutMs * answerReturnShare))),
+      'Flotilla-Timeout-Ms': nodeTimeout(timeoutMs),
     };
     if (target.forward) headers['Flotilla-Route'] = 'forward';
     if (call.idempotencyKey !== undefined) headers['Idempotency-Key'] = call.idempotencyKey;
@@ -261,7 +308,7 @@ export class Caller {
     const notLetIn = neverSent && leftMs >= clientLimits.connectTimeoutMs;
     if (cutShort && (journey.last !== undefined || !notLetIn)) return { type: 'look', waitMs: 0 };
     this.#nodes.failed(node, reason, failure.tlsFailed);
-    this.#leaders.dropNode(node);
+    this.routing.leaders.dropNode(node);
     if (this.#nodes.blockedByTls()) throw this.#error(journey, tlsRefusal(this.#nodes.describe(), cause));
     const code = timedOut && !neverSent ? 'deadline_exceeded' : 'unreachable';
     // What a node said tells more than that another one said nothing.
@@ -272,12 +319,15 @@ export class Caller {
 
   #answered(journey: Journey, answer: HttpAnswer): Next | 'result' {
     const { node } = journey.target;
-    const verdict = judge(answer, node);
+    const { key, problemIn } = journey.call;
+    const problem = answer.status === 200 ? problemIn?.(answer) : undefined;
+    const verdict = problem === undefined ? judge(answer, node) : refusedWith(problem);
     const { headers } = answer;
     if (headers['flotilla-node'] !== undefined) this.#nodes.answered(node);
     if (verdict.type === 'redirect') return this.#redirected(journey, verdict, headers);
     const final = verdict.type === 'result' || !verdict.again;
-    if (final) this.#learn(journey, answer);
+    if (final) this.#servedAtMs.set(node, performance.now());
+    if (final && key !== undefined) this.routing.learn(node, key, headers);
     if (verdict.type === 'result') return 'result';
     const { refusal, again } = verdict;
     const isOldNode = journey.call.newRoute === true && refusal.code === 'route_not_found';
@@ -291,7 +341,7 @@ export class Caller {
     if (refusal.code === 'shutting_down') this.#nodes.restFor(node, retryAfterMs);
     const elsewhere = !refusedByLeader.has(refusal.code);
     const partition = numberHeader(headers, 'flotilla-partition');
-    if (elsewhere && partition !== undefined) this.#leaders.drop(partition, node);
+    if (elsewhere && partition !== undefined) this.routing.leaders.drop(partition, node);
     const othersLeft = this.#nodes.hasRested(new Set([...journey.refusedBy, node]));
     return { type: 'look', waitMs: elsewhere && othersLeft ? 0 : retryAfterMs };
   }
@@ -311,31 +361,8 @@ export class Caller {
       };
       return { type: 'look', waitMs: refusal.retryAfterMs ?? 0 };
     }
-    const partition = numberHeader(headers, 'flotilla-partition');
-    const term = numberHeader(headers, 'flotilla-term') ?? 0;
-    const leader = this.#nodes.urlOf(location) ?? asked;
-    // A redirect does not prove membership. Until the member list does, the node that was asked forwards the request.
-    const isAllowed = this.#guard.allows(leader);
-    if (isAllowed) this.#nodes.add(leader);
-    if (!this.#leaders.hasMap || !isAllowed) this.#loader.maybeLoad(asked);
-    const unreachable = !isAllowed || this.#nodes.isCooling(leader) || leader === asked;
-    if (partition !== undefined) {
-      this.#leaders.drop(partition, asked);
-      if (!unreachable) this.#leaders.learn(partition, { node: leader, term });
-    }
-    journey.target = unreachable ? { node: asked, forward: true } : { node: leader, forward: false };
+    journey.target = this.routing.redirected(asked, location, headers);
     return { type: 'follow' };
-  }
-
-  /** Who answered a key leads it, unless it says who does. */
-  #learn({ call, target }: Journey, { headers }: HttpAnswer): void {
-    const partition = numberHeader(headers, 'flotilla-partition');
-    const term = numberHeader(headers, 'flotilla-term');
-    if (partition === undefined || term === undefined || call.key === undefined) return;
-    if (headers['flotilla-leader'] === undefined) this.#leaders.learn(partition, { node: target.node, term });
-    // Ranges have moved since the map was fetched.
-    const expected = this.#leaders.partitionOf(call.key);
-    if (expected !== undefined && expected !== partition) this.#loader.maybeLoad(target.node);
   }
 
   /** Waits as asked, or as long as its attempts call for when nobody fresh is left; throws when the deadline comes first. */
@@ -370,6 +397,11 @@ export class Caller {
   #error(journey: Journey, refusal: Refusal): FlotillaError {
     return labelledError(refusal, journey.call, journey.mayApply);
   }
+}
+
+/** The timeout for the node, which gives up a little earlier so that its reason still arrives. */
+function nodeTimeout(timeoutMs: number): string {
+  return String(Math.max(1, Math.floor(timeoutMs * clientLimits.answerReturnShare)));
 }
 
 function leftMsOf({ deadlineAtMs }: Journey): number {

@@ -38,8 +38,8 @@ export type { TlsOptions } from './tls.ts';
 export function connect(servers: string | readonly string[], options: ConnectOptions = {}): Store {
   optionCheckers.connect.check(options);
   const { connectionsPerNode = clientLimits.connectionsPerNodeDefault, failFast = false } = options;
-  const { timeoutMs, clusterId, tls, token, allowTokenOverHttp } = options;
+  const { timeoutMs, clusterId, autoBatch, tls, token, allowTokenOverHttp } = options;
   const security = { ca: tls === undefined ? undefined : trustedCas(tls), token, allowTokenOverHttp };
   const urls = parseServers(servers, { tls: tls !== undefined });
-  return new Store({ servers: urls, connectionsPerNode, failFast, timeoutMs, clusterId, ...security });
+  return new Store({ servers: urls, connectionsPerNode, failFast, timeoutMs, clusterId, autoBatch, ...security });
 }

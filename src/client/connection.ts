@@ -10,6 +10,7 @@ import { Watches } from './watch.ts';
 export interface StoreOptions extends CallerOptions {
   /** Undefined selects the default. */
   readonly timeoutMs: number | undefined;
+  readonly autoBatch?: boolean | undefined;
 }
 
 export class Connection {
@@ -23,7 +24,7 @@ export class Connection {
   constructor(options: StoreOptions) {
     const caller = new Caller(options);
     this.caller = caller;
-    this.operations = new Operations(caller);
+    this.operations = new Operations(caller, options.autoBatch ?? true);
     const learnNodes = (node: string): void => caller.learnNodes(node);
     this.watches = new Watches({ nodes: caller.nodes, pin: caller.pin, failFast: options.failFast, learnNodes });
     this.cluster = new ClusterCalls(caller, (own) => this.limits(own));
@@ -45,5 +46,6 @@ export class Connection {
   close(): void {
     this.watches.close();
     this.caller.close();
+    this.operations.close();
   }
 }

@@ -2,7 +2,13 @@
  * One request to one node and what came of it, over connections that are kept. On `node:http`: loading `undici` takes 220 ms
  * of one core, which every command would pay.
  */
-import { request as httpRequest, type Agent, type ClientRequest, type IncomingHttpHeaders } from 'node:http';
+import {
+  request as httpRequest,
+  type Agent,
+  type ClientRequest,
+  type IncomingHttpHeaders,
+  type IncomingMessage,
+} from 'node:http';
 import type { Socket } from 'node:net';
 import type { TLSSocket } from 'node:tls';
 import { portOf } from './addresses.ts';
@@ -19,6 +25,8 @@ export interface HttpRequest {
   readonly body: Uint8Array | undefined;
   readonly timeoutMs: number;
   readonly connectTimeoutMs: number;
+  /** Receives each line of a successful response as it arrives, instead of the response's body. */
+  readonly onLine?: ((line: string) => void) | undefined;
 }
 
 export interface HttpAnswer {
@@ -107,7 +115,8 @@ export class HttpExchanger {
       });
       outgoing.on('response', (incoming) => {
         const chunks: Buffer[] = [];
-        incoming.on('data', (chunk: Buffer) => chunks.push(chunk));
+        if (request.onLine !== undefined && isExpectedStream(request, incoming)) readLines(incoming, request.onLine);
+        else incoming.on('data', (chunk: Buffer) => chunks.push(chunk));
         incoming.on('error', (error) => resolve(attempt.failure(error)));
         incoming.on('end', () => {
           attempt.end();
@@ -127,6 +136,21 @@ export class HttpExchanger {
     for (const outgoing of this.#open) outgoing.destroy(new Error('the store was closed'));
     this.#agent.destroy();
   }
+}
+
+/** Lines take effect before `ClusterPin` sees the response, so its check of the sender is repeated here. */
+function isExpectedStream({ headers: sent }: HttpRequest, { statusCode, headers }: IncomingMessage): boolean {
+  return statusCode === 200 && 'flotilla-node' in headers && headers['flotilla-cluster'] === sent['Flotilla-Cluster'];
+}
+
+function readLines(incoming: IncomingMessage, onLine: (line: string) => void): void {
+  let begun = '';
+  incoming.setEncoding('utf8').on('data', (chunk: string) => {
+    const lines = chunk.split('\n');
+    lines[0] = begun + (lines[0] ?? '');
+    begun = lines.pop() ?? '';
+    for (const line of lines) onLine(line);
+  });
 }
 
 /** A failure that the client found by itself, without a socket error. */

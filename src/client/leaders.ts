@@ -22,9 +22,14 @@ export class Leaders {
   /** Sorted; empty until the map is there. */
   #ranges: readonly Range[] = [];
   readonly #hints = new Map<number, LeaderHint>();
+  #nodeUrls: ReadonlyMap<string, string> = new Map();
 
   get hasMap(): boolean {
     return this.#ranges.length > 0;
+  }
+
+  get partitionCount(): number {
+    return this.#ranges.length;
   }
 
   /** Undefined until the map is there. */
@@ -47,6 +52,7 @@ export class Leaders {
 
   /** `nodeUrls`: by node id. */
   takeMap(partitions: readonly PartitionStatus[], nodeUrls: ReadonlyMap<string, string>): void {
+    this.#nodeUrls = nodeUrls;
     this.#ranges = partitions
       .map(({ id, range }) => ({ from: range[0], partition: id }))
       .toSorted((one, other) => one.from - other.from);
@@ -61,6 +67,13 @@ export class Leaders {
   /** A hint of an older term than the one known is old news. */
   learn(partition: number, hint: LeaderHint): void {
     if (hint.term >= (this.#hints.get(partition)?.term ?? 0)) this.#hints.set(partition, hint);
+  }
+
+  /** The node has just served the partition. Returns false if the map does not have its address. */
+  learnById(partition: number, nodeId: string): boolean {
+    const [node, known] = [this.#nodeUrls.get(nodeId), this.#hints.get(partition)];
+    if (node !== undefined && node !== known?.node) this.#hints.set(partition, { node, term: known?.term ?? 0 });
+    return node !== undefined;
   }
 
   /** `node` does not lead it, or not any more. */

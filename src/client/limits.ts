@@ -23,6 +23,27 @@ export const clientLimits = {
   /** The map is asked for at most so often, however many answers do not agree with it. */
   mapIntervalMs: 1000,
   mapTimeoutMs: 2000,
+  probeTimeoutMs: 2000,
+  /** A short-lived program, such as a command, never pays for the requests that sessions and batching need. */
+  operationsBeforeSession: 16,
+  sessionTimeoutMs: 2000,
+  /** When to ask for a session id again: after a failure that may pass, and after a refusal. */
+  sessionRetryMs: 1000,
+  sessionUnsupportedMs: 30_000,
+  /** Requests in flight while the store waits for its session id and the partition map. */
+  startingRequestsMax: 32,
+  /** A store's queued calls wait while this many reads, or writes, are in flight. Each partition gets an equal share. */
+  callsInFlight: 3072,
+  /** Requests in flight for one partition's reads or writes, so that a stalled partition takes few connections. */
+  laneRequestsMax: 4,
+  /** Calls to a node are collected while it has this many requests that are younger than `recentRequestMs`. */
+  recentRequestsMax: 2,
+  recentRequestMs: 20,
+  /** The size of a shared request. Escaping can multiply the bytes by six; a node accepts 8 MiB by default. */
+  sharedCallsMax: 1000,
+  sharedBytesMax: 512 * 1024,
+  /** Larger values are sent and fetched in requests of their own. */
+  sharedValueBytesMax: 32 * 1024,
   /** Items of one page of a scan. Keys are small, values may be a mebibyte each. */
   pageSizeDefault: 100,
   keysPageSizeDefault: 1000,

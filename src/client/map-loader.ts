@@ -19,18 +19,18 @@ interface Parts {
 export class MapLoader {
   readonly #parts: Parts;
   #beganAtMs = -Infinity;
+  #loading: Promise<void> | undefined;
 
   constructor(parts: Parts) {
     this.#parts = parts;
   }
 
-  /** `node` has just answered. Returns whether it is being asked: not so soon after the last time. */
-  maybeLoad(node: string): boolean {
+  /** Asks `node`, unless the map was requested very recently. Returns the request in flight, if any. Never rejects. */
+  maybeLoad(node: string): Promise<void> | undefined {
     const nowMs = this.#parts.nowMs();
-    if (nowMs - this.#beganAtMs < clientLimits.mapIntervalMs) return false;
+    if (this.#loading !== undefined || nowMs - this.#beganAtMs < clientLimits.mapIntervalMs) return this.#loading;
     this.#beganAtMs = nowMs;
-    void this.#load(node);
-    return true;
+    return (this.#loading = this.#load(node).finally(() => (this.#loading = undefined)));
   }
 
   async #load(node: string): Promise<void> {

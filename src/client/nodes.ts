@@ -7,6 +7,8 @@ interface Health {
   /** Not asked before, unless no other is left; on the clock of `nowMs`. */
   coolUntilMs: number;
   reason: string;
+  /** It has responded since its last failure, or the application named it and it has never failed. */
+  works: boolean;
   /** The last failure was a TLS handshake that a retry does not fix. */
   tlsFailed?: boolean;
 }
@@ -35,7 +37,8 @@ export class Nodes {
   }
 
   add(url: string): void {
-    if (!this.#health.has(url)) this.#health.set(url, { failuresInARow: 0, coolUntilMs: 0, reason: '' });
+    if (this.#health.has(url)) return;
+    this.#health.set(url, { failuresInARow: 0, coolUntilMs: 0, reason: '', works: this.named.includes(url) });
   }
 
   /** The members as the cluster has them now. Those that the user named stay: they may be other names of the same. */
@@ -51,19 +54,29 @@ export class Nodes {
 
   /** Where to ask when nobody is known to lead: the same one until it fails, so that its connections are used. */
   any(except: ReadonlySet<string>): string {
-    return this.#rested(except)[0] ?? this.#soonest();
+    return this.#preferred(except)[0] ?? this.#soonest();
   }
 
   /** Another one each time, for what any node can coordinate. */
   next(except: ReadonlySet<string>): string {
-    const rested = this.#rested(except);
+    const preferred = this.#preferred(except);
     this.#turn += 1;
-    return rested[this.#turn % Math.max(1, rested.length)] ?? this.#soonest();
+    return preferred[this.#turn % Math.max(1, preferred.length)] ?? this.#soonest();
   }
 
   /** Whether one is left that has not failed lately and is none of `except`. */
   hasRested(except: ReadonlySet<string>): boolean {
     return this.#rested(except).length > 0;
+  }
+
+  /** Whether a call can go to this address without the risk of waiting for one that does not work. */
+  isUsable(url: string): boolean {
+    return this.#health.get(url)?.works === true && !this.isCooling(url);
+  }
+
+  /** The addresses that are not known to work. */
+  toProbe(): string[] {
+    return [...this.#health].flatMap(([url, { works }]) => (works ? [] : url));
   }
 
   isCooling(url: string): boolean {
@@ -87,7 +100,8 @@ export class Nodes {
   answered(url: string): void {
     this.#anyAnswered = true;
     const health = this.#health.get(url);
-    if (health === undefined || health.failuresInARow === 0) return;
+    if (health === undefined || health.works) return;
+    health.works = true;
     health.failuresInARow = 0;
     health.coolUntilMs = 0;
   }
@@ -99,6 +113,7 @@ export class Nodes {
     // Several requests on one broken connection are one failure.
     if (!this.isCooling(url) || health.failuresInARow === 0) health.failuresInARow += 1;
     health.coolUntilMs = Math.max(health.coolUntilMs, this.#nowMs() + coolMs);
+    health.works = false;
     health.reason = reason;
     health.tlsFailed = tlsFailed;
   }
@@ -113,6 +128,12 @@ export class Nodes {
   describe(): string {
     const failed = [...this.#health].filter(([, { failuresInARow }]) => failuresInARow > 0);
     return failed.map(([url, { reason }]) => `${url.replace(/^https?:\/\//, '')}: ${reason}`).join(', ');
+  }
+
+  #preferred(except: ReadonlySet<string>): string[] {
+    const rested = this.#rested(except);
+    const working = rested.filter((url) => this.#health.get(url)?.works);
+    return working.length > 0 ? working : rested;
   }
 
   #rested(except: ReadonlySet<string>): string[] {

@@ -1,16 +1,15 @@
-/** Runs operations on keys for `Store`, which has checked their arguments. Gives every write its idempotency key. */
-import { randomUUID } from 'node:crypto';
-import { runBatch } from './batch.ts';
+/** Runs operations on keys for `Store`, which has checked their arguments. Decides which of them may share a request. */
+import { Batcher } from './batching/batcher.ts';
 import type { Caller, CallLimits, CallPolicy } from './caller.ts';
+import { clientLimits } from './limits.ts';
 import type { KeyOperation } from './key-operation.ts';
 import type { BatchResult, Entry, GetOptions, Key } from './options.ts';
 import { keyBytes } from './request-parts.ts';
-import { readKey, sendSingle, type Success } from './single.ts';
+import { Sender, type WriteSettings } from './sender.ts';
+import { Sessions } from './sessions.ts';
+import { readKey, type Success } from './single.ts';
 
-export interface WriteSettings extends CallLimits {
-  /** Set only if the application supplied it. */
-  readonly idempotencyKey?: string | undefined;
-}
+export type { WriteSettings };
 
 type Write = Exclude<KeyOperation, { op: 'get' }>;
 
@@ -19,29 +18,67 @@ type ResultOf<Operation extends Write> = Omit<Extract<Success, { type: Operation
 
 export class Operations {
   readonly #caller: Caller;
+  readonly #sessions: Sessions;
+  readonly #sender: Sender;
+  readonly #batcher: Batcher | undefined;
+  /** A moving average of the sizes of the values read. */
+  #readBytes = 0;
 
-  constructor(caller: Caller) {
+  constructor(caller: Caller, autoBatch: boolean) {
     this.#caller = caller;
+    this.#sessions = new Sessions(caller);
+    this.#sender = new Sender(caller, this.#sessions);
+    this.#batcher = autoBatch ? new Batcher(caller, this.#sessions, this.#sender) : undefined;
   }
 
-  get(key: Key, options: GetOptions, limits: CallLimits): Promise<Entry | undefined> {
-    return readKey(this.#caller, keyBytes(key), options, limits);
+  async get(key: Key, options: GetOptions, limits: CallLimits): Promise<Entry | undefined> {
+    const bytes = keyBytes(key);
+    const isPlain = options.consistency !== 'stale' && (options.maxStalenessMs ?? options.fallback) === undefined;
+    const batcher = isPlain && this.#readBytes <= clientLimits.sharedValueBytesMax ? this.#batcher : undefined;
+    const entry =
+      batcher === undefined
+        ? await readKey(this.#caller, bytes, options, limits)
+        : ((await batcher.run({ op: 'get', key }, bytes, limits)) as Extract<Success, { type: 'get' }>).entry;
+    this.#readBytes += ((entry?.value.length ?? 0) - this.#readBytes) / 8;
+    return entry;
   }
 
   async write<Operation extends Write>(operation: Operation, settings: WriteSettings): Promise<ResultOf<Operation>> {
-    const { type: _type, ...fields } = await this.once(settings, (policy) =>
-      sendSingle(this.#caller, operation, policy),
-    );
+    const { type: _type, ...fields } = await this.#write(operation, settings);
     return fields as unknown as ResultOf<Operation>;
   }
 
   batch(operations: readonly KeyOperation[], settings: WriteSettings): Promise<BatchResult[]> {
-    return this.once(settings, (policy) => runBatch(this.#caller, operations, policy));
+    if (settings.idempotencyKey === undefined) void this.#sessions.use(operations.length);
+    return this.#sender.batch(operations, settings);
   }
 
   /** Runs any other write, such as a transaction, at most once. `send` passes the policy to `Caller.call`. */
   once<Result>(settings: WriteSettings, send: (policy: CallPolicy) => Promise<Result>): Promise<Result> {
-    const { idempotencyKey = randomUUID() } = settings;
-    return send({ ...settings, idempotencyKey, keySupplied: settings.idempotencyKey !== undefined });
+    if (settings.idempotencyKey === undefined) void this.#sessions.use(1);
+    return this.#sender.once(settings, send);
+  }
+
+  /** Call it after closing `Caller`. */
+  close(): void {
+    this.#batcher?.close();
+  }
+
+  #write(operation: Write, settings: WriteSettings): Promise<Success> {
+    if (settings.idempotencyKey !== undefined) return this.#sender.single(operation, settings);
+    if (this.#batcher !== undefined && canShare(operation)) {
+      return this.#batcher.run(operation, keyBytes(operation.key), settings);
+    }
+    void this.#sessions.use(1);
+    return this.#sender.single(operation, settings);
   }
 }
+
+/** A large value travels better as a raw body than as JSON. A header would trim or reject some text that JSON keeps. */
+function canShare(operation: Write): boolean {
+  if (operation.op !== 'put') return true;
+  const { value, contentType } = operation;
+  return value.length <= clientLimits.sharedValueBytesMax && (contentType === undefined || plainText.test(contentType));
+}
+
+const plainText = /^[!-~](?:[ -~]*[!-~])?$/;

@@ -16,6 +16,8 @@ export interface ConnectOptions extends TokenOptions {
   readonly timeoutMs?: number;
   /** The maximum number of connections to each node. Default 64. */
   readonly connectionsPerNode?: number;
+  /** Lets concurrent calls share requests. Default true. */
+  readonly autoBatch?: boolean;
   /** Fail as soon as every known node is unreachable, instead of retrying until the deadline. Default false. */
   readonly failFast?: boolean;
   /** Use only nodes of this cluster; `status()` returns the id. Default: the cluster found by the first call. */

@@ -14,6 +14,8 @@ export interface RetryPolicy {
   readonly idempotencyKey?: string;
   /** The application supplied the key, so an earlier call, even from another process, may have used it. */
   readonly keySupplied?: boolean;
+  /** An attempt with this key, in a shared request, may already have taken effect. */
+  readonly sentBefore?: true;
   /** A change without an idempotency key, resent only after an attempt that certainly had no effect. */
   readonly once?: true;
   /** A change without an idempotency key that is harmless to apply twice. */
@@ -28,6 +30,11 @@ const decidedByLog: ReadonlySet<string> = new Set([
   'idempotency_key_reused',
 ]);
 
+/** Whether the error is a result recorded in the partition's log, which no retry changes. */
+export function isDecided(code: string): boolean {
+  return decidedByLog.has(code);
+}
+
 export function changesState({ idempotencyKey, once, repeatable }: RetryPolicy): boolean {
   return idempotencyKey !== undefined || once === true || repeatable === true;
 }
@@ -35,6 +42,11 @@ export function changesState({ idempotencyKey, once, repeatable }: RetryPolicy):
 /** The error for a call that ends with `refusal`. `mayApply`: one of its attempts may have taken effect. */
 export function labelledError(refusal: Refusal, policy: RetryPolicy, mayApply: boolean): FlotillaError {
   const details = { ...refusal, idempotencyKey: policy.idempotencyKey };
+  if (refusal.code === 'session_expired' && !mayApply && policy.keySupplied !== true) {
+    // The node cannot tell whether there was an earlier attempt, but the client knows that there was none.
+    const detail = "The cluster refused this client's session. Retry, and check that the nodes' clocks agree.";
+    return new FlotillaError({ ...details, detail, outcome: 'not_applied', retryable: true });
+  }
   const undecided = changesState(policy) && !decidedByLog.has(refusal.code);
   if (undecided && (mayApply || refusal.outcome === 'unknown')) {
     const retryable = refusal.retryable && policy.repeatable === true;

@@ -1,6 +1,6 @@
 /** Sends one operation in a request of its own, with redirects and retries. */
 import { dateHeader, jsonOf, numberHeader } from './answers.ts';
-import { runOperation } from './batch.ts';
+import { isFromBatch, runOperation } from './batch.ts';
 import type { Call, Caller, CallPolicy } from './caller.ts';
 import { FlotillaError, invalidArgument } from './flotilla-error.ts';
 import type { HttpAnswer } from './http-exchange.ts';
@@ -14,7 +14,8 @@ export type Success = Exclude<BatchResult, { type: 'failed' }>;
 export async function sendSingle(caller: Caller, operation: KeyOperation, policy: CallPolicy): Promise<Success> {
   const key = keyBytes(operation.key);
   if (operation.op === 'get') return { type: 'get', entry: await readKey(caller, key, {}, policy) };
-  if (operation.op === 'increment' || operation.op === 'touch') return runOperation(caller, operation, policy);
+  if (operation.op === 'increment' || operation.op === 'touch' || isFromBatch(policy))
+    return runOperation(caller, operation, policy);
   const conditions = { 'If-Match': operation.ifMatch, 'If-None-Match': operation.ifNoneMatch };
   const path = keyPath(key);
   if (operation.op === 'delete') {

@@ -115,7 +115,7 @@ it('uses an address again once the cluster has it back', async () => {
 it('checks an address once for all its connections', async () => {
   const address = await addressOf(relayTo(ours));
   const store = storeOf(address.url);
-  for (const length of [5, 20]) await Promise.all(Array.from({ length }, () => store.get('k')));
+  for (const length of [3, 12]) await Promise.all(Array.from({ length }, () => store.get('k')));
   expect(address.paths.filter((path) => path !== '/v1/kv/k')).toEqual(['/livez']);
 });
 

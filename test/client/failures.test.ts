@@ -276,7 +276,8 @@ describe('a call that has to wait for a free connection', () => {
     const [frozen, two] = [await stub(() => 'never'), await stub(() => written)];
     const store = storeOf([frozen.url, two.url], { connectionsPerNode: 1, timeoutMs: 1000 });
     await Promise.all(Array.from({ length: 20 }, () => store.set('k', 'v')));
-    expect([frozen.requests.length, two.requests.length]).toEqual([1, 20]);
+    const puts = two.requests.filter(({ method }) => method === 'PUT');
+    expect([frozen.requests.length, puts.length]).toEqual([1, 20]);
   });
 });
 

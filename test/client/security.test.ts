@@ -136,7 +136,7 @@ describe('a plaintext client', () => {
     const leader = await stub(() => written, {});
     const advertised = leader.url.replace('http:', 'https:');
     const node = await stub(follower(advertised, [[advertised, 'up']]), {});
-    await storeOf(node.url, {}).set('k', 'v');
+    await writeUntil(storeOf(node.url, {}), () => leader.requests.length > 0);
     expect(leader.requests).toHaveLength(1);
   });
 

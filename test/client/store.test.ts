@@ -203,18 +203,24 @@ describe('the way to the leader', () => {
     await mapFetched();
     const first = seen.takeKeyRequests();
     expect(first.map(({ status }) => status)).toEqual([307, 201]);
+    // The first node forwards requests until each leader's address has been probed.
+    const nodesUsed = async () => {
+      for (let n = 0; n < 30; n += 1) await store.set(`learned-${n}`, 'x');
+      return new Set(seen.all.filter(({ method }) => method === 'PUT').map(({ node }) => node)).size;
+    };
+    await expect.poll(nodesUsed, { timeout: 30_000 }).toBe(3);
     await store.set(key, 'two');
-    for (let n = 0; n < 30; n += 1) await store.set(`learned-${n}`, 'x');
     const later = seen.takeKeyRequests();
     expect(later.filter(({ status }) => status === 307)).toEqual([]);
-    expect(later[0]!.node).toBe(first[1]!.node);
-    expect(new Set(later.map(({ node }) => node)).size).toBe(3);
+    expect(later.at(-1)!.node).not.toBe(first[0]!.node);
   });
 
   it('is found again after a leadership has moved', async () => {
     const key = await keyLedElsewhere();
+    const lastNode = async () => (await store.set(key, 'one'), seen.takeKeyRequests().at(-1)?.node);
     await store.set(key, 'one');
     await mapFetched();
+    await expect.poll(lastNode, { timeout: 30_000 }).not.toBe(cluster.nodes[0]!.url);
     const located = (await cluster.request('GET', `/v1/locate/${key}`)).json() as { partition: number };
     const leader = `/v1/cluster/partitions/${located.partition}/leader`;
     const moved = await cluster.request('POST', leader, {

@@ -1,0 +1,196 @@
+/**
+ * Lets concurrent calls to one leader share a request. Calls wait in a lane per partition until the end of the current
+ * event loop turn. A call that finds no company is sent by itself.
+ *
+ * Batches grow with the load, because only a few requests to a node are in flight at a time. A request stops counting
+ * against that limit after a few milliseconds, so one that waits for a stalled partition delays only that lane.
+ */
+import { clientLimits } from '../limits.ts';
+import type { Caller, CallLimits } from '../caller.ts';
+import type { KeyOperation } from '../key-operation.ts';
+import type { Sender } from '../sender.ts';
+import type { Sessions } from '../sessions.ts';
+import type { Success } from '../single.ts';
+import { Lane } from './lane.ts';
+import { Pending } from './pending.ts';
+import { SharedRequest, type SharedRequestParts } from './shared-request.ts';
+
+/** The calls for one request, by lane. */
+interface Load {
+  readonly node: string;
+  readonly shares: Map<Lane, Pending[]>;
+  calls: number;
+  bytes: number;
+}
+
+const kinds = 64;
+
+export class Batcher {
+  readonly #parts: SharedRequestParts;
+  readonly #sender: Sender;
+  readonly #lanes = new Map<number, Lane>();
+  readonly #starting = new Lane(undefined, 0);
+  /** Lanes that may have something to send. */
+  readonly #ready = new Set<Lane>();
+  /** The number of recent requests in flight, by kind of lane and node. */
+  readonly #recent = new Map<string, number>();
+  /** The requests for the partition map and the session id. */
+  #discovery: Promise<unknown> | undefined;
+  #isScheduled = false;
+  #closed = false;
+
+  constructor(caller: Caller, sessions: Sessions, sender: Sender) {
+    this.#parts = { caller, sessions, wake: (lane) => this.#wake(lane) };
+    this.#sender = sender;
+  }
+
+  run(operation: KeyOperation, key: Buffer, limits: CallLimits): Promise<Success> {
+    const opening = this.#parts.sessions.use(1);
+    if (!this.#canShare()) this.#discover(opening);
+    if (this.#closed || limits.signal?.aborted === true || (!this.#canShare() && this.#discovery === undefined)) {
+      return this.#sender.single(operation, limits);
+    }
+    return new Promise((resolve, reject) => this.#enqueue(new Pending({ operation, key, limits }, resolve, reject)));
+  }
+
+  /** Call it after closing `Caller`, which then fails the queued calls with the right outcome. */
+  close(): void {
+    this.#closed = true;
+    for (const lane of [this.#starting, ...this.#lanes.values()]) this.#wake(lane);
+  }
+
+  #canShare(): boolean {
+    const { sessions, caller } = this.#parts;
+    return !this.#closed && sessions.isOpen && caller.routing.leaders.hasMap;
+  }
+
+  #discover(opening: Promise<void> | undefined): void {
+    const { sessions, caller } = this.#parts;
+    if (this.#discovery !== undefined || (opening === undefined && !sessions.isOpen)) return;
+    const { leaders, loader } = caller.routing;
+    const loadMap = (): Promise<void> | undefined =>
+      sessions.isOpen && !leaders.hasMap ? loader.maybeLoad(caller.routing.choose(undefined).node) : undefined;
+    this.#discovery = (opening === undefined ? loadMap() : opening.then(loadMap))?.then(() => {
+      this.#discovery = undefined;
+      this.#wake(this.#starting);
+    });
+  }
+
+  #enqueue(call: Pending): void {
+    const partition = this.#canShare() ? this.#parts.caller.routing.leaders.partitionOf(call.key) : undefined;
+    const lane = partition === undefined ? this.#starting : this.#laneOf(partition, call);
+    lane.add(call);
+    this.#wake(lane);
+  }
+
+  /**
+   * Reads do not wait for writes. Timeouts within a lane differ by less than a factor of two, so that the timeout of
+   * one request suits all its calls.
+   */
+  #laneOf(partition: number, { operation, limits }: Pending): Lane {
+    const kind = 2 * Math.clz32(limits.timeoutMs) + (operation.op === 'get' ? 0 : 1);
+    let lane = this.#lanes.get(partition * kinds + kind);
+    if (lane === undefined) this.#lanes.set(partition * kinds + kind, (lane = new Lane(partition, kind)));
+    return lane;
+  }
+
+  #wake(lane?: Lane): void {
+    if (lane !== undefined) this.#ready.add(lane);
+    if (this.#isScheduled || this.#ready.size === 0) return;
+    this.#isScheduled = true;
+    setImmediate(() => this.#flush());
+  }
+
+  #flush(): void {
+    if (this.#ready.delete(this.#starting)) this.#flushStarting();
+    const loads = new Map<string, Load>();
+    const unfinished: Lane[] = [];
+    for (const lane of this.#ready) {
+      const outcome = this.#flushLane(lane, loads);
+      if (outcome !== 'blocked') this.#ready.delete(lane);
+      if (outcome === 'more') unfinished.push(lane);
+    }
+    for (const [gate, load] of loads) this.#send(gate, load);
+    this.#isScheduled = false;
+    for (const lane of unfinished) this.#wake(lane);
+  }
+
+  /** While the discovery runs, a few calls at a time go ahead by themselves. If it has failed, all do. */
+  #flushStarting(): void {
+    const lane = this.#starting;
+    const isDiscovering = this.#discovery !== undefined && !this.#closed;
+    while (this.#canShare() || !isDiscovering || lane.requestsInFlight < clientLimits.startingRequestsMax) {
+      const call = lane.waiting.shift();
+      if (call === undefined) return;
+      if (this.#canShare()) this.#enqueue(call);
+      else void this.#sendAlone(lane, call);
+    }
+  }
+
+  /** `blocked`: the node has enough recent requests. `more`: this flush's request for the node is full. */
+  #flushLane(lane: Lane, loads: Map<string, Load>): 'done' | 'blocked' | 'more' {
+    const { laneRequestsMax, recentRequestsMax, sharedCallsMax, sharedBytesMax } = clientLimits;
+    const { routing } = this.#parts.caller;
+    while (this.#closed || lane.requestsInFlight < laneRequestsMax) {
+      const call = lane.retries.shift() ?? (this.#canShare() ? undefined : lane.waiting.shift());
+      if (call === undefined) break;
+      void this.#sendAlone(lane, call);
+    }
+    const room = callsInFlightMax(routing.leaders.partitionCount) - lane.callsInFlight;
+    if (lane.requestsInFlight >= laneRequestsMax || room <= 0 || lane.waiting.peek() === undefined) return 'done';
+    const { node } = routing.choose(lane.partition);
+    const gate = `${lane.kind} ${node}`;
+    if ((this.#recent.get(gate) ?? 0) >= recentRequestsMax) return 'blocked';
+    const load = loads.get(gate) ?? { node, shares: new Map<Lane, Pending[]>(), calls: 0, bytes: 0 };
+    const share: Pending[] = [];
+    while (share.length < room && load.calls < sharedCallsMax && load.bytes < sharedBytesMax) {
+      const call = lane.waiting.shift();
+      if (call === undefined) break;
+      call.waitIn(undefined);
+      share.push(call);
+      load.calls += 1;
+      load.bytes += call.key.length + (call.operation.op === 'put' ? call.operation.value.length : 0);
+    }
+    if (share.length > 0) {
+      load.shares.set(lane, share);
+      loads.set(gate, load);
+    }
+    return share.length < room && lane.waiting.peek() !== undefined ? 'more' : 'done';
+  }
+
+  #send(gate: string, { node, shares, calls }: Load): void {
+    const [[lane, [first]]] = shares as unknown as [[Lane, [Pending]]];
+    const sent =
+      calls === 1
+        ? this.#sendAlone(lane, first)
+        : new SharedRequest(this.#parts, node, shares).send(first.limits.timeoutMs);
+    this.#recent.set(gate, (this.#recent.get(gate) ?? 0) + 1);
+    let isRecent = true;
+    const release = (): void => {
+      if (!isRecent) return;
+      isRecent = false;
+      clearTimeout(timer);
+      this.#recent.set(gate, (this.#recent.get(gate) ?? 1) - 1);
+      this.#wake();
+    };
+    const timer = setTimeout(release, clientLimits.recentRequestMs);
+    void sent.then(release);
+  }
+
+  async #sendAlone(lane: Lane, call: Pending): Promise<void> {
+    lane.requestsInFlight += 1;
+    try {
+      await call.handOver((settings) => this.#sender.single(call.operation, settings));
+      lane.succeeded();
+    } catch (error) {
+      lane.failed(error);
+    }
+    lane.requestsInFlight -= 1;
+    this.#wake(lane);
+  }
+}
+
+/** Each lane gets its share of the store's limit. */
+function callsInFlightMax(partitions: number): number {
+  return Math.min(512, Math.max(16, Math.floor(clientLimits.callsInFlight / partitions)));
+}

@@ -1,0 +1,66 @@
+/** The queued reads or writes of one partition. Its limits keep a stalled partition from using up shared resources. */
+import { performance } from 'node:perf_hooks';
+import type { Refusal } from '../answers.ts';
+import { FlotillaError } from '../flotilla-error.ts';
+import type { Pending, QueueProgress } from './pending.ts';
+
+export class Lane implements QueueProgress {
+  /** Undefined for the lane of calls that wait for the partition map and a session. */
+  readonly partition: number | undefined;
+  /** Lanes of the same kind may share a request. */
+  readonly kind: number;
+  /** Calls that a shared request did not settle. Each continues in a request of its own. */
+  readonly retries = new Queue();
+  readonly waiting = new Queue();
+  requestsInFlight = 0;
+  callsInFlight = 0;
+  succeededAtMs = -Infinity;
+  obstacle: Refusal | undefined;
+
+  constructor(partition: number | undefined, kind: number) {
+    this.partition = partition;
+    this.kind = kind;
+  }
+
+  add(call: Pending): void {
+    call.waitIn(this);
+    this.waiting.push(call);
+  }
+
+  succeeded(): void {
+    this.succeededAtMs = performance.now();
+    this.obstacle = undefined;
+  }
+
+  failed(error: unknown): void {
+    if (!(error instanceof FlotillaError)) return;
+    const { code, detail, status, outcome, retryable } = error;
+    if (code === 'precondition_failed') this.succeeded();
+    else if (outcome === 'not_applied' && retryable) this.obstacle = { code, detail, status, outcome, retryable };
+  }
+}
+
+/** First in, first out. Skips calls that ended while they waited. */
+class Queue {
+  #calls: Pending[] = [];
+  #next = 0;
+
+  push(call: Pending): void {
+    this.#calls.push(call);
+  }
+
+  peek(): Pending | undefined {
+    while (this.#calls[this.#next]?.isOver === true) this.#next += 1;
+    if (this.#next > 0 && this.#next * 2 >= this.#calls.length) {
+      this.#calls = this.#calls.slice(this.#next);
+      this.#next = 0;
+    }
+    return this.#calls[this.#next];
+  }
+
+  shift(): Pending | undefined {
+    const call = this.peek();
+    if (call !== undefined) this.#next += 1;
+    return call;
+  }
+}

@@ -1,0 +1,157 @@
+/**
+ * One `POST /v1/batches` that carries several calls. It is a single attempt: a call that it does not settle is retried
+ * in a request of its own, where `Caller` handles every kind of failure.
+ */
+import type { Problem } from '../../api/errors.ts';
+import { positionKey } from '../../api/session-keys.ts';
+import { resultOf, type JsonResult } from '../batch.ts';
+import type { Caller } from '../caller.ts';
+import { isDecided } from '../outcome.ts';
+import type { Sessions, Ticket } from '../sessions.ts';
+import type { Lane } from './lane.ts';
+import type { Pending } from './pending.ts';
+
+/** Calls of one lane. Writes have distinct keys, so that the server commits them in one log entry. */
+interface Batch {
+  readonly lane: Lane;
+  readonly calls: Pending[];
+  ticket: Ticket | undefined;
+}
+
+interface Line {
+  readonly batch: number;
+  readonly servedBy?: readonly string[];
+  readonly results?: readonly JsonResult[];
+  readonly error?: Problem;
+}
+
+export interface SharedRequestParts {
+  readonly caller: Caller;
+  readonly sessions: Sessions;
+  /** The lane has room for more calls, or calls to retry. */
+  readonly wake: (lane: Lane) => void;
+}
+
+export class SharedRequest {
+  readonly #parts: SharedRequestParts;
+  readonly #node: string;
+  readonly #batches: Batch[] = [];
+  readonly #unanswered = new Set<Batch>();
+  /** For each lane, how many of its batches are unanswered. */
+  readonly #lanes = new Map<Lane, number>();
+
+  constructor(parts: SharedRequestParts, node: string, shares: ReadonlyMap<Lane, readonly Pending[]>) {
+    this.#parts = parts;
+    this.#node = node;
+    for (const [lane, calls] of shares) {
+      const groups = calls[0]?.operation.op === 'get' ? [[...calls]] : withDistinctKeys(calls);
+      this.#batches.push(...groups.map((group) => ({ lane, calls: group, ticket: undefined })));
+      this.#lanes.set(lane, groups.length);
+      lane.requestsInFlight += 1;
+      lane.callsInFlight += calls.length;
+    }
+  }
+
+  /** Resolves when every call is settled or queued for a retry. Never rejects. */
+  async send(timeoutMs: number): Promise<void> {
+    const { caller, sessions } = this.#parts;
+    const body = Buffer.from(JSON.stringify({ batches: this.#batches.map((batch) => this.#begin(batch)) }));
+    const onLine = (text: string): void => this.#receive(text);
+    const attempt = await caller.attempt(this.#node, { path: '/v1/batches', body, timeoutMs, onLine });
+    if (attempt.status === 404 || attempt.status === 405) sessions.suspend();
+    for (const batch of this.#unanswered) {
+      for (const call of batch.calls) this.#retry(batch, call, attempt.mayApply);
+      this.#finish(batch);
+    }
+  }
+
+  #begin(batch: Batch): object {
+    const { lane, calls } = batch;
+    this.#unanswered.add(batch);
+    const ticket = calls[0]?.operation.op === 'get' ? undefined : this.#parts.sessions.takeSlot(lane.partition);
+    batch.ticket = ticket;
+    const ops = calls.map((call, position) => {
+      call.sentAs = ticket && positionKey(ticket.key, position);
+      return call.json;
+    });
+    return { idempotencyKey: ticket?.key, ops };
+  }
+
+  /** Ignores a line that it cannot use. Its calls are then retried like those of a broken response. */
+  #receive(text: string): void {
+    const line = parseLine(text);
+    const batch = line && this.#batches[line.batch];
+    if (line === undefined || batch === undefined || !this.#unanswered.has(batch)) return;
+    const { results, error, servedBy: [leader] = [] } = line;
+    const { lane, calls } = batch;
+    if (error === undefined && results?.length !== calls.length) return;
+    let succeeded = 0;
+    for (const [position, call] of calls.entries()) {
+      if (this.#settle(batch, call, results?.[position] ?? { status: 0, error: error as Problem })) succeeded += 1;
+    }
+    if (succeeded === calls.length) batch.ticket?.release();
+    if (leader !== undefined && lane.partition !== undefined) {
+      lane.succeeded();
+      this.#parts.caller.routing.servedBy(lane.partition, leader, this.#node);
+    }
+    this.#finish(batch);
+  }
+
+  /** Returns whether the application received a success, and so will not retry the call. */
+  #settle(batch: Batch, call: Pending, json: JsonResult): boolean {
+    if (call.isOver) return false;
+    const { error } = json;
+    if (error !== undefined && !isDecided(error.code)) {
+      const isExpired = error.code === 'session_expired';
+      if (isExpired) this.#parts.sessions.suspend();
+      // This is the first attempt, so an expired session cannot hide an earlier one.
+      this.#retry(batch, call, error.outcome === 'unknown' && !isExpired);
+      return false;
+    }
+    const result = resultOf(
+      call.operation,
+      json,
+      call.sentAs === undefined ? {} : { idempotencyKey: call.sentAs },
+      false,
+    );
+    if (result.type === 'failed') call.reject(result.error);
+    else call.succeed(result);
+    return result.type !== 'failed';
+  }
+
+  #retry({ lane }: Batch, call: Pending, mayApply: boolean): void {
+    if (!mayApply) call.sentAs = undefined;
+    lane.retries.push(call);
+  }
+
+  #finish(batch: Batch): void {
+    const { lane, calls } = batch;
+    const left = (this.#lanes.get(lane) ?? 0) - 1;
+    this.#unanswered.delete(batch);
+    this.#lanes.set(lane, left);
+    lane.callsInFlight -= calls.length;
+    if (left === 0) lane.requestsInFlight -= 1;
+    this.#parts.wake(lane);
+  }
+}
+
+/** Puts the nth write of each key into the nth group. Concurrent calls have no order, so the groups are independent. */
+function withDistinctKeys(calls: readonly Pending[]): Pending[][] {
+  const groups: Pending[][] = [];
+  const counts = new Map<string, number>();
+  for (const call of calls) {
+    const key = call.key.toString('latin1');
+    const count = counts.get(key) ?? 0;
+    counts.set(key, count + 1);
+    (groups[count] ??= []).push(call);
+  }
+  return groups;
+}
+
+function parseLine(text: string): Line | undefined {
+  try {
+    return (JSON.parse(text) as Line | null) ?? undefined;
+  } catch {
+    return undefined;
+  }
+}

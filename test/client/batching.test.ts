@@ -1,0 +1,206 @@
+/** Sessions and automatic batching, against a scripted node with two partitions. */
+import { afterEach, describe, expect, it } from 'vitest';
+import { problem, type ErrorCode } from '../../src/api/errors.ts';
+import { connect, FlotillaError, type ConnectOptions } from '../../src/client/connect.ts';
+import { keyHash } from '../../src/cluster/map/hash.ts';
+import { ok, refusal, startStub, written, type Script, type StubRequest } from './stub-node.ts';
+
+interface SentBatch {
+  readonly idempotencyKey?: string;
+  readonly ops: readonly { readonly op: string; readonly key: string }[];
+}
+
+const opened: { close(): Promise<void> }[] = [];
+afterEach(async () => {
+  for (const one of opened.splice(0).toReversed()) await one.close();
+});
+
+const id = '0123456789abcdef'.repeat(2);
+const half = 2 ** 31;
+const keysIn = (partition: 1 | 2, count: number) =>
+  Array.from({ length: 50 * count }, (_, n) => `k${n}`)
+    .filter((key) => keyHash(Buffer.from(key)) < half === (partition === 1))
+    .slice(0, count);
+
+const stored = { status: 201, revision: 7, etag: '"1-7"', created: true };
+const failed = (code: ErrorCode) => ({ status: 0, error: problem({ code, detail: code, requestId: 'r' }) });
+const batchesOf = ({ body }: StubRequest) => (JSON.parse(body) as { batches: SentBatch[] }).batches;
+const keyOf = ({ headers }: StubRequest) => String(headers['idempotency-key']);
+const errorOf = (call: Promise<unknown>) => call.catch((error: unknown) => error) as Promise<FlotillaError>;
+
+/** Responds to each batch with what `resultOf` gives for its keys. A batch with an undefined result gets no line. */
+function lines(resultOf: (key: string) => object | undefined, then: 'end' | 'hang' | 'break' = 'end'): Script {
+  return (request) => (response) => {
+    response.writeHead(200, { 'Flotilla-Node': 'n1', 'Flotilla-Cluster': 'stub' });
+    const all = batchesOf(request).map(({ ops }, batch) => ({ batch, results: ops.map(({ key }) => resultOf(key)) }));
+    const complete = all.filter(({ results }) => !results.includes(undefined));
+    const text = complete.map((line) => `${JSON.stringify({ ...line, servedBy: ['n1'] })}\n`).join('');
+    if (then === 'end' || complete.length === all.length) response.end(text);
+    else response.write(text, () => then === 'break' && response.destroy());
+  };
+}
+
+/** A store that has its session and the map. `scripts` may be changed later. */
+async function started(options: ConnectOptions = {}) {
+  const scripts: Record<string, Script> = {
+    '/v1/sessions': () => ok({ id, ttlMs: 600_000 }),
+    '/v1/cluster': () => ok({ nodes: [{ nodeId: 'n1', http: node.url, state: 'up' }] }),
+    '/v1/cluster/partitions': () => ok([1, 2].map((n) => ({ id: n, range: [(n - 1) * half], leader: 'n1', term: 3 }))),
+    '/v1/batches': lines(() => stored),
+    '/v1/batch': () => ok({ results: [stored] }),
+    other: () => written,
+  };
+  const node = await startStub((request, count) =>
+    (scripts[request.url.pathname] ?? scripts['other']!)(request, count),
+  );
+  const store = connect(node.url, { timeoutMs: 60_000, ...options });
+  opened.push(node, store);
+  while (!node.requests.some(({ url }) => url.pathname === '/v1/batches')) {
+    await Promise.all(keysIn(1, 2).map((key) => store.set(key, 'v')));
+  }
+  const before = node.requests.length;
+  const sent = (path: string) => node.requests.slice(before).filter(({ url }) => url.pathname.startsWith(path));
+  const setAll = (keys: string[], each = {}) => keys.map((key) => store.set(key, 'v', each));
+  return { store, scripts, sent, setAll };
+}
+
+describe('concurrent calls', () => {
+  it('share one request, with a batch per partition and per repeat of a key', async () => {
+    const { sent, setAll } = await started();
+    const [ones, twos] = [keysIn(1, 3), keysIn(2, 2)];
+    await Promise.all(setAll([...ones, ...twos, ones[0]!]));
+    expect(sent('/')).toHaveLength(1);
+    const batches = batchesOf(sent('/v1/batches')[0]!);
+    expect(batches.map(({ ops }) => ops.map(({ key }) => key))).toEqual([ones, [ones[0]], twos]);
+    expect(new Set(batches.map(({ idempotencyKey }) => idempotencyKey)).size).toBe(3);
+  });
+
+  it('keep their own results, and a bad argument fails only its own call', async () => {
+    const { store, scripts, setAll } = await started();
+    const [good, conflicting] = keysIn(1, 2) as [string, string];
+    scripts['/v1/batches'] = lines((key) => (key === good ? stored : failed('precondition_failed')));
+    const calls = [...setAll([good, conflicting]), store.set(good, '\ud800')];
+    expect(await Promise.all(calls.map(errorOf))).toMatchObject([
+      { revision: 7 },
+      { code: 'precondition_failed', outcome: 'not_applied' },
+      { code: 'invalid_argument' },
+    ]);
+  });
+
+  it('are not held up by a stalled partition', async () => {
+    const { scripts, sent, setAll } = await started({ connectionsPerNode: 12 });
+    const stalled = new Set(keysIn(2, 40));
+    scripts['/v1/batches'] = lines((key) => (stalled.has(key) ? undefined : stored), 'hang');
+    const controller = new AbortController();
+    const waiting: Promise<FlotillaError>[] = [];
+    for (const key of stalled) {
+      waiting.push(...setAll([key], { signal: controller.signal }).map(errorOf));
+      await Promise.all(setAll(keysIn(1, 2)));
+    }
+    controller.abort();
+    const wasSent = new Set(sent('/v1/batches').flatMap((one) => batchesOf(one).flatMap(({ ops }) => ops[0]?.key)));
+    expect((await Promise.all(waiting)).map(({ code, outcome }) => `${code} ${outcome}`)).toEqual(
+      [...stalled].map((key) => `aborted ${wasSent.has(key) ? 'unknown' : 'not_applied'}`),
+    );
+    const [late] = await Promise.all(setAll([...stalled], { timeoutMs: 50 }).map(errorOf));
+    expect(late).toMatchObject({ code: 'deadline_exceeded' });
+  });
+
+  it('are sent one by one with autoBatch: false, still in a session', async () => {
+    const node = await startStub(({ url }) => (url.pathname === '/v1/sessions' ? ok({ id, ttlMs: 600_000 }) : written));
+    const store = connect(node.url, { autoBatch: false, timeoutMs: 60_000 });
+    opened.push(node, store);
+    do await Promise.all(keysIn(1, 8).map((key) => store.set(key, 'v')));
+    while (!keyOf(node.requests.at(-1)!).includes(id));
+    expect(node.requests.filter(({ method }) => method !== 'PUT')).toHaveLength(1);
+  });
+});
+
+describe('a write that a shared request leaves open', () => {
+  it.each([
+    ['a broken response', lines(() => undefined, 'break')],
+    ['a response without its line', lines(() => undefined)],
+    ['an unknown outcome', lines(() => failed('outcome_unknown'))],
+  ])('is retried under the same name after %s', async (_, script) => {
+    const { scripts, sent, setAll } = await started();
+    scripts['/v1/batches'] = script;
+    await Promise.all(setAll(keysIn(1, 2)));
+    const [batch] = batchesOf(sent('/v1/batches')[0]!);
+    const retries = sent('/v1/batch').slice(1);
+    expect(retries.map((one) => [keyOf(one), JSON.parse(one.body) as unknown]).toSorted()).toEqual(
+      batch!.ops.map((op, position) => [`${batch!.idempotencyKey}:${position}`, { ops: [op] }]),
+    );
+  });
+
+  it('stays unknown when the retry is refused, and its key settles it later', async () => {
+    const { store, scripts, sent, setAll } = await started();
+    const keys = keysIn(1, 2);
+    scripts['/v1/batches'] = lines(() => undefined, 'break');
+    scripts['/v1/batch'] = () => ok({ results: [failed('session_expired')] });
+    const [, error] = await Promise.all(setAll(keys).map(errorOf));
+    const first = batchesOf(sent('/v1/batches')[0]!)[0]!.idempotencyKey!;
+    expect(error).toMatchObject({ code: 'session_expired', outcome: 'unknown', idempotencyKey: `${first}:1` });
+    scripts['/v1/batch'] = () => ok({ results: [stored] });
+    await store.set(keys[1]!, 'v', { idempotencyKey: error!.idempotencyKey! });
+    expect(keyOf(sent('/v1/batch').at(-1)!)).toBe(`${first}:1`);
+    expect(sent('/v1/kv')).toEqual([]);
+  });
+
+  it('is sent again with an ordinary key if the session was refused on the first attempt', async () => {
+    const { scripts, sent, setAll } = await started();
+    scripts['/v1/batches'] = lines(() => failed('session_expired'));
+    await Promise.all(setAll(keysIn(1, 2)));
+    expect(sent('/v1/kv').map((one) => keyOf(one).includes(id))).toEqual([false, false]);
+  });
+});
+
+describe('a slot', () => {
+  const slotsOf = (requests: StubRequest[]) => requests.map((one) => keyOf(one).split(':').slice(2).map(Number));
+
+  it('is reused with the next sequence number after a success, and never after an error', async () => {
+    const { store, scripts, sent } = await started();
+    await store.set('k', 'v');
+    scripts['other'] = () => refusal('precondition_failed');
+    await errorOf(store.set('k', 'v'));
+    await errorOf(store.set('k', 'v'));
+    const [first, second, third] = slotsOf(sent('/v1/kv')) as [number[], number[], number[]];
+    expect(second).toEqual([first[0], first[1]! + 1]);
+    expect(third[0]).not.toBe(first[0]);
+  });
+
+  it('is not reused if one call of its batch was aborted', async () => {
+    const { store, scripts, sent, setAll } = await started();
+    const controller = new AbortController();
+    scripts['/v1/batches'] = lines(() => (controller.abort(), stored));
+    const [key, other] = keysIn(1, 2) as [string, string];
+    const [error] = await Promise.all([
+      errorOf(store.set(key, 'v', { signal: controller.signal })),
+      store.set(other, 'v'),
+    ]);
+    await Promise.all(setAll([key, other]));
+    const [first, second] = sent('/v1/batches').map((one) => batchesOf(one)[0]!.idempotencyKey!);
+    expect(error).toMatchObject({ code: 'aborted', outcome: 'unknown', idempotencyKey: `${first}:0` });
+    expect(second!.split(':')[2]).not.toBe(first!.split(':')[2]);
+  });
+
+  it('that the cluster refuses for a lone write gives way to an ordinary key', async () => {
+    const { store, scripts, sent } = await started();
+    scripts['other'] = (request) => (keyOf(request).includes(id) ? refusal('session_expired') : written);
+    await store.set('k', 'v');
+    expect(sent('/v1/kv').map((one) => keyOf(one).includes(id))).toEqual([true, false]);
+  });
+});
+
+it('close fails queued calls as not applied, and sent ones as unknown', async () => {
+  const { store, scripts, sent, setAll } = await started();
+  scripts['/v1/batches'] = () => 'never';
+  const inFlight = setAll(keysIn(1, 2)).map(errorOf);
+  await expect.poll(() => sent('/v1/batches').length, { timeout: 30_000 }).toBe(1);
+  const queued = setAll(keysIn(2, 2)).map(errorOf);
+  await store.close();
+  const errors = await Promise.all([...inFlight, ...queued]);
+  expect(errors.map(({ code, outcome }) => `${code} ${outcome}`)).toEqual([
+    ...['closed unknown', 'closed unknown'],
+    ...['closed not_applied', 'closed not_applied'],
+  ]);
+});
