@@ -3,7 +3,7 @@ import { FlotillaError, invalidArgument } from './flotilla-error.ts';
 import type { Content, Key } from './options.ts';
 
 export function contentOf(bytes: Buffer): Content {
-  return { value: bytes, text: () => bytes.toString('utf8'), json: <Type>() => parseJson(bytes) as Type };
+  return { value: bytes, text: () => bytes.toString('utf8'), json: () => parseJson(bytes) as never };
 }
 
 /** The value of a result, scan item or event in a JSON response. */

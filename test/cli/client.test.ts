@@ -64,6 +64,12 @@ describe('put, get and del', () => {
     expect(await flotilla(['del', 'greeting'])).toMatchObject(absent);
   });
 
+  it('keep the TTL with --keep-ttl', async () => {
+    await flotilla(['put', 'kept', 'one', '--ttl', '1h']);
+    expect((await flotilla(['put', 'kept', 'two', '--keep-ttl'])).stdout).toMatch(/^replaced, .*, expires /);
+    expect((await flotilla(['put', 'kept', 'three', '--keep-ttl', '--ttl', '5'])).code).toBe(2);
+  });
+
   it('take any bytes from standard input and give them back', async () => {
     const bytes = Uint8Array.from({ length: 100_000 }, (_, i) => (i * 7) & 0xff);
     expect(await flotilla(['put', 'binary/👍', '-', '--content-type', 'image/png'], { input: bytes })).toMatchObject(

@@ -15,7 +15,7 @@ test.each([
   ['docs/errors.md', 1],
   ['docs/command-line.md', 12],
   ['docs/monitoring.md', 3],
-  ['docs/client.md', 7],
+  ['docs/client.md', 11],
 ])('the examples in %s work', async (page, examplesMin) => {
   const markdown = readFileSync(new URL(`../../${page}`, import.meta.url), 'utf8');
   expect(await terminal.runExamples(markdown)).toBeGreaterThanOrEqual(examplesMin);
