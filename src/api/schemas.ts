@@ -89,6 +89,7 @@ export const schemas = {
       ),
       object({ event: { enum: ['delete', 'expire'] }, cursor: name, data: withKey(changed) }),
       object({ event: { const: 'bookmark' }, cursor: name }),
+      object({ event: { const: 'synced' }, cursor: name }),
       object({ event: { const: 'end' }, data: problem }),
     ],
   },

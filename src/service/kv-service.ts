@@ -27,6 +27,7 @@ import { checkSession, issueSession, type IssuedSession } from './sessions.ts';
 import { readOrFallBack, readStale, type Consistency } from './stale-reads.ts';
 import { runTransaction, type TransactionOutcome } from './transaction.ts';
 import type { WatchCall, WatchOutcome } from './watch/hub.ts';
+import { listingReader } from './watch/listing-page.ts';
 
 export type KeyOutcome = KvOutcome | Refusal;
 
@@ -40,7 +41,10 @@ export interface Caller {
   readonly fail: (error: unknown) => void;
 }
 
-export type WatchRequest = Omit<WatchCall, 'deadlineAt'>;
+export interface WatchRequest extends Omit<WatchCall, 'deadlineAt' | 'list'> {
+  /** Lists the current entries first. With `from` it is ignored: the cursor says what is left to list. */
+  readonly initial?: boolean;
+}
 
 export class KvService {
   /** The memory that all requests share. A protocol also counts its request bodies and unsent responses against it. */
@@ -128,7 +132,10 @@ export class KvService {
     const { type, bytes } = request.target;
     const refused =
       type === 'key' ? this.#admitKey(context, 'read', bytes) : this.#authorize(context, 'read', prefixBounds(bytes));
-    return refused ?? this.#ports.backend.watch({ ...request, deadlineAt: deadlineOf(this.#ports, context) });
+    if (refused !== undefined) return refused;
+    const lists = request.from === undefined ? request.initial === true : request.from.unlistedSuffix !== undefined;
+    const list = lists ? listingReader(this.#ports, this.memory, request.target, context) : undefined;
+    return this.#ports.backend.watch({ ...request, list, deadlineAt: deadlineOf(this.#ports, context) });
   }
 
   issueSession(): IssuedSession | Refusal {

@@ -245,3 +245,34 @@ describe('what is refused', () => {
     front.node.watchOutcome = watchOutcome;
   });
 });
+
+describe('initial', () => {
+  const target: WatchTarget = { type: 'prefix', bytes: Buffer.from('p') };
+  const positions = new Map([[1 as PartitionId, { incarnation: 1, index: 5, done: 0 }]]);
+  const cursorAt = (unlistedSuffix?: Buffer): string =>
+    formatCursor(nameOf(target), { cluster: 7, positions, unlistedSuffix });
+  const [listing, complete] = [cursorAt(Buffer.from('a\0')), cursorAt()];
+
+  it.each<[string, Record<string, string>, boolean]>([
+    ['&initial=true', {}, true],
+    ['&initial=false', {}, false],
+    [`&initial=true&from=${listing}`, {}, true],
+    [`&from=${listing}`, {}, true],
+    ['&initial=true', { 'Last-Event-ID': listing }, true],
+    ['&initial=true', { 'Last-Event-ID': complete }, false],
+  ])('with %s and %o lists: %s', async (query, headers, lists) => {
+    await open(`?prefix=p${query}`, headers);
+    expect(front.node.watches.at(-1)?.call.list !== undefined).toBe(lists);
+  });
+
+  it.each([
+    ['/v1/watch?prefix=p&initial=maybe', 'initial must be true or false'],
+    [`/v1/watch?prefix=p&initial=true&from=${complete}`, 'cannot be combined with initial'],
+    [`/v1/watch?prefix=p&from=${cursorAt(Buffer.alloc(1025))}`, 'Invalid cursor'],
+    [`/v1/watch?prefix=q&from=${listing}`, 'another watch'],
+    ['/v1/watch/cursor?initial=true', 'use /v1/watch'],
+  ])('is refused, case %#', async (path, detail) => {
+    const response = await fetch(front.baseUrl + path);
+    expect(await response.json()).toMatchObject({ status: 400, detail: expect.stringContaining(detail) as string });
+  });
+});

@@ -67,6 +67,7 @@ export class Listener {
         this.bookmarks += 1;
         this.cursor = cursor;
       },
+      synced: () => undefined,
       end: (end) => (this.ended = end.type),
       queuedBytes: () => this.untaken,
       drained: () => (this.stuck ? new Promise((resolve) => (this.#unstick = resolve)) : Promise.resolve()),

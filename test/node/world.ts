@@ -30,7 +30,7 @@ export interface NodesOptions {
   /** Nodes that start with an older build, and its feature level. */
   readonly supportedLevels?: Readonly<Record<string, number>>;
   readonly settings?: {
-    readonly [Part in 'raft' | 'state' | 'snapshots' | 'placement' | 'scrub']?: Partial<Config[Part]>;
+    readonly [Part in 'raft' | 'state' | 'snapshots' | 'placement' | 'scrub' | 'limits']?: Partial<Config[Part]>;
   };
 }
 
@@ -81,6 +81,7 @@ export class Nodes {
       peer: listener,
       bootstrap,
       raft: { ...defaults.raft, ...settings.raft },
+      limits: { ...defaults.limits, ...settings.limits },
       state: { ...defaults.state, ...settings.state },
       snapshots: { ...defaults.snapshots, ...settings.snapshots },
       placement: { ...defaults.placement, ...settings.placement },

@@ -31,7 +31,14 @@ const exists = (key: string) => {
   return { key: bytes(key), exists: true, revision: undefined, version: undefined, value: undefined };
 };
 const query = { from: bytes('a'), to: bytes('c'), reverse: false, keysOnly: false };
-const sink = { event() {}, bookmark() {}, end() {}, queuedBytes: () => 0, drained: () => Promise.resolve() };
+const sink = {
+  event() {},
+  bookmark() {},
+  synced() {},
+  end() {},
+  queuedBytes: () => 0,
+  drained: () => Promise.resolve(),
+};
 
 function read(key: string, level: Consistency['level'] = 'linearizable'): Call {
   return (kv) =>

@@ -91,6 +91,12 @@ export const parameters = {
   watchedKey: { ...inQuery('key', 'The key to watch. Cannot be combined with a prefix.', someText), example: 'user/1' },
   watchedKeyBase64: inQuery('keyBase64', '`key` in standard base64.', someText),
   from: inQuery('from', 'The cursor to resume after. Without it, the watch starts now.'),
+  initial: inQuery(
+    'initial',
+    'Sends the current entries as puts, then `synced`, then changes. Can be combined with `from` only if that cursor ' +
+      'was issued before `synced`.',
+    { type: 'boolean', default: false },
+  ),
   start: inQuery('start', 'The lower bound of the key range, inclusive.'),
   startBase64: inQuery('startBase64', '`start` in standard base64.'),
   end: inQuery('end', 'The upper bound of the key range, exclusive.'),

@@ -13,8 +13,9 @@ export const watchRoutes: readonly RouteDescription[] = [
         summary: 'Watch for changes',
         description:
           'Streams `put`, `delete` and `expire` events for one key, a prefix or all keys, in revision order per key. ' +
-          'Without a cursor the watch starts now. To read keys and then follow them without a gap, take a cursor ' +
-          'from `/v1/watch/cursor` before reading. Every event carries a cursor that is valid on every node. A ' +
+          'Without a cursor the watch starts now. With `initial=true` it first sends the current entries as puts, ' +
+          'then a `synced` event. In a listing of more than one scan page, changes to keys that are already listed ' +
+          'can precede `synced`. Every event carries a cursor that is valid on every node. A ' +
           '`bookmark` confirms every few seconds that no change is missing. An `end` event holds the problem that ' +
           'ended the stream. The format is server-sent events, or JSON lines with `Accept: application/x-ndjson`. ' +
           'A request with a cursor and `Accept: text/event-stream` gets a retryable error as status 200 with one ' +
@@ -25,6 +26,7 @@ export const watchRoutes: readonly RouteDescription[] = [
           'watchedKey',
           'watchedKeyBase64',
           'from',
+          'initial',
           'route',
           'lastEventId',
           'timeoutMs',

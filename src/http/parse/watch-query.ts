@@ -3,7 +3,7 @@ import type { IncomingHttpHeaders } from 'node:http';
 import { parseCursor, type WatchCursor, type WatchTarget } from '../../service/watch/cursor.ts';
 import type { Config } from '../../config/config.ts';
 import { failure, type Failure } from '../failure.ts';
-import { parseQuery, parseTimeout } from './key-options.ts';
+import { parseQuery, parseSwitch, parseTimeout } from './key-options.ts';
 import { parseBytes } from './scan-query.ts';
 
 export interface WatchQuery {
@@ -11,11 +11,12 @@ export interface WatchQuery {
   readonly target: WatchTarget;
   /** Undefined: from now on. */
   readonly from: WatchCursor | undefined;
+  readonly initial: boolean;
   /** Within which it has to begin. */
   readonly timeoutMs: number;
 }
 
-const known = ['prefix', 'prefixBase64', 'key', 'keyBase64', 'from', 'route'];
+const known = ['prefix', 'prefixBase64', 'key', 'keyBase64', 'from', 'initial', 'route'];
 
 export function parseWatch(
   { headers, query }: { readonly headers: IncomingHttpHeaders; readonly query: string },
@@ -33,17 +34,27 @@ export function parseWatch(
   if (typeof timeoutMs !== 'number') return timeoutMs;
   const target = parseTarget(values, limits.keyBytesMax);
   if (target.type === 'failure') return target;
+  const initial = parseSwitch(values, 'initial');
+  if (typeof initial !== 'boolean') return initial;
   // A browser that comes back names what it had last in the header, and repeats the address with which it began.
   const cursor = lastEventId(headers) || (values.get('from') ?? '');
-  if (cursor === '') return { type: 'watch', target, from: undefined, timeoutMs };
+  if (cursor === '') return { type: 'watch', target, from: undefined, initial, timeoutMs };
   const from = parseCursor(target, cursor);
-  if (from === 'malformed') {
-    return failure('invalid_request', 'Invalid cursor. Pass a watch cursor unchanged, or omit it to start now.');
-  }
   if (from === 'of_another') {
     return failure('invalid_request', 'The cursor belongs to another watch: send it with the same key or prefix.');
   }
-  return { type: 'watch', target, from, timeoutMs };
+  // A listing continues at its last key plus one byte.
+  if (from === 'malformed' || (from.unlistedSuffix?.length ?? 0) > limits.keyBytesMax + 1 - target.bytes.length) {
+    return failure('invalid_request', 'Invalid cursor. Pass a watch cursor unchanged, or omit it to start now.');
+  }
+  // The header is exempt, because a browser that reconnects after `synced` still has `initial` in its address.
+  if (initial && from.unlistedSuffix === undefined && lastEventId(headers) === '') {
+    const detail =
+      'This cursor resumes changes only, so it cannot be combined with initial. ' +
+      'Omit from to list the current entries, or omit initial to resume.';
+    return failure('invalid_request', detail);
+  }
+  return { type: 'watch', target, from, initial, timeoutMs };
 }
 
 function parseTarget(values: ReadonlyMap<string, string>, keyBytesMax: number): WatchTarget | Failure {

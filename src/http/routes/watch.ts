@@ -35,10 +35,16 @@ async function answerCursor({ kv, config }: FrontContext, exchange: Exchange): P
   if (from !== undefined) {
     return exchange.problem(failure('invalid_request', 'This route returns a new cursor. To resume, use /v1/watch.'));
   }
+  if (call.initial) {
+    return exchange.problem(
+      failure('invalid_request', 'This route returns only a cursor. For initial, use /v1/watch.'),
+    );
+  }
   const begin = (): WatchSink => ({
     bookmark: (cursor) => exchange.json(200, { cursor }),
     end: (end) => exchange.problem(failureOf(end)),
     event: () => undefined,
+    synced: () => undefined,
     queuedBytes: () => 0,
     drained: () => Promise.resolve(),
   });
@@ -52,7 +58,7 @@ async function answerWatch(context: FrontContext, exchange: Exchange): Promise<v
   const call = parseWatch({ headers, query: splitTarget(url).query }, config.limits);
   if (call.type === 'failure') return exchange.problem(call);
   const format = headers.accept?.includes(ndjson) === true ? asLine : asEvent;
-  const { target, from, timeoutMs } = call;
+  const { target, from, initial, timeoutMs } = call;
   const { connection } = exchange;
   // What comes behind it on the connection would wait for its end.
   connection.closing = true;
@@ -75,7 +81,7 @@ async function answerWatch(context: FrontContext, exchange: Exchange): Promise<v
     if (format === asEvent) stream.send(`retry: ${retryMs}\n\n`);
     return sinkOf(stream, format, exchange.requestId());
   };
-  const outcome = await kv.watch({ target, from, begin }, plainContext(exchange, timeoutMs));
+  const outcome = await kv.watch({ target, from, initial, begin }, plainContext(exchange, timeoutMs));
   if (outcome.type !== 'watching') return refuse(context, exchange, refusalOf(outcome));
   connection.whenClosed(outcome.close);
 }
@@ -102,7 +108,8 @@ function expired(detail: string): Failure {
   return failure(
     'cursor_expired',
     `The changes after this cursor are no longer available: ${detail}. ` +
-      'Take a new cursor (GET /v1/watch/cursor), read the keys, then watch from that cursor.',
+      'Discard your copy and watch with initial=true, or take a new cursor (GET /v1/watch/cursor), read the keys, ' +
+      'then watch from that cursor.',
   );
 }
 
@@ -121,6 +128,7 @@ function sinkOf(stream: AnswerStream, format: Format, requestId: string): WatchS
   return {
     event: (change, partition, cursor) => stream.send(format(change.type, cursor, changeInJson(change, partition))),
     bookmark: (cursor) => stream.send(format('bookmark', cursor, undefined)),
+    synced: (cursor) => stream.send(format('synced', cursor, undefined)),
     end: (end) => stream.end(format('end', undefined, problem({ ...failureOf(end), requestId }))),
     queuedBytes: () => stream.queuedBytes,
     drained: () => stream.drained(),
@@ -147,7 +155,9 @@ function changeInJson(change: Change, partition: number): object {
 function failureOf(end: WatchEnd): Failure {
   switch (end.type) {
     case 'too_old':
-      return expired(end.detail);
+    case 'refused':
+    case 'failed':
+      return refusalOf(end);
     case 'no_contact':
       return failure('no_leader', `${end.detail}. Resume on another node.`);
     case 'shutting_down':

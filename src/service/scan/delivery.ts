@@ -1,5 +1,6 @@
 /** Delivers a scan as one page or as a stream, within its deadline and the memory budget. */
 import type { KvOutcome } from '../../cluster/routing/requests.ts';
+import type { PartitionId } from '../../ports/ids.ts';
 import type { ServicePorts } from '../backend.ts';
 import { deadlineOf, forwarded, type RequestContext } from '../context.ts';
 import { bytesToEncode, type RequestMemory } from '../memory-budget.ts';
@@ -11,6 +12,11 @@ export interface ScanRequest {
   readonly query: ScanQuery;
   /** The most items to return. Undefined is `limits.scanKeysDefault` for a page, and no limit for a stream. */
   readonly limit: number | undefined;
+}
+
+export interface PageRequest extends ScanRequest {
+  /** The partitions that can hold keys of the range. Default: all. */
+  readonly partitions?: readonly PartitionId[];
 }
 
 export type PageOutcome =
@@ -29,13 +35,14 @@ export type ScanEvent =
 /** A page ends at its limit or at `limits.scanPageBytesMax`. One deadline covers all of it. */
 export async function readPage(
   ports: ServicePorts,
-  { query, limit = ports.limits.scanKeysDefault }: ScanRequest,
+  { query, limit = ports.limits.scanKeysDefault, partitions = ports.backend.partitions() }: PageRequest,
   context: RequestContext,
   memory: RequestMemory,
 ): Promise<PageOutcome> {
   const { scanBytesMax, scanPageBytesMax } = ports.limits;
   const deadlineAt = deadlineOf(ports, context);
   const readAhead = new ScanMemory(memory, scanBytesMax + scanPageBytesMax);
+  const source = { ...scanPorts(ports, context, readAhead, deadlineAt), partitions };
   const items: ScanItem[] = [];
   const page = (more: boolean): PageOutcome => {
     const responseBytes = items.reduce((sum, { key, record }) => sum + key.length + bytesToEncode(record.value), 0);
@@ -43,7 +50,7 @@ export async function readPage(
   };
   let bytes = 0;
   try {
-    for await (const found of scan(query, scanPorts(ports, context, readAhead, deadlineAt), limit + 1)) {
+    for await (const found of scan(query, source, limit + 1)) {
       for (const item of found) {
         bytes += item.key.length + item.record.value.length;
         if (items.length > 0 && (items.length === limit || bytes > scanPageBytesMax)) return page(true);

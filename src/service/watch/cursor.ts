@@ -5,8 +5,12 @@
  * ```
  * u8 version (1) | 8 bytes that name what is watched | varint cluster | for each partition: varints id, incarnation, index, done
  * ```
+ *
+ * During the initial listing the version is 2, and `u32 length | the lowest unlisted key` follows the name. That key is
+ * stored without the watched prefix, so a forged cursor cannot reach keys that the watch is not authorized for.
  */
 import { createHash } from 'node:crypto';
+import { listingCursorVersion } from '../../base/watch-cursor.ts';
 import type { PartitionId } from '../../ports/ids.ts';
 
 /** All entries up to `index` were told, and the first `done` changes of the one behind it. */
@@ -28,6 +32,8 @@ export interface WatchCursor {
   /** `clusterTag` of the cluster that gave it: another one under the same address has other histories, of the same length or longer. */
   readonly cluster: number;
   readonly positions: Positions;
+  /** Present during the initial listing: the lowest key that is not listed yet, without the target's bytes. */
+  readonly unlistedSuffix?: Uint8Array | undefined;
 }
 
 const version = 1;
@@ -35,15 +41,20 @@ const nameBytes = 8;
 /** The longest varints of a partition id (21 bits), an incarnation (32), an index (53) and a change count (21). */
 const positionBytesMax = 3 + 5 + 8 + 3;
 const clusterBytesMax = 5;
+const suffixLengthBytes = 4;
 
-/** The length of the longest cursor over so many partitions, in characters. */
+/** The length of the longest cursor over so many partitions, in characters, without the key of a listing. */
 export function cursorLengthMax(partitions: number): number {
   return Math.ceil(((1 + nameBytes + clusterBytesMax + partitions * positionBytesMax) * 4) / 3);
 }
 
 /** `name`: of what is watched. */
-export function formatCursor(name: Uint8Array, { cluster, positions }: WatchCursor): string {
-  const bytes = [version, ...name];
+export function formatCursor(name: Uint8Array, { cluster, positions, unlistedSuffix }: WatchCursor): string {
+  const bytes = [unlistedSuffix === undefined ? version : listingCursorVersion, ...name];
+  if (unlistedSuffix !== undefined) {
+    for (const shift of [24, 16, 8, 0]) bytes.push((unlistedSuffix.length >>> shift) & 0xff);
+    for (const byte of unlistedSuffix) bytes.push(byte);
+  }
   pushVarint(bytes, cluster);
   for (const [partition, { incarnation, index, done }] of positions) {
     for (const number of [partition, incarnation, index, done]) pushVarint(bytes, number);
@@ -54,10 +65,13 @@ export function formatCursor(name: Uint8Array, { cluster, positions }: WatchCurs
 /** `of_another`: it is a cursor, and belongs to another watch. */
 export function parseCursor(target: WatchTarget, text: string): WatchCursor | 'malformed' | 'of_another' {
   const bytes = Buffer.from(text, 'base64url');
-  if (bytes.toString('base64url') !== text || bytes[0] !== version) return 'malformed';
-  if (bytes.length < 1 + nameBytes) return 'malformed';
+  const isListing = bytes[0] === listingCursorVersion;
+  if (bytes.toString('base64url') !== text || (bytes[0] !== version && !isListing)) return 'malformed';
+  const suffixAt = 1 + nameBytes + (isListing ? suffixLengthBytes : 0);
+  if (bytes.length < suffixAt) return 'malformed';
   if (!bytes.subarray(1, 1 + nameBytes).equals(nameOf(target))) return 'of_another';
-  const numbers = readVarints(bytes.subarray(1 + nameBytes));
+  const numbersAt = suffixAt + (isListing ? bytes.readUInt32BE(1 + nameBytes) : 0);
+  const numbers = readVarints(bytes.subarray(numbersAt));
   if (numbers === undefined || numbers.length % 4 !== 1) return 'malformed';
   const [cluster = 0, ...places] = numbers;
   const positions = new Map<PartitionId, WatchPosition>();
@@ -65,7 +79,7 @@ export function parseCursor(target: WatchTarget, text: string): WatchCursor | 'm
     const [partition = 0, incarnation = 0, index = 0, done = 0] = places.slice(at, at + 4);
     positions.set(partition as PartitionId, { incarnation, index, done });
   }
-  return { cluster, positions };
+  return { cluster, positions, ...(isListing && { unlistedSuffix: bytes.subarray(suffixAt, numbersAt) }) };
 }
 
 /** Of a cluster's id, 32 hexadecimal digits. */

@@ -16,6 +16,8 @@ import type { KvOutcome } from '../../cluster/routing/requests.ts';
 import type { ChangeSource } from './change-source.ts';
 import type { Positions, WatchCursor, WatchPosition, WatchTarget } from './cursor.ts';
 import { Feed } from './feed.ts';
+import type { ReadListingPage } from './listing-page.ts';
+import { Listing } from './listing.ts';
 import { SharedPoints } from './shared-points.ts';
 import { Watcher, type WatchSink } from './watcher.ts';
 
@@ -42,6 +44,8 @@ export interface WatchCall {
   readonly begin: () => WatchSink;
   /** Sends the first bookmark and nothing else. */
   readonly cursorOnly?: true;
+  /** Lists the current entries first, or the rest of them if `from` is the cursor of a listing. */
+  readonly list?: ReadListingPage | undefined;
 }
 
 export type WatchOutcome =
@@ -60,6 +64,8 @@ export class WatchHub {
   readonly #points: SharedPoints;
   readonly #feeds = new Map<PartitionId, Feed>();
   readonly #watchers = new Set<Watcher>();
+  /** The watchers that are being sent their initial listing, and have not joined the feeds. */
+  readonly #listing = new Set<Watcher>();
   /** Of those that are about to begin, too. */
   #admitted = 0;
   #cancelRound: () => void = () => undefined;
@@ -108,7 +114,7 @@ export class WatchHub {
     }
   }
 
-  async #begin({ target, from, deadlineAt, begin, cursorOnly }: WatchCall): Promise<WatchOutcome> {
+  async #begin({ target, from, deadlineAt, begin, cursorOnly, list }: WatchCall): Promise<WatchOutcome> {
     const { clock } = this.#options;
     const partitions = this.#partitionsOf(target);
     const points = await Promise.all(partitions.map((id) => this.#points.ask(id, deadlineAt)));
@@ -136,15 +142,37 @@ export class WatchHub {
     const refusal = refusals.find((one) => one !== undefined);
     if (refusal !== undefined) return refusal;
     if (this.#stopped) return { type: 'failed', outcome: { type: 'shutting_down' } };
-    const watcher = new Watcher({ target, positions, cluster, sink: begin(), nowMs: clock.monotonicMs() });
+    const unlistedSuffix = list && (from?.unlistedSuffix ?? Buffer.alloc(0));
+    const nowMs = clock.monotonicMs();
+    const watcher = new Watcher({ target, positions, cluster, sink: begin(), nowMs, unlistedSuffix });
     this.#keepHistory([watcher]);
     // Where it begins: it may go on from there even if nothing comes.
     watcher.sink.bookmark(watcher.cursor());
     if (cursorOnly === true) return { type: 'watching', close: () => undefined };
     this.#watchers.add(watcher);
-    for (const partition of partitions) this.#feed(partition, watcher.at(partition)).add(watcher);
+    if (list === undefined) this.#joinFeeds(watcher);
+    else void this.#list(watcher, list);
     this.#startRounds();
     return { type: 'watching', close: () => this.#close(watcher) };
+  }
+
+  async #list(watcher: Watcher, read: ReadListingPage): Promise<void> {
+    const { map, source, clock, limits } = this.#options;
+    this.#listing.add(watcher);
+    await new Listing(watcher, {
+      ...{ read, source, clock, limits },
+      point: (partition, deadlineAt) => this.#points.ask(partition, deadlineAt),
+      partitionOf: (key) => map.partitionOf(keyHash(key)).id,
+      isFull: () => this.#isFull(watcher),
+    }).run();
+    this.#listing.delete(watcher);
+    if (watcher.ended) return this.#close(watcher);
+    watcher.assuredAt = clock.monotonicMs();
+    this.#joinFeeds(watcher);
+  }
+
+  #joinFeeds(watcher: Watcher): void {
+    for (const partition of watcher.partitions()) this.#feed(partition, watcher.at(partition)).add(watcher);
   }
 
   #keepHistory(watchers: Iterable<Watcher>): void {
@@ -237,6 +265,7 @@ export class WatchHub {
     );
     if (this.#stopped) return;
     for (const watcher of [...this.#watchers]) {
+      if (this.#listing.has(watcher)) continue;
       const partitions = [...watcher.partitions()];
       const missing = partitions.filter((partition) => !confirmed.has(partition) || watcher.behind.has(partition));
       if (missing.length === 0) {

@@ -5,20 +5,25 @@
 import type { Change } from '../../kv/changes.ts';
 import type { ChangePoint, EntryChanges } from '../../replica/change-log.ts';
 import type { PartitionId } from '../../ports/ids.ts';
+import { successor } from '../scan/merge.ts';
 import { formatCursor, nameOf, type Positions, type WatchPosition, type WatchTarget } from './cursor.ts';
+import type { ListingFailure } from './listing-page.ts';
 
 /** Why a watch ended; it goes on from its last cursor, at this node or another one, but for `too_old`. */
 export type WatchEnd =
   | { readonly type: 'no_contact'; readonly detail: string }
   /** The logs do not reach back to where it was. */
   | { readonly type: 'too_old'; readonly detail: string }
-  | { readonly type: 'shutting_down' };
+  | { readonly type: 'shutting_down' }
+  | ListingFailure;
 
 /** Where it goes. None of these may throw. */
 export interface WatchSink {
   event(change: Change, partition: PartitionId, cursor: string): void;
   /** Everything that was acknowledged before it was asked for was told. */
   bookmark(cursor: string): void;
+  /** The initial listing is complete. */
+  synced(cursor: string): void;
   end(end: WatchEnd): void;
   /** Bytes that were told and not taken. */
   queuedBytes(): number;
@@ -37,6 +42,7 @@ export class Watcher {
   /** Monotonic ms: so far it was certain that it was told everything. */
   assuredAt: number;
   ended = false;
+  #unlisted: Uint8Array | undefined;
 
   constructor(options: {
     readonly target: WatchTarget;
@@ -45,6 +51,8 @@ export class Watcher {
     readonly cluster: number;
     readonly sink: WatchSink;
     readonly nowMs: number;
+    /** As in `WatchCursor`. */
+    readonly unlistedSuffix?: Uint8Array | undefined;
   }) {
     this.target = options.target;
     this.sink = options.sink;
@@ -52,6 +60,12 @@ export class Watcher {
     this.#cluster = options.cluster;
     this.#positions = new Map(options.positions);
     this.assuredAt = options.nowMs;
+    this.#unlisted = options.unlistedSuffix && Buffer.concat([options.target.bytes, options.unlistedSuffix]);
+  }
+
+  /** During the initial listing, the lowest key that is not listed yet. Only changes to lower keys are delivered. */
+  get unlisted(): Uint8Array | undefined {
+    return this.#unlisted;
   }
 
   partitions(): Iterable<PartitionId> {
@@ -63,7 +77,20 @@ export class Watcher {
   }
 
   cursor(): string {
-    return formatCursor(this.#name, { cluster: this.#cluster, positions: this.#positions });
+    const unlistedSuffix = this.#unlisted?.subarray(this.target.bytes.length);
+    return formatCursor(this.#name, { cluster: this.#cluster, positions: this.#positions, unlistedSuffix });
+  }
+
+  /** Delivers the next entry of the listing. It must be the key's state at this watcher's position. */
+  list(put: Change, partition: PartitionId): void {
+    this.#unlisted = successor(put.key);
+    this.sink.event(put, partition, this.cursor());
+  }
+
+  /** All keys below `next` are listed. Undefined completes the listing. */
+  finishPage(next: Uint8Array | undefined): void {
+    this.#unlisted = next;
+    if (next === undefined) this.sink.synced(this.cursor());
   }
 
   /**
@@ -110,7 +137,7 @@ export class Watcher {
     const { type, bytes } = this.target;
     if (key.length < bytes.length || (type === 'key' && key.length !== bytes.length)) return false;
     for (let at = 0; at < bytes.length; at += 1) if (key[at] !== bytes[at]) return false;
-    return true;
+    return this.#unlisted === undefined || Buffer.compare(key, this.#unlisted) < 0;
   }
 
   #position(partition: PartitionId): WatchPosition {

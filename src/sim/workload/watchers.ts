@@ -181,6 +181,7 @@ class SimWatcher {
           this.told.bookmark(positions);
           this.#cursor = cursor;
         }),
+      synced: () => undefined,
       end: ({ type }) =>
         heard(() => {
           if (type === 'too_old') this.#forget();

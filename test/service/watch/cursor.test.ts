@@ -10,6 +10,7 @@ import {
   type WatchPosition,
   type WatchTarget,
 } from '../../../src/service/watch/cursor.ts';
+import { isListingCursor } from '../../../src/base/watch-cursor.ts';
 import type { PartitionId } from '../../../src/ports/ids.ts';
 
 const orders: WatchTarget = { type: 'prefix', bytes: Buffer.from('orders/') };
@@ -115,4 +116,17 @@ describe('what is no cursor', () => {
       { numRuns: 1000 },
     );
   });
+});
+
+test('the cursor of a listing keeps its key, is recognized by clients, and is refused when cut within the key', () => {
+  const property = fc.property(target, positions, fc.uint8Array({ maxLength: 1025 }), (watched, places, suffix) => {
+    const cursor = { ...of(places), unlistedSuffix: Buffer.from(suffix) };
+    const text = formatCursor(nameOf(watched), cursor);
+    expect(parseCursor(watched, text)).toEqual(cursor);
+    expect([text, formatCursor(nameOf(watched), of(places))].map(isListingCursor)).toEqual([true, false]);
+    for (const bytes of [10, 13 + (suffix.length >> 1)]) {
+      expect(parseCursor(watched, Buffer.from(text, 'base64url').toString('base64url', 0, bytes))).toBe('malformed');
+    }
+  });
+  fc.assert(property, { seed: 1 });
 });

@@ -23,6 +23,7 @@ async function watch(
   const sink: WatchSink = {
     event: () => undefined,
     bookmark: (cursor) => bookmarks.push(cursor),
+    synced: () => undefined,
     end: () => undefined,
     queuedBytes: () => 0,
     drained: () => Promise.resolve(),

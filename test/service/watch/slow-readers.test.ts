@@ -70,6 +70,7 @@ class World {
         this.mostQueued = Math.max(this.mostQueued, this.queued);
       },
       bookmark: () => this.told.push('bookmark'),
+      synced: () => undefined,
       end: ({ type }) => this.told.push(type),
       queuedBytes: () => this.queued,
       drained: () => (this.queued === 0 ? Promise.resolve() : new Promise((resolve) => this.#drained.push(resolve))),

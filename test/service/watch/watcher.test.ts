@@ -32,6 +32,7 @@ function watch(target: WatchTarget, positions: Positions): { readonly watcher: W
     end: (): void => undefined,
     queuedBytes: (): number => 0,
     drained: (): Promise<void> => Promise.resolve(),
+    synced: (): void => undefined,
   };
   return { watcher: new Watcher({ target, positions, cluster: 7, sink, nowMs: 0 }), told };
 }
