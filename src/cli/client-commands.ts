@@ -117,6 +117,7 @@ function addWatch(program: Command): void {
   prefixCommand(program, 'watch')
     .description('print changes until Ctrl-C, then print the cursor to resume from to stderr')
     .option('--key <key>', 'only this key')
+    .option('--initial', 'first print the current entries as puts, then "synced"')
     .option('--from <cursor>', 'start at a cursor from "flotilla cursor" or an earlier watch of the same keys')
     .action(async (argument: string | undefined, words: WatchWords & PrefixOption) => {
       const { runWatch } = await import('./client-watch.ts');

@@ -1,5 +1,5 @@
 /** `flotilla watch` and `flotilla cursor`. */
-import { FlotillaError, type WatchBookmark, type WatchChange } from '../client/connect.ts';
+import { FlotillaError, type WatchChange, type WatchEvent } from '../client/connect.ts';
 import { bytesInJson, definedOnly, keyInJson } from './client-run.ts';
 import { line, print, printNotice, withStore, type ClientWords } from './client-session.ts';
 import { escapeField } from './terminal-text.ts';
@@ -7,6 +7,7 @@ import { escapeField } from './terminal-text.ts';
 export interface WatchWords extends ClientWords {
   readonly key?: string;
   readonly from?: string;
+  readonly initial?: boolean;
 }
 
 export async function runCursor(prefix: string | undefined, words: WatchWords): Promise<void> {
@@ -21,12 +22,12 @@ export async function runWatch(prefix: string | undefined, words: WatchWords): P
   const stop = new AbortController();
   for (const signal of ['SIGINT', 'SIGTERM'] as const) process.once(signal, () => stop.abort());
   await withStore(words, async (store) => {
-    const { key, from } = words;
+    const { key, from, initial } = words;
     const options = definedOnly({ prefix: prefix === '' ? undefined : prefix, key, from });
     let cursor = from;
     try {
-      for await (const event of store.watch({ ...options, bookmarks: true, signal: stop.signal })) {
-        const text = words.json === true ? jsonLine(event) : event.type === 'bookmark' ? undefined : shownLine(event);
+      for await (const event of store.watch({ ...options, initial, bookmarks: true, signal: stop.signal })) {
+        const text = words.json === true ? jsonLine(event) : textLine(event);
         if (text !== undefined && !(await print(text))) break;
         ({ cursor } = event);
       }
@@ -42,11 +43,16 @@ export async function runWatch(prefix: string | undefined, words: WatchWords): P
 }
 
 /** The same format as the HTTP API. */
-function jsonLine(event: WatchChange | WatchBookmark): string {
-  if (event.type === 'bookmark') return line({ event: event.type, cursor: event.cursor });
+function jsonLine(event: WatchEvent): string {
+  if (event.type === 'bookmark' || event.type === 'synced') return line({ event: event.type, cursor: event.cursor });
   const { type, cursor, key, revision, etag, partition } = event;
   const stored = type === 'put' ? { ...bytesInJson('value', event.value), contentType: event.contentType } : {};
   return line({ event: type, cursor, data: { ...keyInJson(key), ...stored, revision, etag, partition } });
+}
+
+function textLine(event: WatchEvent): string | undefined {
+  if (event.type === 'bookmark') return undefined;
+  return event.type === 'synced' ? 'synced\n' : shownLine(event);
 }
 
 /** Longer values are truncated. */

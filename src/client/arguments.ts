@@ -5,7 +5,7 @@ import { invalidArgument } from './flotilla-error.ts';
 import { clientLimits } from './limits.ts';
 import { OptionChecker, isRecord, type Rule, type Rules } from './option-checker.ts';
 import type * as Options from './options.ts';
-import type { WatchCursorOptions, WatchOptions } from './watch-options.ts';
+import type { InitialWatchOptions, MirrorOptions, WatchCursorOptions } from './watch-options.ts';
 
 function rule(expected: string, accepts: Rule['accepts'], ...aliases: string[]): Rule {
   return { accepts, problem: `must be ${expected}`, aliases };
@@ -162,10 +162,15 @@ export const optionCheckers = {
     pageSize: number('batchSize'),
     ...call,
   }),
-  watch: optionsOf<WatchOptions>('watch', {
+  watch: optionsOf<InitialWatchOptions>('watch', {
     ...watched,
     from: text('cursor', 'since', 'after', 'resumeAfter', 'revision', 'startRevision', 'fromRevision'),
+    initial: flag('sendInitialEvents', 'includeInitial', 'initialState', 'snapshot', 'existing'),
     bookmarks: flag('progressNotify'),
+  }),
+  mirror: optionsOf<MirrorOptions>('mirror', {
+    ...call,
+    onChange: unsupported(flag('onError'), 'call on("change", listener) or on("error", listener) on the mirror'),
   }),
   watchCursor: optionsOf<WatchCursorOptions>('watchCursor', watched),
   status: optionsOf<Options.CallOptions>('status', call),

@@ -25,6 +25,7 @@ export type { AuthCalls } from './auth.ts';
 export type * from './auth-options.ts';
 export type { ClusterCalls } from './cluster.ts';
 export type * from './cluster-options.ts';
+export type { Mirror } from './mirror.ts';
 export type * from './options.ts';
 export type * from './watch-options.ts';
 export type { Store } from './store.ts';

@@ -8,6 +8,7 @@ import { invalidArgument } from './flotilla-error.ts';
 import { getMany } from './get-many.ts';
 import { checkedOperations, deleteOf, incrementOf, putOf, touchOf } from './key-operation.ts';
 import { KeySpace } from './key-space.ts';
+import { Mirror } from './mirror.ts';
 import type {
   BatchOperation,
   BatchOptions,
@@ -34,11 +35,21 @@ import type {
   Value,
   WriteOptions,
 } from './options.ts';
+import { bytesOf } from './request-parts.ts';
 import { scanPages } from './scan.ts';
 import { prepareTransaction, sendTransaction } from './txn.ts';
 import { Update } from './update.ts';
 import { jsonText } from './values.ts';
-import type { WatchBookmark, WatchChange, WatchCursorOptions, WatchOptions } from './watch-options.ts';
+import type {
+  InitialWatchOptions,
+  MirrorOptions,
+  WatchBookmark,
+  WatchChange,
+  WatchCursorOptions,
+  WatchEvent,
+  WatchOptions,
+  WatchSynced,
+} from './watch-options.ts';
 
 type AnyScanOptions = ScanOptions & { readonly keysOnly?: boolean };
 
@@ -197,14 +208,35 @@ export class Store {
    * Watches a key, a prefix or all keys. Each change is delivered once, in order per key. Without `from`, the watch
    * starts on the first iteration, after every write acknowledged by then. It resumes on another node if its node
    * fails, and ends when the loop exits. If the consumer falls too far behind, it fails with `cursor_expired`.
+   *
+   * With `initial: true`, it first yields the current entries as puts, then a `synced` event.
    */
+  watch(options: InitialWatchOptions & { readonly bookmarks?: false }): AsyncIterable<WatchChange | WatchSynced>;
+  watch(options: InitialWatchOptions): AsyncIterable<WatchEvent>;
   watch(options?: WatchOptions & { readonly bookmarks?: false }): AsyncIterable<WatchChange>;
   watch(options: WatchOptions): AsyncIterable<WatchChange | WatchBookmark>;
+  watch(
+    prefix: Key,
+    options: InitialWatchOptions & { readonly bookmarks?: false },
+  ): AsyncIterable<WatchChange | WatchSynced>;
+  watch(prefix: Key, options: InitialWatchOptions): AsyncIterable<WatchEvent>;
   watch(prefix: Key, options?: WatchOptions & { readonly bookmarks?: false }): AsyncIterable<WatchChange>;
   watch(prefix: Key, options: WatchOptions): AsyncIterable<WatchChange | WatchBookmark>;
-  watch(first: Key | WatchOptions = {}, second?: WatchOptions): AsyncIterable<WatchChange | WatchBookmark> {
+  watch(first: Key | WatchOptions = {}, second?: WatchOptions): AsyncIterable<WatchEvent> {
     const options = this.#keys.target(withPrefix(optionCheckers.watch, first, second));
     return this.#keys.strip(this.#connection.watches.begin(options, this.#connection.limits(options).timeoutMs));
+  }
+
+  /**
+   * Keeps a local, read-only map of the keys with this prefix; `''` selects all keys. Resolves once the map holds every
+   * write acknowledged before the call. Close the mirror, or the store, when it is no longer needed.
+   */
+  async mirror(prefix: Key, options: MirrorOptions = {}): Promise<Mirror> {
+    optionCheckers.mirror.check(options);
+    const watched = { prefix: bytesOf(prefix, 'prefix'), initial: true, bookmarks: true };
+    const { timeoutMs } = this.#connection.limits(options);
+    const watch = (signal: AbortSignal): AsyncIterable<WatchEvent> => this.watch({ ...watched, timeoutMs, signal });
+    return Mirror.open({ watch, timeoutMs, signal: options.signal });
   }
 
   /**

@@ -6,6 +6,7 @@
  */
 import { performance } from 'node:perf_hooks';
 import type { Problem } from '../api/errors.ts';
+import { isListingCursor } from '../base/watch-cursor.ts';
 import { gaveUp, judge, refusalOf, tlsRefusal, type Refusal } from './answers.ts';
 import type { ClusterPin } from './cluster-pin.ts';
 import { FlotillaError } from './flotilla-error.ts';
@@ -35,6 +36,8 @@ export interface WatchRequest {
   readonly path: string;
   /** Undefined: from now on. */
   readonly from: string | undefined;
+  /** Without `from`, lists the current entries first. */
+  readonly initial: boolean;
   /** Within which it has to begin. */
   readonly timeoutMs: number;
 }
@@ -83,7 +86,9 @@ export class WatchLines {
   ): Promise<LineStream | HttpFailure | { readonly type: 'refused'; retryAfterMs: number }> {
     const { nodes, learnNodes } = this.#parts;
     const { attemptShare, answerReturnShare, connectTimeoutMs } = clientLimits;
-    const { path, timeoutMs: whole } = this.#request;
+    const { timeoutMs: whole } = this.#request;
+    // After `synced` the parameter is left out, so that an older node can take over.
+    const path = this.#request.path + (this.#isListing() ? '&initial=true' : '');
     const timeoutMs = nodes.count === 1 ? leftMs : Math.min(leftMs, whole * attemptShare);
     const headers: Record<string, string> = {
       Accept: 'application/x-ndjson',
@@ -103,6 +108,12 @@ export class WatchLines {
       return answer;
     }
     if (verdict.type === 'result') throw new FlotillaError(noWatch(node, answer.status));
+    if (this.#isListing() && rejectsInitial(verdict.refusal)) {
+      // During a rolling upgrade, another node may support it.
+      learnNodes(node);
+      this.#last = cannotList(node);
+      return { type: 'refused', retryAfterMs: 0 };
+    }
     if (verdict.type === 'refused' && !verdict.again) throw new FlotillaError(verdict.refusal);
     const { refusal } = verdict;
     this.#last = refusal;
@@ -117,6 +128,9 @@ export class WatchLines {
       if (this.#stopped()) return;
       const line = parse(text, node);
       if (line.event === 'end') return this.#ended(node, line.data as Problem);
+      // Safety: if `initial` was lost on the way, the listing must not be skipped silently.
+      const skipsListing = this.#isListing() && line.event !== 'synced' && !isListingCursor(line.cursor ?? '');
+      if (skipsListing && line.cursor !== undefined) throw new FlotillaError(noWatch(node, 200));
       count += 1;
       // One that begins and ends at once, again and again, is not to be asked without a pause.
       if (count > 1) this.#attempts = 0;
@@ -165,6 +179,10 @@ export class WatchLines {
     await this.#sleep(waitMs);
   }
 
+  #isListing(): boolean {
+    return this.#cursor === undefined ? this.#request.initial : isListingCursor(this.#cursor);
+  }
+
   #stopped(): boolean {
     return this.#signal.aborted;
   }
@@ -196,6 +214,18 @@ function parse(text: string, node: string): WatchLine {
     // Told below.
   }
   throw new FlotillaError(noWatch(node, 200));
+}
+
+/** An older node names the query parameter that it does not know. */
+function rejectsInitial({ code, detail }: Refusal): boolean {
+  return code === 'invalid_request' && detail.includes('query parameter "initial"');
+}
+
+function cannotList(node: string): Refusal {
+  const detail =
+    `${node} runs an older version that cannot list entries in a watch, and no newer node responded. ` +
+    'Upgrade the nodes, or take a cursor, scan, then watch from the cursor.';
+  return { code: 'feature_not_enabled', detail, outcome: 'not_applied', retryable: false, status: 400 };
 }
 
 function noWatch(node: string, status: number): Refusal {

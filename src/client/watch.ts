@@ -1,13 +1,14 @@
 /** Changes of keys as they happen: what a loop takes is what it is told next. */
-import { abortedRefusal } from './abort.ts';
+import { isListingCursor } from '../base/watch-cursor.ts';
+import { abortedRefusal, onAbort } from './abort.ts';
 import { closedRefusal } from './answers.ts';
 import { FlotillaError, invalidArgument } from './flotilla-error.ts';
 import { bytesOf, jsonBytes, keyBytes } from './request-parts.ts';
 import { keyOf, valueOf } from './values.ts';
 import { WatchLines, type WatchLine, type WatchParts, type WatchRequest } from './watch-lines.ts';
-import type { WatchBookmark, WatchChange, WatchCursorOptions, WatchOptions } from './watch-options.ts';
+import type { InitialWatchOptions, WatchCursorOptions, WatchEvent } from './watch-options.ts';
 
-type WatchEvent = WatchChange | WatchBookmark;
+type Options = Partial<InitialWatchOptions>;
 
 /** As nodes write it. */
 interface JsonChange {
@@ -32,7 +33,7 @@ export class Watches {
   }
 
   /** It begins when the first event is asked for. */
-  begin(options: WatchOptions, timeoutMs: number): AsyncIterableIterator<WatchEvent> {
+  begin(options: Options, timeoutMs: number): AsyncIterableIterator<WatchEvent> {
     const stop = new AbortController();
     const events = this.#events(options, timeoutMs, stop);
     return {
@@ -51,7 +52,7 @@ export class Watches {
   /** The first event of a watch is a bookmark. Unlike `/v1/watch/cursor`, this also works on older nodes. */
   async cursor(options: WatchCursorOptions, timeoutMs: number): Promise<string> {
     const { signal } = options;
-    const events = this.begin({ ...options, bookmarks: true }, timeoutMs);
+    const events = this.begin({ ...options, initial: false, bookmarks: true }, timeoutMs);
     // The watch's own deadline does not cover a node that accepts it and then sends nothing.
     const timer = setTimeout(() => void events.return?.(), timeoutMs);
     try {
@@ -71,46 +72,53 @@ export class Watches {
   }
 
   async *#events(
-    options: WatchOptions,
+    options: Options,
     timeoutMs: number,
     stop: AbortController,
   ): AsyncGenerator<WatchEvent, void, undefined> {
-    const { signal, bookmarks = false } = options;
+    const { signal, bookmarks = false, initial = false } = options;
+    const skipped = [bookmarks ? '' : 'bookmark', initial ? '' : 'synced'];
     const request = requestOf(options, timeoutMs);
     const abort = (): void => stop.abort();
     if (this.#closed || signal?.aborted === true) abort();
-    signal?.addEventListener('abort', abort);
+    const stopListening = signal && onAbort(signal, abort);
     this.#open.add(stop);
     try {
       for await (const line of new WatchLines(this.#parts, request, stop.signal).all()) {
         const event = eventOf(line);
-        if (event !== undefined && (bookmarks || event.type !== 'bookmark')) yield event;
+        if (event !== undefined && !skipped.includes(event.type)) yield event;
         if (stop.signal.aborted) break;
       }
     } finally {
       stop.abort();
       this.#open.delete(stop);
-      signal?.removeEventListener('abort', abort);
+      stopListening?.();
     }
     if (this.#closed && signal?.aborted !== true) throw new FlotillaError(closedRefusal);
   }
 }
 
-function requestOf({ prefix, key, from }: WatchOptions, timeoutMs: number): WatchRequest {
+function requestOf({ prefix, key, from, initial = false }: Options, timeoutMs: number): WatchRequest {
   if (prefix !== undefined && key !== undefined) {
     throw invalidArgument('Pass either key or prefix, not both. Omit both to watch all keys.');
   }
   if (from !== undefined && !/^[\x21-\x7e]+$/.test(from)) {
     throw invalidArgument('from must be an unmodified cursor from watchCursor, an event or a bookmark.');
   }
+  if (initial && from !== undefined && !isListingCursor(from)) {
+    throw invalidArgument(
+      'This cursor resumes changes only, so it cannot be combined with initial. ' +
+        'Omit from to list the current entries, or omit initial to resume.',
+    );
+  }
   const what =
     key !== undefined ? jsonBytes('key', keyBytes(key)) : jsonBytes('prefix', bytesOf(prefix ?? '', 'prefix'));
-  return { path: `/v1/watch?${new URLSearchParams(what).toString()}`, from, timeoutMs };
+  return { path: `/v1/watch?${new URLSearchParams(what).toString()}`, from, initial, timeoutMs };
 }
 
 /** Undefined for a kind that this version does not know. */
 function eventOf({ event: type, cursor = '', data }: WatchLine): WatchEvent | undefined {
-  if (type === 'bookmark') return { type, cursor };
+  if (type === 'bookmark' || type === 'synced') return { type, cursor };
   if (type !== 'put' && type !== 'delete' && type !== 'expire') return undefined;
   const { revision, etag, partition, contentType = 'application/octet-stream', ...change } = data as JsonChange;
   const told = { ...keyOf(change), revision, etag, partition, cursor };

@@ -53,6 +53,7 @@ const calls: Record<Exclude<keyof typeof optionCheckers, 'connect'>, (options: n
   txn: (options) => store.txn({ then: [put] }, options),
   scan: (options) => first(store.scan('k', options)),
   watch: (options) => first(store.watch('k', options)),
+  mirror: (options) => store.mirror('k', options),
   watchCursor: (options) => store.watchCursor('k', options),
   status: (options) => store.status(options),
   addNode: (options) => store.cluster.addNode(newNode, options),
@@ -119,6 +120,8 @@ it.each<[keyof typeof calls, object, string]>([
   ['scan', { prefix: 'other' }, 'not both'],
   ['watch', { cursor: 'c' }, 'Use from.'],
   ['watch', { key: 'k' }, 'not both'],
+  ['watch', { inital: true }, 'Use initial.'],
+  ['mirror', { onError: () => undefined }, 'call on('],
 ])('%s rejects %o', (method, options, detail) => expectInvalid(() => calls[method](any(options)), detail));
 
 it.each<[() => unknown, string]>([

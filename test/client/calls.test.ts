@@ -240,6 +240,22 @@ describe('a namespace', () => {
     expect(summary(await all(space.watch({ key: 'b', from: fromKey }), 1))).toEqual(['put b']);
   });
 
+  it('lists and mirrors only its own keys, without its prefix', async () => {
+    const space = store.namespace('listed/');
+    for (const key of ['listed/', 'listed/a/1', 'listed/b', 'listee']) await store.setJson(key, 1);
+    expect(await all(space.watch('', { initial: true }), 3)).toMatchObject([
+      { key: 'a/1' },
+      { key: 'b' },
+      { type: 'synced' },
+    ]);
+    const mirror = await space.mirror('a/');
+    expect([...mirror].map(([key, { keyText, json }]) => [key, keyText, json()])).toEqual([['a/1', 'a/1', 1]]);
+    const changed = new Promise((resolve) => mirror.on('change', resolve));
+    await space.delete('a/1');
+    expect(await changed).toMatchObject({ type: 'delete', key: 'a/1' });
+    await mirror.close();
+  });
+
   it('ends a quiet watch at once', async () => {
     const events = store.namespace('quiet/').watch()[Symbol.asyncIterator]();
     const next = events.next();

@@ -1,14 +1,7 @@
 /** Stores that watch nodes which follow a script, and what they are told. */
 import type { ServerResponse } from 'node:http';
 import { expect } from 'vitest';
-import {
-  connect,
-  FlotillaError,
-  type ConnectOptions,
-  type Store,
-  type WatchBookmark,
-  type WatchChange,
-} from '../../src/client/connect.ts';
+import { connect, FlotillaError, type ConnectOptions, type Store, type WatchEvent } from '../../src/client/connect.ts';
 import { refusal, startStub, type Script, type StubNode } from './stub-node.ts';
 
 export const toClose: { close(): Promise<void> }[] = [];
@@ -39,7 +32,7 @@ export function storeOf(servers: string | readonly string[], options?: ConnectOp
   return store;
 }
 
-export type Event = WatchChange | WatchBookmark;
+export type Event = WatchEvent;
 
 export async function take(events: AsyncIterable<Event>, count: number): Promise<Event[]> {
   const taken: Event[] = [];

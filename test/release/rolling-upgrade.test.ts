@@ -149,6 +149,14 @@ test.each([
     state: 'pending',
     nodes: members.map(({ nodeId }) => ({ supportedLevel: nodeId === old ? 1 : 2, promisedLevel: 1, activeLevel: 1 })),
   });
+
+  // A mirror needs one current node, which can list the partitions that the released node leads.
+  const store = connect(nodes.find(({ nodeId }) => nodeId === old)!.http, { timeoutMs: 30_000 });
+  onTestFinished(() => store.close());
+  const keys = ['a', 'b', 'c', 'd', 'e', 'f', 'g', 'h'];
+  for (const key of keys) await store.set(key, key, { contentType: 'text/plain' });
+  const mirror = await store.mirror('');
+  expect([...mirror.values()]).toMatchObject(keys.map((key) => ({ key, contentType: 'text/plain' })));
 });
 
 test('the release refuses a directory with its log in LevelDB, and changes nothing', async () => {
