@@ -25,7 +25,9 @@ export function createAgents(tls: boolean, ca: readonly string[] | undefined): A
   if (!tls) return { calls: new Agent(pooled), streams: new Agent() };
   // Loaded on demand, so that a plaintext command starts faster.
   const https = process.getBuiltinModule('node:https');
-  const secureContext = process.getBuiltinModule('node:tls').createSecureContext({ ca: ca && [...ca] });
+  // A cluster's CA may be an intermediate.
+  const trust = ca && { ca: [...ca], allowPartialTrustChain: true };
+  const secureContext = process.getBuiltinModule('node:tls').createSecureContext(trust);
   // Explicit, because NODE_TLS_REJECT_UNAUTHORIZED=0 would otherwise hand the token to any server.
   const verified = { secureContext, rejectUnauthorized: true };
   return { calls: new https.Agent({ ...pooled, ...verified }), streams: new https.Agent(verified) };

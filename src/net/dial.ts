@@ -40,5 +40,5 @@ export function createHttpAgent(): Agent {
 
 /** Like `createHttpAgent`, with TLS. Trusts the PEM certificates in `ca`, or else the CAs that Node.js trusts. */
 export function createHttpsAgent(ca: string[] | undefined): Agent {
-  return new HttpsAgent({ keepAlive: true, rejectUnauthorized: true, ca });
+  return new HttpsAgent({ keepAlive: true, rejectUnauthorized: true, ca, allowPartialTrustChain: ca !== undefined });
 }

@@ -2,7 +2,7 @@
 import type { FormationState } from '../../ports/identity.ts';
 import type { NodeId } from '../../ports/ids.ts';
 import type { FounderState } from './formation-messages.ts';
-import { foundingDifference } from './founding.ts';
+import { foundingDifference, isSameApartFromScheme } from './founding.ts';
 import type { LevelReport } from '../features/level-report.ts';
 
 export type Verdict =
@@ -43,7 +43,9 @@ export function judge(situation: Situation): Verdict {
     const difference = foundingDifference(founding, state.founding);
     if (doubt !== undefined) {
       // Another list may well mean another cluster: that is for people to look at.
-      const mayJoin = own.phase === 'unformed' && state.phase === 'formed' && difference === undefined;
+      // A node that joins takes the cluster's list, so the schemes in its own do not matter.
+      const isSameCluster = isSameApartFromScheme(founding, state.founding);
+      const mayJoin = own.phase === 'unformed' && state.phase === 'formed' && isSameCluster;
       return { type: 'in_doubt', message: difference ? `${doubt} (and ${difference})` : doubt, mayJoin };
     }
     if (difference === undefined) continue;

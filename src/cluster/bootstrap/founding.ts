@@ -2,6 +2,7 @@
  * What the founders agree on, as one text. It is stored on every founder's disk and the partition map follows from it
  * alone, so its form is frozen: version 1 means exactly the placement of `partition-map.ts`.
  */
+import { withScheme } from '../../base/url-scheme.ts';
 import type { BootstrapConfig, FounderConfig } from '../../config/config.ts';
 import { compareText } from '../placement/ring.ts';
 
@@ -132,6 +133,17 @@ export function foundingDifference(ours: string, theirs: string): string | undef
   const here = new Set(a.nodes.map((node) => node.nodeId));
   const extra = b.nodes.find((node) => !here.has(node.nodeId));
   return `initial member ${extra?.nodeId ?? '?'} is listed there but not here`;
+}
+
+/** Whether two lists agree apart from http:// and https://, which an operator may have changed when moving to TLS. */
+export function isSameApartFromScheme(ours: string, theirs: string): boolean {
+  const [mine, other] = [ours, theirs].map((text) => {
+    const parsed = parseFounding(text);
+    if (parsed.type === 'unreadable') return text;
+    const nodes = parsed.bootstrap.nodes.map((node) => ({ ...node, http: withScheme(node.http, 'https') }));
+    return canonicalFounding({ ...parsed.bootstrap, nodes });
+  });
+  return mine === other;
 }
 
 function founderDifference(here: FounderConfig, there: FounderConfig): string | undefined {
