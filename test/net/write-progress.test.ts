@@ -1,7 +1,12 @@
+import { once } from 'node:events';
 import type { Socket } from 'node:net';
 import { Writable } from 'node:stream';
-import { expect, it } from 'vitest';
+import { connect, createServer } from 'node:tls';
+import { expect, it, onTestFinished, vi } from 'vitest';
+import { listen } from '../../src/net/listen.ts';
 import { bytesFlushed } from '../../src/net/write-progress.ts';
+import { createCa } from '../../src/pki/certificates.ts';
+import { issue } from './pki.ts';
 
 // test/http/server/connection.test.ts covers the partial writes that a real handle reports.
 it.each([undefined, null, { bytesWritten: 7 }, { bytesWritten: 7n, writeQueueSize: 0n }])(
@@ -17,3 +22,22 @@ it.each([undefined, null, { bytesWritten: 7 }, { bytesWritten: 7n, writeQueueSiz
     expect(bytesFlushed(socket)).toBe(3);
   },
 );
+
+it('counts the progress within one large write on a TLS socket', async () => {
+  const { cert, key, ca } = await issue(await createCa(), 'n1');
+  const server = createServer({ cert, key });
+  const reader = connect({ host: '127.0.0.1', port: await listen(server, { host: '127.0.0.1', port: 0 }), ca });
+  const [writer] = (await once(server, 'secureConnection')) as [Socket];
+  onTestFinished(() => {
+    writer.destroy();
+    reader.destroy();
+    server.close();
+  });
+  const mebibyte = 1024 * 1024;
+  writer.write(Buffer.alloc(96 * mebibyte));
+  const before = bytesFlushed(writer);
+  reader.on('data', () => reader.bytesRead > 16 * mebibyte && reader.pause());
+  await vi.waitUntil(() => reader.isPaused(), { timeout: 20_000 });
+  expect(bytesFlushed(writer)).toBeGreaterThan(before);
+  expect(writer.writableLength).toBeGreaterThan(0);
+});

@@ -1,0 +1,110 @@
+/** Follows "Move a running cluster to TLS" in docs/tls.md, under load. */
+import { readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { expect, it, onTestFinished } from 'vitest';
+import { connect, type ConnectOptions } from '../../src/client/connect.ts';
+import { createCa } from '../../src/pki/certificates.ts';
+import { startCluster, type TestNode } from '../../src/testing/cluster.ts';
+import { HttpClient } from '../../src/testing/http.ts';
+import { issue, writePem } from '../net/pki.ts';
+
+const writers = 4;
+
+/** Increments a counter per writer until it is stopped. A failed, lost or repeated write is a problem. */
+function startLoad(name: string, urls: readonly string[], options: ConnectOptions = {}) {
+  const store = connect(urls, { ...options, timeoutMs: 30_000 });
+  const state = { written: 0, stopped: false, problems: [] as string[] };
+  const write = async (key: string): Promise<void> => {
+    for (let count = 1; !state.stopped; count += 1) {
+      const { value } = await store.increment(key);
+      if (Number(value) !== count) throw new Error(`${key} is ${value} after ${count} increments`);
+      state.written += 1;
+    }
+  };
+  const running = Array.from({ length: writers }, (_, writer) =>
+    write(`${name}/${writer}`).catch((error: unknown) => state.problems.push(String(error))),
+  );
+  const stop = async (): Promise<void> => {
+    state.stopped = true;
+    await Promise.all(running);
+    await store.close();
+  };
+  onTestFinished(stop);
+  return {
+    async expectProgress(): Promise<void> {
+      const goal = state.written + 20;
+      await expect.poll(() => state.written >= goal || state.problems.length > 0, { timeout: 40_000 }).toBe(true);
+      expect(state.problems).toEqual([]);
+    },
+    async finish(): Promise<void> {
+      await stop();
+      expect(state.problems).toEqual([]);
+    },
+  };
+}
+
+it('moves a plaintext cluster to TLS without a failed write', { timeout: 300_000 }, async () => {
+  const cluster = await startCluster({ partitions: 4 });
+  onTestFinished(() => cluster.close());
+  const ca = await createCa();
+  const http = new HttpClient({ ca: ca.cert });
+  onTestFinished(() => http.close());
+  const plainUrls = cluster.nodes.map(({ url }) => url);
+  const tlsUrls = plainUrls.map((url) => url.replace('http:', 'https:'));
+  const configFile = ({ nodeId }: TestNode): string => join(cluster.dataRoot, `${nodeId}.json`);
+  const configure = (node: TestNode, section: string, settings: object): void => {
+    const config = JSON.parse(readFileSync(configFile(node), 'utf8')) as Record<string, object>;
+    writeFileSync(configFile(node), JSON.stringify({ ...config, [section]: { ...config[section], ...settings } }));
+  };
+  const roll = async (tls: object, loads: readonly ReturnType<typeof startLoad>[]): Promise<void> => {
+    for (const node of cluster.nodes) {
+      configure(node, 'tls', tls);
+      await node.kill('SIGTERM');
+      expect(await node.exited()).toEqual({ code: 0, signal: null });
+      await node.restart();
+      for (const load of loads) await load.expectProgress();
+    }
+  };
+  const expectScheme = async (urls: readonly string[]): Promise<void> => {
+    for (const url of urls) {
+      const { nodes } = (await http.request('GET', `${url}/v1/cluster`)).json() as { nodes: { http: string }[] };
+      expect(nodes.map((node) => node.http)).toEqual(urls);
+    }
+    const redirects = async (): Promise<string[]> => {
+      const responses = await Promise.all(urls.map((url) => http.request('GET', `${url}/v1/kv/k`)));
+      return responses.flatMap(({ headers }) => headers.location?.replace('/v1/kv/k', '') ?? []);
+    };
+    await expect.poll(redirects).toEqual([expect.toBeOneOf([...urls]), expect.toBeOneOf([...urls])]);
+  };
+
+  const plain = startLoad('plain', plainUrls);
+  for (const node of cluster.nodes) configure(node, 'tls', writePem(await issue(ca, node.nodeId)));
+  await roll({ peer: 'accept', http: 'optional' }, [plain]);
+  await expectScheme(plainUrls);
+  await expectScheme(tlsUrls);
+
+  const secure = startLoad('secure', tlsUrls, { tls: { ca: ca.cert } });
+  await roll({ peer: 'dial' }, [plain, secure]);
+  await plain.finish();
+  await roll({ peer: 'required', http: 'required' }, [secure]);
+  await expectScheme(tlsUrls);
+  expect((await http.request('GET', `${plainUrls[0]}/v1/kv/k`)).json()).toMatchObject({ code: 'tls_required' });
+
+  // A wiped node rejoins, whether its bootstrap list still has http:// or was changed.
+  for (const [index, scheme] of ['http:', 'https:'].entries()) {
+    const node = cluster.nodes[index] as TestNode;
+    await node.kill('SIGTERM');
+    rmSync(node.dataDir, { recursive: true });
+    writeFileSync(configFile(node), readFileSync(configFile(node), 'utf8').replaceAll('http://', `${scheme}//`));
+    await node.restart();
+    const progress = async (): Promise<object> => {
+      const read = async (path: string): Promise<object> =>
+        (await http.request('GET', `${tlsUrls[index]}${path}`)).json() as object;
+      return { ...(await read('/v1/cluster')), ...(await read('/v1/cluster/operations')) };
+    };
+    const rebuilt = { nodes: tlsUrls.map((url) => ({ http: url, state: 'up', replicas: 4 })), operations: [] };
+    await expect.poll(progress, { timeout: 60_000 }).toMatchObject(rebuilt);
+    await secure.expectProgress();
+  }
+  await secure.finish();
+});
