@@ -84,7 +84,18 @@ export const rooms = {
     packages: ['node:', 'commander'],
   },
   sim: {
-    values: ['storage', 'transport', 'cluster', 'snapshot', 'scrub', 'service', 'node', 'history', ...core],
+    values: [
+      'api/session-keys',
+      'storage',
+      'transport',
+      'cluster',
+      'snapshot',
+      'scrub',
+      'service',
+      'node',
+      'history',
+      ...core,
+    ],
     packages: ['node:'],
   },
   /** Passes the code that runs a node to the command line, which does not import it. */

@@ -1,7 +1,9 @@
 /**
  * A client that increments and touches a counter with a TTL, mostly just before it expires. It is the only writer of its
- * key, so it can check each result exactly. After an unknown outcome it moves on to a new key.
+ * key, so it can check each result exactly. After an unknown outcome it moves on to a new key, and to a new slot of
+ * its session.
  */
+import { sessionId, sessionKey } from '../../api/session-keys.ts';
 import type { IncrementOperation } from '../../kv/commands/increment.ts';
 import type { TouchOperation } from '../../kv/commands/touch.ts';
 import { unconditional, type OperationResult } from '../../kv/types.ts';
@@ -24,6 +26,7 @@ interface Counter {
   readonly expiresAt: number;
 }
 
+const session = sessionId(0, Buffer.alloc(10));
 const ttlMsMin = 200;
 const ttlMsMax = 1500;
 /** A request is sent up to this long before the counter expires, so that it races with the sweep. */
@@ -62,7 +65,9 @@ export class Counters {
         : { type: 'increment', ...head, by: BigInt(random.whole(1, 9)) };
       this.#requests += 1;
       const transaction = { type: 'transaction', compare: [], then: [operation], otherwise: [] } as const;
-      this.#send(transaction, `counter-${this.#requests}`, (settled) => this.#settle(operation, settled));
+      this.#send(transaction, sessionKey(session, this.#keys, this.#requests), (settled) =>
+        this.#settle(operation, settled),
+      );
       // A read of an expired key proposes its removal at once.
       scheduler.after(leadMsMax, () => this.#send({ type: 'get', key: head.key }, undefined, () => undefined));
     });

@@ -1,5 +1,6 @@
 /** Requests with idempotency keys: what their repeats are told, while the first is under way and afterwards, and when there is no more room. */
 import { describe, expect, test } from 'vitest';
+import { sessionName, sessionRequestName, sessionUseMsMax } from '../../../src/kv/sessions.ts';
 import type { CommandResult } from '../../../src/kv/types.ts';
 import type { ReplicaOutcome } from '../../../src/replica/options.ts';
 import type { NodeId } from '../../../src/ports/ids.ts';
@@ -125,5 +126,35 @@ describe('when as many results are kept as may be', () => {
     const taken = world.propose('n1', put('a', '4'), { dedup: named('4') });
     await world.settle();
     expect(resultOf(taken.outcomes).replayed).toBe(false);
+  });
+});
+
+describe('a session', () => {
+  const session = sessionName(5, Buffer.from('client'));
+  const request = (sequence: number) => ({
+    dedup: { name: sessionRequestName(session, sequence, 0), digest: Buffer.alloc(16) },
+  });
+
+  test('keeps writing when its one record fills the table', async () => {
+    const world = await ledByN1({ idempotencyEntriesMax: 1 });
+    for (const sequence of [1, 2, 3]) {
+      const asked = world.propose('n1', put('a', 'v'), request(sequence));
+      await world.settle();
+      expect(resultOf(asked.outcomes)).toMatchObject({ result: { type: 'put' }, replayed: false });
+    }
+  });
+
+  test('is swept when idle, and the next leader does not apply its write again', async () => {
+    const world = await ledByN1({ idempotencyRetentionMs: 1000 });
+    world.propose('n1', put('a', 'v'), request(1));
+    await world.settle();
+    await world.advance(2 * sessionUseMsMax + 1000);
+    await world.ticks(20);
+    expect(world.node('n2').machineState().remembered).toBe(0);
+    await world.kill('n1');
+    await world.elect('n2');
+    const retry = world.propose('n2', put('a', 'v'), request(1));
+    await world.settle();
+    expect(resultOf(retry.outcomes).result).toEqual({ type: 'session_expired' });
   });
 });

@@ -39,7 +39,11 @@ import {
   writeHeadsRow,
 } from '../../../src/storage/format/state-records.ts';
 import { decodeDue, encodeDue } from '../../../src/storage/format/expiry-record.ts';
-import { idempotencyTable } from '../../../src/storage/system-tables/idempotency.ts';
+import {
+  idempotencyTable,
+  sessionHorizonName,
+  sessionHorizonTable,
+} from '../../../src/storage/system-tables/idempotency.ts';
 import {
   decodeIndexEntry,
   decodeRow,
@@ -51,6 +55,7 @@ import { bytes, present } from '../building.ts';
 
 const scratch = new Scratch();
 const digest = Buffer.from(Array.from({ length: 16 }, (_, position) => position));
+const session = { at: 259, sequence: 9, results: new Map([[2, { digest, result: { type: 'not_found' } as const }]]) };
 const anyChecksum: unknown = expect.any(Number);
 const partition = 0x01020304 as PartitionId;
 const entry = { index: 258 as LogIndex, term: 7 as Term, kind: 1 as const, body: bytes('put') };
@@ -230,6 +235,29 @@ const written: Record<
     value: '01 0000000000000103 000102030405060708090a0b0c0d0e0f 03',
     content: { at: 259, digest, result: { type: 'not_found' } },
   },
+  'session record': {
+    encode: () =>
+      encodeRow(scratch, { partition, area: 0 }, idempotencyTable, bytes('\0s'), idempotencyTable.encode(session)),
+    decode: (key, value) => decodeRow(idempotencyTable, key, value),
+    key: '01020304 05 00 0073',
+    //      version, tag, log time, sequence number, position, digest, length, result
+    value: '01 ff 0000000000000103 00000009 0002 000102030405060708090a0b0c0d0e0f 00000001 03',
+    content: session,
+  },
+  'session horizon': {
+    encode: () =>
+      encodeRow(
+        scratch,
+        { partition, area: 0 },
+        sessionHorizonTable,
+        sessionHorizonName,
+        sessionHorizonTable.encode(259),
+      ),
+    decode: (key, value) => decodeRow(sessionHorizonTable, key, value),
+    key: '01020304 05 0400',
+    value: '01 0000000000000103',
+    content: 259,
+  },
   'idempotency index entry': {
     encode: () => encodeIndexEntry(scratch, { partition, area: 1 }, idempotencyTable, { at: 259, name: bytes('name') }),
     decode: (key, value) => decodeIndexEntry(idempotencyTable, key, value),
@@ -374,6 +402,8 @@ test('these are the checksums, worked out once and for all', () => {
       "fb97c7d1",
       "b7abe109",
       "fd56384e",
+      "34fd43ed",
+      "e99e5432",
       "df6c7e80",
       "d01f3fdf",
       "78188a75",

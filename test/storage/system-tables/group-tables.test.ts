@@ -56,7 +56,7 @@ test('a replaced or deleted row takes its index entry with it, and shows its new
   const [a, b, c] = [bytes('a'), bytes('b'), bytes('c')];
   const flushes = [
     stage(1, putRow(deadlines, a, 10), putRow(deadlines, b, 20), putRow(deadlines, c, 30)),
-    stage(2, putRow(deadlines, a, 40, 10), deleteRow(deadlines, b, 20)),
+    stage(2, putRow(deadlines, a, 40, 10), deleteRow(deadlines, b, 20), putRow(deadlines, c, 30, 30)),
   ];
   for (const flush of [() => Promise.resolve(), ...flushes]) {
     await flush();

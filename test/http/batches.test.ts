@@ -1,0 +1,110 @@
+/** `POST /v1/batches`, and sessions over HTTP. */
+import { describe, expect, test } from 'vitest';
+import { expectJson, expectProblem } from './expect-answer.ts';
+import type { Answer } from './http-client.ts';
+import { get, put, startServer } from './json-requests.ts';
+
+const increment = (key: string) => ({ op: 'increment', key });
+const parseLines = (text: string) =>
+  text
+    .trimEnd()
+    .split('\n')
+    .map((line) => JSON.parse(line) as { batch: number });
+const linesOf = ({ body }: Answer) => parseLines(body.toString()).toSorted((one, other) => one.batch - other.batch);
+
+describe('batches', () => {
+  test('succeed or fail independently, each under its own idempotency key', async () => {
+    const { post } = await startServer();
+    const batches = [
+      { ops: [increment('n')], idempotencyKey: 'a' },
+      { ops: [put('k'), put('k', 'v', { ttl: 'soon' })] },
+      { ops: [get('k')] },
+    ];
+    for (const _attempt of [1, 2]) {
+      expect(linesOf(await post('/v1/batches', { batches }))).toMatchObject([
+        { batch: 0, servedBy: ['n1'], results: [{ value: '1' }] },
+        { batch: 1, error: { code: 'invalid_ttl', outcome: 'not_applied' } },
+        { batch: 2, results: [{ status: 404 }] },
+      ]);
+    }
+  });
+
+  test('are reported as they complete', async () => {
+    const { baseUrl, node } = await startServer();
+    let resume = (): void => undefined;
+    node.answerNext((_, store) => new Promise((resolve) => (resume = () => resolve(store()))));
+    const body = JSON.stringify({ batches: [{ ops: [put('slow')] }, { ops: [put('fast')] }] });
+    const response = await fetch(`${baseUrl}/v1/batches`, { method: 'POST', body });
+    const order: number[] = [];
+    for await (const text of response.body!.pipeThrough(new TextDecoderStream())) {
+      order.push(...parseLines(text).map(({ batch }) => batch));
+      if (order.length === 1) resume();
+    }
+    expect(order).toEqual([1, 0]);
+  });
+
+  test.each([
+    ['no batch', { batches: [] }, {}],
+    ['too many operations', { batches: [1, 2].map(() => ({ ops: Array.from({ length: 501 }, () => put('k')) })) }, {}],
+    ['a bad key', { batches: [{ ops: [put('k')], idempotencyKey: 'a\u0000b' }] }, {}],
+    ['a key for the whole request', { batches: [{ ops: [put('k')] }] }, { 'Idempotency-Key': 'a' }],
+  ])('are refused whole for %s', async (_, body, headers) => {
+    const { post, node } = await startServer();
+    expectProblem(await post('/v1/batches', body, headers), 'invalid_request');
+    expect(node.seen).toEqual([]);
+  });
+});
+
+describe('a session', () => {
+  async function started() {
+    const server = await startServer();
+    const answer = await server.request({ method: 'POST', path: '/v1/sessions' });
+    expectJson(answer, 'session');
+    const { id } = JSON.parse(answer.body.toString()) as { id: string };
+    const as = (suffix: string) => ({ 'Idempotency-Key': `flotilla-session:${id}:${suffix}` });
+    return { ...server, as };
+  }
+
+  test('replays a batch or one of its operations, until the next request of the slot', async () => {
+    const { batch, as } = await started();
+    const ops = [increment('a'), increment('b')];
+    const first = await batch(ops, as('0:1'));
+    await batch([increment('b')], as('1:1'));
+    expect(await batch(ops, as('0:1'))).toEqual(first);
+    expect(await batch([ops[1]!], as('0:1:1'))).toEqual([first[1]]);
+    await batch([put('c')], as('0:2'));
+    expect(await batch([ops[1]!, get('b')], as('0:1:1'))).toMatchObject([
+      { status: 410, error: { code: 'session_expired', outcome: 'unknown' } },
+      { value: '2' },
+    ]);
+  });
+
+  test('rejects a superseded put or transaction', async () => {
+    const { request, post, as } = await started();
+    const set = (suffix: string) => request({ method: 'PUT', path: '/v1/kv/k', body: 'v', headers: as(suffix) });
+    await set('0:2');
+    expect((await set('0:2')).headers['idempotency-replayed']).toBe('true');
+    expectProblem(await set('0:1'), 'session_expired');
+    expectProblem(await post('/v1/txn', { then: [put('k')] }, as('0:1')), 'session_expired');
+  });
+
+  test.each(['before the upgrade is finalized', 'from the future'])('%s never reaches the log', async (when) => {
+    const { request, post, node, as } = await started();
+    const nowMs = node.wallMs();
+    if (when === 'from the future') node.wallMs = () => nowMs - 31_000;
+    else node.activeLevel = () => 1;
+    const headers = as('0:1');
+    expectProblem(await request({ method: 'PUT', path: '/v1/kv/k', body: 'v', headers }), 'session_expired');
+    expectProblem(await post('/v1/batch', { ops: [put('k')] }, headers), 'session_expired');
+    expectProblem(await post('/v1/txn', { then: [put('k')] }, headers), 'session_expired');
+    const batches = [{ ops: [put('k')], idempotencyKey: headers['Idempotency-Key'] }];
+    expect(linesOf(await post('/v1/batches', { batches }))).toMatchObject([{ error: { code: 'session_expired' } }]);
+    expect(node.seen).toEqual([]);
+  });
+
+  test('is not issued before the upgrade is finalized', async () => {
+    const { request, node } = await startServer();
+    node.activeLevel = () => 1;
+    expectProblem(await request({ method: 'POST', path: '/v1/sessions' }), 'feature_not_enabled');
+  });
+});
