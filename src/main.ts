@@ -34,10 +34,20 @@ async function runNode({ config, notices }: NodeStart): Promise<void> {
     (await joinPart).askToJoin({ config, addresses, onWaiting: (reason) => logger.info(reason) });
   const startNode = (joinAt: readonly string[] | undefined): Promise<RunningNode> =>
     reportingWaits({ config, certificates, logger }, async (onWaiting) =>
-      (await nodePart).startNode({ config, certificates, logger, joinAt, askToJoin: ask, onWaiting, meter }),
+      (await nodePart).startNode({
+        config,
+        certificates,
+        logger,
+        auditLogger,
+        joinAt,
+        askToJoin: ask,
+        onWaiting,
+        meter,
+      }),
     );
   const { createLogger } = await import('./base/logger.ts');
   const logger = createLogger({ nodeId: config.nodeId, level: config.logLevel, pretty: process.stderr.isTTY });
+  const auditLogger = createLogger({ nodeId: config.nodeId, level: 'info', pretty: process.stderr.isTTY });
   stopOnBugs(logger);
   // What it is made of is loaded while the node reads its disk; nothing that is written before is worth a later start.
   let metrics: Metrics | undefined;
@@ -74,8 +84,7 @@ async function runNode({ config, notices }: NodeStart): Promise<void> {
     const counted = (metrics ??= new Metrics(config.metrics, certificates));
     const node = await starting.catch(exitForFailedStart);
     counted.followNode(() => node.readings());
-    const { kv, admin } = node;
-    const http = await startHttp({ kv, admin, config, certificates, logger, metrics: counted }).catch(
+    const http = await startHttp({ ...node.services, config, certificates, logger, metrics: counted }).catch(
       exitForFailedStart,
     );
     const leave = async (): Promise<void> => {

@@ -1,4 +1,5 @@
 /** JSON schemas (draft 7) of every JSON body that is answered, and of those that are taken. Nothing else may appear: `additionalProperties` is false throughout. */
+import { authRequestSchemas, authSchemas, type AuthRequestBodies } from './auth-schemas.ts';
 import { addNode, cluster, operations, partition, plan, upgrade, type AddNodeBody } from './cluster-schemas.ts';
 import { errorTable } from './errors.ts';
 import { operationsMax } from './limits.ts';
@@ -122,6 +123,7 @@ export const schemas = {
   plan,
   operations,
   upgrade,
+  ...authSchemas,
   locate: withKey({ hash, partition: count, leader: nodeIdOrNull, replicas: list(name) }),
   livez: object({ status: { const: 'ok' }, nodeId: name }),
   readyz: object(
@@ -186,7 +188,7 @@ export interface JsonBatch {
 }
 
 /** What a request body holds once its schema has passed it. */
-export interface RequestBodies {
+export interface RequestBodies extends AuthRequestBodies {
   readonly batch: { readonly ops: readonly JsonOperation[] };
   readonly batches: { readonly batches: readonly JsonBatch[] };
   readonly transaction: {
@@ -264,6 +266,7 @@ export const requestSchemas = {
   ),
   moveLeader: object({ nodeId: name }),
   addNode,
+  ...authRequestSchemas,
   // A value of any type, and a lifetime in seconds also as a number.
   simpleSet: oneOfPairs({}, { value: {}, ttl: lifetime }, ['key', 'value']),
 } as const satisfies Record<keyof RequestBodies, JsonSchema>;

@@ -21,6 +21,7 @@ export const featureLevels = {
   touch: 2,
   sessions: 2,
   keepTtl: 2,
+  auth: 2,
 } as const satisfies Record<string, number>;
 
 export type Feature = keyof typeof featureLevels;

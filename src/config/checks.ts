@@ -1,5 +1,6 @@
 /** What makes a configuration sound: each key by itself (ajv, from the schema), then keys against each other. */
 import { Ajv, type ErrorObject } from 'ajv';
+import { isLoopback } from '../base/loopback.ts';
 import { isSameAddress } from '../base/url-scheme.ts';
 import { defaults, type Config } from './config.ts';
 import { isSection, type Schema } from './declaration.ts';
@@ -273,10 +274,6 @@ function tlsFiles({ tls }: Config): Problem[] {
       caFile,
     ],
   ]);
-}
-
-function isLoopback(host: string): boolean {
-  return host === 'localhost' || host === '::1' || /^127(\.[0-9]{1,3}){3}$/.test(host);
 }
 
 function founding({ nodeId, http, peer, bootstrap }: Config): Problem[] {

@@ -2,6 +2,8 @@
 import type { IncomingMessage } from 'node:http';
 import express, { type Request, type Response } from 'express';
 import { assert, AssertionError } from '../base/assert.ts';
+import { redactTokens } from '../base/tokens.ts';
+import { maybeRefuseCaller } from './server/authorization.ts';
 import type { Exchange } from './server/exchange.ts';
 import { failure, refusalFailure } from './failure.ts';
 import type { FrontContext } from './front-context.ts';
@@ -9,6 +11,7 @@ import { base64KeyPrefix, handleKey, keyPrefix, methodNotAllowed } from './route
 import { RequestMemory } from '../service/memory-budget.ts';
 import { releaseWhenSent } from './response-memory.ts';
 import { routeNotFound, setSlashHint } from './route-hints.ts';
+import { authRoutes } from './routes/auth.ts';
 import { batchRoute } from './routes/batch.ts';
 import { batchesRoute } from './routes/batches.ts';
 import { sessionsRoute } from './routes/sessions.ts';
@@ -34,6 +37,7 @@ export const routes: readonly Route[] = [
   openApiRoute,
   docsRoute,
   ...clusterRoutes,
+  ...authRoutes,
   keysRoute,
   batchRoute,
   batchesRoute,
@@ -103,6 +107,7 @@ const countedAfterwards: readonly Exchange['operation'][] = ['txn', 'cluster', '
 async function serveRoute(context: FrontContext, exchange: Exchange, route: Route): Promise<void> {
   const { method = '', url = '' } = exchange.request;
   exchange.operation = typeof route.operation === 'string' ? route.operation : route.operation(method);
+  if (route.access !== 'public' && maybeRefuseCaller(context, exchange, route.access, route.path)) return;
   if (!route.methods.includes(method)) {
     const refusal = methodNotAllowed(route.methods.join(', '));
     const hint = route.path === '/set/' ? ` ${setSlashHint}` : '';
@@ -128,11 +133,15 @@ function conclude(context: FrontContext, exchange: Exchange, error: unknown): vo
     return exchange.breakOff();
   }
   if (error === undefined || error === null) {
+    if (maybeRefuseCaller(context, exchange, 'token', 'unknown route')) return;
     return exchange.problem(routeNotFound(routes, splitTarget(exchange.request.url ?? '').path));
   }
   if (isClientError(error))
     return exchange.problem(failure('invalid_request', 'The request is malformed. Check the URL encoding.'));
-  context.logger.error({ err: error, url: exchange.request.url }, 'request failed with an internal error');
+  context.logger.error(
+    { err: error, url: redactTokens(exchange.request.url ?? '') },
+    'request failed with an internal error',
+  );
   const detail = "An internal error occurred. See this node's log for details.";
   exchange.problem(failure('internal_error', detail, { outcome: exchange.safe ? 'not_applied' : 'unknown' }));
 }

@@ -25,9 +25,8 @@ export function failure(code: ErrorCode, detail: string, details?: FailureDetail
 
 /** Renders a refusal of the service. */
 export function refusalFailure({ code, detail }: Refusal): Failure {
-  return failure(
-    code,
-    detail,
-    code === 'overloaded' || code === 'no_leader' ? { headers: ['Retry-After', '1'] } : undefined,
-  );
+  if (code === 'unauthenticated')
+    return failure(code, detail, { headers: ['WWW-Authenticate', 'Bearer realm="flotilla"'] });
+  const isTemporary = code === 'overloaded' || code === 'no_leader' || code === 'auth_unavailable';
+  return failure(code, detail, isTemporary ? { headers: ['Retry-After', '1'] } : undefined);
 }

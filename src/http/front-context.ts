@@ -3,12 +3,9 @@ import type { Logger } from '../base/logger.ts';
 import type { Config } from '../config/config.ts';
 import type { FrontMetrics } from '../metrics/ports.ts';
 import type { Certificates } from '../net/certificates.ts';
-import type { AdminService } from '../service/admin-service.ts';
-import type { KvService } from '../service/kv-service.ts';
+import type { Services } from '../service/services.ts';
 
-export interface FrontContext {
-  readonly kv: KvService;
-  readonly admin: AdminService;
+export interface FrontContext extends Services {
   readonly config: Config;
   /** Required unless `tls.http` is off. */
   readonly certificates?: Pick<Certificates, 'current'> | undefined;

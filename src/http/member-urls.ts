@@ -6,6 +6,7 @@
 import { withScheme } from '../base/url-scheme.ts';
 import type { ClusterStatus } from '../cluster/admin/status-types.ts';
 import { isTls } from '../net/listen.ts';
+import { isRefusal, type Refusal } from '../service/refusal.ts';
 import type { FrontContext } from './front-context.ts';
 import type { Exchange } from './server/exchange.ts';
 
@@ -15,7 +16,8 @@ export function memberUrl({ config }: FrontContext, exchange: Exchange, url: str
   return withScheme(url, isTls(exchange.connection.socket) ? 'https' : 'http');
 }
 
-export async function clusterStatusFor(context: FrontContext, exchange: Exchange): Promise<ClusterStatus> {
-  const status = await context.admin.clusterStatus();
+export async function clusterStatusFor(context: FrontContext, exchange: Exchange): Promise<ClusterStatus | Refusal> {
+  const status = await context.admin.clusterStatus(exchange.principal);
+  if (isRefusal(status)) return status;
   return { ...status, nodes: status.nodes.map((node) => ({ ...node, http: memberUrl(context, exchange, node.http) })) };
 }

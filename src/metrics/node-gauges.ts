@@ -1,5 +1,6 @@
 /** What is true of the node as a whole, read at a scrape. Its totals are kept by whoever counts them, and copied here. */
 import { Counter, Gauge, type Registry } from 'prom-client';
+import { authGauges } from './auth-gauges.ts';
 import type { NodeReadings } from './ports.ts';
 
 export class NodeGauges {
@@ -87,6 +88,7 @@ export class NodeGauges {
         'level: the highest feature level of this version.',
         ({ featureLevels }) => featureLevels.supported,
       ),
+      authGauges(registry),
       peers(registry),
     ];
   }

@@ -20,6 +20,7 @@ export type Operation =
   | 'watch'
   | 'cluster'
   | 'change_cluster'
+  | 'auth'
   | 'health'
   | 'metrics'
   | 'page'
@@ -97,7 +98,16 @@ export interface NodeReadings {
   readonly watchers: number;
   readonly watchQueuedBytes: number;
   readonly featureLevels: { readonly active: number; readonly supported: number };
+  readonly auth: AuthReadings;
   readonly peers: readonly PeerReading[];
+}
+
+export interface AuthReadings {
+  readonly required: boolean;
+  /** Undefined before the first confirmation. */
+  readonly policyAgeMs: number | undefined;
+  readonly requests: Readonly<Record<string, number>>;
+  readonly auditSuppressed: Readonly<Record<string, number>>;
 }
 
 export interface SnapshotReadings {

@@ -1,4 +1,4 @@
-/** Implements `AdminService` on the parts of a node. */
+/** Implements `AdminBackend` on the parts of a node. */
 import type { Clock } from '../ports/clock.ts';
 import type { IdentityStore } from '../ports/identity.ts';
 import type { NodeId, PartitionId } from '../ports/ids.ts';
@@ -20,7 +20,7 @@ import type {
 } from '../cluster/admin/change-types.ts';
 import type { ClusterStatus, KeyLocation, PartitionStatus, Readiness } from '../cluster/admin/status-types.ts';
 import type { TransferOutcome } from '../cluster/admin/transfer-types.ts';
-import type { AdminService } from '../service/admin-service.ts';
+import type { AdminBackend } from '../service/admin-backend.ts';
 import type { DiskWatch } from './admission/disk-watch.ts';
 import type { GroupHost } from './groups/group-host.ts';
 import type { MetadataHost } from './metadata-host.ts';
@@ -29,7 +29,7 @@ import type { UpgradeStatus } from '../cluster/features/upgrade-status.ts';
 
 export interface NodeAdminOptions {
   readonly map: LiveMap;
-  /** Describes the data that this node lost and has not yet rebuilt. */
+  /** What keeps the node from being ready apart from leaders: data that it has not rebuilt, or an unconfirmed policy. */
   readonly missing: () => readonly string[];
   readonly hints: LeaderHints;
   readonly host: GroupHost;
@@ -41,7 +41,7 @@ export interface NodeAdminOptions {
   readonly disks: Pick<DiskWatch, 'low'>;
 }
 
-export class NodeAdmin implements AdminService {
+export class NodeAdmin implements AdminBackend {
   readonly nodeId: NodeId;
   readonly #options: NodeAdminOptions;
   #clusterId: string | undefined;

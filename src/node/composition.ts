@@ -20,16 +20,18 @@ import { HistoryLeases } from '../service/watch/history-leases.ts';
 import { WatchHub } from '../service/watch/hub.ts';
 import { Router } from '../cluster/routing/router.ts';
 import { collectStatus, statusRpc, type StatusReports } from '../cluster/admin/status.ts';
-import type { AdminService } from '../service/admin-service.ts';
+import type { AdminBackend } from '../service/admin-backend.ts';
 import type { ServicePorts } from '../service/backend.ts';
-import { KvService } from '../service/kv-service.ts';
+import { AuditLog } from '../service/auth/audit-log.ts';
+import type { KvService } from '../service/kv-service.ts';
+import { createServices, type Services } from '../service/services.ts';
 import type { NodeReadings } from '../metrics/ports.ts';
 import type { PeerStatistics } from '../transport/tcp-transport.ts';
 import type { Clock } from '../ports/clock.ts';
 import type { IdentityStore, NodeIdentity } from '../ports/identity.ts';
 import type { NodeId, PartitionId } from '../ports/ids.ts';
 import type { DiskSpace, ReplicaDoubts, Storage } from '../ports/storage.ts';
-import type { Hello, Transport, TransportHandlers } from '../ports/transport.ts';
+import type { Hello, RequestFailure, Transport, TransportHandlers } from '../ports/transport.ts';
 import type { Replica } from '../replica/replica.ts';
 import { DiskWatch } from './admission/disk-watch.ts';
 import { NodeAdmin } from './admin.ts';
@@ -71,6 +73,8 @@ export class EmptiedDirectory extends Error {
 export interface NodeParts {
   readonly config: Config;
   readonly logger: Logger;
+  /** Default: `logger`. */
+  readonly auditLogger?: Logger | undefined;
   readonly clock: Clock;
   /** Uniform in [0, 1). */
   readonly random: () => number;
@@ -106,11 +110,12 @@ export interface NodeParts {
 }
 
 export interface ComposedNode {
+  readonly services: Services;
+  /** `services.kv`, what `services.admin` runs on and what `kv` runs on, for the simulator and tests. */
   readonly kv: KvService;
-  readonly admin: AdminService;
-  /** What `kv` runs on, for the simulator and tests. */
+  readonly admin: AdminBackend;
   readonly servicePorts: ServicePorts;
-  /** Every partition hosted here knows its leader. */
+  /** Every partition hosted here knows its leader, and tokens can be verified if they are required. */
   readonly ready: Promise<void>;
   /** The replica of a partition that lives here. */
   replica(partition: PartitionId): Replica | undefined;
@@ -123,6 +128,8 @@ export interface ComposedNode {
   /** Answers who still waits, and closes the transport. Storage and identity stay with their owner. */
   close(): Promise<void>;
 }
+
+const notAMember: RequestFailure = { type: 'request_failure', sent: false, reason: 'this node is not a member yet' };
 
 /** Resolves before the cluster is formed or has leaders. Rejects when the transport can't listen. */
 export async function composeNode(parts: NodeParts): Promise<ComposedNode> {
@@ -207,9 +214,14 @@ export async function composeNode(parts: NodeParts): Promise<ComposedNode> {
     admission: parts.admission,
   });
   const hosted = host;
+  // Safety: a wiped initial member does not know yet whether its cluster requires tokens, so it forwards nothing.
+  let hasFormed = false;
+  const isMember = (): boolean => (hasFormed ||= identity.identity().formation.phase === 'formed');
   const reachable: Pick<Transport, 'request' | 'connected'> = {
-    request: (to, kind, payload, timeoutMs, lane) => transport.request(to, kind, payload, timeoutMs, lane),
-    connected: (peer) => transport.connected(peer) && !hosted.peers.leaving.has(peer),
+    request: (to, kind, payload, timeoutMs, lane) =>
+      // eslint-disable-next-line @typescript-eslint/prefer-promise-reject-errors -- The transport's contract.
+      isMember() ? transport.request(to, kind, payload, timeoutMs, lane) : Promise.reject(notAMember),
+    connected: (peer) => isMember() && transport.connected(peer) && !hosted.peers.leaving.has(peer),
   };
   const ports = { nodeId, map, hints, replicas: host.replicas, transport: reachable, clock, limits: config.limits };
   const router = new Router(ports);
@@ -231,14 +243,16 @@ export async function composeNode(parts: NodeParts): Promise<ComposedNode> {
   const transfers = new LeaderTransfers(ports);
   const { statusTimeoutMs } = config.limits;
   const reports = (): Promise<StatusReports> =>
-    collectStatus({ nodeId, map, transport, statusTimeoutMs, local: () => hosted.statuses() });
+    collectStatus({ nodeId, map, transport: reachable, statusTimeoutMs, local: () => hosted.statuses() });
   const contacts = new Map<NodeId, string>();
   const connect = (): void => {
     const peers = new Map(memberNodes(map).map((node) => [node.nodeId, node.peer]));
     for (const [peer, address] of contacts) peers.set(peer, address);
     transport.setPeers([...peers].map(([peer, address]) => ({ nodeId: peer, ...hostAndPort(address) })));
   };
+  const audit = new AuditLog({ logger: parts.auditLogger ?? logger, clock, linesMax: config.auth.auditLinesMax });
   const metadataHost = new MetadataHost({
+    audit,
     config,
     map,
     state: records,
@@ -305,9 +319,13 @@ export async function composeNode(parts: NodeParts): Promise<ComposedNode> {
     refusal: (partition) => hosted.replicas.refusal(partition),
   });
   const servicePorts = { backend, clock, limits: config.limits, frameBytesMax: config.transport.frameBytesMax };
+  const { auth } = metadataHost;
   const admin = new NodeAdmin({
     map,
-    missing: () => [rebuilding?.reason(), hosted.quarantined.reason()].filter((reason) => reason !== undefined),
+    missing: () =>
+      [rebuilding?.reason(), hosted.quarantined.reason(), auth.unreadyReason()].filter(
+        (reason) => reason !== undefined,
+      ),
     hints,
     host,
     transfers,
@@ -317,6 +335,8 @@ export async function composeNode(parts: NodeParts): Promise<ComposedNode> {
     clock,
     disks,
   });
+  const services = createServices({ kv: servicePorts, admin, auth, policy: auth.cache, audit });
+  const { firstReady } = host.readiness;
   let halted = false;
   disks
     .start()
@@ -325,10 +345,11 @@ export async function composeNode(parts: NodeParts): Promise<ComposedNode> {
     .catch(onFailure);
 
   return {
-    kv: new KvService(servicePorts),
+    services,
+    kv: services.kv,
     admin,
     servicePorts,
-    ready: host.readiness.firstReady,
+    ready: auth.cache.required ? auth.cache.confirmed.then(() => firstReady) : firstReady,
     handOver() {
       admin.leave();
       return hosted.handOver(nonce);
@@ -343,6 +364,12 @@ export async function composeNode(parts: NodeParts): Promise<ComposedNode> {
       watchers: watches.watchers,
       watchQueuedBytes: watches.queuedBytes,
       featureLevels: levels.report(),
+      auth: {
+        required: auth.cache.required,
+        policyAgeMs: auth.cache.ageMs(),
+        requests: services.access.requests,
+        auditSuppressed: audit.suppressed,
+      },
       peers: (transport.statistics?.() ?? []).map((peer) => ({
         ...peer,
         queuedBytes: peer.queuedBytes + peer.bulkQueuedBytes,

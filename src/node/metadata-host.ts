@@ -23,6 +23,8 @@ import type { RpcRegistry } from '../rpc/server.ts';
 import { LevelExchange } from '../cluster/features/level-exchange.ts';
 import type { NodeLevels } from '../cluster/features/node-levels.ts';
 import { Upgrade } from '../cluster/features/upgrade.ts';
+import type { AuditLog } from '../service/auth/audit-log.ts';
+import { AuthHost } from './auth-host.ts';
 
 export interface MetadataHostOptions {
   readonly config: Config;
@@ -34,6 +36,7 @@ export interface MetadataHostOptions {
   readonly reports: () => Promise<StatusReports>;
   readonly identity: IdentityStore;
   readonly levels: NodeLevels;
+  readonly audit: AuditLog;
   /** The founders' list, and how many nodes hold each partition. */
   readonly founding: string;
   readonly replicationFactor: number;
@@ -51,6 +54,7 @@ export interface MetadataHostOptions {
 export class MetadataHost {
   readonly control: Control;
   readonly upgrade: Upgrade;
+  readonly auth: AuthHost;
   readonly #options: MetadataHostOptions;
   readonly #questions: LeaderQuestions;
   readonly #members: GroupMembers;
@@ -95,6 +99,7 @@ export class MetadataHost {
     });
     this.control = new Control(this.#questions, this.#controller);
     this.upgrade = new Upgrade({ levels, levelExchange, questions: this.#questions, controller: this.#controller });
+    this.auth = new AuthHost({ ...options, questions: this.#questions });
     map.onChange(() => {
       if (this.#controller.leads()) this.#exchange.announce();
       this.#planSave();
@@ -102,18 +107,21 @@ export class MetadataHost {
     });
     state.onApplied(() => {
       if (state.level?.record.phase === 'active') levels.activate(state.level.record.level);
+      this.auth.applied();
       this.#controller.wake();
     });
   }
 
   start(): void {
     this.#exchange.start();
+    this.auth.cache.start();
   }
 
   stop(): void {
     this.#stopped = true;
     this.#exchange.stop();
     this.#levelExchange.stop();
+    this.auth.cache.stop();
     this.#controller.stop();
   }
 
@@ -127,6 +135,7 @@ export class MetadataHost {
 
   peerUp(peer: NodeId): void {
     this.#exchange.peerUp(peer);
+    this.auth.peerUp(peer);
     if (this.#options.identity.identity().formation.phase === 'formed') this.#levelExchange.peerUp(peer);
     if (this.#controller.leads()) this.#exchange.announce(peer);
   }
@@ -136,6 +145,7 @@ export class MetadataHost {
     this.#exchange.register(server);
     this.#levelExchange.register(server);
     this.upgrade.register(server);
+    this.auth.register(server);
     this.#members.register(server);
     this.control.register(server);
     server.register(memberSeenRpc, (_request, from) => seenAnswer(identity, from));

@@ -4,8 +4,7 @@ import { assert } from '../base/assert.ts';
 import type { Config } from '../config/config.ts';
 import type { Logger } from '../base/logger.ts';
 import type { Certificates } from '../net/certificates.ts';
-import type { AdminService } from '../service/admin-service.ts';
-import type { KvService } from '../service/kv-service.ts';
+import type { Services } from '../service/services.ts';
 import type { NodeReadings, StorageMeter } from '../metrics/ports.ts';
 import { LogDivergence } from '../raft/divergence.ts';
 import type { NodeId } from '../ports/ids.ts';
@@ -38,6 +37,8 @@ import { supportedLevel } from '../base/feature-levels.ts';
 export interface NodeOptions {
   readonly config: Config;
   readonly logger: Logger;
+  /** Takes the audit log, which `logLevel` does not filter. */
+  readonly auditLogger: Logger;
   /** Required unless `tls.peer` is off. */
   readonly certificates?: Certificates | undefined;
   /**
@@ -54,8 +55,7 @@ export interface NodeOptions {
 }
 
 export interface RunningNode {
-  readonly kv: KvService;
-  readonly admin: AdminService;
+  readonly services: Services;
   /** For metrics: what is known here, at once. */
   readings(): NodeReadings;
   /** Every partition hosted here knows its leader. */
@@ -151,6 +151,7 @@ async function startOn(options: NodeOptions): Promise<RunningNode> {
     const node = await composeNode({
       config,
       logger,
+      auditLogger: options.auditLogger,
       clock,
       random,
       // `setImmediate` runs after the sockets of this loop turn were read: one turn takes in all that has arrived.
@@ -181,8 +182,7 @@ async function startOn(options: NodeOptions): Promise<RunningNode> {
       isMarked = mark(config.dataDir, doubt, logger);
     });
     return {
-      kv: node.kv,
-      admin: node.admin,
+      services: node.services,
       readings: () => node.readings(),
       ready: node.ready,
       failed: failure.failed,

@@ -43,10 +43,13 @@ export interface IdentityStore {
   map(): unknown;
   saveMap(map: object): void;
   /** This node is a member from now on, with this incarnation at least. */
-  admit(formation: FormationState, incarnation: number, levels: StoredLevels): void;
+  admit(formation: FormationState, incarnation: number, levels: StoredLevels, authPromised: boolean): void;
   /** Stores the levels, if given, in the same write. */
   saveFormation(state: FormationState, levels?: StoredLevels): void;
   levels(): StoredLevels;
   saveLevels(levels: StoredLevels): void;
+  /** Whether the node has promised its cluster to require tokens, whatever its settings say. */
+  authPromised(): boolean;
+  saveAuthPromised(promised: boolean): void;
   savePeer(nodeId: NodeId, seen: PeerIncarnation): void;
 }

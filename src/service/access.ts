@@ -1,12 +1,34 @@
-/** The authorization hook. `KvService` calls it for every key and range of an operation before it sends anything. */
+/** The vocabulary of authorization. `auth/access-control.ts` makes the decisions. */
+import { isToken, tokenHash, tokenIdOf } from '../base/tokens.ts';
 import type { Refusal } from './refusal.ts';
 
-/** The identity on whose behalf an operation runs. Protocols establish it. There are no credentials yet. */
+/**
+ * What a caller presented. It says nothing about validity, which is looked up at each decision. So a protocol can keep a
+ * principal for as long as a connection presents the same token.
+ */
 export interface Principal {
-  readonly type: 'anonymous';
+  /** Undefined without a token. */
+  readonly tokenHash: string | undefined;
+  /**
+   * The token's id, or empty. It also scopes idempotency records. It does not depend on whether tokens are required, so
+   * a retry finds its record across the moment of enabling.
+   */
+  readonly id: string;
+  /** The client's network address, for the audit log. */
+  readonly address: string | undefined;
 }
 
-export const anonymous: Principal = { type: 'anonymous' };
+export const anonymous: Principal = { tokenHash: undefined, id: '', address: undefined };
+
+/** Other credentials count as none: a proxy in front of an open cluster may pass on its own. */
+export function principalOf(token: string | undefined, address?: string): Principal {
+  if (token === undefined || !isToken(token)) return { ...anonymous, address };
+  const hash = tokenHash(token);
+  return { tokenHash: hash, id: tokenIdOf(hash), address };
+}
+
+/** What an operation needs apart from keys: any valid token, or a built-in role. `admin` includes the others. */
+export type Permission = 'token' | 'monitor' | 'join' | 'admin';
 
 export type AccessKind = 'read' | 'write';
 
@@ -19,4 +41,12 @@ export interface KeyBounds {
 /** Returns undefined if the access is allowed. It runs on the single-key hot path. */
 export type Authorize = (principal: Principal, kind: AccessKind, keys: Uint8Array | KeyBounds) => Refusal | undefined;
 
-export const allowAll: Authorize = () => undefined;
+/** What `KvService` asks before it sends anything. */
+export interface KeyAccess {
+  readonly authorize: Authorize;
+  /** Calls `recheck` whenever a decision may have changed, until the returned function is called. */
+  onChange(recheck: () => void): () => void;
+}
+
+/** For the simulator and tests. */
+export const allowAll: KeyAccess = { authorize: () => undefined, onChange: () => () => undefined };

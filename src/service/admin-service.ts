@@ -1,4 +1,7 @@
-/** The status and administration of a node and its cluster, independent of any protocol. */
+/**
+ * The status and administration of a node and its cluster, independent of any protocol. Each call that takes a principal
+ * authorizes it first, and each change is audited. The others serve the public probes. `AdminBackend` documents the calls.
+ */
 import type {
   ChangeOptions,
   ClusterChange,
@@ -7,34 +10,117 @@ import type {
 } from '../cluster/admin/change-types.ts';
 import type { ClusterStatus, KeyLocation, PartitionStatus, Readiness } from '../cluster/admin/status-types.ts';
 import type { TransferOutcome } from '../cluster/admin/transfer-types.ts';
-import type { NodeId, PartitionId } from '../ports/ids.ts';
-import type { FinalizeOutcome } from '../cluster/features/upgrade.ts';
 import type { UpgradeStatus } from '../cluster/features/upgrade-status.ts';
+import type { FinalizeOutcome } from '../cluster/features/upgrade.ts';
+import type { NodeId, PartitionId } from '../ports/ids.ts';
+import type { Principal } from './access.ts';
+import type { AdminBackend } from './admin-backend.ts';
+import type { AccessControl } from './auth/access-control.ts';
+import type { AuditLog } from './auth/audit-log.ts';
+import type { Refusal } from './refusal.ts';
 
 /** The id of the metadata group, which protocols report when a cluster change fails. */
 export { metadataPartition } from '../cluster/map/records.ts';
 
-/** A call with a `deadlineAt` responds by then. */
-export interface AdminService {
+const changeActions = { add_node: 'node.add', remove_node: 'node.remove', rebalance: 'cluster.rebalance' } as const;
+
+export class AdminService {
   readonly nodeId: NodeId;
-  /** Undefined until the node has bootstrapped or joined a cluster; constant afterwards. */
-  clusterId(): string | undefined;
-  /** Monotonic ms, the clock of `deadlineAt`. */
-  nowMs(): number;
-  locate(key: Uint8Array): KeyLocation;
-  clusterStatus(): Promise<ClusterStatus>;
-  partitionStatus(): Promise<readonly PartitionStatus[]>;
-  readiness(): Readiness;
-  /** Asks the partition's current leader to transfer its leadership to `to`. */
-  transferLeadership(partition: PartitionId, to: NodeId, deadlineAt: number): Promise<TransferOutcome>;
-  /** Submits the change to the leader of the metadata group. */
-  changeCluster(change: ClusterChange, options: ChangeOptions): Promise<ClusterChangeOutcome>;
-  /** The replica moves that are in flight or waiting. */
-  operations(deadlineAt: number): Promise<OperationsOutcome>;
-  /** The feature levels of all members. Needs no leader. */
-  upgradeStatus(): Promise<UpgradeStatus>;
-  /** Activates this build's highest feature level. May overrun the deadline by `limits.statusTimeoutMs`. */
-  finalizeUpgrade(deadlineAt: number): Promise<FinalizeOutcome>;
-  /** The metadata group, which is not among the partitions. */
-  metadataStatus(): Promise<PartitionStatus>;
+  readonly #backend: AdminBackend;
+  readonly #access: AccessControl;
+  readonly #audit: AuditLog;
+
+  constructor(ports: { readonly backend: AdminBackend; readonly access: AccessControl; readonly audit: AuditLog }) {
+    this.nodeId = ports.backend.nodeId;
+    this.#backend = ports.backend;
+    this.#access = ports.access;
+    this.#audit = ports.audit;
+  }
+
+  clusterId(): string | undefined {
+    return this.#backend.clusterId();
+  }
+
+  nowMs(): number {
+    return this.#backend.nowMs();
+  }
+
+  readiness(): Readiness {
+    return this.#backend.readiness();
+  }
+
+  locate(principal: Principal, key: Uint8Array): KeyLocation | Refusal {
+    return this.#access.check(principal, 'token', 'cluster.read') ?? this.#backend.locate(key);
+  }
+
+  /** Any token may read it, because clients route their calls by it. */
+  async clusterStatus(principal: Principal): Promise<ClusterStatus | Refusal> {
+    return this.#access.check(principal, 'token', 'cluster.read') ?? this.#backend.clusterStatus();
+  }
+
+  /** Any token may read the ranges and leaders. Key counts and sizes need `monitor`. */
+  async partitionStatus(principal: Principal): Promise<readonly PartitionStatus[] | Refusal> {
+    const refused = this.#access.check(principal, 'token', 'cluster.read');
+    if (refused !== undefined) return refused;
+    const partitions = await this.#backend.partitionStatus();
+    if (this.#access.holds(principal, 'monitor')) return partitions;
+    return partitions.map(({ keys: _keys, bytes: _bytes, ...routing }) => routing);
+  }
+
+  async metadataStatus(principal: Principal): Promise<PartitionStatus | Refusal> {
+    return this.#access.check(principal, 'monitor', 'cluster.read') ?? this.#backend.metadataStatus();
+  }
+
+  async operations(principal: Principal, deadlineAt: number): Promise<OperationsOutcome | Refusal> {
+    return this.#access.check(principal, 'monitor', 'cluster.read') ?? this.#backend.operations(deadlineAt);
+  }
+
+  async upgradeStatus(principal: Principal): Promise<UpgradeStatus | Refusal> {
+    return this.#access.check(principal, 'monitor', 'cluster.read') ?? this.#backend.upgradeStatus();
+  }
+
+  async transferLeadership(
+    principal: Principal,
+    { partition, to }: { readonly partition: PartitionId; readonly to: NodeId },
+    deadlineAt: number,
+  ): Promise<TransferOutcome | Refusal> {
+    const change = { action: 'leader.transfer', target: String(partition) };
+    return (
+      this.#access.check(principal, 'admin', change.action) ??
+      this.#audited(principal, change, this.#backend.transferLeadership(partition, to, deadlineAt))
+    );
+  }
+
+  async changeCluster(
+    principal: Principal,
+    change: ClusterChange,
+    options: ChangeOptions,
+  ): Promise<ClusterChangeOutcome | Refusal> {
+    const action = changeActions[change.type];
+    const refused = this.#access.check(principal, change.type === 'add_node' ? 'join' : 'admin', action);
+    if (refused !== undefined) return refused;
+    const outcome = this.#backend.changeCluster(change, options);
+    const target = change.type === 'add_node' ? change.node.nodeId : 'nodeId' in change ? change.nodeId : undefined;
+    return options.dryRun ? outcome : this.#audited(principal, { action, target }, outcome);
+  }
+
+  async finalizeUpgrade(principal: Principal, deadlineAt: number): Promise<FinalizeOutcome | Refusal> {
+    const action = 'upgrade.finalize';
+    return (
+      this.#access.check(principal, 'admin', action) ??
+      this.#audited(principal, { action }, this.#backend.finalizeUpgrade(deadlineAt))
+    );
+  }
+
+  async #audited<Outcome extends { readonly type: string }>(
+    principal: Principal,
+    change: { readonly action: string; readonly target?: string | undefined },
+    pending: Promise<Outcome>,
+  ): Promise<Outcome> {
+    const actor = this.#access.actorOf(principal);
+    const outcome = await pending;
+    const isDone = outcome.type === 'accepted' || outcome.type === 'finalized';
+    this.#audit.change({ ...change, outcome: isDone ? 'done' : outcome.type, ...actor });
+    return outcome;
+  }
 }

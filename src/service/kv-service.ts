@@ -11,7 +11,8 @@ import type { DeleteOperation } from '../kv/commands/delete.ts';
 import type { PutOperation } from '../kv/commands/put.ts';
 import type { Operation } from '../kv/commands/table.ts';
 import type { TransactionCommand } from '../kv/commands/transaction.ts';
-import { allowAll, type AccessKind, type Authorize, type KeyBounds } from './access.ts';
+import type { AccessKind, KeyAccess, KeyBounds } from './access.ts';
+import { guardScan, guardWatch } from './auth/streams.ts';
 import type { ServicePorts } from './backend.ts';
 import { Batches, type BatchOutcome } from './batch/batches.ts';
 import { deadlineOf, routed, type RequestContext } from './context.ts';
@@ -50,13 +51,13 @@ export class KvService {
   /** The memory that all requests share. A protocol also counts its request bodies and unsent responses against it. */
   readonly memory: MemoryBudget;
   readonly #ports: ServicePorts;
-  readonly #policy: Authorize;
+  readonly #access: KeyAccess;
   readonly #batches: Batches;
 
-  constructor(ports: ServicePorts, authorize: Authorize = allowAll) {
+  constructor(ports: ServicePorts, access: KeyAccess) {
     this.memory = new MemoryBudget(ports.limits);
     this.#ports = ports;
-    this.#policy = authorize;
+    this.#access = access;
     this.#batches = new Batches(ports);
   }
 
@@ -75,7 +76,7 @@ export class KvService {
     const refused = this.#admitOperation(context, operation) ?? checkSession(this.#ports, context.idempotencyKey);
     if (refused !== undefined) return caller.answer(refused);
     const { idempotencyKey } = context;
-    const dedup = idempotencyKey === undefined ? undefined : dedupFor(idempotencyKey)(operation);
+    const dedup = idempotencyKey === undefined ? undefined : dedupFor(idempotencyKey, context.principal.id)(operation);
     const request = { type: 'write', key: operation.key, body: encodeCommand(operation, dedup) } as const;
     this.#ports.backend.perform(request, routed(this.#ports, context), caller);
   }
@@ -116,26 +117,31 @@ export class KvService {
     memory: RequestMemory,
   ): { readonly type: 'stream'; readonly events: AsyncIterable<ScanEvent> } | Refusal {
     const refused = this.#admitScan(context, request);
-    return refused ?? { type: 'stream', events: streamScan(this.#ports, request, context, memory) };
+    if (refused !== undefined) return refused;
+    const events = streamScan(this.#ports, request, context, memory);
+    return { type: 'stream', events: guardScan(events, () => this.#authorize(context, 'read', request.query)) };
   }
 
   async deletePrefix(request: PrefixDeleteRequest, context: RequestContext): Promise<PrefixDeleteOutcome> {
+    const recheck = (): Refusal | undefined => this.#authorize(context, 'write', prefixBounds(request.prefix));
     return (
       checkKey(request.prefix, this.#ports.limits.keyBytesMax) ??
-      this.#authorize(context, 'write', prefixBounds(request.prefix)) ??
-      deletePrefix(this.#ports, request, context)
+      recheck() ??
+      deletePrefix(this.#ports, request, context, recheck)
     );
   }
 
   /** The deadline applies only to the start of the watch. */
   async watch(request: WatchRequest, context: RequestContext): Promise<WatchOutcome | Refusal> {
     const { type, bytes } = request.target;
-    const refused =
-      type === 'key' ? this.#admitKey(context, 'read', bytes) : this.#authorize(context, 'read', prefixBounds(bytes));
+    const keys = type === 'key' ? bytes : prefixBounds(bytes);
+    const recheck = (): Refusal | undefined => this.#authorize(context, 'read', keys);
+    const refused = type === 'key' ? this.#admitKey(context, 'read', bytes) : recheck();
     if (refused !== undefined) return refused;
     const lists = request.from === undefined ? request.initial === true : request.from.unlistedSuffix !== undefined;
     const list = lists ? listingReader(this.#ports, this.memory, request.target, context) : undefined;
-    return this.#ports.backend.watch({ ...request, list, deadlineAt: deadlineOf(this.#ports, context) });
+    const call = { ...request, list, deadlineAt: deadlineOf(this.#ports, context) };
+    return guardWatch(this.#ports.backend, call, { access: this.#access, recheck });
   }
 
   issueSession(): IssuedSession | Refusal {
@@ -170,6 +176,7 @@ export class KvService {
     return (
       checkOperation(operation, this.#ports.limits) ??
       this.#authorize(context, kind, operation.key) ??
+      (dependsOnState(operation) ? this.#authorize(context, 'read', operation.key) : undefined) ??
       this.#checkFeature(operation)
     );
   }
@@ -192,8 +199,19 @@ export class KvService {
 
   /** Safety: every key and range of every operation passes here before anything is sent or replayed. */
   #authorize({ principal }: RequestContext, kind: AccessKind, keys: Uint8Array | KeyBounds): Refusal | undefined {
-    return this.#policy(principal, kind, keys);
+    return this.#access.authorize(principal, kind, keys);
   }
+}
+
+/**
+ * A write whose result shows the key's value, ETag or expiry also needs read access. An unconditional put or delete shows
+ * only whether the key existed. Any new kind of write needs read access unless it is exempted here.
+ */
+function dependsOnState(operation: Operation): boolean {
+  if (operation.type === 'get') return false;
+  if (operation.type !== 'put' && operation.type !== 'delete') return true;
+  const { match, noneMatch } = operation.conditions;
+  return match !== undefined || noneMatch !== undefined || (operation.type === 'put' && operation.keepTtl === true);
 }
 
 /** Returns the first refusal. */

@@ -10,6 +10,7 @@ import { encodeCommand } from '../kv/command.ts';
 import { unconditional } from '../kv/types.ts';
 import type { PartitionId } from '../ports/ids.ts';
 import type { AccessKind, KeyBounds } from './access.ts';
+import type { Recheck } from './auth/streams.ts';
 import type { ServicePorts } from './backend.ts';
 import { forwarded, timeoutOf, type RequestContext } from './context.ts';
 import { refusal, type Refusal } from './refusal.ts';
@@ -32,7 +33,7 @@ export type PrefixDeleteOutcome =
 
 export interface StepFailure {
   readonly kind: AccessKind;
-  readonly outcome: KvOutcome;
+  readonly outcome: KvOutcome | Refusal;
 }
 
 /** Keys deleted by one log entry. Other writes interleave between entries. */
@@ -45,6 +46,7 @@ export async function deletePrefix(
   ports: ServicePorts,
   { prefix, cursor, mayBeAbandoned }: PrefixDeleteRequest,
   context: RequestContext,
+  recheck: Recheck,
 ): Promise<PrefixDeleteOutcome> {
   const { backend, clock } = ports;
   // An idempotency key promises that a retry changes nothing, but a retry deletes the keys written since.
@@ -60,12 +62,16 @@ export async function deletePrefix(
   const timeoutMs = timeoutOf(ports, context);
   const startedAt = clock.monotonicMs();
   const timesSteps = cursor === undefined && context.timeoutMs === undefined;
+  let refused: Refusal | undefined;
   const removal: Removal = {
     deleted: 0,
     failures: [],
     execute: (request) =>
       backend.execute(request, forwarded(context, (timesSteps ? clock.monotonicMs() : startedAt) + timeoutMs)),
     shouldStop: () => {
+      // The caller may have lost access, and a delete of many keys takes long.
+      refused ??= recheck();
+      if (refused !== undefined) return true;
       const elapsedMs = clock.monotonicMs() - startedAt;
       if (cursor !== undefined) return elapsedMs >= timeoutMs * pauseAfterShare;
       return elapsedMs >= timeoutMs && (removal.failures.length > 0 || mayBeAbandoned());
@@ -75,7 +81,8 @@ export async function deletePrefix(
   const { deleted, failures } = removal;
   if (unfinished === -1) return { type: 'deleted', deleted, cursor: undefined };
   // An unknown outcome takes precedence over failures that certainly changed nothing.
-  const cause = failures.find(({ kind, outcome }) => kind === 'write' && outcome.type === 'unknown') ?? failures[0];
+  const unknown = failures.find(({ kind, outcome }) => kind === 'write' && outcome.type === 'unknown');
+  const cause = unknown ?? (refused === undefined ? failures[0] : { kind: 'write' as const, outcome: refused });
   if (cursor !== undefined && (cause === undefined || deleted > 0)) {
     return { type: 'deleted', deleted, cursor: String(start + unfinished) };
   }

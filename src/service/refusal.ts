@@ -3,7 +3,7 @@ import { touchedBytesMax } from '../kv/commands/touch.ts';
 import type { RejectionReason } from '../kv/types.ts';
 import type { ErrorCode } from '../api/errors.ts';
 
-/** An operation that the service rejected. This attempt changed nothing. */
+/** An operation that the service rejected. This attempt changed nothing, unless the code is `outcome_unknown`. */
 export interface Refusal {
   readonly type: 'refused';
   readonly code: ErrorCode;
@@ -22,6 +22,11 @@ export const sessionExpired = refusal(
   'The session of this Idempotency-Key has expired or moved on, so the result of an earlier attempt is lost. Read the ' +
     'key to find out whether it was applied.',
 );
+
+/** For results that have no `type` of their own, or another kind of `refused`. */
+export function isRefusal(result: object | undefined): result is Refusal {
+  return result !== undefined && 'code' in result && 'type' in result && result.type === 'refused';
+}
 
 /** Why the state machine rejected an operation. */
 export const rejections: Readonly<Record<RejectionReason, Refusal>> = {

@@ -28,7 +28,7 @@ export async function runTransaction(
     return refusal('cross_partition', detail);
   }
   const { idempotencyKey } = context;
-  const dedup = idempotencyKey === undefined ? undefined : dedupFor(idempotencyKey)(transaction);
+  const dedup = idempotencyKey === undefined ? undefined : dedupFor(idempotencyKey, context.principal.id)(transaction);
   const body = encodeCommand(transaction, dedup);
   if (body.length > limits.commandBytesMax) {
     const detail = `The encoded transaction has ${body.length} bytes; at most ${limits.commandBytesMax} are allowed.`;

@@ -71,7 +71,7 @@ describe('the page', () => {
 
 it.each(calls.map((call) => [call.operation.operationId, call] as const))(
   'gives an example of %s that is taken',
-  async (_id, call) => {
+  async (id, call) => {
     const words = curlOf(call, front.baseUrl);
     const [, method = 'GET'] = /-X (\w+)/.exec(words) ?? [];
     const [, url = ''] = /(http:[^\s']+)/.exec(words) ?? [];
@@ -83,7 +83,8 @@ it.each(calls.map((call) => [call.operation.operationId, call] as const))(
       ...(body === undefined ? {} : { body }),
       ...(type === undefined ? {} : { headers: { 'Content-Type': type } }),
     });
-    expect([200, 201, 202, 303, 404]).toContain(answer.status);
+    // Enabling needs an admin token even on an open node. Its body is checked before that.
+    expect(id === 'enableAuth' ? [401] : [200, 201, 202, 303, 404]).toContain(answer.status);
     // Where nothing is: a key that nobody has put, and no route or parameter that does not exist.
     if (answer.status === 404) expect(answer.body.toString()).toMatch(/key_not_found|"not_found"/);
   },

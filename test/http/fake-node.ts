@@ -12,10 +12,10 @@ import type {
 import type { ClusterStatus, KeyLocation, PartitionStatus, Readiness } from '../../src/cluster/admin/status-types.ts';
 import type { TransferOutcome } from '../../src/cluster/admin/transfer-types.ts';
 import type { Asker, KvOutcome, KvRequest, Origin, RequestOptions } from '../../src/cluster/routing/requests.ts';
-import type { AdminService } from '../../src/service/admin-service.ts';
-import type { KvBackend } from '../../src/service/backend.ts';
+import type { AdminBackend } from '../../src/service/admin-backend.ts';
+import type { KvBackend, ServicePorts } from '../../src/service/backend.ts';
 import { KvService } from '../../src/service/kv-service.ts';
-import type { Authorize } from '../../src/service/access.ts';
+import { allowAll } from '../../src/service/access.ts';
 import type { Config } from '../../src/config/config.ts';
 import { systemClock } from '../../src/node/clock.ts';
 import { asBuffer } from '../../src/base/bytes.ts';
@@ -28,6 +28,10 @@ import type { Term } from '../../src/raft/types.ts';
 import { Partition } from '../kv/partition.ts';
 import { supportedLevel } from '../../src/base/feature-levels.ts';
 import { upgradeStatus } from '../../src/cluster/features/upgrade-status.ts';
+import { silentLogger, type Logger } from '../../src/base/logger.ts';
+import { AuditLog } from '../../src/service/auth/audit-log.ts';
+import { createServices, type Services } from '../../src/service/services.ts';
+import { FakePolicy } from './fake-policy.ts';
 
 export interface SeenRequest {
   readonly request: KvRequest;
@@ -52,8 +56,9 @@ const finalized = upgradeStatus(levels, new Map([['n1' as NodeId, levels]]));
 
 type Answer = (request: KvRequest, store: () => KvOutcome) => KvOutcome | Promise<KvOutcome>;
 
-export class FakeNode implements KvBackend, AdminService {
+export class FakeNode implements KvBackend, AdminBackend {
   readonly nodeId = 'n1' as NodeId;
+  readonly auth = new FakePolicy(() => this.wallMs());
   readonly seen: SeenRequest[] = [];
   readonly seenTransfers: SeenTransfer[] = [];
   readonly seenChanges: SeenChange[] = [];
@@ -66,8 +71,8 @@ export class FakeNode implements KvBackend, AdminService {
     operations: [],
   });
   activeLevel: () => number = () => supportedLevel;
-  upgradeStatus: AdminService['upgradeStatus'] = () => Promise.resolve(finalized);
-  finalizeUpgrade: AdminService['finalizeUpgrade'] = () => Promise.resolve({ type: 'finalized', status: finalized });
+  upgradeStatus: AdminBackend['upgradeStatus'] = () => Promise.resolve(finalized);
+  finalizeUpgrade: AdminBackend['finalizeUpgrade'] = () => Promise.resolve({ type: 'finalized', status: finalized });
   clusterId: () => string | undefined = () => 'c'.repeat(32);
   readiness: () => Readiness = () => ({ ready: true, reasons: [] });
   readonly #partition = new Partition();
@@ -77,9 +82,20 @@ export class FakeNode implements KvBackend, AdminService {
   #term: Term = oneTerm;
 
   /** Builds a service on this node and its clock. */
-  service({ limits, transport }: Pick<Config, 'limits' | 'transport'>, authorize?: Authorize): KvService {
+  service(config: Pick<Config, 'limits' | 'transport'>, authorize = allowAll.authorize): KvService {
+    return new KvService(this.#ports(config), { ...allowAll, authorize });
+  }
+
+  /** Builds all services, which authorize by `auth`. */
+  services(config: Pick<Config, 'limits' | 'transport' | 'auth'>, logger: Logger = silentLogger): Services {
+    const kv = this.#ports(config);
+    const audit = new AuditLog({ logger, clock: kv.clock, linesMax: config.auth.auditLinesMax });
+    return createServices({ kv, admin: this, auth: this.auth, policy: this.auth, audit });
+  }
+
+  #ports({ limits, transport }: Pick<Config, 'limits' | 'transport'>): ServicePorts {
     const clock = { ...systemClock, monotonicMs: () => this.nowMs(), wallMs: () => this.wallMs() };
-    return new KvService({ backend: this, clock, limits, frameBytesMax: transport.frameBytesMax }, authorize);
+    return { backend: this, clock, limits, frameBytesMax: transport.frameBytesMax };
   }
 
   /** Requests to come are answered so, in turn, before the store answers by itself again. */

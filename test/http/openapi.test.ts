@@ -25,6 +25,7 @@ interface Operation {
   readonly responses: Record<string, { readonly content?: Record<string, unknown> }>;
 }
 interface Document {
+  readonly security: readonly object[];
   readonly paths: Record<string, Record<string, Operation>>;
   readonly components: Record<'schemas' | 'parameters' | 'headers', Record<string, object>>;
 }
@@ -88,6 +89,8 @@ describe('the document', () => {
     const references = new Set(
       [...JSON.stringify(document.paths).matchAll(/"#\/components\/(\w+\/[\w-]+)"/g)].map(([, name]) => name),
     );
+    // A security requirement names its scheme without a reference.
+    for (const name of document.security.flatMap(Object.keys)) references.add(`securitySchemes/${name}`);
     const { components } = document;
     const there = Object.entries(components).flatMap(([kind, table]) =>
       Object.keys(table).map((name) => `${kind}/${name}`),

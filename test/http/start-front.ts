@@ -26,7 +26,7 @@ export async function startFront(
   const config = frontConfig(options);
   const metrics = new Metrics(config.metrics, options.certificates);
   const { logger = silentLogger, certificates } = options;
-  const server = await startHttp({ kv: node.service(config), admin: node, config, certificates, logger, metrics });
+  const server = await startHttp({ ...node.services(config, logger), config, certificates, logger, metrics });
   const close = (): Promise<void> => server.close(0).finally(() => metrics.close());
   return { baseUrl: server.url, node, server, metrics, close };
 }

@@ -86,6 +86,18 @@ describe.each<[string, Call, string[]]>([
   ['a get with fallback', read('a', 'fallback'), ['read a']],
   ['a put', write(put('a')), ['write a']],
   ['a delete', write(remove('a')), ['write a']],
+  [
+    'a put if absent',
+    write({ ...put('a'), conditions: { match: undefined, noneMatch: 'any' } }),
+    ['write a', 'read a'],
+  ],
+  [
+    'a conditional delete',
+    write({ ...remove('a'), conditions: { match: 'any', noneMatch: undefined } }),
+    ['write a', 'read a'],
+  ],
+  ['a touch', batch([{ ...remove('a'), type: 'touch', ttlMs: 1000 }]), ['write a', 'read a']],
+  ['an increment', batch([{ ...remove('a'), type: 'increment', by: 1n, ttlMs: 0 }]), ['write a', 'read a']],
   ['a batch', batch([put('a'), get('b'), remove('far')]), ['write a', 'read b', 'write far']],
   [
     'a transaction',
@@ -110,7 +122,8 @@ describe.each<[string, Call, string[]]>([
       seen.push(describeAccess(principal, kind, keys));
       return undefined;
     });
-    expect(seen).toEqual(accesses);
+    // Streams and prefix deletes repeat their check.
+    expect([...new Set(seen)]).toEqual(accesses);
     expect(outcome.type).not.toBe('refused');
   });
 

@@ -36,6 +36,7 @@ export const changeRouteDescriptions: readonly RouteDescription[] = [
     operations: {
       get: {
         operationId: 'listOperations',
+        access: 'monitor',
         tag: 'cluster',
         summary: 'List running and queued replica moves',
         parameters: ['timeoutMs', 'requestId'],
@@ -55,6 +56,7 @@ export const changeRouteDescriptions: readonly RouteDescription[] = [
     operations: {
       get: {
         operationId: 'getUpgradeStatus',
+        access: 'monitor',
         tag: 'cluster',
         summary: 'Get the feature levels of the cluster and its nodes',
         parameters: ['requestId'],
@@ -74,6 +76,7 @@ export const changeRouteDescriptions: readonly RouteDescription[] = [
     operations: {
       post: {
         operationId: 'finalizeUpgrade',
+        access: 'admin',
         tag: 'cluster',
         summary: 'Finalize an upgrade',
         description:
@@ -103,6 +106,7 @@ export const changeRouteDescriptions: readonly RouteDescription[] = [
     operations: {
       post: {
         operationId: 'moveLeader',
+        access: 'admin',
         tag: 'cluster',
         summary: 'Transfer a partition’s leadership',
         parameters: ['partitionId', 'timeoutMs', 'requestId'],
@@ -142,6 +146,7 @@ function change(
   const { description, of, body, problem } = more;
   return {
     operationId,
+    access: operationId === 'addNode' ? 'join' : 'admin',
     tag: 'cluster',
     summary,
     description: `${description} A change that would lose a quorum is rejected with the reason.`,

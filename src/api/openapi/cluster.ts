@@ -5,6 +5,7 @@ import type { ParameterName } from './parameters.ts';
 import type { OperationDescription, RouteDescription, TagName } from './types.ts';
 
 const ofNodes: readonly SchemaName[] = ['livez', 'readyz', 'openApi'];
+const forMonitors: readonly SchemaName[] = ['partition', 'dashboard'];
 
 export const clusterRouteDescriptions: readonly RouteDescription[] = [
   { path: '/v1/cluster', operations: { get: told('getCluster', 'cluster', 'Get the cluster and its nodes') } },
@@ -57,6 +58,7 @@ export const nodeRouteDescriptions: readonly RouteDescription[] = [
     operations: {
       get: {
         operationId: 'metrics',
+        access: 'monitor',
         tag: 'node',
         summary: 'Get Prometheus metrics',
         description:
@@ -82,7 +84,7 @@ export const nodeRouteDescriptions: readonly RouteDescription[] = [
 function shown(operationId: string, summary: string): OperationDescription {
   const description = 'A self-contained HTML page.';
   const answers = [{ status: 200, description, content: { type: 'html' } }] as const;
-  return { operationId, tag: 'node', summary, parameters: ['requestId'], answers };
+  return { operationId, tag: 'node', access: 'public', summary, parameters: ['requestId'], answers };
 }
 
 /** A reading that always comes to the same schema. */
@@ -96,6 +98,7 @@ function told(
   return {
     operationId,
     tag,
+    access: tag === 'node' ? 'public' : forMonitors.includes(schema) ? 'monitor' : 'token',
     summary,
     parameters: variable === undefined ? ['requestId'] : [variable.of, 'requestId'],
     answers: [{ status: 200, description: 'This node’s current view.', content: { type: 'json', schema } }],

@@ -5,6 +5,7 @@
 import { errorTable, problemContentType, type ErrorCode } from '../errors.ts';
 import type { JsonSchema } from '../schema-parts.ts';
 import { requestSchemas, schemas } from '../schemas.ts';
+import { authRouteDescriptions } from './auth.ts';
 import { changeRouteDescriptions } from './changes.ts';
 import { clusterRouteDescriptions, nodeRouteDescriptions } from './cluster.ts';
 import { requestExamples } from './examples.ts';
@@ -31,15 +32,13 @@ export const routeDescriptions: readonly RouteDescription[] = [
   ...simpleRouteDescriptions,
   ...clusterRouteDescriptions,
   ...changeRouteDescriptions,
+  ...authRouteDescriptions,
   ...nodeRouteDescriptions,
 ];
 
 /** What any request may meet, whatever its route. */
 const everywhere: readonly ErrorCode[] = [
   'invalid_request',
-  'unauthenticated',
-  'forbidden',
-  'auth_unavailable',
   'request_timeout',
   'uri_too_long',
   'expectation_failed',
@@ -49,6 +48,8 @@ const everywhere: readonly ErrorCode[] = [
   'internal_error',
   'shutting_down',
 ];
+
+const unlessPublic: readonly ErrorCode[] = ['unauthenticated', 'forbidden', 'auth_unavailable'];
 
 export function openApiDocument(): Json {
   return {
@@ -63,8 +64,8 @@ export function openApiDocument(): Json {
       license: { name: 'MIT', identifier: 'MIT' },
     },
     servers: [{ url: '/', description: 'The node that served this document. Any other node also works.' }],
-    // There are no credentials yet: who reaches the listener may do everything.
-    security: [],
+    // The empty alternative stands for a cluster that requires no tokens.
+    security: [{ bearer: [] }, {}],
     tags: Object.entries(tags).map(([name, description]) => ({ name, description })),
     paths: Object.fromEntries(routeDescriptions.map((route) => [route.path, pathItem(route)])),
     components: {
@@ -74,6 +75,9 @@ export function openApiDocument(): Json {
       },
       parameters,
       headers,
+      securitySchemes: {
+        bearer: { type: 'http', scheme: 'bearer', description: 'A token from `POST /v1/auth/tokens`.' },
+      },
     },
   };
 }
@@ -90,12 +94,14 @@ function pathItem({ operations, withoutHead }: RouteDescription): Json {
 }
 
 function operation(one: OperationDescription, { ofHead } = { ofHead: false }): Json {
-  const { operationId, tag, summary, description, body } = one;
+  const { operationId, tag, summary, description, body, access = 'token' } = one;
   return {
     operationId: ofHead ? `${operationId}Head` : operationId,
     tags: [tag],
     summary: ofHead ? `${summary} (headers only)` : summary,
     ...(description === undefined ? {} : { description }),
+    // OpenAPI 3.1 lists the required roles where OAuth has its scopes.
+    ...(access === 'token' ? {} : { security: access === 'public' ? [] : [{ bearer: [access] }, {}] }),
     parameters: [...(one.parameters ?? []), 'clusterId'].map((name) => reference('parameters', name)),
     ...(body === undefined ? {} : { requestBody: requestBody(body) }),
     responses: {
@@ -152,9 +158,9 @@ function contentOf(content: ContentDescription): Json {
 }
 
 /** One response for each status, naming the codes it may carry. */
-function problemResponses({ problems = [] }: OperationDescription, ofHead: boolean): Json {
+function problemResponses({ access, problems = [] }: OperationDescription, ofHead: boolean): Json {
   const codes = new Map<number, ErrorCode[]>();
-  for (const code of new Set([...everywhere, ...problems])) {
+  for (const code of new Set([...everywhere, ...(access === 'public' ? [] : unlessPublic), ...problems])) {
     const { status } = errorTable[code];
     codes.set(status, [...(codes.get(status) ?? []), code]);
   }
@@ -181,6 +187,9 @@ function headersOf(code: ErrorCode): HeaderName[] {
       return ['ETag', 'Flotilla-Partition', 'Flotilla-Term', 'Flotilla-Leader', 'Idempotency-Replayed'];
     case 'key_not_found':
       return ['Flotilla-Partition', 'Flotilla-Term', 'Flotilla-Leader', 'Idempotency-Replayed'];
+    case 'unauthenticated':
+      return ['WWW-Authenticate'];
+    case 'auth_unavailable':
     case 'overloaded':
     case 'disk_full':
     case 'no_leader':

@@ -19,5 +19,8 @@ export const requestExamples: RequestBodies = {
   },
   moveLeader: { nodeId: 'n2' },
   addNode: { nodeId: 'n4', http: 'http://127.0.0.1:7004', peer: '127.0.0.1:7104' },
+  putRole: { read: ['config/', 'orders/'], write: ['orders/'] },
+  createToken: { name: 'prometheus', roles: ['monitor'], ttl: '90d' },
+  enableAuth: { insecure: false },
   simpleSet: { key: 'user/1', value: 'Ada', ttl: '60s' },
 };

@@ -51,6 +51,9 @@ export const parameters = {
     example: 1,
   },
   nodeId: { ...inPath('id', 'The node id.'), example: 'n3' },
+  roleName: { ...inPath('name', 'The role name.'), example: 'orders' },
+  tokenId: { ...inPath('id', 'The token id, not the token itself.'), example: '5d41402abc4b2a76' },
+  force: inQuery('force', 'Revokes even the last admin token.', { type: 'boolean', default: false }),
   clusterId: inHeader('Flotilla-Cluster', 'The expected cluster id. A node of another cluster responds 421.', someText),
   dryRun: inQuery('dry_run', 'Returns the planned moves and their risks without changing anything.', {
     type: 'boolean',
@@ -190,6 +193,7 @@ export const headers = {
   ETag: { description: 'The version of the value, in quotes.', schema: someText },
   Location: { description: 'The redirect target. For a 307, the same path and query on the leader.', schema: text },
   'Retry-After': { description: 'Seconds to wait before retrying.', schema: count },
+  'WWW-Authenticate': { description: 'The `Bearer` challenge.', schema: someText },
   'X-Request-Id': { description: 'The request id.', schema: someText },
 } as const satisfies Record<string, Header>;
 

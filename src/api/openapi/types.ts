@@ -16,6 +16,8 @@ export interface RouteDescription {
 export interface OperationDescription {
   readonly operationId: string;
   readonly tag: TagName;
+  /** What a caller needs. Default: `token`, which is any valid token, with grants for the keys that it names. */
+  readonly access?: 'public' | 'token' | 'monitor' | 'join' | 'admin';
   readonly summary: string;
   readonly description?: string;
   readonly parameters?: readonly ParameterName[];
@@ -53,6 +55,7 @@ export const tags = {
   'many keys': 'Several keys in one request.',
   'simple routes': 'Shorthand routes to set, get and delete a key. Always forwarded, never redirected.',
   cluster: 'Membership, partition leaders and key placement.',
+  auth: 'Roles and tokens.',
   node: 'Health checks, metrics and documentation.',
 } as const;
 

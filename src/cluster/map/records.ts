@@ -7,6 +7,7 @@ import type { ReplicaId } from '../../raft/types.ts';
 import type { NodeId, PartitionId, ReplicaDescriptor } from '../../ports/ids.ts';
 import { isCount, isFields, isNodeId, isPartitionId, type Fields } from '../../rpc/shapes.ts';
 import type { MoveReason } from '../admin/change-types.ts';
+import { decodePolicy, type Policy } from '../auth/policy.ts';
 import type { NodeDescriptor } from './descriptors.ts';
 
 /** The metadata group: a Raft group like any other, with no keys of users. */
@@ -65,6 +66,7 @@ export interface LevelRecord {
 
 export type MetadataRecord =
   | { readonly type: 'level'; readonly record: LevelRecord }
+  | { readonly type: 'policy'; readonly record: Policy }
   | { readonly type: 'node'; readonly record: NodeRecord }
   | { readonly type: 'partition'; readonly record: PartitionRecord }
   | { readonly type: 'move'; readonly record: MoveRecord }
@@ -111,6 +113,7 @@ export function moveKey(partition: PartitionId): Buffer {
 
 const balanceKey = Buffer.from('balance/wanted');
 export const levelKey = Buffer.from('level/cluster');
+export const policyKey = Buffer.from('auth/policy');
 
 export function keyOfRecord({ type, record }: MetadataRecord): Buffer {
   switch (type) {
@@ -124,6 +127,8 @@ export function keyOfRecord({ type, record }: MetadataRecord): Buffer {
       return balanceKey;
     case 'level':
       return levelKey;
+    case 'policy':
+      return policyKey;
   }
 }
 
@@ -154,6 +159,7 @@ const decoders: ReadonlyMap<string, (fields: Fields) => MetadataRecord | undefin
   ['partition', (fields) => tagged('partition', toPartitionRecord(fields))],
   ['move', (fields) => tagged('move', toMoveRecord(fields))],
   ['level', (fields) => tagged('level', toLevelRecord(fields))],
+  ['auth', (fields) => tagged('policy', decodePolicy(fields))],
   ['balance', ({ sinceMs }) => tagged('balance', isCount(sinceMs) ? { sinceMs } : undefined)],
 ]);
 

@@ -11,6 +11,7 @@ import type { Logger } from '../../base/logger.ts';
 import { isSameAddress } from '../../base/url-scheme.ts';
 import type { PlacementConfig } from '../../config/config.ts';
 import type { Clock } from '../../ports/clock.ts';
+import type { IdentityStore } from '../../ports/identity.ts';
 import type { NodeId } from '../../ports/ids.ts';
 import type { Transport } from '../../ports/transport.ts';
 import type { GroupMembers } from '../admin/group-members.ts';
@@ -34,6 +35,7 @@ export interface AdmissionPorts {
   readonly writer: MetadataWriter;
   readonly members: GroupMembers;
   readonly levels: Pick<NodeLevels, 'report'>;
+  readonly identity: Pick<IdentityStore, 'authPromised'>;
   readonly clock: Clock;
   readonly transport: Pick<Transport, 'request' | 'connected'>;
   /** Connects to nodes that the map does not have yet; `undefined` lets go of one. */
@@ -235,7 +237,7 @@ export class Admission {
   }
 
   async #admit(record: NodeRecord, tombstones: readonly Tombstone[], deadlineAt: number): Promise<boolean> {
-    const { map, transport, cluster, levels, logger } = this.#ports;
+    const { map, transport, cluster, levels, identity, logger } = this.#ports;
     const { nodeId, stay, nonce } = record;
     const admission = {
       nonce,
@@ -243,6 +245,7 @@ export class Admission {
       founding: cluster.founding,
       stay,
       levels: { promised: this.#requiredLevel(), active: levels.report().active },
+      authPromised: identity.authPromised(),
       map: map.changesSince(0),
       tombstones,
     };

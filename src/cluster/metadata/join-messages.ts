@@ -26,6 +26,8 @@ export interface Admission {
   readonly stay: number;
   /** The node stores these in the write that makes it a member. */
   readonly levels: StoredLevels;
+  /** The cluster requires tokens. Stored in the same write, so that the node never serves without them. */
+  readonly authPromised: boolean;
   readonly map: MapChange;
   /** Committed configurations without this node: what a replica here was before is dead, up to the highest id of each. */
   readonly tombstones: readonly Tombstone[];
@@ -85,7 +87,8 @@ export function decodeAdmission(payload: unknown): Admission | undefined {
   if (!isCount(stay) || map === undefined || !Array.isArray(tombstones)) return undefined;
   const decoded = tombstones.map(decodeTombstone);
   if (!decoded.every((one) => one !== undefined)) return undefined;
-  return { nonce, clusterId, founding, stay, levels: decodeLevels(payload['levels']), map, tombstones: decoded };
+  const [levels, authPromised] = [decodeLevels(payload['levels']), payload['authPromised'] === true];
+  return { nonce, clusterId, founding, stay, levels, authPromised, map, tombstones: decoded };
 }
 
 function decodeTombstone(value: unknown): Tombstone | undefined {

@@ -5,6 +5,7 @@
 import type { StateWrite } from '../../kv/types.ts';
 import type { NodeId, PartitionId } from '../../ports/ids.ts';
 import type { Storage } from '../../ports/storage.ts';
+import type { Policy } from '../auth/policy.ts';
 import {
   decodeRecord,
   metadataPartition,
@@ -34,6 +35,7 @@ export class MetadataState {
   readonly moves = new Map<PartitionId, Revised<MoveRecord>>();
   balance: Revised<BalanceRecord> | undefined;
   level: Revised<LevelRecord> | undefined;
+  policy: Revised<Policy> | undefined;
   readonly #options: MetadataStateOptions;
   /** What is applied while the stored records are read: it comes after them. */
   #waiting: StateWrite[] | undefined;
@@ -110,6 +112,7 @@ export class MetadataState {
     this.moves.clear();
     this.balance = undefined;
     this.level = undefined;
+    this.policy = undefined;
   }
 
   #take(writes: readonly StateWrite[]): void {
@@ -124,6 +127,8 @@ export class MetadataState {
         this.balance = { record: decoded.record, revision };
       } else if (decoded.type === 'level') {
         this.level = { record: decoded.record, revision };
+      } else if (decoded.type === 'policy') {
+        this.policy = { record: decoded.record, revision };
       } else if (decoded.type === 'move') {
         this.moves.set(decoded.record.partition, { record: decoded.record, revision });
       } else if (decoded.type === 'node') {

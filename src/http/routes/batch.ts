@@ -15,7 +15,13 @@ import { outcomeFailure } from '../outcome-failure.ts';
 import { at } from './transaction.ts';
 import type { Route } from './route.ts';
 
-export const batchRoute: Route = { path: '/v1/batch', operation: 'batch', methods: ['POST'], answer: answerBatch };
+export const batchRoute: Route = {
+  path: '/v1/batch',
+  access: 'token',
+  operation: 'batch',
+  methods: ['POST'],
+  answer: answerBatch,
+};
 
 async function answerBatch(context: FrontContext, exchange: Exchange, _: string, memory: RequestMemory): Promise<void> {
   const { config } = context;

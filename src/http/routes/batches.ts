@@ -18,6 +18,7 @@ import type { Route } from './route.ts';
 
 export const batchesRoute: Route = {
   path: '/v1/batches',
+  access: 'token',
   operation: 'batches',
   methods: ['POST'],
   answer: answerBatches,

@@ -5,7 +5,8 @@ import type { ClusterChange, ClusterChangeOutcome, PlanSummary } from '../../clu
 import type { Config } from '../../config/config.ts';
 import { readBody } from '../parse/body.ts';
 import type { Exchange } from '../server/exchange.ts';
-import { failure, type Failure } from '../failure.ts';
+import { isRefusal } from '../../service/refusal.ts';
+import { failure, refusalFailure, type Failure } from '../failure.ts';
 import type { FrontContext } from '../front-context.ts';
 import { parseQuery, parseSwitch, parseTimeout } from '../parse/key-options.ts';
 import type { RequestMemory } from '../../service/memory-budget.ts';
@@ -55,7 +56,11 @@ export async function changeCluster(
   { change, call }: { readonly change: ClusterChange; readonly call: ChangeCall },
 ): Promise<void> {
   const { dryRun, timeoutMs } = call;
-  const outcome = await admin.changeCluster(change, { dryRun, deadlineAt: admin.nowMs() + timeoutMs });
+  const outcome = await admin.changeCluster(exchange.principal, change, {
+    dryRun,
+    deadlineAt: admin.nowMs() + timeoutMs,
+  });
+  if (isRefusal(outcome)) return exchange.problem(refusalFailure(outcome));
   if (outcome.type === 'accepted') exchange.json(dryRun ? 200 : 202, { plan: planInJson(outcome.plan) });
   else exchange.problem(changeFailure(outcome, dryRun));
 }

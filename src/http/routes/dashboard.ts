@@ -1,10 +1,13 @@
 /** The state of the cluster in one piece, for programs; people are led to the page. */
+import { isRefusal } from '../../service/refusal.ts';
 import { clusterStatusFor } from '../member-urls.ts';
 import { maybeRefuseQuery } from './no-query.ts';
 import { reading, type Route } from './route.ts';
+import { answerStatus } from './status-answer.ts';
 
 export const dashboardRoute: Route = {
   path: '/dashboard',
+  access: 'monitor',
   operation: 'cluster',
   methods: reading,
   answer: async (context, exchange) => {
@@ -15,8 +18,8 @@ export const dashboardRoute: Route = {
     }
     const [cluster, partitions] = await Promise.all([
       clusterStatusFor(context, exchange),
-      context.admin.partitionStatus(),
+      context.admin.partitionStatus(exchange.principal),
     ]);
-    exchange.json(200, { cluster, partitions }, vary);
+    answerStatus(exchange, [cluster, partitions].find(isRefusal) ?? { cluster, partitions }, vary);
   },
 };

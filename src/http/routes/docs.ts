@@ -11,6 +11,7 @@ let made: { readonly page: Page; readonly body: Buffer } | undefined;
 
 export const docsRoute: Route = {
   path: '/docs',
+  access: 'public',
   operation: 'page',
   methods: reading,
   answer: (_context, exchange) => {

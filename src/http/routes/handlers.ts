@@ -2,6 +2,7 @@
  * Single keys: GET, HEAD, PUT and DELETE on `/v1/kv/` and `/v1/kv64/`. Both ways in, the fast path and Express, end
  * here, so that they cannot differ.
  */
+import { maybeRefuseCaller } from '../server/authorization.ts';
 import type { Exchange } from '../server/exchange.ts';
 import { failure, type Failure } from '../failure.ts';
 import type { FrontContext } from '../front-context.ts';
@@ -19,6 +20,7 @@ export const keyMethods = 'GET, HEAD, PUT, DELETE';
 
 /** The caller has seen to it that the path begins with one of the two prefixes. */
 export function handleKey(context: FrontContext, exchange: Exchange): void {
+  if (maybeRefuseCaller(context, exchange, 'token', keyPrefix)) return;
   const { request } = exchange;
   const { limits } = context.config;
   const { path, query } = splitTarget(request.url ?? '');

@@ -4,12 +4,14 @@ import { reading, type Route } from './route.ts';
 export const healthRoutes: readonly Route[] = [
   {
     path: '/livez',
+    access: 'public',
     operation: 'health',
     methods: reading,
     answer: (context, exchange) => exchange.json(200, { status: 'ok', nodeId: context.admin.nodeId }),
   },
   {
     path: '/readyz',
+    access: 'public',
     operation: 'health',
     methods: reading,
     answer: (context, exchange) => {

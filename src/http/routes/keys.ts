@@ -17,6 +17,7 @@ import type { Route } from './route.ts';
 
 export const keysRoute: Route = {
   path: '/v1/kv',
+  access: 'token',
   operation: (method) => (method === 'DELETE' ? 'delete_prefix' : 'scan'),
   methods: ['GET', 'HEAD', 'DELETE'],
   answer: (context, exchange, _, memory) =>

@@ -3,7 +3,8 @@ import { unreachable } from '../../base/assert.ts';
 import type { TransferOutcome } from '../../cluster/admin/transfer-types.ts';
 import type { NodeId, PartitionId } from '../../ports/ids.ts';
 import type { Exchange } from '../server/exchange.ts';
-import { failure, type Failure } from '../failure.ts';
+import { isRefusal } from '../../service/refusal.ts';
+import { failure, refusalFailure, type Failure } from '../failure.ts';
 import type { FrontContext } from '../front-context.ts';
 import { readJson } from '../parse/json-body.ts';
 import { parseTimeout } from '../parse/key-options.ts';
@@ -14,6 +15,7 @@ import type { Route } from './route.ts';
 
 export const leaderRoute: Route = {
   path: '/v1/cluster/partitions/{id}/leader',
+  access: 'admin',
   operation: 'change_cluster',
   methods: ['POST'],
   answer: moveLeader,
@@ -35,7 +37,9 @@ async function moveLeader(
   if (partition === undefined) return exchange.problem(failure('not_found', 'There is no partition with this id.'));
 
   const deadlineAt = admin.nowMs() + timeoutMs;
-  const outcome = await admin.transferLeadership(partition, body.value.nodeId as NodeId, deadlineAt);
+  const to = body.value.nodeId as NodeId;
+  const outcome = await admin.transferLeadership(exchange.principal, { partition, to }, deadlineAt);
+  if (isRefusal(outcome)) return exchange.problem(refusalFailure(outcome));
   if (outcome.type !== 'done') return exchange.problem(transferFailure(outcome));
   const { leader, term } = outcome;
   const headers = ['Flotilla-Partition', String(partition), 'Flotilla-Term', String(term), 'Flotilla-Leader', leader];

@@ -4,6 +4,7 @@ import { reading, type Route } from './route.ts';
 
 export const metricsRoute: Route = {
   path: '/metrics',
+  access: 'monitor',
   operation: 'metrics',
   methods: reading,
   answer: async ({ metrics }, exchange) => {

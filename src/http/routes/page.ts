@@ -6,5 +6,11 @@ import { reading, type Route } from './route.ts';
 const body = Buffer.from(page.html);
 
 export const pageRoutes: readonly Route[] = [
-  { path: '/', operation: 'page', methods: reading, answer: (_context, exchange) => answerPage(exchange, page, body) },
+  {
+    path: '/',
+    access: 'public',
+    operation: 'page',
+    methods: reading,
+    answer: (_context, exchange) => answerPage(exchange, page, body),
+  },
 ];

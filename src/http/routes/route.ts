@@ -2,11 +2,14 @@
 import type { Operation } from '../../metrics/ports.ts';
 import type { Exchange } from '../server/exchange.ts';
 import type { FrontContext } from '../front-context.ts';
+import type { Permission } from '../../service/access.ts';
 import type { RequestMemory } from '../../service/memory-budget.ts';
 
 export interface Route {
   /** A whole path; ending in a slash, one with a variable rest; with `{id}` in it, one with a variable segment there. */
   readonly path: string;
+  /** What a caller needs, whatever the method. Keys are authorized by the service, so their routes need only `token`. */
+  readonly access: Permission | 'public';
   /** What a request of it is, for metrics and logs. A function: by its method. */
   readonly operation: Operation | ((method: string) => Operation);
   /** All others are answered 405. */

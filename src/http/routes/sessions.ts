@@ -5,6 +5,7 @@ import type { Route } from './route.ts';
 
 export const sessionsRoute: Route = {
   path: '/v1/sessions',
+  access: 'token',
   operation: 'session',
   methods: ['POST'],
   answer: ({ kv }, exchange) => {

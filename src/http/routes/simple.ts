@@ -31,12 +31,12 @@ import type { Route } from './route.ts';
 const textType = 'text/plain; charset=utf-8';
 
 export const simpleRoutes: readonly Route[] = [
-  { path: '/set', operation: 'put', methods: ['POST', 'GET'], answer: setByBodyOrQuery },
-  { path: '/put', operation: 'put', methods: ['PUT'], answer: setByBody },
-  { path: '/set/', operation: 'put', methods: ['POST'], answer: setByPath },
-  { path: '/get', operation: 'get', methods: ['GET', 'HEAD'], answer: getByQuery },
-  { path: '/get/', operation: 'get', methods: ['GET', 'HEAD'], answer: getByPath },
-  { path: '/delete', operation: 'delete', methods: ['DELETE'], answer: deleteByQuery },
+  { path: '/set', access: 'token', operation: 'put', methods: ['POST', 'GET'], answer: setByBodyOrQuery },
+  { path: '/put', access: 'token', operation: 'put', methods: ['PUT'], answer: setByBody },
+  { path: '/set/', access: 'token', operation: 'put', methods: ['POST'], answer: setByPath },
+  { path: '/get', access: 'token', operation: 'get', methods: ['GET', 'HEAD'], answer: getByQuery },
+  { path: '/get/', access: 'token', operation: 'get', methods: ['GET', 'HEAD'], answer: getByPath },
+  { path: '/delete', access: 'token', operation: 'delete', methods: ['DELETE'], answer: deleteByQuery },
 ];
 
 interface Setting {

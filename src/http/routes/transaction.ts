@@ -24,6 +24,7 @@ import type { Route } from './route.ts';
 
 export const transactionRoute: Route = {
   path: '/v1/txn',
+  access: 'token',
   operation: 'txn',
   methods: ['POST'],
   answer: answerTransaction,

@@ -17,10 +17,17 @@ import { parseWatch } from '../parse/watch-query.ts';
 import { eventStream, ndjson, refuse } from '../watch-resume.ts';
 import type { Route } from './route.ts';
 
-export const watchRoute: Route = { path: '/v1/watch', operation: 'watch', methods: ['GET'], answer: answerWatch };
+export const watchRoute: Route = {
+  path: '/v1/watch',
+  access: 'token',
+  operation: 'watch',
+  methods: ['GET'],
+  answer: answerWatch,
+};
 
 export const watchCursorRoute: Route = {
   path: '/v1/watch/cursor',
+  access: 'token',
   operation: 'watch',
   methods: ['GET'],
   answer: answerCursor,

@@ -5,11 +5,13 @@
  */
 import type { Socket } from 'node:net';
 import { bytesFlushed } from '../../net/write-progress.ts';
+import { ConnectionPrincipal } from './authorization.ts';
 import type { DirectConnection } from './direct-connection.ts';
 import type { Exchange } from './exchange.ts';
 
 export class Connection {
   readonly socket: Socket;
+  readonly principal: ConnectionPrincipal;
   /** Who reads it, until that is Node. */
   direct: DirectConnection | undefined;
   /** The last request has come: what still arrives is dropped unserved. */
@@ -26,6 +28,7 @@ export class Connection {
 
   constructor(socket: Socket, start: (exchange: Exchange) => void) {
     this.socket = socket;
+    this.principal = new ConnectionPrincipal(socket.remoteAddress);
     this.#start = start;
     socket.once('close', () => {
       for (const callback of this.#onClosed) callback();

@@ -5,7 +5,7 @@
 import { errorTable, problem, problemContentType, type ErrorCode } from '../../api/errors.ts';
 import { assert } from '../../base/assert.ts';
 import type { Operation } from '../../metrics/ports.ts';
-import { anonymous, type Principal } from '../../service/access.ts';
+import type { Principal } from '../../service/access.ts';
 import { AnswerStream } from './answer-stream.ts';
 import type { DirectCarrier, NodeCarrier, RequestHead, Responder } from './carrier.ts';
 import type { Connection } from './connection.ts';
@@ -35,8 +35,8 @@ export interface ExchangeHost {
 export class Exchange {
   readonly request: RequestHead;
   readonly connection: Connection;
-  /** There are no credentials yet. Authentication belongs in `checkRequest`, which every request passes. */
-  readonly principal: Principal = anonymous;
+  /** What the request presented. The services decide whether it is valid. */
+  readonly principal: Principal;
   /** Where it came with the request. */
   readonly body: Buffer | undefined;
   /** Changes nothing, whatever it meets. */
@@ -70,6 +70,7 @@ export class Exchange {
     if (isWhole(carrier)) this.body = carrier.request.body;
     else this.#node = carrier;
     this.connection = options.connection;
+    this.principal = options.connection.principal.of(carrier.request.headers.authorization);
     this.safe = (method === 'GET' && !changesByGet(url)) || method === 'HEAD';
     this.#awaitsContinue = options.awaitsContinue;
     this.#host = options.host;

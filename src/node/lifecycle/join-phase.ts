@@ -113,7 +113,7 @@ async function admit({ identity, storage, logger }: JoinPhaseOptions, admission:
   if (list.type === 'unreadable') return refused(`invalid bootstrap member list: ${list.reason}`);
   await bury(storage, admission);
   identity.saveMap(encodeMapChange(map));
-  identity.admit({ phase: 'formed', clusterId, founding }, incarnationOf(stay) + 1, levels);
+  identity.admit({ phase: 'formed', clusterId, founding }, incarnationOf(stay) + 1, levels, admission.authPromised);
   logger.info({ clusterId, stay }, 'added to the cluster');
   return { type: 'admitted' };
 }

@@ -30,7 +30,7 @@ export class Batches {
       partitionOf: (key) => backend.partitionOf(key),
       execute: this.#executor(context, servedBy),
       maybeReserve: (value) => memory.maybeReserve(bytesToEncode(value)),
-      dedupOf: idempotencyKey === undefined ? undefined : dedupFor(idempotencyKey),
+      dedupOf: idempotencyKey === undefined ? undefined : dedupFor(idempotencyKey, context.principal.id),
       commandBytesMax: limits.commandBytesMax,
       readBytesMax: limits.batchReadBytesMax,
       readSlots: this.#readSlots,

@@ -30,7 +30,8 @@ export type ScanEvent =
   | { readonly type: 'items'; readonly items: readonly ScanItem[] }
   /** `more`: the limit was reached, and the range has keys after the last item. */
   | { readonly type: 'end'; readonly more: boolean }
-  | { readonly type: 'failed'; readonly outcome: KvOutcome };
+  /** A refusal means that the caller has lost access. */
+  | { readonly type: 'failed'; readonly outcome: KvOutcome | Refusal };
 
 /** A page ends at its limit or at `limits.scanPageBytesMax`. One deadline covers all of it. */
 export async function readPage(

@@ -1,7 +1,7 @@
 /** Every cluster change must finish once the faults have ended, and the directory must then match the groups. */
 import type { NodeId, PartitionId } from '../../ports/ids.ts';
 import type { RaftStatus } from '../../raft/types.ts';
-import type { AdminService } from '../../service/admin-service.ts';
+import type { AdminBackend } from '../../service/admin-backend.ts';
 import { Violation } from '../violation.ts';
 import type { SimNode } from '../world/sim-node.ts';
 import type { World } from '../world/world.ts';
@@ -38,7 +38,7 @@ export async function findUnsettled(world: World, nodes: readonly SimNode[]): Pr
 }
 
 /** Skips removed nodes, which no longer receive map changes (seed 7413522). */
-async function findMember(nodes: readonly SimNode[]): Promise<{ asked: SimNode; admin: AdminService } | undefined> {
+async function findMember(nodes: readonly SimNode[]): Promise<{ asked: SimNode; admin: AdminBackend } | undefined> {
   for (const asked of nodes) {
     const admin = asked.admin();
     if (admin === undefined) continue;

@@ -11,6 +11,7 @@ import type { Random } from '../random.ts';
 import type { Scheduler } from '../world/scheduler.ts';
 import type { SimNode } from '../world/sim-node.ts';
 import { wayMsMax, wayMsMin } from './attempt.ts';
+import { allowAll } from '../../service/access.ts';
 
 export interface ServiceCallOptions {
   readonly scheduler: Scheduler;
@@ -56,7 +57,7 @@ export function callService<Result>(
     const cancel = scheduler.after(call.waitMs, () => end({ type: 'lost' }));
     node.run(() => {
       const limits = { ...ports.limits, ...call.limits };
-      const kv = new KvService({ ...ports, limits, backend: intercepted(ports, call) });
+      const kv = new KvService({ ...ports, limits, backend: intercepted(ports, call) }, allowAll);
       scheduler.promisesMove();
       node.counted(call.run(kv, new RequestMemory(kv.memory))).then((result) => {
         scheduler.after(random.between(wayMsMin, wayMsMax), () => end({ type: 'response', result }));

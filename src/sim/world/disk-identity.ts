@@ -13,6 +13,7 @@ export interface IdentityContent {
   readonly incarnation: number;
   readonly formation: FormationState;
   readonly levels: StoredLevels;
+  readonly authPromised: boolean;
   readonly peers: ReadonlyMap<NodeId, PeerIncarnation>;
   /** As JSON. */
   readonly map: string | undefined;
@@ -22,6 +23,7 @@ export const newIdentity: IdentityContent = {
   incarnation: 0,
   formation: { phase: 'unformed' },
   levels: { promised: baseLevel, active: baseLevel },
+  authPromised: false,
   peers: new Map(),
   map: undefined,
 };
@@ -66,6 +68,14 @@ export class SimIdentity implements IdentityStore {
     this.#change({ levels });
   }
 
+  authPromised(): boolean {
+    return this.#content.authPromised;
+  }
+
+  saveAuthPromised(authPromised: boolean): void {
+    this.#change({ authPromised });
+  }
+
   savePeer(nodeId: NodeId, { incarnation, nonce }: PeerIncarnation): void {
     this.#change({ peers: new Map(this.#content.peers).set(nodeId, { incarnation, nonce }) });
   }
@@ -79,8 +89,8 @@ export class SimIdentity implements IdentityStore {
     this.#change({ map: JSON.stringify(map) });
   }
 
-  admit(formation: FormationState, incarnation: number, levels: StoredLevels): void {
-    this.#change({ formation, levels, incarnation: Math.max(incarnation, this.#content.incarnation) });
+  admit(formation: FormationState, incarnation: number, levels: StoredLevels, authPromised: boolean): void {
+    this.#change({ formation, levels, authPromised, incarnation: Math.max(incarnation, this.#content.incarnation) });
   }
 
   #change(change: Partial<IdentityContent>): void {

@@ -6,7 +6,7 @@ import { silentLogger } from '../../base/logger.ts';
 import { assert } from '../../base/assert.ts';
 import type { PartitionDescriptor } from '../../cluster/map/descriptors.ts';
 import type { KvOutcome, KvRequest, RequestOptions } from '../../cluster/routing/requests.ts';
-import type { AdminService } from '../../service/admin-service.ts';
+import type { AdminBackend } from '../../service/admin-backend.ts';
 import type { ServicePorts } from '../../service/backend.ts';
 import type { RequestContext } from '../../service/context.ts';
 import type { KvService, WatchRequest } from '../../service/kv-service.ts';
@@ -111,7 +111,7 @@ export class SimNode {
   }
 
   /** Whether requests can be handed to it. A paused node takes them and is silent. */
-  admin(): AdminService | undefined {
+  admin(): AdminBackend | undefined {
     return this.#state === 'up' ? this.#start.node?.admin : undefined;
   }
 

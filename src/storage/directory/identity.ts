@@ -41,6 +41,8 @@ interface IdentityContent extends NodeIdentity {
   readonly featureLevel: number;
   /** Absent at the base level. */
   readonly activeLevel?: number | undefined;
+  /** Absent unless the node has promised to require tokens. */
+  readonly authPromised?: true | undefined;
   readonly peers: readonly (SeenPeer & { readonly nodeId: NodeId })[];
   /** See `anchor.ts`. Earlier versions neither write nor keep this field and the next two. */
   readonly anchor?: string | undefined;
@@ -104,6 +106,7 @@ export async function openIdentity(options: IdentityOptions): Promise<OpenIdenti
       logStore: logStore === 'wal' ? undefined : logStore,
       featureLevel: stored?.featureLevel ?? baseLevel,
       activeLevel: stored?.activeLevel,
+      authPromised: stored?.authPromised,
       nodeId,
       clusterName,
       incarnation: (stored?.incarnation ?? 0) + 1,
@@ -193,6 +196,14 @@ class StoredIdentity implements OpenIdentity {
     this.#save({ ...this.#content, ...levelFields(levels) });
   }
 
+  authPromised(): boolean {
+    return this.#content.authPromised === true;
+  }
+
+  saveAuthPromised(promised: boolean): void {
+    this.#save({ ...this.#content, authPromised: promised || undefined });
+  }
+
   savePeer(nodeId: NodeId, seen: PeerIncarnation): void {
     const others = this.#content.peers.filter((peer) => peer.nodeId !== nodeId);
     this.#save({ ...this.#content, peers: [...others, { nodeId, incarnation: seen.incarnation, nonce: seen.nonce }] });
@@ -211,11 +222,12 @@ class StoredIdentity implements OpenIdentity {
     writeChecked(path.join(this.#directory, mapFileName), map);
   }
 
-  admit(formation: FormationState, incarnation: number, levels: StoredLevels): void {
+  admit(formation: FormationState, incarnation: number, levels: StoredLevels, authPromised: boolean): void {
     this.#save({
       ...this.#content,
       ...levelFields(levels),
       formation,
+      authPromised: authPromised || undefined,
       lastRun: undefined,
       incarnation: Math.max(incarnation, this.#content.incarnation),
     });

@@ -72,6 +72,7 @@ export class MetadataWorld {
   readonly state: MetadataState;
   readonly writer: MetadataWriter;
   readonly members: GroupMembers;
+  authPromised = false;
   readonly levels = new NodeLevels({
     identity: new SimIdentity({
       self: { nodeId: n1, clusterName: 'demo', nonce: '' },
@@ -153,6 +154,7 @@ export class MetadataWorld {
       clock,
       replicas,
       levels: this.levels,
+      identity: { authPromised: () => this.authPromised },
       transfers: this.#transfers(),
       transport: this.transport,
       contact: (nodeId: NodeId, peer: string | undefined) => {

@@ -310,7 +310,7 @@ describe('listening', () => {
     const config = frontConfig({ config: { http: { host: '127.0.0.1', port, advertise: front.baseUrl } } });
     const { metrics } = front;
     const node = new FakeNode();
-    const second = startHttp({ kv: node.service(config), admin: node, config, logger: silentLogger, metrics });
+    const second = startHttp({ ...node.services(config), config, logger: silentLogger, metrics });
     await expect(second).rejects.toBeInstanceOf(ListenError);
     await expect(second).rejects.toMatchObject({
       code: 'EADDRINUSE',

@@ -30,6 +30,7 @@ export const admission: Admission = {
   clusterId,
   founding,
   stay: 2,
+  authPromised: false,
   levels: { promised: 2, active: 2 },
   map: ofNodes([nodeRecord('n4', { standing: 'joining', stay: 2 }), 9]),
   tombstones: [

@@ -1,0 +1,142 @@
+/** The routes for roles, tokens and enabling authentication. */
+import type { ErrorCode } from '../errors.ts';
+import type { SchemaName } from '../schemas.ts';
+import type { AnswerDescription, RouteDescription } from './types.ts';
+
+const common = { tag: 'auth', access: 'admin', parameters: ['timeoutMs', 'requestId'] } as const;
+const reading = ['no_leader', 'feature_not_enabled'] as const satisfies ErrorCode[];
+const changing = [...reading, 'change_refused', 'outcome_unknown', 'cross_site_refused'] as const satisfies ErrorCode[];
+const withBody = [...changing, 'value_too_large', 'unsupported_media_type'] as const satisfies ErrorCode[];
+const ofRole = { ...common, parameters: ['roleName', ...common.parameters] } as const;
+const ofToken = { ...common, parameters: ['tokenId', ...common.parameters] } as const;
+
+export const authRouteDescriptions: readonly RouteDescription[] = [
+  {
+    path: '/v1/auth',
+    operations: {
+      get: {
+        ...common,
+        access: 'monitor',
+        operationId: 'getAuth',
+        summary: 'Get whether the members require tokens',
+        answers: [json(200, 'authStatus', 'The state, and what stands in the way of enabling.')],
+        problems: reading,
+      },
+    },
+  },
+  {
+    path: '/v1/auth/enable',
+    operations: {
+      post: {
+        ...common,
+        operationId: 'enableAuth',
+        summary: 'Require tokens on every node, permanently',
+        description:
+          'Needs an admin token even while none is required, and every member to be reachable. Refused while a ' +
+          'member accepts plaintext, unless `insecure` is set. Safe to repeat.',
+        body: { type: 'json', schema: 'enableAuth' },
+        answers: [json(200, 'authStatus', 'Every member has durably promised to require tokens.')],
+        problems: withBody,
+      },
+    },
+  },
+  {
+    path: '/v1/auth/self',
+    operations: {
+      get: {
+        ...common,
+        access: 'token',
+        operationId: 'getSelf',
+        summary: 'Get the caller’s name, roles and grants',
+        description: 'Verifies the token even on a node that requires none.',
+        answers: [json(200, 'self', 'The caller.')],
+        problems: reading,
+      },
+    },
+  },
+  {
+    path: '/v1/auth/roles',
+    operations: {
+      get: {
+        ...common,
+        operationId: 'listRoles',
+        summary: 'List roles',
+        answers: [json(200, 'roles', 'The built-in roles, then the others by name.')],
+        problems: reading,
+      },
+    },
+  },
+  {
+    path: '/v1/auth/roles/{name}',
+    operations: {
+      get: {
+        ...ofRole,
+        operationId: 'getRole',
+        summary: 'Get a role',
+        answers: [json(200, 'role', 'The role.')],
+        problems: [...reading, 'not_found'],
+      },
+      put: {
+        ...ofRole,
+        operationId: 'putRole',
+        summary: 'Create or replace a role',
+        description: 'Grants read and write on key prefixes. Write does not include read. `""` covers all keys.',
+        body: { type: 'json', schema: 'putRole' },
+        answers: [json(200, 'role', 'The role was replaced.'), json(201, 'role', 'The role was created.')],
+        problems: [...withBody, 'invalid_key'],
+      },
+      delete: {
+        ...ofRole,
+        operationId: 'deleteRole',
+        summary: 'Delete a role and remove it from all tokens',
+        answers: [json(200, 'deletedRole', 'The role was deleted.')],
+        problems: [...changing, 'not_found'],
+      },
+    },
+  },
+  {
+    path: '/v1/auth/tokens',
+    operations: {
+      get: {
+        ...common,
+        operationId: 'listTokens',
+        summary: 'List tokens',
+        answers: [json(200, 'tokens', 'The tokens, oldest first, without their secrets.')],
+        problems: reading,
+      },
+      post: {
+        ...common,
+        operationId: 'createToken',
+        summary: 'Create a token',
+        body: { type: 'json', schema: 'createToken' },
+        answers: [json(201, 'createdToken', 'The token. Its secret is shown only this once.')],
+        problems: [...withBody, 'invalid_ttl'],
+      },
+    },
+  },
+  {
+    path: '/v1/auth/tokens/{id}',
+    operations: {
+      get: {
+        ...ofToken,
+        operationId: 'getToken',
+        summary: 'Get a token',
+        answers: [json(200, 'token', 'The token, without its secret.')],
+        problems: [...reading, 'not_found'],
+      },
+      delete: {
+        ...ofToken,
+        operationId: 'revokeToken',
+        summary: 'Revoke a token',
+        description: 'Takes effect on connected nodes within 5 seconds, and ends the token’s open watches.',
+        parameters: [...ofToken.parameters, 'force'],
+        answers: [json(200, 'deletedToken', 'The token was revoked.')],
+        problems: [...changing, 'not_found'],
+      },
+    },
+  },
+];
+
+function json(status: number, schema: SchemaName, description: string): AnswerDescription {
+  return { status, description, content: { type: 'json', schema } };
+}

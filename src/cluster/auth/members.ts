@@ -1,0 +1,77 @@
+/** Asks the members of the cluster whether they require tokens, and makes them refresh their copy of the policy. */
+import type { LimitsConfig } from '../../config/config.ts';
+import type { Clock } from '../../ports/clock.ts';
+import type { IdentityStore } from '../../ports/identity.ts';
+import type { NodeId } from '../../ports/ids.ts';
+import type { Transport } from '../../ports/transport.ts';
+import { tryCall, type Rpc } from '../../rpc/rpc.ts';
+import type { RpcRegistry } from '../../rpc/server.ts';
+import { fieldsOf } from '../../rpc/shapes.ts';
+import { memberNodes, type PartitionMap } from '../map/partition-map.ts';
+import type { PolicyCache } from './policy-cache.ts';
+import { areTexts } from './policy.ts';
+
+export interface MemberReport {
+  readonly required: boolean;
+  /** It requires tokens durably, whatever its settings say. */
+  readonly promised: boolean;
+  /** How it accepts plaintext, each as the rest of a sentence that starts with its name. */
+  readonly plaintext: readonly string[];
+}
+
+/** Every member, including joining ones. Undefined for a member that did not respond. */
+export type MemberReports = ReadonlyMap<NodeId, MemberReport | undefined>;
+
+export interface AuthMembersPorts {
+  readonly nodeId: NodeId;
+  readonly map: Pick<PartitionMap, 'nodes'>;
+  readonly identity: Pick<IdentityStore, 'identity' | 'authPromised'>;
+  readonly cache: Pick<PolicyCache, 'required' | 'refresh'>;
+  readonly plaintext: readonly string[];
+  readonly transport: Pick<Transport, 'request' | 'connected'>;
+  readonly clock: Clock;
+  readonly limits: Pick<LimitsConfig, 'statusTimeoutMs'>;
+}
+
+/** It carries no policy: the member asks the leader itself, and promises if it finds that enabling has begun. */
+const authSyncRpc: Rpc<null, MemberReport | null> = {
+  name: 'auth.sync',
+  decodeRequest: () => null,
+  decodeResponse(payload) {
+    const { required, promised, plaintext } = fieldsOf(payload);
+    return areTexts(plaintext) ? { required: required === true, promised: promised === true, plaintext } : undefined;
+  },
+};
+
+export class AuthMembers {
+  readonly #ports: AuthMembersPorts;
+
+  constructor(ports: AuthMembersPorts) {
+    this.#ports = ports;
+  }
+
+  register(server: RpcRegistry): void {
+    // A directory that is not a member gets its promise from bootstrap or admission.
+    const isMember = (): boolean => this.#ports.identity.identity().formation.phase === 'formed';
+    server.register(authSyncRpc, () => (isMember() ? this.#refreshAndReport() : null));
+  }
+
+  /** Makes every connected member refresh. Takes at most twice `limits.statusTimeoutMs`. */
+  async sync(): Promise<MemberReports> {
+    const members = memberNodes(this.#ports.map).map(({ nodeId }) => nodeId);
+    return new Map(await Promise.all(members.map(async (nodeId) => [nodeId, await this.syncOne(nodeId)] as const)));
+  }
+
+  async syncOne(nodeId: NodeId): Promise<MemberReport | undefined> {
+    const { nodeId: self, transport, limits } = this.#ports;
+    if (nodeId === self) return this.#refreshAndReport();
+    if (!transport.connected(nodeId)) return undefined;
+    return (await tryCall(transport, nodeId, authSyncRpc, null, 2 * limits.statusTimeoutMs)) ?? undefined;
+  }
+
+  async #refreshAndReport(): Promise<MemberReport> {
+    const { cache, identity, plaintext, clock, limits } = this.#ports;
+    await cache.refresh(clock.monotonicMs() + limits.statusTimeoutMs);
+    return { required: cache.required, promised: identity.authPromised(), plaintext };
+  }
+}

@@ -1,0 +1,172 @@
+/** The changes of a policy and their rules. Pure. A change may arrive twice, so none does more when it is repeated. */
+import { authLimits } from '../../api/limits.ts';
+import { unreachable } from '../../base/assert.ts';
+import { tokenIdOf } from '../../base/tokens.ts';
+import { fieldsOf } from '../../rpc/shapes.ts';
+import {
+  allRoles,
+  decodeRole,
+  decodeToken,
+  findToken,
+  isBuiltIn,
+  isExpired,
+  isLiveAdmin,
+  type Policy,
+  type RoleRecord,
+  type TokenRecord,
+} from './policy.ts';
+
+export type PolicyChange =
+  | { readonly type: 'put_role'; readonly role: RoleRecord }
+  | { readonly type: 'delete_role'; readonly name: string }
+  | { readonly type: 'create_token'; readonly token: TokenRecord }
+  | { readonly type: 'revoke_token'; readonly id: string; readonly force: boolean }
+  | { readonly type: 'enable' };
+
+export const changeRefusalCodes = ['invalid_request', 'forbidden', 'not_found', 'change_refused'] as const;
+
+export interface ChangeRefusal {
+  readonly type: 'refused';
+  readonly code: (typeof changeRefusalCodes)[number];
+  readonly detail: string;
+}
+
+/** `created`: a role or token was added. */
+export type Changed = { readonly type: 'changed'; readonly policy: Policy; readonly created: boolean } | ChangeRefusal;
+
+export interface ChangeContext {
+  readonly wallMs: number;
+  /** The id of the requesting token. Null if the node that took the request requires none. */
+  readonly by: string | null;
+  /** The limit on the stored record. */
+  readonly bytesMax: number;
+}
+
+export function changePolicy(policy: Policy, change: PolicyChange, context: ChangeContext): Changed {
+  // Safety: the requesting node checked against its copy. A revoked administrator must not issue a new token meanwhile.
+  const actor = context.by === null ? undefined : findToken(policy, context.by);
+  const isOpen = context.by === null && policy.state === 'disabled' && change.type !== 'enable';
+  if (!isOpen && (actor === undefined || !isLiveAdmin(actor, context.wallMs))) {
+    return refused('forbidden', 'This change needs a valid token with the admin role.');
+  }
+  const changed = apply(policy, change, context.wallMs);
+  const grows = change.type === 'put_role' || change.type === 'create_token';
+  if (changed.type === 'refused' || !grows) return changed;
+  if (Buffer.byteLength(JSON.stringify(changed.policy)) <= context.bytesMax) return changed;
+  return refused('change_refused', `Roles and tokens may take ${context.bytesMax} bytes in total. Delete some first.`);
+}
+
+function apply(policy: Policy, change: PolicyChange, wallMs: number): Changed {
+  switch (change.type) {
+    case 'put_role':
+      return putRole(policy, change.role);
+    case 'delete_role':
+      return deleteRole(policy, change.name);
+    case 'create_token':
+      return createToken(policy, change.token, wallMs);
+    case 'revoke_token':
+      return revokeToken(policy, change, wallMs);
+    case 'enable':
+      return changedTo(beginEnabling(policy));
+    default:
+      return unreachable(change);
+  }
+}
+
+function putRole(policy: Policy, role: RoleRecord): Changed {
+  if (isBuiltIn(role.name)) return builtIn(role.name);
+  const others = policy.roles.filter(({ name }) => name !== role.name);
+  if (others.length >= authLimits.rolesMax) {
+    return refused('change_refused', `A cluster may have ${authLimits.rolesMax} roles. Delete one first.`);
+  }
+  const roles = [...others, role].toSorted((one, other) => (one.name < other.name ? -1 : 1));
+  return changedTo({ ...policy, roles }, roles.length > policy.roles.length);
+}
+
+/** Tokens lose the role for good, so that a later role of the same name grants them nothing. */
+function deleteRole(policy: Policy, name: string): Changed {
+  if (isBuiltIn(name)) return builtIn(name);
+  const roles = policy.roles.filter((role) => role.name !== name);
+  if (roles.length === policy.roles.length) return noSuchRole;
+  const tokens = policy.tokens.map((token) => ({ ...token, roles: token.roles.filter((role) => role !== name) }));
+  return changedTo({ ...policy, roles, tokens });
+}
+
+/** Also drops the expired tokens, which would otherwise use up the limit. */
+function createToken(policy: Policy, token: TokenRecord, wallMs: number): Changed {
+  if (policy.tokens.some(({ hash }) => hash === token.hash)) return changedTo(policy, true);
+  const known = new Set(allRoles(policy).map(({ name }) => name));
+  const unknown = token.roles.find((role) => !known.has(role));
+  if (unknown !== undefined) {
+    return refused('invalid_request', `There is no role named ${JSON.stringify(unknown)}. Create it first.`);
+  }
+  const live = policy.tokens.filter((other) => !isExpired(other, wallMs));
+  if (live.length >= authLimits.tokensMax) {
+    return refused('change_refused', `A cluster may have ${authLimits.tokensMax} tokens. Revoke one first.`);
+  }
+  return changedTo({ ...policy, tokens: [...live, token] }, true);
+}
+
+function revokeToken(policy: Policy, { id, force }: PolicyChange & { type: 'revoke_token' }, wallMs: number): Changed {
+  const token = findToken(policy, id);
+  if (token === undefined) return noSuchToken;
+  const tokens = policy.tokens.filter((other) => other !== token);
+  if (!force && isLiveAdmin(token, wallMs) && !tokens.some((other) => isLiveAdmin(other, wallMs))) {
+    return refused('change_refused', 'This is the last admin token. Create another one first, or use force.');
+  }
+  return changedTo({ ...policy, tokens });
+}
+
+/** What a node's own settings and identity ask of the policy. */
+export interface Bootstrap {
+  readonly tokens: readonly { readonly hash: string; readonly role: 'admin' | 'join' }[];
+  /** The node has durably promised to require tokens. */
+  readonly promised: boolean;
+}
+
+/**
+ * Returns the same object if nothing is missing. The limits on counts do not apply, because this is the way back from a
+ * lost admin token.
+ */
+export function bootstrapPolicy(policy: Policy, { tokens, promised }: Bootstrap, wallMs: number): Policy {
+  let result = promised ? beginEnabling(policy) : policy;
+  for (const { hash, role } of tokens) {
+    const id = tokenIdOf(hash);
+    // Safety: the setting outlives the token, and must not undo its revocation.
+    if (result.bootstrapped.includes(id)) continue;
+    const token = { hash, name: `bootstrap-${role}`, roles: [role], createdAt: wallMs, expiresAt: 0 };
+    const added = findToken(result, id) === undefined ? [token] : [];
+    result = { ...result, tokens: [...result.tokens, ...added], bootstrapped: [...result.bootstrapped, id] };
+  }
+  return result;
+}
+
+function beginEnabling(policy: Policy): Policy {
+  return policy.state === 'disabled' ? { ...policy, state: 'enabling' } : policy;
+}
+
+export function decodeChange(value: unknown): PolicyChange | undefined {
+  const fields = fieldsOf(value);
+  const { type, name, id, force } = fields;
+  const [role, token] = [decodeRole(fields['role']), decodeToken(fields['token'])];
+  if (type === 'put_role' && role !== undefined) return { type, role };
+  if (type === 'delete_role' && typeof name === 'string') return { type, name };
+  if (type === 'create_token' && token !== undefined) return { type, token };
+  if (type === 'revoke_token' && typeof id === 'string') return { type, id, force: force === true };
+  return type === 'enable' ? { type } : undefined;
+}
+
+export const noSuchRole = refused('not_found', 'There is no role with this name.');
+export const noSuchToken = refused('not_found', 'There is no token with this id. GET /v1/auth/tokens lists the ids.');
+
+function builtIn(name: string): ChangeRefusal {
+  return refused('change_refused', `The role ${name} is built in and cannot be changed or deleted.`);
+}
+
+function refused(code: ChangeRefusal['code'], detail: string): ChangeRefusal {
+  return { type: 'refused', code, detail };
+}
+
+function changedTo(policy: Policy, created = false): Changed {
+  return { type: 'changed', policy, created };
+}

@@ -1,0 +1,204 @@
+/**
+ * The metadata leader's part in authentication: it confirms the policy to the members, changes it, and completes enabling.
+ *
+ * Enabling follows the steps of a feature level (`features/level-raiser.ts`):
+ * 1. The leader records `enabling`.
+ * 2. Every member, including joining ones, promises to require tokens: it syncs that into its identity.
+ * 3. The leader records `enabled`.
+ *
+ * Safety: once `enabled` is recorded, no member serves a request without a token, even if it is isolated or restarts.
+ * The members are read linearizably after the promises have arrived. A node that is added later is admitted by a
+ * controller that has applied step 1, and stores the promise in the write that makes it a member.
+ */
+import { authLimits } from '../../api/limits.ts';
+import { featureRefusal } from '../../base/feature-levels.ts';
+import type { LimitsConfig } from '../../config/config.ts';
+import type { Clock } from '../../ports/clock.ts';
+import type { NodeId } from '../../ports/ids.ts';
+import { fieldsOf, isCount, isNodeId, type Fields } from '../../rpc/shapes.ts';
+import type { NodeLevels } from '../features/node-levels.ts';
+import { memberNodes, type PartitionMap } from '../map/partition-map.ts';
+import { metadataPartition, policyKey, type Revised } from '../map/records.ts';
+import type { MetadataState } from '../metadata/state.ts';
+import type { MetadataWriter } from '../metadata/writer.ts';
+import type { Question } from '../routing/leader-questions.ts';
+import type { LocalReplicas } from '../routing/local-replicas.ts';
+import type { AuthMembers } from './members.ts';
+import {
+  bootstrapPolicy,
+  changePolicy,
+  changeRefusalCodes,
+  decodeChange,
+  type Bootstrap,
+  type ChangeRefusal,
+  type PolicyChange,
+} from './policy-changes.ts';
+import { decodePolicy, emptyPolicy, isHash, type Policy, type TokenRecord } from './policy.ts';
+
+export interface PolicyLeaderPorts {
+  readonly map: Pick<PartitionMap, 'nodes'>;
+  readonly state: Pick<MetadataState, 'policy' | 'loaded'>;
+  readonly writer: Pick<MetadataWriter, 'write'>;
+  readonly replicas: Pick<LocalReplicas, 'execute'>;
+  readonly members: Pick<AuthMembers, 'sync'>;
+  readonly levels: Pick<NodeLevels, 'active'>;
+  readonly clock: Clock;
+  readonly limits: Pick<LimitsConfig, 'commandBytesMax' | 'requestTimeoutMsDefault'>;
+  /** A token from the settings of `nodeId` was stored. */
+  readonly onBootstrap: (nodeId: NodeId, token: TokenRecord) => void;
+  readonly onFailure: (error: unknown) => void;
+}
+
+export interface ConfirmRequest extends Fields {
+  readonly nodeId: NodeId;
+  /** The revision of the caller's copy. 0 stands for the empty policy. */
+  readonly revision: number;
+  readonly bootstrap: Bootstrap;
+}
+
+export interface Confirmation extends Fields {
+  readonly revision: number;
+  /** Null if the caller's copy is current. */
+  readonly policy: Policy | null;
+}
+
+export interface ChangeRequest extends Fields {
+  readonly change: PolicyChange;
+  readonly by: string | null;
+}
+
+export type ChangeAnswer = Fields &
+  ({ readonly type: 'changed'; readonly created: boolean } | { readonly type: 'unknown' } | ChangeRefusal);
+
+/** Any absent key does: reading it confirms leadership, and that everything committed before has been applied. */
+const confirmingKey = Buffer.concat([policyKey, Buffer.from('?')]);
+/** Kept free in the largest command, for its header and for bootstrap tokens. */
+const reservedBytes = 16 * 1024;
+
+export class PolicyLeader {
+  readonly confirmQuestion: Question<ConfirmRequest, Confirmation> = {
+    kind: 'auth.confirm',
+    decodePayload: decodeConfirmRequest,
+    decodeAnswer: ({ revision, policy }) => {
+      const decoded = policy === null ? null : decodePolicy(policy);
+      return isCount(revision) && decoded !== undefined ? { revision, policy: decoded } : undefined;
+    },
+    answer: (_partition, request, deadlineAt) => this.#confirm(request, deadlineAt),
+  };
+
+  readonly changeQuestion: Question<ChangeRequest, ChangeAnswer> = {
+    kind: 'auth.change',
+    decodePayload: ({ change, by }) => {
+      const decoded = decodeChange(change);
+      return decoded && (by === null || typeof by === 'string') ? { change: decoded, by } : undefined;
+    },
+    decodeAnswer: decodeChangeAnswer,
+    answer: (_partition, request, deadlineAt) => this.#change(request, deadlineAt),
+  };
+
+  readonly #ports: PolicyLeaderPorts;
+  /** Writes run one after the other, because each replaces the whole record. */
+  #lastWrite: Promise<unknown> = Promise.resolve();
+  #enabling: Promise<void> | undefined;
+
+  constructor(ports: PolicyLeaderPorts) {
+    this.#ports = ports;
+  }
+
+  /** Undefined unless a quorum confirms, after the call, that this node leads. */
+  async #read(deadlineAt: number): Promise<Revised<Policy> | undefined> {
+    const { replicas, state } = this.#ports;
+    const read = await replicas.execute(metadataPartition, { type: 'read', key: confirmingKey }, deadlineAt);
+    if (read.type !== 'value' || !state.loaded) return undefined;
+    return state.policy ?? { record: emptyPolicy, revision: 0 };
+  }
+
+  async #confirm(request: ConfirmRequest, deadlineAt: number): Promise<Confirmation | undefined> {
+    const { levels, onFailure } = this.#ports;
+    let current = await this.#read(deadlineAt);
+    const isMissing = current !== undefined && bootstrapPolicy(current.record, request.bootstrap, 0) !== current.record;
+    if (isMissing && featureRefusal('auth', levels.active()) === undefined) {
+      // The caller's first policy must hold its bootstrap tokens, or it would refuse them with 401.
+      if (!(await this.#inTurn(() => this.#bootstrap(request, deadlineAt)))) return undefined;
+      current = await this.#read(deadlineAt);
+    }
+    if (current === undefined) return undefined;
+    const { record, revision } = current;
+    // Members keep asking, so any later leader continues an interrupted enabling.
+    if (record.state === 'enabling') this.#completeEnabling().catch(onFailure);
+    return { revision, policy: revision === request.revision ? null : record };
+  }
+
+  async #bootstrap({ nodeId, bootstrap }: ConfirmRequest, deadlineAt: number): Promise<boolean> {
+    const current = await this.#read(deadlineAt);
+    if (current === undefined) return false;
+    const policy = bootstrapPolicy(current.record, bootstrap, this.#wallMs());
+    if (!(await this.#write(current, policy, deadlineAt))) return false;
+    for (const token of policy.tokens.slice(current.record.tokens.length)) this.#ports.onBootstrap(nodeId, token);
+    return true;
+  }
+
+  async #change({ change, by }: ChangeRequest, deadlineAt: number): Promise<ChangeAnswer | undefined> {
+    const answer = await this.#inTurn(async (): Promise<ChangeAnswer | undefined> => {
+      const current = await this.#read(deadlineAt);
+      if (current === undefined) return undefined;
+      const bytesMax = Math.min(authLimits.policyBytesMax, this.#ports.limits.commandBytesMax - reservedBytes);
+      const changed = changePolicy(current.record, change, { by, bytesMax, wallMs: this.#wallMs() });
+      if (changed.type === 'refused') return { ...changed };
+      const written = await this.#write(current, changed.policy, deadlineAt);
+      return written ? { type: 'changed', created: changed.created } : { type: 'unknown' };
+    });
+    if (change.type === 'enable' && answer?.type === 'changed') await this.#completeEnabling();
+    return answer;
+  }
+
+  #completeEnabling(): Promise<void> {
+    return (this.#enabling ??= this.#collectPromises().finally(() => (this.#enabling = undefined)));
+  }
+
+  /** Steps 2 and 3. */
+  async #collectPromises(): Promise<void> {
+    const { map, members, clock, limits } = this.#ports;
+    const reports = await members.sync();
+    const deadlineAt = clock.monotonicMs() + limits.requestTimeoutMsDefault;
+    await this.#inTurn(async () => {
+      const current = await this.#read(deadlineAt);
+      if (current?.record.state !== 'enabling') return;
+      if (!memberNodes(map).every(({ nodeId }) => reports.get(nodeId)?.promised === true)) return;
+      await this.#write(current, { ...current.record, state: 'enabled' }, deadlineAt);
+    });
+  }
+
+  /** False if the write failed or its outcome is unknown. */
+  async #write({ record: before, revision }: Revised<Policy>, record: Policy, deadlineAt: number): Promise<boolean> {
+    if (record === before) return true;
+    const put = { type: 'put', record: { type: 'policy', record }, revision } as const;
+    return (await this.#ports.writer.write([put], deadlineAt)) === 'written';
+  }
+
+  #inTurn<Result>(work: () => Promise<Result>): Promise<Result> {
+    const done = this.#lastWrite.then(work);
+    this.#lastWrite = done.catch(() => undefined);
+    return done;
+  }
+
+  #wallMs(): number {
+    return Math.floor(this.#ports.clock.wallMs());
+  }
+}
+
+function decodeConfirmRequest({ nodeId, revision, bootstrap }: Fields): ConfirmRequest | undefined {
+  const { tokens, promised } = fieldsOf(bootstrap);
+  if (!isNodeId(nodeId) || !isCount(revision) || !Array.isArray(tokens)) return undefined;
+  const decoded = tokens.map(fieldsOf).flatMap(({ hash, role }): Bootstrap['tokens'] => {
+    return isHash(hash) && (role === 'admin' || role === 'join') ? [{ hash, role }] : [];
+  });
+  return { nodeId, revision, bootstrap: { tokens: decoded, promised: promised === true } };
+}
+
+function decodeChangeAnswer({ type, created, code, detail }: Fields): ChangeAnswer | undefined {
+  if (type === 'changed') return { type, created: created === true };
+  if (type === 'unknown') return { type };
+  const known = changeRefusalCodes.find((one) => one === code);
+  return type === 'refused' && known && typeof detail === 'string' ? { type, code: known, detail } : undefined;
+}

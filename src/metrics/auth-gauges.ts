@@ -1,0 +1,37 @@
+/** Authentication on this node, read at a scrape. No label names a token. */
+import { Counter, Gauge, type Registry } from 'prom-client';
+import type { NodeReadings } from './ports.ts';
+
+export function authGauges(registry: Registry): (readings: NodeReadings) => void {
+  const registers = [registry];
+  const required = new Gauge({
+    name: 'flotilla_auth_required',
+    help: 'Gauge, 1 or 0: whether this node requires tokens.',
+    registers,
+  });
+  const policyAge = new Gauge({
+    name: 'flotilla_auth_policy_age_seconds',
+    help: 'Gauge, seconds: since the tokens and roles were last confirmed. 0 on a node that has never used them.',
+    registers,
+  });
+  const requests = new Counter({
+    name: 'flotilla_auth_requests_total',
+    help: 'Counter, requests: to routes that are not public, by their token, also while none is required.',
+    labelNames: ['token'],
+    registers,
+  });
+  const suppressed = new Counter({
+    name: 'flotilla_audit_suppressed_total',
+    help: 'Counter, lines: omitted from the audit log because of auth.auditLinesMax, by kind.',
+    labelNames: ['kind'],
+    registers,
+  });
+  return ({ auth }) => {
+    required.set(auth.required ? 1 : 0);
+    policyAge.set((auth.policyAgeMs ?? 0) / 1000);
+    requests.reset();
+    for (const [token, count] of Object.entries(auth.requests)) requests.inc({ token }, count);
+    suppressed.reset();
+    for (const [kind, count] of Object.entries(auth.auditSuppressed)) suppressed.inc({ kind }, count);
+  };
+}

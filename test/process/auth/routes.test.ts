@@ -1,0 +1,221 @@
+/** Every route and method of the route table, with every kind of bad token, on a real cluster. */
+import { afterAll, beforeAll, describe, expect, it, vi } from 'vitest';
+import { routeDescriptions } from '../../../src/api/openapi/document.ts';
+import { newToken } from '../../../src/base/tokens.ts';
+import { routes } from '../../../src/http/application.ts';
+import { base64KeyPrefix, keyMethods, keyPrefix } from '../../../src/http/routes/handlers.ts';
+import { startCluster, type Response, type SecureTestCluster, type TestNode } from '../../../src/testing/cluster.ts';
+
+type Rule = 'public' | 'token' | 'monitor' | 'join' | 'admin';
+/** `read` and `write` are the rule `token` plus that grant on the key. */
+type Need = Rule | 'read' | 'write';
+type Sample = readonly [need: Need, request?: (key: string) => readonly [target: string, body?: unknown]];
+
+const key64 = (key: string): string => Buffer.from(key).toString('base64url');
+const read = (key: string): object => ({ op: 'get', key });
+
+/** Written apart from the route table, so that changing a rule there takes a second decision here. */
+const samples: Readonly<Record<string, Sample>> = {
+  'GET /': ['public'],
+  'GET /livez': ['public'],
+  'GET /readyz': ['public'],
+  'GET /docs': ['public'],
+  'GET /openapi.json': ['public'],
+  'GET /metrics': ['monitor'],
+  'GET /dashboard': ['monitor'],
+  'GET /v1/cluster': ['token'],
+  'GET /v1/cluster/partitions': ['token'],
+  'GET /v1/cluster/partitions/': ['monitor', () => ['/v1/cluster/partitions/1']],
+  'GET /v1/cluster/operations': ['monitor'],
+  'GET /v1/cluster/upgrade': ['monitor'],
+  'GET /v1/locate/': ['token', (key) => [`/v1/locate/${key}`]],
+  'POST /v1/cluster/nodes': ['join', () => ['/v1/cluster/nodes?dry_run=true', {}]],
+  'DELETE /v1/cluster/nodes/': ['admin', () => ['/v1/cluster/nodes/n3?dry_run=true']],
+  'POST /v1/cluster/rebalance': ['admin', () => ['/v1/cluster/rebalance?dry_run=true']],
+  'POST /v1/cluster/upgrade/finalize': ['admin'],
+  'POST /v1/cluster/partitions/{id}/leader': ['admin', () => ['/v1/cluster/partitions/99/leader', { nodeId: 'n1' }]],
+  'GET /v1/auth': ['monitor'],
+  'GET /v1/auth/self': ['token'],
+  'POST /v1/auth/enable': ['admin'],
+  'GET /v1/auth/roles': ['admin'],
+  'GET /v1/auth/roles/': ['admin', () => ['/v1/auth/roles/admin']],
+  'PUT /v1/auth/roles/': ['admin', () => ['/v1/auth/roles/spare', {}]],
+  'DELETE /v1/auth/roles/': ['admin', () => ['/v1/auth/roles/spare']],
+  'GET /v1/auth/tokens': ['admin'],
+  'POST /v1/auth/tokens': ['admin', () => ['/v1/auth/tokens', { name: 'spare', roles: ['monitor'] }]],
+  'GET /v1/auth/tokens/': ['admin', () => ['/v1/auth/tokens/0123456789abcdef']],
+  'DELETE /v1/auth/tokens/': ['admin', () => ['/v1/auth/tokens/0123456789abcdef']],
+  'GET /v1/kv/': ['read', (key) => [`/v1/kv/${key}`]],
+  'PUT /v1/kv/': ['write', (key) => [`/v1/kv/${key}`, 'v']],
+  'DELETE /v1/kv/': ['write', (key) => [`/v1/kv/${key}`]],
+  'GET /v1/kv64/': ['read', (key) => [`/v1/kv64/${key64(key)}`]],
+  'PUT /v1/kv64/': ['write', (key) => [`/v1/kv64/${key64(key)}`, 'v']],
+  'DELETE /v1/kv64/': ['write', (key) => [`/v1/kv64/${key64(key)}`]],
+  'GET /v1/kv': ['read', (key) => [`/v1/kv?prefix=${key}`]],
+  'DELETE /v1/kv': ['write', (key) => [`/v1/kv?prefix=${key}&confirm=${key}`]],
+  'POST /v1/batch': ['read', (key) => ['/v1/batch', { ops: [read(key)] }]],
+  'POST /v1/batches': ['read', (key) => ['/v1/batches', { batches: [{ ops: [read(key)] }] }]],
+  'POST /v1/sessions': ['token'],
+  'POST /v1/txn': ['read', (key) => ['/v1/txn', { then: [read(key)] }]],
+  'GET /v1/watch': ['read', (key) => [`/v1/watch?key=${key}`]],
+  'GET /v1/watch/cursor': ['read', (key) => [`/v1/watch/cursor?key=${key}`]],
+  'GET /set': ['write', (key) => [`/set?key=${key}&value=v`]],
+  'POST /set': ['write', (key) => ['/set', { key, value: 'v' }]],
+  'PUT /put': ['write', (key) => ['/put', { key, value: 'v' }]],
+  'POST /set/': ['write', (key) => [`/set/${key}/v`]],
+  'GET /get': ['read', (key) => [`/get?key=${key}`]],
+  'GET /get/': ['read', (key) => [`/get/key=${key}`]],
+  'DELETE /delete': ['write', (key) => [`/delete?key=${key}`]],
+};
+
+const keyRoutes = [keyPrefix, base64KeyPrefix].map((path) => {
+  return { path, access: 'token' as const, methods: keyMethods.split(', ') };
+});
+const table = [...routes, ...keyRoutes].flatMap(({ path, access, methods }) =>
+  methods.map((method) => ({ path, access, method, name: `${method === 'HEAD' ? 'GET' : method} ${path}` })),
+);
+
+/** Each token has one of these roles. `other` may read and write a neighbouring prefix. */
+const roles = ['admin', 'monitor', 'join', 'read', 'write', 'other'] as const;
+const tokens = new Map<string, string>();
+const badTokens: Record<string, string | null> = { no: null, malformed: 'secret', wrong: newToken() };
+let cluster: SecureTestCluster;
+
+async function createToken(role: string, ttl?: string): Promise<{ id: string; token: string }> {
+  const body = JSON.stringify({ name: role, roles: [role], ttl });
+  const response = await cluster.request('POST', '/v1/auth/tokens', { body });
+  expect(response.status).toBe(201);
+  return response.json() as { id: string; token: string };
+}
+
+beforeAll(async () => {
+  const environment = (nodeId: string) => ({ FLOTILLA_LIMITS_FAST_PATH: String(nodeId === 'n1') });
+  cluster = await startCluster({ secure: true, partitions: 6, environment });
+  const grants = { read: { read: ['in-'] }, write: { write: ['in-'] }, other: { read: ['in.'], write: ['in.'] } };
+  for (const [name, grant] of Object.entries(grants)) {
+    await cluster.request('PUT', `/v1/auth/roles/${name}`, { body: JSON.stringify(grant) });
+  }
+  for (const role of roles) tokens.set(role, (await createToken(role)).token);
+  const revoked = await createToken('admin');
+  await cluster.request('DELETE', `/v1/auth/tokens/${revoked.id}`);
+  badTokens['revoked'] = revoked.token;
+});
+
+afterAll(() => cluster.close());
+
+/** A key whose partition the node leads, or does not lead. */
+async function findKey(node: TestNode, isLed: boolean): Promise<string> {
+  const path = '/v1/cluster/partitions/1/leader';
+  const leader = isLed ? node.nodeId : 'n3';
+  const move = () => cluster.request('POST', path, { body: JSON.stringify({ nodeId: leader }) });
+  await vi.waitFor(async () => expect((await move()).status).toBe(200), 60_000);
+  for (let n = 0; ; n += 1) {
+    const { partition } = (await cluster.request('GET', `/v1/locate/in-${n}`)).json() as { partition: number };
+    if (partition === 1) return `in-${n}`;
+  }
+}
+
+/** `/v1/batches` reports a forbidden batch in that batch's line. */
+function statusOf(response: Response): number {
+  const isLines = response.headers['content-type'] === 'application/x-ndjson';
+  return (isLines ? (response.json() as { error?: { status: number } }).error?.status : undefined) ?? response.status;
+}
+
+it('has a sample for each route and method, whose rule the route and its OpenAPI description declare', () => {
+  expect([...new Set(table.map(({ name }) => name))].toSorted()).toEqual(Object.keys(samples).toSorted());
+  const described = routeDescriptions.flatMap(({ path, operations }) =>
+    Object.entries(operations).map(([method, { access = 'token' }]) => ({ path, method, access })),
+  );
+  for (const { name, path, method, access } of table.filter((route) => route.method !== 'HEAD')) {
+    const [need] = samples[name] ?? [];
+    expect(access, name).toBe(need === 'read' || need === 'write' ? 'token' : need);
+    const isSame = (other: string): boolean =>
+      other === path || other.replace(/(key=)?\{[^/]*(\/\{value)?\}$/, '') === path;
+    const description = described.find((one) => one.method === method.toLowerCase() && isSame(one.path));
+    expect(description?.access, name).toBe(access);
+  }
+});
+
+const ways = [0, 1].flatMap((index) =>
+  (['direct', 'forward', 'redirect'] as const).map((way) => ({ index, way, fastPath: index === 0 ? 'on' : 'off' })),
+);
+
+describe.each(ways)('with the fast path $fastPath, $way', ({ index, way }) => {
+  let node: TestNode;
+  let key: string;
+
+  beforeAll(async () => {
+    node = cluster.nodes[index] as TestNode;
+    key = await findKey(node, way === 'direct');
+  });
+
+  function send({ name, path, method }: (typeof table)[number], token: string | null): Promise<Response> {
+    const [target, body] = samples[name]?.[1]?.(key) ?? [path];
+    const headers = { 'Flotilla-Route': way === 'forward' ? 'forward' : 'redirect' };
+    return cluster.request(method, target, {
+      node,
+      token,
+      headers,
+      ...(body !== undefined && { body: JSON.stringify(body) }),
+    });
+  }
+
+  it('refuses no, a malformed, a wrong, a revoked and an expired token on all but the public routes', async () => {
+    // Created last, because creating a token drops the expired ones.
+    const expired = (await createToken('admin', '1ms')).token;
+    const self = () => cluster.request('GET', '/v1/auth/self', { node, token: expired });
+    await vi.waitFor(async () => expect((await self()).text()).toContain('has expired'), 60_000);
+    for (const route of table) {
+      for (const [kind, token] of Object.entries({ ...badTokens, expired })) {
+        const { status, headers } = await send(route, token);
+        const expected = route.access === 'public' ? [200, undefined] : [401, 'Bearer realm="flotilla"'];
+        expect([status, headers['www-authenticate']], `${route.method} ${route.path}, ${kind} token`).toEqual(expected);
+      }
+    }
+  });
+
+  it('refuses each role that is too narrow, and no other', async () => {
+    for (const route of table) {
+      const [need] = samples[route.name] ?? [];
+      for (const role of roles) {
+        const isAllowed = need === 'public' || need === 'token' || role === 'admin' || role === need;
+        // An open watch has no end to wait for. /v1/watch/cursor starts one by the same call.
+        if (isAllowed && route.path === '/v1/watch') continue;
+        const status = statusOf(await send(route, tokens.get(role) ?? null));
+        const label = `${route.method} ${route.path}, role ${role}`;
+        if (isAllowed) expect([401, 403], label).not.toContain(status);
+        else expect(status, label).toBe(403);
+      }
+    }
+  });
+});
+
+it('requires a token before it says that a route or a method does not exist', async () => {
+  for (const [method, path] of [
+    ['GET', '/v1/nothing'],
+    ['PATCH', '/v1/kv/a'],
+    ['POST', '/metrics'],
+    ['GET', '/metrics/'],
+    ['GET', '/v1/auth/tokens/'],
+  ] as const) {
+    expect((await cluster.request(method, path, { token: null })).status, path).toBe(401);
+  }
+});
+
+it('shows key counts and sizes only to monitors', async () => {
+  const partitions = async (role: string): Promise<string> =>
+    (await cluster.request('GET', '/v1/cluster/partitions', { token: tokens.get(role) ?? null })).text();
+  expect(await partitions('monitor')).toMatch(/"keys".*"bytes"/);
+  expect(await partitions('read')).toMatch(/"range".*"leader"/);
+  expect(await partitions('read')).not.toMatch(/"keys"|"bytes"/);
+});
+
+it('keeps every token out of the logs, the metrics and the token list', async () => {
+  const texts = [
+    ...cluster.nodes.map((node) => node.stderr()),
+    (await cluster.request('GET', '/metrics')).text(),
+    (await cluster.request('GET', '/v1/auth/tokens')).text(),
+  ].join('\n');
+  expect(texts).toContain('"action":"token.create"');
+  expect(texts).not.toMatch(/flt_[\w-]{20}|[0-9a-f]{64}/);
+});
