@@ -122,7 +122,7 @@ export const optionCheckers = {
     token: text('auth', 'authToken', 'accessToken', 'bearerToken', 'apiKey', 'password', 'tokenFile'),
     allowTokenOverHttp: flag(),
     clusterId: matching(/^[0-9a-f]{32}$/, '32 hexadecimal digits, as returned by status()'),
-    namespace: unsupported(text('prefix', 'keyPrefix'), 'call namespace(prefix) on the store'),
+    namespace: unsupported(text('keyPrefix'), 'call namespace(prefix) on the store'),
   }),
   get: optionsOf<Options.GetOptions>('get', read),
   getMany: optionsOf<Options.GetOptions>('getMany', read),
@@ -131,7 +131,8 @@ export const optionCheckers = {
   delete: optionsOf<Options.WriteOptions>('delete', {
     ...conditions,
     ...write,
-    prefix: unsupported(text('recursive', 'recurse'), 'call deletePrefix'),
+    // Any other value comes from an options object that is shared with a scan.
+    prefix: { ...unsupported(text('recursive', 'recurse'), 'call deletePrefix'), accepts: (value) => value !== true },
   }),
   increment: optionsOf<Options.IncrementOptions>('increment', { by, ttl, ...conditions, ...write }),
   touch: optionsOf<Options.WriteOptions>('touch', { ...conditions, ...write }),
@@ -154,7 +155,7 @@ export const optionCheckers = {
   txn: optionsOf<Options.BatchOptions>('txn', { ...write, ...noConditions('use compare') }),
   scan: optionsOf<Options.ScanOptions & { keysOnly: boolean }>('scan', {
     prefix,
-    start: bytes('gt', 'gte', 'from', 'after', 'startAfter', 'startKey', 'min', 'cursor'),
+    start: bytes('gt', 'gte', 'after', 'startAfter', 'startKey', 'min', 'cursor'),
     end: bytes('lt', 'lte', 'to', 'before', 'endKey', 'rangeEnd', 'max'),
     limit: number('count', 'take', 'maxKeys'),
     reverse: flag('reversed', 'desc', 'descending', 'order', 'sortOrder'),

@@ -186,6 +186,24 @@ describe('any other property', () => {
     expect(warned.map(([text]) => /"(\w+)"/.exec(text as string)?.[1])).toEqual(['appName', 'traceId', 'ttl']);
   });
 
+  it('may belong to another method, because released programs share one object between calls', () => {
+    warnings();
+    const shared = { timeoutMs: 100, failFast: true, ttl: 5, consistency: 'stale', prefix: 'p/', limit: 9, from: 'c' };
+    for (const method of [
+      'connect',
+      'get',
+      'set',
+      'delete',
+      'batch',
+      'scan',
+      'watch',
+      'status',
+      'rebalance',
+    ] as const) {
+      expect(() => optionCheckers[method].check(shared)).not.toThrow();
+    }
+  });
+
   it('passes silently if it comes from an entry that is being copied', () => {
     const warned = warnings();
     checkOperation('batch', { ...put, keyText: 'k', revision: 1, etag: '"1-1"', expiresAt: undefined, text: () => '' });

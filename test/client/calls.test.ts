@@ -256,6 +256,17 @@ describe('a namespace', () => {
     await mirror.close();
   });
 
+  it('mirrors only its own keys', async () => {
+    const space = store.namespace('mirrored/');
+    await store.set('mirrored/', '');
+    await space.setJson('a', 1);
+    const mirror = await space.mirror('');
+    await space.setJson('b', 2);
+    await expect.poll(() => mirror.get('b')?.json()).toBe(2);
+    expect([...mirror].map(([key, { keyText }]) => [key, keyText].join())).toEqual(['a,a', 'b,b']);
+    await mirror.close();
+  });
+
   it('ends a quiet watch at once', async () => {
     const events = store.namespace('quiet/').watch()[Symbol.asyncIterator]();
     const next = events.next();
