@@ -152,8 +152,10 @@ describe('a session', () => {
     await world.ticks(20);
     expect(world.node('n2').machineState().remembered).toBe(0);
     await world.kill('n1');
-    await world.elect('n2');
-    const retry = world.propose('n2', put('a', 'v'), request(1));
+    world.host(n1);
+    for (const nodeId of [n2, n3]) world.node(nodeId).peerRestarted(n1);
+    await world.elect('n3');
+    const retry = world.propose('n3', put('a', 'v'), request(1));
     await world.settle();
     expect(resultOf(retry.outcomes).result).toEqual({ type: 'session_expired' });
   });
