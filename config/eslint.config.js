@@ -22,7 +22,7 @@ const outsideGlobals = [
 const throughNet = 'A node listens and dials only through src/net/.';
 const socketModules = ['net', 'tls', 'http', 'https', 'http2', 'dgram'].map((name) => `node:${name}`);
 /** `net/` itself, and the code that does not run in a node. `cli/join.ts` does. */
-const mayOpenSockets = ['src/{net,client,testing,chaos}/**', 'src/cli/!(join.ts)'];
+const mayOpenSockets = ['src/{net,client,adapters,testing,chaos}/**', 'src/cli/!(join.ts)'];
 
 const soleTests = [
   {
@@ -132,7 +132,7 @@ export default tseslint.config(
       ],
     },
   },
-  { files: ['src/cli/**', 'bench/**', 'config/**'], rules: { 'no-console': 'off' } },
+  { files: ['src/cli/**', 'bench/**', 'config/**', 'examples/**'], rules: { 'no-console': 'off' } },
   {
     files: ['test/**'],
     // A wrong `!` fails the test it stands in.

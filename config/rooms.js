@@ -69,6 +69,11 @@ export const rooms = {
   api: { values: shared, types: ['kv/types'], packages: ['node:', 'ajv'] },
   /** The key hash is frozen and imports nothing. With it a client finds a key's leader by itself. */
   client: { values: ['api', 'cluster/map/hash', ...shared], packages: ['node:'] },
+  /** Built on the client's public calls. `keyv` is not a dependency, so the adapter for it may not import it. */
+  adapters: {
+    values: ['client/connect', 'client/flotilla-error', 'api/limits', 'api/ttl'],
+    packages: ['node:', 'abstract-level'],
+  },
   dashboard: { values: ['api'], packages: ['node:'] },
   history: { values: shared },
   /** Issues certificates. A running node never loads it. */

@@ -12,6 +12,7 @@ afterAll(() => terminal.close());
 test.each([
   ['README.md', 4],
   ['docs/http-api.md', 36],
+  ['docs/adapters.md', 2],
   ['docs/errors.md', 1],
   ['docs/command-line.md', 12],
   ['docs/monitoring.md', 3],

@@ -44,16 +44,23 @@ async function expectDevClusterServes(flotilla: string) {
 
 const example = `
   import { connect } from 'flotilla';
+  import { KeyvFlotilla } from 'flotilla/keyv';
+  import { FlotillaLevel } from 'flotilla/level';
   import { startCluster } from 'flotilla/testing';
   void startCluster().then(async (cluster) => {
-    const store = connect(cluster.nodes.map(({ url }) => url));
-    await store.set('hello', 'world');
-    console.log((await store.get('hello'))?.text());
-    await store.close();
+    const urls = cluster.nodes.map(({ url }) => url);
+    const store = connect(urls);
+    const level = new FlotillaLevel<string, number>(urls, { namespace: 'example', valueEncoding: 'json' });
+    const keyv = new KeyvFlotilla(urls);
+    await Promise.all([store.set('hello', 'world'), level.put('hello', 1), keyv.set('hello', 'keyv')]);
+    console.log((await store.get('hello'))?.text(), (await level.get('hello'))?.toFixed(1), await keyv.get('hello'));
+    await Promise.all([store.close(), level.close(), keyv.disconnect()]);
     await cluster.close();
   });
   // @ts-expect-error An address is not a number.
   export const mistyped = () => connect(7001);
+  // @ts-expect-error The namespace is required.
+  export const unnamed = () => new FlotillaLevel('localhost:7001', {});
 `;
 
 describe.each([
@@ -85,8 +92,8 @@ describe.each([
       join(workingTree, 'node_modules/@types'),
     ];
     await run(project, join(workingTree, 'node_modules/.bin/tsc'), ...options, ...files);
-    expect(await run(project, 'node', 'example.mjs')).toBe('world');
-    expect(await run(project, 'node', 'example.cjs')).toBe('world');
+    expect(await run(project, 'node', 'example.mjs')).toBe('world 1.0 keyv');
+    expect(await run(project, 'node', 'example.cjs')).toBe('world 1.0 keyv');
   });
 });
 
@@ -104,14 +111,15 @@ describe('installed globally', () => {
     await expect(run(root, flotilla, 'check', 'missing.jsonl')).rejects.toThrow(/^flotilla: .*missing\.jsonl/m);
   });
 
-  test('the client loads without server code and without any dependency', async () => {
+  test('the client and the Keyv store load without server code and without any dependency', async () => {
     const alone = join(root, 'client-only');
-    for (const path of ['package.json', 'dist/client', 'dist/api', 'dist/cluster/map/hash.js']) {
+    for (const path of ['package.json', 'dist/adapters', 'dist/client', 'dist/api', 'dist/cluster/map/hash.js']) {
       cpSync(join(prefix, 'lib/node_modules/flotilla', path), join(alone, 'node_modules/flotilla', path), {
         recursive: true,
       });
     }
     expect(await run(alone, 'node', '-p', "typeof require('flotilla').connect")).toBe('function');
+    expect(await run(alone, 'node', '-p', "typeof require('flotilla/keyv').KeyvFlotilla")).toBe('function');
   });
 });
 
