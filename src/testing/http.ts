@@ -4,6 +4,7 @@
  */
 import { Agent, request as httpRequest, type IncomingHttpHeaders } from 'node:http';
 import { Agent as HttpsAgent, request as httpsRequest } from 'node:https';
+import { createSecureContext } from 'node:tls';
 
 export interface RequestOptions {
   readonly headers?: Readonly<Record<string, string>>;
@@ -44,7 +45,10 @@ export class HttpClient {
   constructor({ idleConnectionsMax = 256, ca, token }: HttpClientOptions = {}) {
     const pool = { keepAlive: true, maxSockets: 256, maxFreeSockets: idleConnectionsMax };
     this.#agent = new Agent(pool);
-    this.#httpsAgent = new HttpsAgent({ ...pool, ca });
+    // Given `ca` itself, the agent would parse it again for every connection.
+    this.#httpsAgent = new HttpsAgent(
+      ca === undefined ? pool : { ...pool, secureContext: createSecureContext({ ca }) },
+    );
     this.#token = token ?? null;
   }
 
