@@ -1,5 +1,9 @@
-# Three nodes: kubectl apply -f config/deploy/kubernetes.yaml
-# Set `image` to your build of the Dockerfile first. Clients connect to http://flotilla:7001.
+# Three nodes, which clients reach at https://flotilla:7001. Set `image` to your build of the Dockerfile, then run:
+#   ns=default; domain=flotilla-peer.$ns.svc
+#   nodes=flotilla-0=flotilla-0.$domain,flotilla-1=flotilla-1.$domain,flotilla-2=flotilla-2.$domain
+#   flotilla init --nodes $nodes --alt-names flotilla,flotilla.$ns.svc,localhost --out cluster
+#   for n in 0 1 2; do kubectl -n $ns create secret generic flotilla-$n --from-file cluster/flotilla-$n; done
+#   kubectl -n $ns apply -f config/deploy/kubernetes.yaml
 apiVersion: v1
 kind: Service
 metadata:
@@ -31,7 +35,7 @@ spec:
   selector:
     matchLabels: { app.kubernetes.io/name: flotilla }
 ---
-# There is no TLS or authentication. Only nodes reach the peer port, and only this namespace reaches the HTTP port.
+# Only nodes reach the peer port, and only this namespace reaches the HTTP port.
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
 metadata:
@@ -51,7 +55,7 @@ metadata:
   name: flotilla
 spec:
   serviceName: flotilla-peer
-  # Must match FLOTILLA_BOOTSTRAP_NODES. Further nodes use `join`, in a StatefulSet of their own.
+  # Must match the nodes given to `flotilla init`. Further nodes use `join`, in a StatefulSet of their own.
   replicas: 3
   # Bootstrap waits for all initial members, so the pods must start together.
   podManagementPolicy: Parallel
@@ -80,39 +84,25 @@ spec:
       containers:
         - name: flotilla
           image: flotilla:0.1.0
-          args: [start, --host, 0.0.0.0, --port, '7001', --peer-port, '7101']
+          args: [start, --config, /etc/flotilla/$(POD)/config.json]
           env:
-            - { name: NAMESPACE, valueFrom: { fieldRef: { fieldPath: metadata.namespace } } }
-            - { name: DOMAIN, value: flotilla-peer.$(NAMESPACE).svc }
-            - { name: FLOTILLA_NODE_ID, valueFrom: { fieldRef: { fieldPath: metadata.name } } }
-            - { name: FLOTILLA_CLUSTER_NAME, value: production }
-            - { name: FLOTILLA_INSECURE, value: 'true' }
-            - { name: FLOTILLA_PEER_HOST, value: 0.0.0.0 }
+            - { name: POD, valueFrom: { fieldRef: { fieldPath: metadata.name } } }
             # Forwarding also works through `kubectl port-forward` and an ingress; redirects do not.
             - { name: FLOTILLA_ROUTING, value: forward }
-            - { name: FLOTILLA_BOOTSTRAP_PARTITIONS, value: '12' }
-            - { name: FLOTILLA_BOOTSTRAP_REPLICATION_FACTOR, value: '3' }
-            - name: FLOTILLA_BOOTSTRAP_NODES
-              value: |
-                [
-                  { "nodeId": "flotilla-0", "http": "http://flotilla-0.$(DOMAIN):7001", "peer": "flotilla-0.$(DOMAIN):7101" },
-                  { "nodeId": "flotilla-1", "http": "http://flotilla-1.$(DOMAIN):7001", "peer": "flotilla-1.$(DOMAIN):7101" },
-                  { "nodeId": "flotilla-2", "http": "http://flotilla-2.$(DOMAIN):7001", "peer": "flotilla-2.$(DOMAIN):7101" }
-                ]
           ports:
             - { name: http, containerPort: 7001 }
             - { name: peer, containerPort: 7101 }
           # After a reboot, a node verifies all of its files before it listens.
           startupProbe:
-            httpGet: { path: /livez, port: http }
+            httpGet: { path: /livez, port: http, scheme: HTTPS }
             periodSeconds: 5
             failureThreshold: 120
           livenessProbe:
-            httpGet: { path: /livez, port: http }
+            httpGet: { path: /livez, port: http, scheme: HTTPS }
             timeoutSeconds: 5
             failureThreshold: 6
           readinessProbe:
-            httpGet: { path: /readyz, port: http }
+            httpGet: { path: /readyz, port: http, scheme: HTTPS }
             periodSeconds: 5
             timeoutSeconds: 3
           # No CPU limit: throttling delays heartbeats and causes elections.
@@ -125,6 +115,14 @@ spec:
             capabilities: { drop: [ALL] }
           volumeMounts:
             - { name: data, mountPath: /var/lib/flotilla }
+            - { name: flotilla-0, mountPath: /etc/flotilla/flotilla-0, readOnly: true }
+            - { name: flotilla-1, mountPath: /etc/flotilla/flotilla-1, readOnly: true }
+            - { name: flotilla-2, mountPath: /etc/flotilla/flotilla-2, readOnly: true }
+      # Pods share one template, so each mounts all three. A subPath mount would not see a renewed certificate.
+      volumes:
+        - { name: flotilla-0, secret: { secretName: flotilla-0, defaultMode: 288 } } # 0440
+        - { name: flotilla-1, secret: { secretName: flotilla-1, defaultMode: 288 } }
+        - { name: flotilla-2, secret: { secretName: flotilla-2, defaultMode: 288 } }
   volumeClaimTemplates:
     - metadata:
         name: data

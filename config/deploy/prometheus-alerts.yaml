@@ -72,3 +72,19 @@ groups:
         annotations:
           summary: 'Node {{ $labels.peer }} lags by {{ $value }} entries.'
           description: Check its disk and network.
+
+      - alert: FlotillaCertificateExpiring
+        expr: flotilla_tls_certificate_expiry_timestamp_seconds - time() < 14 * 86400
+        for: 10m
+        labels: { severity: warning }
+        annotations:
+          summary: 'The {{ $labels.certificate }} certificate of {{ $labels.instance }} expires in {{ $value | humanizeDuration }}.'
+          description: Renew it. Clients and other nodes refuse an expired certificate.
+
+      - alert: FlotillaCertificateReloadFailed
+        expr: flotilla_tls_reload_failed == 1
+        for: 10m
+        labels: { severity: warning }
+        annotations:
+          summary: '{{ $labels.instance }} cannot load its TLS files.'
+          description: It still uses the previous ones, but would not start again. Its log gives the reason.

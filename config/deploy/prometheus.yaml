@@ -1,0 +1,11 @@
+# Scrapes a secure cluster. Put ca.pem, prometheus-alerts.yaml and a token with the monitor role next to this file:
+#   flotilla token create prometheus --role monitor > monitor.token
+rule_files: [prometheus-alerts.yaml]
+scrape_configs:
+  - job_name: flotilla
+    scheme: https
+    tls_config: { ca_file: ca.pem }
+    authorization: { credentials_file: monitor.token }
+    static_configs:
+      # Use the hosts given to `flotilla init`, which the certificates name.
+      - targets: ['n1.example.com:7001', 'n2.example.com:7001', 'n3.example.com:7001']
