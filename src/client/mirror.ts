@@ -1,6 +1,7 @@
 /** A local, read-only copy of the keys under a prefix, kept current by a watch. */
 import { EventEmitter } from 'node:events';
 import { setTimeout as sleep } from 'node:timers/promises';
+import { inspect } from 'node:util';
 import { abortedRefusal, onAbort } from './abort.ts';
 import { closedRefusal } from './answers.ts';
 import { FlotillaError, invalidArgument } from './flotilla-error.ts';
@@ -119,6 +120,11 @@ export class Mirror implements ReadonlyMap<MirrorKey, MirrorEntry>, AsyncDisposa
 
   [Symbol.asyncDispose](): Promise<void> {
     return this.close();
+  }
+
+  /** Makes `console.log` show the entries. */
+  [inspect.custom](): ReadonlyMap<MirrorKey, MirrorEntry> {
+    return new Map(this);
   }
 
   async #run(): Promise<void> {

@@ -1,5 +1,6 @@
 /** `watch({ initial: true })` and `mirror` against scripted nodes: older nodes, expired cursors, errors and signals. */
 import type { ServerResponse } from 'node:http';
+import { inspect } from 'node:util';
 import { afterEach, describe, expect, it, vi } from 'vitest';
 import { listingCursorVersion } from '../../src/base/watch-cursor.ts';
 import type { Mirror, MirrorChange } from '../../src/client/connect.ts';
@@ -87,6 +88,7 @@ describe('a mirror', () => {
   it('reads like a Map, by string or by bytes, and applies changes', async () => {
     const { mirror, responses, changes } = await open();
     expect([...mirror.keys()]).toEqual(['a', 'b', 'c']);
+    expect(inspect(mirror)).toContain("'a' => {");
     expect(new Map(mirror).get('b')).toBe(mirror.get(Buffer.from('b')));
     expect([mirror.size, mirror.has('a'), mirror.has('z'), 'set' in mirror]).toEqual([3, true, false, false]);
     const data = { revision: 9, etag: '"1-9"', partition: 1 };
