@@ -157,6 +157,7 @@ describe('a schema', () => {
         }
       }
       or { event: "bookmark", cursor: string }
+      or { event: "synced", cursor: string }
       or { event: "end", data: problem }"
     `);
   });
