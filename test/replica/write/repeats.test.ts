@@ -144,7 +144,7 @@ describe('a session', () => {
     }
   });
 
-  test('is swept when idle, and the next leader does not apply its write again', async () => {
+  test('is swept when idle, and a leader after a restart does not apply its write again', async () => {
     const world = await ledByN1({ idempotencyRetentionMs: 1000 });
     world.propose('n1', put('a', 'v'), request(1));
     await world.settle();
@@ -154,8 +154,8 @@ describe('a session', () => {
     await world.kill('n1');
     world.host(n1);
     for (const nodeId of [n2, n3]) world.node(nodeId).peerRestarted(n1);
-    await world.elect('n3');
-    const retry = world.propose('n3', put('a', 'v'), request(1));
+    await world.ticks(100);
+    const retry = world.propose(world.leaders.get(n2)?.nodeId ?? 'none', put('a', 'v'), request(1));
     await world.settle();
     expect(resultOf(retry.outcomes).result).toEqual({ type: 'session_expired' });
   });
