@@ -76,6 +76,18 @@ function summaryLines(verdicts: readonly Verdict[], lost: readonly string[]): st
   ];
 }
 
+/** What recovering the metadata group, which is partition 0, does to a cluster that requires tokens. */
+export function tokenLines({ verdicts }: Decision): string[] {
+  const { type } = verdicts.find(({ partition }) => partition === 0) ?? {};
+  if (type !== 'anew' && type !== 'empty') return [];
+  const loss =
+    type === 'anew'
+      ? 'Recent changes to tokens and roles may be lost, so REVOKED TOKENS MAY BE VALID AGAIN.'
+      : 'All tokens and roles are lost. The bootstrap tokens in the settings of the nodes are stored again, EVEN IF ' +
+        'THEY WERE REVOKED: replace their hashes before starting any node.';
+  return [`Tokens stay required. ${loss} Afterwards, review "flotilla token ls" and "flotilla role ls".`];
+}
+
 export function doneLines(decision: Decision, self: string, audit: string): string[] {
   const own = decision.beginnings.filter(({ nodeId }) => nodeId === self);
   const others = [...new Set(decision.beginnings.map(({ nodeId }) => nodeId))].filter((nodeId) => nodeId !== self);

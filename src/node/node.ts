@@ -118,7 +118,7 @@ async function startOn(options: NodeOptions): Promise<RunningNode> {
       logStore: config.storage.logStore,
     });
     opened.identity = identity;
-    tellOfRecoveries(config.dataDir, logger);
+    tellOfRecoveries(config.dataDir, logger, identity.authPromised());
     const marked = markedDoubt(config.dataDir);
     if (marked !== undefined) throw inDoubt(marked);
     if (identity.identity().formation.phase === 'formed') expectDatabases(config.dataDir);

@@ -25,6 +25,8 @@ import { votersOf, type Beginning, type Verdict } from './verdicts.ts';
 
 export interface Survivor {
   readonly survey: Survey;
+  /** The node has promised to require tokens. Recovery leaves that as it is. */
+  readonly requiresTokens: boolean;
   /**
    * A recovery whose partitions have begun anew here, and that was not seen to its end: the rest is missing. One that did not come so far
    * has done nothing.
@@ -96,6 +98,7 @@ async function openDisk(directory: string, identity: OpenIdentity): Promise<Disk
 
 class StoppedNode implements Survivor {
   readonly survey: Survey;
+  readonly requiresTokens: boolean;
   readonly unfinished: Survivor['unfinished'];
   readonly #directory: string;
   readonly #identity: OpenIdentity;
@@ -108,6 +111,7 @@ class StoppedNode implements Survivor {
     readonly survey: Survey;
   }) {
     this.survey = parts.survey;
+    this.requiresTokens = parts.identity.authPromised();
     this.#directory = parts.directory;
     this.#identity = parts.identity;
     this.#disk = parts.disk;
