@@ -30,7 +30,9 @@ export interface NodesOptions {
   /** Nodes that start with an older build, and its feature level. */
   readonly supportedLevels?: Readonly<Record<string, number>>;
   readonly settings?: {
-    readonly [Part in 'raft' | 'state' | 'snapshots' | 'placement' | 'scrub' | 'limits']?: Partial<Config[Part]>;
+    readonly [Part in 'raft' | 'state' | 'snapshots' | 'placement' | 'scrub' | 'limits' | 'auth']?: Partial<
+      Config[Part]
+    >;
   };
 }
 
@@ -82,6 +84,7 @@ export class Nodes {
       bootstrap,
       raft: { ...defaults.raft, ...settings.raft },
       limits: { ...defaults.limits, ...settings.limits },
+      auth: { ...defaults.auth, ...settings.auth },
       state: { ...defaults.state, ...settings.state },
       snapshots: { ...defaults.snapshots, ...settings.snapshots },
       placement: { ...defaults.placement, ...settings.placement },

@@ -3,6 +3,7 @@ import { isUtf8 } from 'node:buffer';
 import type { GrantsBody, PutRoleBody, RoleBody, SelfBody, TokenBody } from '../../api/auth-schemas.ts';
 import { explainDuration, parseTtl } from '../../api/ttl.ts';
 import { asBuffer } from '../../base/bytes.ts';
+import { redactTokens } from '../../base/tokens.ts';
 import type { AuthCall, Grants, Role, Token } from '../../service/auth/auth-service.ts';
 import type { RequestMemory } from '../../service/memory-budget.ts';
 import { isRefusal, type Refusal } from '../../service/refusal.ts';
@@ -71,7 +72,7 @@ async function tokens({ auth, call, method, body }: AuthRequest): Promise<Reply>
   if (json.type === 'failure') return json;
   const { name, roles, ttl } = json.value;
   const ttlMs = ttl === undefined ? 0 : parseTtl(String(ttl));
-  if (ttlMs === undefined) return failure('invalid_ttl', explainDuration('ttl', String(ttl)));
+  if (ttlMs === undefined) return failure('invalid_ttl', explainDuration('ttl', redactTokens(String(ttl))));
   const created = await auth.createToken({ name, roles, ttlMs }, call);
   return reply(created, (token) => ({ ...tokenInJson(token), token: token.secret }), 201);
 }

@@ -11,6 +11,7 @@ import type { ServicePorts } from '../../service/backend.ts';
 import type { RequestContext } from '../../service/context.ts';
 import type { KvService, WatchRequest } from '../../service/kv-service.ts';
 import type { Refusal } from '../../service/refusal.ts';
+import type { Services } from '../../service/services.ts';
 import {
   composeNode,
   EmptiedDirectory,
@@ -122,6 +123,11 @@ export class SimNode {
   /** Undefined unless the node is up. */
   kv(): KvService | undefined {
     return this.#state === 'up' ? this.#start.node?.kv : undefined;
+  }
+
+  /** Undefined unless the node is up. */
+  services(): Services | undefined {
+    return this.#state === 'up' ? this.#start.node?.services : undefined;
   }
 
   /** Undefined unless the node is up. Each start has its own. */
