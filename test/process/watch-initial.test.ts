@@ -159,3 +159,24 @@ test('watches and mirrors converge under writers while a node is killed', async 
   stop.abort();
   await Promise.all(copies.map(({ done }) => done));
 });
+
+test('a mirror needs a grant for its whole prefix, and stops with an error when its token is revoked', async () => {
+  const secure = await startCluster({ nodes: 1, partitions: 2, secure: true });
+  onTestFinished(() => secure.close());
+  const connectWith = (token: string): Store => {
+    const one = connect(secure.nodes[0]!.url, { tls: { ca: secure.ca! }, token, timeoutMs: 30_000 });
+    onTestFinished(() => one.close());
+    return one;
+  };
+  const admin = connectWith(secure.token!);
+  for (const key of ['app/a', 'apq']) await admin.set(key, 'v');
+  await admin.auth.putRole('reader', { read: ['app/'] });
+  const { id, token } = await admin.auth.createToken({ name: 'reader', roles: ['reader'] });
+  const reader = connectWith(token);
+  await expect(reader.mirror('ap')).rejects.toMatchObject({ code: 'forbidden' });
+  const mirror = await reader.mirror('app/');
+  expect([...mirror.keys()]).toEqual(['app/a']);
+  const failed = new Promise((resolve) => mirror.on('error', resolve));
+  await admin.auth.revokeToken(id);
+  expect(await failed).toMatchObject({ code: 'unauthenticated' });
+});
