@@ -88,8 +88,25 @@ describe.each([true, false])('with the fast path %s', (fastPath) => {
     expect(node.seen).toEqual([]);
   });
 
+  it('keeps the order of TLS records that arrive while an earlier request is running', async () => {
+    const { node, open } = await start({ http: 'required' }, { fastPath });
+    const connection = await open();
+    let release = (): void => undefined;
+    node.answerNext((_, store) => new Promise((resolve) => (release = () => resolve(store()))));
+    connection.write(put('/v1/kv/a', 'first'));
+    await vi.waitFor(() => expect(node.seen).toHaveLength(1), patiently);
+    const value = randomBytes(300_000).toString('hex');
+    connection.write(put('/v1/kv/a', value) + get('/v1/kv/a'));
+    // A round trip on another connection gives the server time to read ahead.
+    await ask(await open(), get('/livez'));
+    release();
+    expect([(await connection.answer())?.status, (await connection.answer())?.status]).toEqual([201, 200]);
+    expect((await connection.answer())?.body.toString()).toBe(value);
+  });
+
   it('a corrupt TLS record closes the connection', async () => {
-    const { baseUrl, server } = await start({ http: 'required' }, { fastPath });
+    const limits = { fastPath, headersTimeoutMs: 600_000, receiveTimeoutMs: 600_000 };
+    const { baseUrl, server } = await start({ http: 'required' }, limits);
     const raw = connect(Number(new URL(baseUrl).port), '127.0.0.1').on('error', () => undefined);
     const { duplex, inject } = tap(raw);
     await once(
