@@ -1,4 +1,4 @@
-/** Follows "Move a running cluster to TLS" in docs/tls.md, under load. */
+/** Follows the migrations in docs/tls.md and docs/authentication.md, under load. */
 import { readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, it, onTestFinished } from 'vitest';
@@ -43,7 +43,7 @@ function startLoad(name: string, urls: readonly string[], options: ConnectOption
   };
 }
 
-it('moves a plaintext cluster to TLS without a failed write', { timeout: 300_000 }, async () => {
+it('moves a plaintext cluster to TLS and tokens without a failed write', { timeout: 300_000 }, async () => {
   const cluster = await startCluster({ partitions: 4 });
   onTestFinished(() => cluster.close());
   const ca = await createCa();
@@ -90,6 +90,23 @@ it('moves a plaintext cluster to TLS without a failed write', { timeout: 300_000
   await expectScheme(tlsUrls);
   expect((await http.request('GET', `${plainUrls[0]}/v1/kv/k`)).json()).toMatchObject({ code: 'tls_required' });
 
+  const open = connect(tlsUrls, { tls: { ca: ca.cert }, timeoutMs: 30_000 });
+  onTestFinished(() => open.close());
+  await open.auth.putRole('app', { read: ['app/'], write: ['app/'] });
+  const create = async (role: string): Promise<string> =>
+    (await open.auth.createToken({ name: role, roles: [role] })).token;
+  const [token, appToken, joinToken] = [await create('admin'), await create('app'), await create('join')];
+  const app = startLoad('app', tlsUrls, { tls: { ca: ca.cert }, token: appToken });
+  await app.expectProgress();
+  await secure.finish();
+  const admin = connect(tlsUrls, { tls: { ca: ca.cert }, token, timeoutMs: 30_000 });
+  onTestFinished(() => admin.close());
+  expect(await admin.auth.enable()).toMatchObject({ state: 'enabled' });
+  await app.expectProgress();
+  const joinTokenFile = join(cluster.dataRoot, 'join.token');
+  writeFileSync(joinTokenFile, joinToken);
+  for (const node of cluster.nodes) configure(node, 'auth', { joinTokenFile });
+
   // A wiped node rejoins, whether its bootstrap list still has http:// or was changed.
   for (const [index, scheme] of ['http:', 'https:'].entries()) {
     const node = cluster.nodes[index] as TestNode;
@@ -99,12 +116,13 @@ it('moves a plaintext cluster to TLS without a failed write', { timeout: 300_000
     await node.restart();
     const progress = async (): Promise<object> => {
       const read = async (path: string): Promise<object> =>
-        (await http.request('GET', `${tlsUrls[index]}${path}`)).json() as object;
+        (await http.request('GET', `${tlsUrls[index]}${path}`, { token })).json() as object;
       return { ...(await read('/v1/cluster')), ...(await read('/v1/cluster/operations')) };
     };
     const rebuilt = { nodes: tlsUrls.map((url) => ({ http: url, state: 'up', replicas: 4 })), operations: [] };
     await expect.poll(progress, { timeout: 60_000 }).toMatchObject(rebuilt);
-    await secure.expectProgress();
+    await app.expectProgress();
   }
-  await secure.finish();
+  await app.finish();
+  for (const url of tlsUrls) expect((await http.request('GET', `${url}/v1/kv/app/0`)).status).toBe(401);
 });
