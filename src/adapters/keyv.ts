@@ -13,9 +13,19 @@ import { Connection } from './connection.ts';
 
 export type KeyvFlotillaOptions = ConnectOptions;
 
+export interface KeyvFlotillaEntry {
+  readonly key: string;
+  readonly value: unknown;
+  /** In milliseconds. */
+  readonly ttl?: number | undefined;
+}
+
+/** Of one `setMany` or `deleteMany`. Started all at once, the writes of a long list would time out in the queue. */
+const writesInFlightMax = 256;
+
 /**
  * Methods reject with a FlotillaError. There is no `has`: Keyv's fallback also checks the expiry time inside the value,
- * so it agrees with `get`. Its fallbacks for `setMany` and `deleteMany` make concurrent calls, which the client batches.
+ * so it agrees with `get`.
  */
 export class KeyvFlotilla extends EventEmitter {
   /** Keyv 5 offers `iterator()` only for a fixed list of dialects. It uses the name for nothing else. */
@@ -27,7 +37,7 @@ export class KeyvFlotilla extends EventEmitter {
   /** Takes the arguments of `connect`. */
   constructor(servers: string | readonly string[], options: KeyvFlotillaOptions = {}) {
     super();
-    if ('namespace' in options) {
+    if (Object.hasOwn(Object(options) as object, 'namespace')) {
       throw invalidArgument('Pass the namespace to Keyv, as in new Keyv(store, { namespace }), and not to the store.');
     }
     this.#connection = new Connection(servers, options);
@@ -60,15 +70,32 @@ export class KeyvFlotilla extends EventEmitter {
   }
 
   async set(key: string, value: unknown, ttlMs?: number): Promise<boolean> {
-    if (typeof value !== 'string') {
-      throw invalidArgument("The value must be a string. Use Keyv's default serializer, or one that returns a string.");
-    }
-    await this.#connection.run((store) => store.set(this.#storedKey(key), value, ttlOption(ttlMs)));
+    await this.#connection.run((store) => store.set(this.#storedKey(key), serialized(value), ttlOption(ttlMs)));
     return true;
+  }
+
+  /** Resolves to `true` for each entry. Keyv returns that array, although its adapter type declares `void`. */
+  // eslint-disable-next-line @typescript-eslint/no-explicit-any
+  async setMany(entries: readonly KeyvFlotillaEntry[]): Promise<any> {
+    // Concurrent writes have no order, so only the last entry of a key is sent.
+    const last = new Map(
+      entries.map(({ key, value, ttl }) => [this.#storedKey(key), { text: serialized(value), ttl }]),
+    );
+    await this.#connection.run((store) =>
+      inSlices([...last], ([key, { text, ttl }]) => store.set(key, text, ttlOption(ttl))),
+    );
+    return entries.map(() => true);
   }
 
   async delete(key: string): Promise<boolean> {
     return (await this.#connection.run((store) => store.delete(this.#storedKey(key)))).deleted;
+  }
+
+  /** Returns whether all the keys existed, as Keyv does for a store without this method. */
+  async deleteMany(keys: readonly string[]): Promise<boolean> {
+    const distinct = [...new Set(keys.map((key) => this.#storedKey(key)))];
+    const results = await this.#connection.run((store) => inSlices(distinct, (key) => store.delete(key)));
+    return results.every(({ deleted }) => deleted);
   }
 
   /** Deletes the keys of the current namespace. Not atomic. */
@@ -116,6 +143,25 @@ export default KeyvFlotilla;
  */
 function prefixOf(namespace = ''): string {
   return `keyv/${namespace.replaceAll(/[%/{}]/g, encodeURIComponent)}/`;
+}
+
+function serialized(value: unknown): string {
+  if (typeof value === 'string') return value;
+  throw invalidArgument("The value must be a string. Use Keyv's default serializer, or one that returns a string.");
+}
+
+/** After a failure, waits for the rest of its slice, so that none of those writes can overtake the caller's next one. */
+async function inSlices<Item, Result>(
+  items: readonly Item[],
+  write: (item: Item) => Promise<Result>,
+): Promise<Result[]> {
+  const results: Result[] = [];
+  for (let at = 0; at < items.length; at += writesInFlightMax) {
+    const writes = items.slice(at, at + writesInFlightMax).map(write);
+    await Promise.allSettled(writes);
+    results.push(...(await Promise.all(writes)));
+  }
+  return results;
 }
 
 /** Keyv enforces every TTL when it reads. The cluster's TTL frees the space, so it may be longer but never shorter. */

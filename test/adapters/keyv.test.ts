@@ -1,6 +1,6 @@
 /** `flotilla/keyv` on three node processes: Keyv's own suite, and the cases that it leaves out. */
 import keyvTestSuite, { keyvIteratorTests } from '@keyv/test-suite';
-import Keyv from 'keyv';
+import Keyv, { type KeyvStoreAdapter } from 'keyv';
 import * as vitest from 'vitest';
 import { KeyvFlotilla, type KeyvFlotillaOptions } from '../../src/adapters/keyv.ts';
 import { connect, FlotillaError, type Store } from '../../src/client/connect.ts';
@@ -70,7 +70,7 @@ describe('namespaces', () => {
   });
 
   it('stay apart when Keyv instances share a store', async () => {
-    const store = newStore();
+    const store: KeyvStoreAdapter = newStore();
     const [first, second] = [new Keyv(store, { namespace: 'first' }), new Keyv(store, { namespace: 'second' })];
     await first.set('a:k', 1);
     await second.set('a:k', 2);
@@ -107,6 +107,17 @@ it('handles more keys than fit into one request', async () => {
   expect(await entriesOf(keyv)).toHaveLength(1050);
   await keyv.clear();
   expect(await entriesOf(keyv)).toEqual([]);
+});
+
+it('keeps the last entry of a key in setMany, and starts no more writes after a failure', async () => {
+  const keyv = newKeyv('slices');
+  expect(await keyv.setMany([1, 2, 3].map((value) => ({ key: 'k', value })))).toEqual([true, true, true]);
+  expect(await keyv.get('k')).toBe(3);
+  const rest = Array.from({ length: 300 }, (_, index) => ({ key: String(index), value: index }));
+  const failed = keyv.setMany([{ key: 'k'.repeat(1024), value: 0 }, ...rest]);
+  await expect(failed).rejects.toMatchObject({ code: 'invalid_key' });
+  expect(await keyv.get(['254', '255'])).toEqual([254, undefined]);
+  expect([await keyv.deleteMany(['k', 'k']), await keyv.deleteMany(['0', 'absent'])]).toEqual([true, false]);
 });
 
 it('rejects what it cannot store, and keeps the previous value', async () => {
