@@ -1,6 +1,7 @@
 /** Runs the commands for roles, tokens and authentication. */
 import type { AuthStatus, Grants, Key, Role, TokenInfo } from '../client/connect.ts';
 import { grantsInJson } from '../client/auth.ts';
+import { FlotillaError } from '../client/flotilla-error.ts';
 import { exitCodes, line, print, printLines, printNotice, withStore, type ClientWords } from './client-session.ts';
 import { table } from './table.ts';
 import { escapeField } from './terminal-text.ts';
@@ -22,6 +23,8 @@ export interface RevokeWords extends ClientWords {
 export interface EnableWords extends ClientWords {
   readonly insecure?: boolean;
 }
+
+const enableAdvice = 'Enabling needs an admin token. Create one with: flotilla token create admin --role admin';
 
 export function runRolePut(name: string, words: RoleWords): Promise<void> {
   return withStore(words, async ({ auth }) => {
@@ -93,7 +96,10 @@ export function runAuthStatus(words: ClientWords): Promise<void> {
 
 export function runAuthEnable(words: EnableWords): Promise<void> {
   return withStore(words, async ({ auth }) => {
-    const status = await auth.enable({ insecure: words.insecure === true });
+    const status = await auth.enable({ insecure: words.insecure === true }).catch((error: unknown) => {
+      if (error instanceof FlotillaError && error.code === 'unauthenticated') printNotice(enableAdvice);
+      throw error;
+    });
     return printLines(words, status, statusLines(status));
   });
 }

@@ -37,12 +37,14 @@ export async function withStore(words: ClientWords, work: (store: Store) => Prom
 const hints: Partial<Record<FlotillaError['code'], string>> = {
   unreachable: ' Set the address with --server or FLOTILLA_SERVER.',
   unauthenticated: ' Pass a valid token with --token-file or FLOTILLA_TOKEN.',
-  forbidden: ' See what the token allows with: flotilla auth whoami',
 };
 
 /** Advice for programs, and its counterpart on the command line. */
 const rewordings = [
   ['GET /v1/watch/cursor', 'flotilla cursor'],
+  ['GET /v1/auth/self', '"flotilla auth whoami"'],
+  [' Send it as "Authorization: Bearer flt_…".', ''],
+  ['use insecure', 'pass --insecure'],
   ['set allowTokenOverHttp', 'pass --allow-token-over-http'],
   ['as tls.ca or --ca', 'with --ca or FLOTILLA_CA'],
 ] as const;

@@ -38,7 +38,7 @@ function askToSignIn() {
 }
 
 async function signIn(text) {
-  if (!/^[\x21-\x7e]+$/.test(text)) throw new Error('Paste only the token: one word that starts with flt_.');
+  if (!/^flt_[\w-]{43}$/.test(text)) throw new Error('Paste the whole token and nothing else: flt_ and 43 more characters.');
   await fetchJson('/v1/auth/self', { Authorization: 'Bearer ' + text });
   sessionStorage.setItem(tokenKey, text);
   /* Reloading discards whatever an earlier token has read. */
@@ -53,7 +53,7 @@ async function showAccount() {
   try {
     const { body: self } = await fetchJson('/v1/auth/self');
     accountShown = true;
-    element('account-name').textContent = self.name + ' (' + self.roles.join(', ') + ')';
+    element('account-name').textContent = self.name + ' (' + (self.roles.join(', ') || 'no roles') + ')';
     if (self.read.includes('')) return;
     const listed = (prefixes) => prefixes.map((prefix) => prefix === '' ? 'all keys' : JSON.stringify(prefix)).join(', ') || 'none';
     element('grants').textContent = 'Prefixes of this token. Read: ' + listed(self.read) + '. Write: ' + listed(self.write) + '.';

@@ -100,7 +100,7 @@ describe('client commands', () => {
 
   it.each([
     ['no CA', ['--token-file', tokenFile], 1, "pass the cluster's ca.pem with --ca or FLOTILLA_CA"],
-    ['no token', ['--ca', caFile], 6, '--token-file or FLOTILLA_TOKEN'],
+    ['no token', ['--ca', caFile], 6, 'Pass a valid token with --token-file or FLOTILLA_TOKEN'],
     ['--token', [`--token=${token}`], 2, '--token-file or FLOTILLA_TOKEN'],
     ['a token in the wrong place', ['--timeout', token], 2, 'flt_[redacted]'],
   ])('say what to do about %s', async (_, flags, code, advice) => {
