@@ -1,7 +1,8 @@
 /** The short form of `flotilla chaos`: real nodes, one fault after the other; and that it finds what it is there to find. */
 import { randomInt } from 'node:crypto';
-import { expect, test } from 'vitest';
+import { expect, onTestFinished, test } from 'vitest';
 import { faultKinds, type FaultKind } from '../../src/chaos/faults.ts';
+import { Rig } from '../../src/chaos/rig.ts';
 import { run } from '../../src/chaos/run.ts';
 import { answersBeforeFsync, programWith } from './support/patched-program.ts';
 
@@ -32,6 +33,28 @@ test(`seed ${seed}: a log in LevelDB survives power cuts and damaged files`, { t
   const atLeast = { kinds: 3, writes: 1000 };
   const { broken } = await run({ ...options, settings, seconds: 15, atLeast, kinds, say: () => undefined });
   expect(broken).toEqual([]);
+});
+
+test(`seed ${seed}: a cluster with TLS and tokens survives faults and a wiped disk`, { timeout }, async () => {
+  const kinds: FaultKind[] = ['kill leader', 'isolate', 'reset', 'flipped bit', 'emptied disk', 'slow senders'];
+  const atLeast = { kinds: kinds.length, writes: 1000 };
+  const { broken } = await run({ ...options, secure: true, seconds: 10, atLeast, kinds, say: () => undefined });
+  expect(broken).toEqual([]);
+});
+
+test('the proxies know which node dials, although TLS hides the handshake', async () => {
+  const rig = await Rig.start({ nodes: 3, partitions: 2, secure: true });
+  onTestFinished(() => rig.close());
+  const [isolated, other] = rig.nodes;
+  const states = async () => {
+    const response = await rig.cluster.request('GET', '/v1/cluster', { node: other! });
+    return (response.json() as { nodes?: { state: string }[] }).nodes?.map(({ state }) => state);
+  };
+  // Only the bytes that it sends are lost, and it dials some of the connections that carry them.
+  rig.cutOff(isolated!, 'out');
+  await expect.poll(states, { timeout: 60_000 }).toEqual(['down', 'up', 'up']);
+  rig.links.heal();
+  await expect.poll(states, { timeout: 60_000 }).toEqual(['up', 'up', 'up']);
 });
 
 test('nodes that answer before their fsync is done are found out at a power cut', { timeout }, async (context) => {
