@@ -41,6 +41,12 @@ interface Writer {
 
 const pumpIntervalMs = 5;
 const readsInFlightMax = 400;
+/**
+ * With TLS, requests begin once per turn of the event loop, and those overdue by more than this are dropped. After a
+ * stall they would all need new connections, and the handshakes would stall this process again, including the proxies
+ * that carry the nodes' traffic.
+ */
+const secureOverdueSecondsMax = 0.02;
 
 export class Load {
   readonly writes: RecordedWrite[] = [];
@@ -49,6 +55,7 @@ export class Load {
   readonly unexpected: string[] = [];
   readonly #options: LoadOptions;
   readonly #client: HttpClient;
+  readonly #isSecure: boolean;
   readonly #idle: Writer[];
   readonly #keys: string[];
   readonly #random: () => number;
@@ -69,6 +76,7 @@ export class Load {
     this.#ways = new Ways(this.#random);
     const { ca, token } = options.cluster;
     this.#client = new HttpClient({ ca, token, idleConnectionsMax: options.idleConnectionsMax });
+    this.#isSecure = ca !== undefined;
     this.#idle = [...writers];
     this.#keys = writers.map(keyOf);
     this.#pump = setInterval(() => this.#begin(), pumpIntervalMs);
@@ -118,8 +126,9 @@ export class Load {
 
   #begin(): void {
     if (this.#pump === undefined) return;
-    const before = this.#begunUntil;
-    this.#begunUntil = (performance.now() - this.#startedAt) / 1000;
+    const now = (performance.now() - this.#startedAt) / 1000;
+    const before = Math.max(this.#begunUntil, this.#isSecure ? now - secureOverdueSecondsMax : 0);
+    this.#begunUntil = now;
     const due = (perSecond: number): number =>
       Math.floor(this.#begunUntil * perSecond) - Math.floor(before * perSecond);
     // What is due and has nobody idle for it is not made up for later: it would come as a storm.
@@ -135,7 +144,7 @@ export class Load {
   #track(operation: Promise<void>): void {
     const tracked = operation.finally(() => {
       this.#underWay.delete(tracked);
-      this.#begin();
+      if (!this.#isSecure) this.#begin();
     });
     this.#underWay.add(tracked);
   }

@@ -4,7 +4,7 @@ import { setTimeout as delay } from 'node:timers/promises';
 import type { HttpClient } from './http.ts';
 
 const retryDelayMs = 10;
-const keysInParallel = 32;
+const keysInParallelMax = 32;
 
 export interface WaitOptions {
   readonly client: HttpClient;
@@ -27,13 +27,14 @@ export async function everyPartitionReads({
   const partitions = await partitionCount({ client, url, timeoutMs });
   const answered = new Map<number, string>();
   let lastRefusal = 'no response yet';
-  for (let first = 0; answered.size < partitions; first += keysInParallel) {
+  // Each parallel read opens a connection. Many TLS handshakes at once would starve a cluster that is still electing.
+  for (let next = 0, keysInParallel = 2; answered.size < partitions;) {
     if (performance.now() > deadlineAt) {
       throw new Error(
         `after ${timeoutMs} ms, only ${answered.size} of ${partitions} partitions serve reads at ${url}; last error: ${lastRefusal}`,
       );
     }
-    const keys = Array.from({ length: keysInParallel }, (_, offset) => `readiness-${first + offset}`);
+    const keys = Array.from({ length: keysInParallel }, () => `readiness-${next++}`);
     const answers = await Promise.all(
       keys.map(async (key) => ({ key, answer: await readLinearizably(client, url, key) })),
     );
@@ -43,6 +44,7 @@ export async function everyPartitionReads({
       else lastRefusal = answer.detail;
     }
     if (answered.size === before) await delay(retryDelayMs);
+    else keysInParallel = Math.min(keysInParallelMax, 2 * keysInParallel, partitions);
   }
   return answered;
 }
