@@ -32,8 +32,8 @@ import { TokenGuard, type TokenOptions } from './token-guard.ts';
 export interface CallLimits {
   readonly timeoutMs: number;
   /**
-   * The application set no timeout. Time spent queued behind the store's own calls then does not count, as long as
-   * those calls succeed, so a burst of any size completes.
+   * The application set no timeout. The time that it takes to make a burst of calls then does not count, nor does time
+   * spent queued behind the store's own calls as long as those succeed. A burst of any size therefore completes.
    */
   readonly defaultTimeout?: boolean | undefined;
   readonly signal?: AbortSignal | undefined;
@@ -154,7 +154,12 @@ export class Caller {
   }
 
   async #run(journey: Journey): Promise<CallResult> {
-    const { signal } = journey.call;
+    const { signal, defaultTimeout, deadlineAtMs, timeoutMs } = journey.call;
+    if (defaultTimeout === true && deadlineAtMs === undefined) {
+      // This may be the first call of a burst, and nothing is sent until the application has made the last one.
+      await Promise.resolve();
+      journey.deadlineAtMs = performance.now() + timeoutMs;
+    }
     for (;;) {
       if (this.#closed) throw this.#error(journey, closedRefusal);
       if (signal?.aborted === true) throw this.#error(journey, abortedRefusal(signal));

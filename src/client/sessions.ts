@@ -82,7 +82,8 @@ export class Sessions {
     const { sessionTimeoutMs, sessionRetryMs, sessionUnsupportedMs } = clientLimits;
     const sentAtMs = performance.now();
     try {
-      const answer = await this.#caller.call({ method: 'POST', path: '/v1/sessions', timeoutMs: sessionTimeoutMs });
+      const limits = { timeoutMs: sessionTimeoutMs, defaultTimeout: true };
+      const answer = await this.#caller.call({ method: 'POST', path: '/v1/sessions', ...limits });
       const { id, ttlMs } = jsonOf(answer, 'not_applied') as { readonly id?: unknown; readonly ttlMs?: unknown };
       if (typeof id !== 'string' || !/^[0-9a-f]{32}$/.test(id) || typeof ttlMs !== 'number') return this.suspend();
       this.#issued = { id, renewAtMs: sentAtMs + ttlMs / 2, endsAtMs: sentAtMs + ttlMs, pools: new Map(), slots: 0 };

@@ -1,5 +1,5 @@
 /** Sessions and automatic batching, against a scripted node with two partitions. */
-import { afterEach, describe, expect, it } from 'vitest';
+import { afterEach, describe, expect, it, onTestFinished, vi } from 'vitest';
 import { problem, type ErrorCode } from '../../src/api/errors.ts';
 import { connect, FlotillaError, type ConnectOptions } from '../../src/client/connect.ts';
 import { keyHash } from '../../src/cluster/map/hash.ts';
@@ -41,7 +41,7 @@ function lines(resultOf: (key: string) => object | undefined, then: 'end' | 'han
 }
 
 /** A store that has its session and the map. `scripts` may be changed later. */
-async function started(options: ConnectOptions = {}) {
+async function started(options: ConnectOptions = { timeoutMs: 60_000 }) {
   const scripts: Record<string, Script> = {
     '/v1/sessions': () => ok({ id, ttlMs: 600_000 }),
     '/v1/cluster': () => ok({ nodes: [{ nodeId: 'n1', http: node.url, state: 'up' }] }),
@@ -53,7 +53,7 @@ async function started(options: ConnectOptions = {}) {
   const node = await startStub((request, count) =>
     (scripts[request.url.pathname] ?? scripts['other']!)(request, count),
   );
-  const store = connect(node.url, { timeoutMs: 60_000, ...options });
+  const store = connect(node.url, options);
   opened.push(node, store);
   while (!node.requests.some(({ url }) => url.pathname === '/v1/batches')) {
     await Promise.all(keysIn(1, 2).map((key) => store.set(key, 'v')));
@@ -61,7 +61,7 @@ async function started(options: ConnectOptions = {}) {
   const before = node.requests.length;
   const sent = (path: string) => node.requests.slice(before).filter(({ url }) => url.pathname.startsWith(path));
   const setAll = (keys: string[], each = {}) => keys.map((key) => store.set(key, 'v', each));
-  return { store, scripts, sent, setAll };
+  return { store, url: node.url, scripts, sent, setAll };
 }
 
 describe('concurrent calls', () => {
@@ -88,7 +88,7 @@ describe('concurrent calls', () => {
   });
 
   it('are not held up by a stalled partition', async () => {
-    const { scripts, sent, setAll } = await started({ connectionsPerNode: 12 });
+    const { scripts, sent, setAll } = await started({ timeoutMs: 60_000, connectionsPerNode: 12 });
     const stalled = new Set(keysIn(2, 40));
     scripts['/v1/batches'] = lines((key) => (stalled.has(key) ? undefined : stored), 'hang');
     const controller = new AbortController();
@@ -189,6 +189,51 @@ describe('a slot', () => {
     await store.set('k', 'v');
     expect(sent('/v1/kv').map((one) => keyOf(one).includes(id))).toEqual([true, false]);
   });
+});
+
+it.each([
+  ['a new store', false],
+  ['a store that batches', true],
+])('the default timeout of %s starts after the code that makes a burst of calls', async (_, isStarted) => {
+  const { store: batching, url } = await started({});
+  const store = isStarted ? batching : connect(url);
+  opened.push(store);
+  const calls = [...keysIn(1, 100).map((key) => store.set(key, 'v')), store.get('lone')];
+  // As if making the calls had taken a minute.
+  const realNow = performance.now.bind(performance);
+  const clock = vi.spyOn(performance, 'now').mockImplementation(() => realNow() + 60_000);
+  onTestFinished(() => clock.mockRestore());
+  expect(await Promise.all(calls)).toHaveLength(101);
+});
+
+it('the default timeout does not count the time that a retry waits behind successful ones', async () => {
+  const { scripts, setAll } = await started({});
+  const realNow = performance.now.bind(performance);
+  let skippedMs = 0;
+  const clock = vi.spyOn(performance, 'now').mockImplementation(() => realNow() + skippedMs);
+  onTestFinished(() => clock.mockRestore());
+  scripts['/v1/batches'] = lines(() => undefined);
+  scripts['/v1/batch'] = () => ((skippedMs += 100), ok({ results: [stored] }));
+  expect(await Promise.all(setAll(keysIn(1, 100)))).toHaveLength(100);
+});
+
+it('a call with the default timeout expires in the queue of a stalled partition', async () => {
+  vi.useFakeTimers({ toFake: ['setTimeout', 'clearTimeout'], shouldAdvanceTime: true });
+  onTestFinished(() => void vi.useRealTimers());
+  const { scripts, sent, setAll } = await started({});
+  scripts['/v1/batches'] = () => 'never';
+  // A lane has at most 512 calls in flight.
+  const calls = setAll(keysIn(1, 600)).map(errorOf);
+  await expect.poll(() => sent('/v1/batches').length, { timeout: 30_000 }).toBe(1);
+  const realNow = performance.now.bind(performance);
+  const clock = vi.spyOn(performance, 'now').mockImplementation(() => realNow() + 5000);
+  onTestFinished(() => clock.mockRestore());
+  vi.advanceTimersByTime(5000);
+  const errors = await Promise.all(calls);
+  expect(errors.map(({ code, outcome }) => `${code} ${outcome}`)).toEqual(
+    errors.map((_, i) => `deadline_exceeded ${i < 512 ? 'unknown' : 'not_applied'}`),
+  );
+  expect(errors.at(-1)!.message).toContain('still queued');
 });
 
 it('close fails queued calls as not applied, and sent ones as unknown', async () => {

@@ -5,6 +5,7 @@
  * Batches grow with the load, because only a few requests to a node are in flight at a time. A request stops counting
  * against that limit after a few milliseconds, so one that waits for a stalled partition delays only that lane.
  */
+import { performance } from 'node:perf_hooks';
 import { clientLimits } from '../limits.ts';
 import type { Caller, CallLimits } from '../caller.ts';
 import type { KeyOperation } from '../key-operation.ts';
@@ -12,7 +13,7 @@ import type { Sender } from '../sender.ts';
 import type { Sessions } from '../sessions.ts';
 import type { Success } from '../single.ts';
 import { Lane } from './lane.ts';
-import { Pending } from './pending.ts';
+import { Pending, type Burst } from './pending.ts';
 import { SharedRequest, type SharedRequestParts } from './shared-request.ts';
 
 /** The calls for one request, by lane. */
@@ -36,6 +37,7 @@ export class Batcher {
   readonly #recent = new Map<string, number>();
   /** The requests for the partition map and the session id. */
   #discovery: Promise<unknown> | undefined;
+  #burst: Burst = { endedAtMs: -Infinity };
   #isScheduled = false;
   #closed = false;
 
@@ -79,7 +81,7 @@ export class Batcher {
   #enqueue(call: Pending): void {
     const partition = this.#canShare() ? this.#parts.caller.routing.leaders.partitionOf(call.key) : undefined;
     const lane = partition === undefined ? this.#starting : this.#laneOf(partition, call);
-    lane.add(call);
+    lane.add(call, this.#burst);
     this.#wake(lane);
   }
 
@@ -102,7 +104,14 @@ export class Batcher {
   }
 
   #flush(): void {
-    if (this.#ready.delete(this.#starting)) this.#flushStarting();
+    const burst = this.#burst;
+    burst.endedAtMs = performance.now();
+    if (this.#ready.delete(this.#starting)) {
+      this.#flushStarting();
+      // The calls that it moved to their lanes are part of this burst.
+      burst.endedAtMs = performance.now();
+    }
+    this.#burst = { endedAtMs: -Infinity };
     const loads = new Map<string, Load>();
     const unfinished: Lane[] = [];
     for (const lane of this.#ready) {
@@ -146,7 +155,7 @@ export class Batcher {
     while (share.length < room && load.calls < sharedCallsMax && load.bytes < sharedBytesMax) {
       const call = lane.waiting.shift();
       if (call === undefined) break;
-      call.waitIn(undefined);
+      call.leaveQueue();
       share.push(call);
       load.calls += 1;
       load.bytes += call.key.length + (call.operation.op === 'put' ? call.operation.value.length : 0);

@@ -2,7 +2,7 @@
 import { performance } from 'node:perf_hooks';
 import type { Refusal } from '../answers.ts';
 import { FlotillaError } from '../flotilla-error.ts';
-import type { Pending, QueueProgress } from './pending.ts';
+import type { Burst, Pending, QueueProgress } from './pending.ts';
 
 export class Lane implements QueueProgress {
   /** Undefined for the lane of calls that wait for the partition map and a session. */
@@ -16,15 +16,17 @@ export class Lane implements QueueProgress {
   callsInFlight = 0;
   succeededAtMs = -Infinity;
   obstacle: Refusal | undefined;
+  #isWatching = false;
 
   constructor(partition: number | undefined, kind: number) {
     this.partition = partition;
     this.kind = kind;
   }
 
-  add(call: Pending): void {
-    call.waitIn(this);
+  add(call: Pending, burst: Burst): void {
+    call.waitIn(this, burst);
     this.waiting.push(call);
+    if (call.limits.defaultTimeout === true && !this.#isWatching) this.#watchDeadlines(call.limits.timeoutMs);
   }
 
   succeeded(): void {
@@ -38,6 +40,24 @@ export class Lane implements QueueProgress {
     if (code === 'precondition_failed') this.succeeded();
     else if (outcome === 'not_applied' && retryable) this.obstacle = { code, detail, status, outcome, retryable };
   }
+
+  /**
+   * Calls with the default timeout expire in queue order, so one timer serves them all. A timer per call would fire
+   * again after every extension, and in a large burst leave no time to send. The timer need not keep the process alive,
+   * because calls wait only behind requests in flight.
+   */
+  #watchDeadlines(inMs: number): void {
+    this.#isWatching = true;
+    const check = (): void => {
+      this.#isWatching = false;
+      for (const call of this.waiting) {
+        const leftMs = call.limits.defaultTimeout === true ? call.checkDeadline() : 0;
+        if (leftMs > 0) return this.#watchDeadlines(leftMs);
+      }
+    };
+    // Responses that have arrived are read first: this process may be the one that was slow.
+    setTimeout(() => setImmediate(check), inMs).unref();
+  }
 }
 
 /** First in, first out. Skips calls that ended while they waited. */
@@ -47,6 +67,13 @@ class Queue {
 
   push(call: Pending): void {
     this.#calls.push(call);
+  }
+
+  *[Symbol.iterator](): Generator<Pending> {
+    for (let i = this.#next; i < this.#calls.length; i += 1) {
+      const call = this.#calls[i] as Pending;
+      if (!call.isOver) yield call;
+    }
   }
 
   peek(): Pending | undefined {

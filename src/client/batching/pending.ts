@@ -18,6 +18,11 @@ export interface QueueProgress {
   readonly obstacle: Refusal | undefined;
 }
 
+/** The calls that are queued between two flushes. None of them can be sent before the last is queued. */
+export interface Burst {
+  endedAtMs: number;
+}
+
 export class Pending {
   readonly operation: KeyOperation;
   readonly key: Buffer;
@@ -33,8 +38,10 @@ export class Pending {
   readonly #reject: (error: unknown) => void;
   readonly #stopListening: (() => void) | undefined;
   #queue: QueueProgress | undefined;
+  #burst: Burst | undefined;
   #deadlineAtMs: number;
-  #timer: NodeJS.Timeout;
+  /** A call with the default timeout has none until it is sent: its lane watches the deadline. */
+  #timer: NodeJS.Timeout | undefined;
   #isOver = false;
 
   constructor(
@@ -49,7 +56,7 @@ export class Pending {
     this.#resolve = resolve;
     this.#reject = reject;
     this.#deadlineAtMs = performance.now() + limits.timeoutMs;
-    this.#timer = setTimeout(Pending.#checkDeadline, limits.timeoutMs, this);
+    if (limits.defaultTimeout !== true) this.#startTimer(limits.timeoutMs);
     const { signal } = limits;
     this.#stopListening = signal && onAbort(signal, () => this.#fail(abortedRefusal(signal)));
   }
@@ -59,10 +66,25 @@ export class Pending {
     return this.#isOver;
   }
 
-  /** Enters a queue for the first attempt, or leaves it. */
-  waitIn(queue: QueueProgress | undefined): void {
-    this.#extendDeadline();
+  /** Enters a queue: with its `burst` for the first attempt, and without for a retry. */
+  waitIn(queue: QueueProgress, burst?: Burst): void {
     this.#queue = queue;
+    this.#burst = burst;
+  }
+
+  /** Leaves the queue for a shared request. */
+  leaveQueue(): void {
+    this.#extendDeadline();
+    this.#queue = undefined;
+    if (this.#timer === undefined) this.#startTimer(this.#deadlineAtMs - performance.now());
+  }
+
+  /** Fails the call if its time is up. Returns the time left, in ms. */
+  checkDeadline(): number {
+    this.#extendDeadline();
+    const leftMs = this.#deadlineAtMs - performance.now();
+    if (leftMs <= 0) this.#fail(this.#queue?.obstacle ?? this.#timedOut());
+    return leftMs;
   }
 
   succeed(result: Success): void {
@@ -77,7 +99,7 @@ export class Pending {
 
   /** Continues the call in a request of its own, which takes over the deadline, the signal and the outcome. */
   handOver(send: (settings: WriteSettings) => Promise<Success>): Promise<Success> {
-    this.waitIn(undefined);
+    this.#extendDeadline();
     this.#end();
     const result = send({ ...this.limits, deadlineAtMs: this.#deadlineAtMs, sentAs: this.sentAs });
     this.#resolve(result);
@@ -86,17 +108,19 @@ export class Pending {
 
   #extendDeadline(): void {
     if (this.#queue === undefined || this.limits.defaultTimeout !== true) return;
-    this.#deadlineAtMs = Math.max(this.#deadlineAtMs, this.#queue.succeededAtMs + this.limits.timeoutMs);
+    const progressAtMs = Math.max(this.#burst?.endedAtMs ?? -Infinity, this.#queue.succeededAtMs);
+    this.#deadlineAtMs = Math.max(this.#deadlineAtMs, progressAtMs + this.limits.timeoutMs);
   }
 
-  static #checkDeadline(this: void, call: Pending): void {
+  #startTimer(ms: number): void {
+    this.#timer = setTimeout(Pending.#onTimer, Math.max(1, ms), this);
+  }
+
+  static #onTimer(this: void, call: Pending): void {
     // Responses that have arrived are read first: this process may be the one that was slow.
     setImmediate(() => {
-      if (call.#isOver) return;
-      call.#extendDeadline();
-      const leftMs = call.#deadlineAtMs - performance.now();
-      if (leftMs > 0) call.#timer = setTimeout(Pending.#checkDeadline, leftMs, call);
-      else call.#fail(call.#queue?.obstacle ?? call.#timedOut());
+      const leftMs = call.#isOver ? 0 : call.checkDeadline();
+      if (leftMs > 0) call.#startTimer(leftMs);
     });
   }
 

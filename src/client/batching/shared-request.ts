@@ -121,6 +121,7 @@ export class SharedRequest {
 
   #retry({ lane }: Batch, call: Pending, mayApply: boolean): void {
     if (!mayApply) call.sentAs = undefined;
+    call.waitIn(lane);
     lane.retries.push(call);
   }
 
