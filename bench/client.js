@@ -1,12 +1,13 @@
 /**
  * Compares the client library on three Flotilla nodes with the npm package etcd3 on three etcd nodes.
  *
- *   npm run bench -- client [--cases set:1,set:256,get:1,get:256,set:16:16384] [--targets flotilla,etcd3]
+ *   npm run bench -- client [--cases set:1,set:256,get:1,get:256,set:16:16384] [--targets flotilla,etcd3,secure]
  *       [--seconds 10] [--turns 3] [--warm-up 5] [--keys 10000] [--settings JSON] [--out FILE]
  *
  * A case is OPERATION:CALLERS[:VALUE_BYTES], with 256-byte values by default. The targets are:
  *
  *   flotilla    connect(urls), with default options
+ *   secure      the same on a cluster with TLS on both ports, with a token that has access to one prefix
  *   etcd3       new Etcd3({ hosts }) with only etcd's leader, so that no member forwards a call
  *   etcd3-all   the same with all three members, of which etcd3 picks one at random for each call
  *
@@ -17,13 +18,16 @@
  *
  * Exits with 1 if a call fails or a goal is missed.
  */
+import { startCluster } from '../dist/testing/cluster.js';
 import { barChart } from './lib/charts.js';
 import { Helper } from './lib/helper.js';
 import { cpuSeconds, peakMemoryMiB, waitAtRest } from './lib/processes.js';
 import { Bars, median, parseFlags, Table, writeReport } from './lib/report.js';
-import { etcdAvailable, startEtcd, startFlotilla } from './lib/targets.js';
+import { etcdAvailable, startEtcd } from './lib/targets.js';
 
 const valueBytesDefault = 256;
+/** The least throughput with TLS and a token, as a ratio to plaintext. */
+const secureShareMin = 0.8;
 const nodeMemoryMiBMax = 400e6 / 2 ** 20;
 
 /** By case: the least throughput and the highest p99, as ratios to etcd3. */
@@ -46,17 +50,15 @@ const figures = {
 };
 
 const clusters = {
-  flotilla: (settings) => startFlotilla({ settings }),
+  flotilla: (settings) => startNodes({ settings, secure: false }),
+  secure: (settings) => startNodes({ settings, secure: true }),
   etcd: () => startEtcd(),
 };
 
 /** Each target's cluster, how its client connects (see lib/client-load.js), and the target that it is compared with. */
 const targets = {
-  flotilla: {
-    cluster: 'flotilla',
-    connection: ({ cluster }) => ({ library: 'flotilla', urls: cluster.nodes.map(({ url }) => url) }),
-    baseline: 'etcd3',
-  },
+  flotilla: { cluster: 'flotilla', connection: ({ connection }) => connection, baseline: 'etcd3' },
+  secure: { cluster: 'secure', connection: ({ connection }) => connection, baseline: 'flotilla' },
   etcd3: { cluster: 'etcd', connection: async (etcd) => ({ library: 'etcd3', urls: [await etcd.leaderUrl()] }) },
   'etcd3-all': { cluster: 'etcd', connection: ({ urls }) => ({ library: 'etcd3', urls }), baseline: 'etcd3' },
 };
@@ -64,7 +66,7 @@ const targets = {
 export async function client(args) {
   const flags = parseFlags(args, {
     cases: 'set:1,set:256,get:1,get:256,set:16:16384',
-    targets: 'flotilla,etcd3',
+    targets: 'flotilla,etcd3,secure',
     seconds: 10,
     turns: 3,
     'warm-up': 5,
@@ -112,6 +114,33 @@ function parseTargets(text) {
     throw new Error('etcd is not on the PATH: install it (Debian: apt-get install etcd-server) or use --targets');
   }
   return names;
+}
+
+async function startNodes({ settings, secure }) {
+  const cluster = await startCluster({ settings, secure, timeoutMs: 60_000 });
+  try {
+    const options = secure ? { tls: { ca: cluster.ca }, token: await createNarrowToken(cluster) } : {};
+    return {
+      connection: { library: 'flotilla', urls: cluster.nodes.map(({ url }) => url), options },
+      pids: () => cluster.nodes.map(({ pid }) => pid),
+      close: () => cluster.close(),
+    };
+  } catch (error) {
+    await cluster.close();
+    throw error;
+  }
+}
+
+/** An application's token, so that the nodes check every key against its prefixes. */
+async function createNarrowToken(cluster) {
+  const send = async (method, path, body) => {
+    const headers = { 'Content-Type': 'application/json' };
+    const response = await cluster.request(method, path, { headers, body: JSON.stringify(body) });
+    if (response.status !== 201) throw new Error(`${method} ${path} returned ${response.status}: ${response.text()}`);
+    return response.json();
+  };
+  await send('PUT', '/v1/auth/roles/bench', { read: ['bench-'], write: ['bench-'] });
+  return (await send('POST', '/v1/auth/tokens', { name: 'bench', roles: ['bench'] })).token;
 }
 
 /** A client process and the cluster that it calls. */
@@ -209,7 +238,10 @@ function checkGoals(runs, medians) {
   const summary = new Bars();
   console.log('');
   for (const { case: name, target, ratios } of medians) {
-    if (target !== 'flotilla' || ratios === undefined) continue;
+    if (ratios === undefined) continue;
+    if (target === 'secure')
+      summary.least(`${name}: secure throughput relative to plaintext`, ratios.perSecond, secureShareMin);
+    if (target !== 'flotilla') continue;
     const { perSecond, p99Ms } = goals[name] ?? {};
     if (perSecond !== undefined) summary.least(`${name}: throughput relative to etcd3`, ratios.perSecond, perSecond);
     if (p99Ms !== undefined) summary.check(`${name}: p99 relative to etcd3`, ratios.p99Ms, p99Ms);
