@@ -43,6 +43,7 @@ test('the status lists the features and names an absent member', async () => {
       { name: 'touch', level: 2, enabled: false },
       { name: 'sessions', level: 2, enabled: false },
       { name: 'keepTtl', level: 2, enabled: false },
+      { name: 'auth', level: 2, enabled: false },
     ],
     nodes: [
       { nodeId: 'n1', reachable: true, supportedLevel: 2, promisedLevel: 1, activeLevel: 1 },

@@ -39,6 +39,7 @@ export const routeDescriptions: readonly RouteDescription[] = [
 /** What any request may meet, whatever its route. */
 const everywhere: readonly ErrorCode[] = [
   'invalid_request',
+  'tls_required',
   'request_timeout',
   'uri_too_long',
   'expectation_failed',

@@ -83,6 +83,7 @@ describe('a node that is new', () => {
     expect(joiner.admissions).toEqual([
       {
         nonce: 'nonce of n4',
+        authPromised: false,
         levels: { promised: 1, active: 1 },
         clusterId,
         founding: 'the founders',

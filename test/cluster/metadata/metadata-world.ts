@@ -72,7 +72,6 @@ export class MetadataWorld {
   readonly state: MetadataState;
   readonly writer: MetadataWriter;
   readonly members: GroupMembers;
-  authPromised = false;
   readonly levels = new NodeLevels({
     identity: new SimIdentity({
       self: { nodeId: n1, clusterName: 'demo', nonce: '' },
@@ -154,7 +153,7 @@ export class MetadataWorld {
       clock,
       replicas,
       levels: this.levels,
-      identity: { authPromised: () => this.authPromised },
+      identity: { authPromised: () => false },
       transfers: this.#transfers(),
       transport: this.transport,
       contact: (nodeId: NodeId, peer: string | undefined) => {

@@ -103,6 +103,14 @@ describe('identity', () => {
     expect((await start()).levels()).toEqual({ promised: 2, active: 2 });
   });
 
+  test('the promise to require tokens is stored only once it is made, and survives restarts', async () => {
+    const first = await start();
+    expect(fs.readFileSync(path.join(directory, 'identity.json'), 'utf8')).not.toContain('authPromised');
+    first.saveAuthPromised(true);
+    await start();
+    expect((await start()).authPromised()).toBe(true);
+  });
+
   test('another node, another cluster and another format are refused in one line, and nothing is touched', async () => {
     await start();
     await identity?.close();
