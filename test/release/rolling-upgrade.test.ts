@@ -4,9 +4,11 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
 import { connect, type Store } from '../../src/client/connect.ts';
-import { startCluster } from '../../src/testing/cluster.ts';
+import { startCluster, type TestCluster, type TestNode } from '../../src/testing/cluster.ts';
 import type { NodeProcess } from '../../src/testing/node-process.ts';
 import { freePorts } from '../../src/testing/ports.ts';
+import { ClientWorkload } from '../process/support/client-workload.ts';
+import { sharedRequests } from '../process/support/shared-requests.ts';
 import { readFiles } from '../storage/directories.ts';
 import { buildCommit, launch, load, workingTree } from './support/builds.js';
 
@@ -37,12 +39,40 @@ function startWriter(store: Store, name: string) {
   return Object.assign(writer, { done: write().catch((error: unknown) => writer.errors.push(error)) });
 }
 
-test('a rolling upgrade, a rollback and finalizing fail no write, lose none and repeat none', async () => {
+async function startReleased() {
   const testing = (await load(release, 'testing/cluster.js')) as { startCluster: typeof startCluster };
   const client = (await load(release, 'client/connect.js')) as { connect: typeof connect };
   const cluster = await testing.startCluster();
   onTestFinished(() => cluster.close());
-  const urls = cluster.nodes.map(({ url }) => url);
+  return { cluster, client, urls: cluster.nodes.map(({ url }) => url) };
+}
+
+/** Returns a function that restarts a member on another build. It awaits `keepWriting` after the stop and the start. */
+function replacer(cluster: TestCluster, keepWriting: () => Promise<unknown>) {
+  const running = new Map<TestNode, NodeProcess>();
+  return async (member: TestNode, build: string) => {
+    await (running.get(member) ?? member).kill('SIGTERM');
+    await keepWriting();
+    const config = JSON.parse(readFileSync(`${member.dataDir}.json`, 'utf8')) as object;
+    const { node, ready } = await launch(build, cluster.dataRoot, config);
+    running.set(member, node);
+    onTestFinished(() => node.kill());
+    await ready;
+    await expect.poll(async () => (await cluster.request('GET', '/readyz', { node: member })).status).toBe(200);
+    await keepWriting();
+  };
+}
+
+function finalize(cluster: TestCluster) {
+  return cluster.request('POST', '/v1/cluster/upgrade/finalize', {
+    node: cluster.nodes[0]!,
+    headers: { 'Flotilla-Timeout-Ms': '30000' },
+    timeoutMs: 60_000,
+  });
+}
+
+test('a rolling upgrade, a rollback and finalizing fail no write, lose none and repeat none', async () => {
+  const { cluster, client, urls } = await startReleased();
   const writers = [
     startWriter(client.connect(urls, { timeoutMs: 30_000 }), 'released'),
     startWriter(connect(urls, { timeoutMs: 30_000 }), 'current'),
@@ -56,28 +86,10 @@ test('a rolling upgrade, a rollback and finalizing fail no write, lose none and 
     }
   };
 
-  type Member = (typeof cluster.nodes)[number];
-  const [first, second, third] = cluster.nodes as [Member, Member, Member];
-  const running = new Map<Member, NodeProcess>();
-  const replace = async (member: Member, build: string) => {
-    await (running.get(member) ?? member).kill('SIGTERM');
-    await keepWriting();
-    const config = JSON.parse(readFileSync(`${member.dataDir}.json`, 'utf8')) as object;
-    const { node, ready } = await launch(build, cluster.dataRoot, config);
-    running.set(member, node);
-    onTestFinished(() => node.kill());
-    await ready;
-    await expect.poll(async () => (await cluster.request('GET', '/readyz', { node: member })).status).toBe(200);
-    await keepWriting();
-  };
-  const statusAt = async (node: Member) => (await cluster.request('GET', '/v1/cluster/upgrade', { node })).json();
-  const finalize = () =>
-    cluster.request('POST', '/v1/cluster/upgrade/finalize', {
-      node: first,
-      headers: { 'Flotilla-Timeout-Ms': '30000' },
-      timeoutMs: 60_000,
-    });
-  const increment = async (node: Member) => {
+  const [first, second, third] = cluster.nodes as [TestNode, TestNode, TestNode];
+  const replace = replacer(cluster, keepWriting);
+  const statusAt = async (node: TestNode) => (await cluster.request('GET', '/v1/cluster/upgrade', { node })).json();
+  const increment = async (node: TestNode) => {
     const body = JSON.stringify({ ops: [{ op: 'increment', key: 'counter' }] });
     const headers = { 'Content-Type': 'application/json', 'Flotilla-Timeout-Ms': '30000' };
     return (await cluster.request('POST', '/v1/batch', { node, body, headers, timeoutMs: 60_000 })).json();
@@ -88,14 +100,14 @@ test('a rolling upgrade, a rollback and finalizing fail no write, lose none and 
   await replace(second, workingTree);
   const tooOld = `${third.nodeId} supports feature level 1, but level 2 is required: upgrade that node`;
   await expect.poll(() => statusAt(first)).toMatchObject({ state: 'pending', activeLevel: 1, blockers: [tooOld] });
-  expect((await finalize()).json()).toMatchObject({ code: 'change_refused' });
+  expect((await finalize(cluster)).json()).toMatchObject({ code: 'change_refused' });
 
   await replace(third, workingTree);
   expect(await increment(first)).toMatchObject({ code: 'feature_not_enabled' });
   await replace(second, release);
   await replace(second, workingTree);
 
-  await expect.poll(async () => (await finalize()).status, { timeout: 60_000 }).toBe(200);
+  await expect.poll(async () => (await finalize(cluster)).status, { timeout: 60_000 }).toBe(200);
   for (const [index, node] of cluster.nodes.entries()) {
     expect(await increment(node)).toMatchObject({ results: [{ value: String(index + 1) }] });
     expect(await statusAt(node)).toMatchObject({ state: 'finalized', activeLevel: 2 });
@@ -117,6 +129,35 @@ test('a rolling upgrade, a rollback and finalizing fail no write, lose none and 
     expect(watched).toEqual(watched.map((_, index) => watched[0]! + index));
   }
   for (const node of cluster.nodes) expect(node.stderr()).not.toMatch(/"level":60|quarantin|set aside|corrupt/i);
+}, 600_000);
+
+test('concurrent calls of both clients are linearizable on a released, mixed, upgraded and finalized cluster', async () => {
+  const { cluster, client, urls } = await startReleased();
+  // Each client also retries the other's writes with their idempotency keys.
+  const [released, current] = [client.connect(urls), connect(urls)];
+  const shared = { callers: 24, increments: false };
+  const workloads = [
+    new ClientWorkload({ ...shared, prefix: 'old/', store: client.connect(urls), otherStore: current, aborts: false }),
+    new ClientWorkload({ ...shared, prefix: 'new/', store: connect(urls), otherStore: released, aborts: true }),
+  ];
+  for (const workload of workloads) onTestFinished(() => workload.stop());
+  const keepWriting = () => Promise.all(workloads.map((workload) => workload.progress(300)));
+  const replace = replacer(cluster, keepWriting);
+
+  await keepWriting();
+  for (const member of cluster.nodes) await replace(member, workingTree);
+  expect(await sharedRequests(cluster)).toBe(0);
+  await expect.poll(async () => (await finalize(cluster)).status, { timeout: 60_000 }).toBe(200);
+  // The running client finds out by itself that it may batch now.
+  await expect.poll(() => sharedRequests(cluster), { timeout: 120_000, interval: 1000 }).toBeGreaterThan(0);
+  await keepWriting();
+  await replace(cluster.nodes[0]!, workingTree);
+
+  for (const workload of workloads) {
+    await workload.finish();
+    expect(workload.seen.retriedElsewhere).toBeGreaterThan(0);
+  }
+  expect(workloads[1]!.seen.unknownInSharedRequest).toBeGreaterThan(0);
 }, 600_000);
 
 test.each([
