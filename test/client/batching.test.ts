@@ -1,7 +1,7 @@
 /** Sessions and automatic batching, against a scripted node with two partitions. */
 import { afterEach, describe, expect, it, onTestFinished, vi } from 'vitest';
 import { problem, type ErrorCode } from '../../src/api/errors.ts';
-import { connect, FlotillaError, type ConnectOptions } from '../../src/client/connect.ts';
+import { connect, type ConnectOptions, type FlotillaError } from '../../src/client/connect.ts';
 import { keyHash } from '../../src/cluster/map/hash.ts';
 import { ok, refusal, startStub, written, type Script, type StubRequest } from './stub-node.ts';
 

@@ -116,13 +116,13 @@ export class Pending {
     this.#timer = setTimeout(Pending.#onTimer, Math.max(1, ms), this);
   }
 
-  static #onTimer(this: void, call: Pending): void {
+  static readonly #onTimer = (call: Pending): void => {
     // Responses that have arrived are read first: this process may be the one that was slow.
     setImmediate(() => {
       const leftMs = call.#isOver ? 0 : call.checkDeadline();
       if (leftMs > 0) call.#startTimer(leftMs);
     });
-  }
+  };
 
   #timedOut(): Refusal {
     const place = this.#queue === undefined ? '' : ': the call was still queued behind earlier ones';
