@@ -34,6 +34,9 @@ export const clientLimits = {
   startingRequestsMax: 32,
   /** A store's queued calls wait while this many reads, or writes, are in flight. Each partition gets an equal share. */
   callsInFlight: 3072,
+  /** A lane starts with this many calls in flight, and grows while its batches take less than this part of a timeout. */
+  laneWindowMin: 32,
+  quickBatchShare: 0.1,
   /** Requests in flight for one partition's reads or writes, so that a stalled partition takes few connections. */
   laneRequestsMax: 4,
   /** Calls to a node are collected while it has this many requests that are younger than `recentRequestMs`. */

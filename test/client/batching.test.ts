@@ -2,6 +2,7 @@
 import { afterEach, describe, expect, it, onTestFinished, vi } from 'vitest';
 import { problem, type ErrorCode } from '../../src/api/errors.ts';
 import { connect, type ConnectOptions, type FlotillaError } from '../../src/client/connect.ts';
+import { clientLimits } from '../../src/client/limits.ts';
 import { keyHash } from '../../src/cluster/map/hash.ts';
 import { ok, refusal, startStub, written, type Script, type StubRequest } from './stub-node.ts';
 
@@ -85,6 +86,12 @@ describe('concurrent calls', () => {
       { code: 'precondition_failed', outcome: 'not_applied' },
       { code: 'invalid_argument' },
     ]);
+  });
+
+  it('fill ever larger requests while the responses are quick', async () => {
+    const { sent, setAll } = await started();
+    await Promise.all(setAll(keysIn(2, 32 + 64 + 128)));
+    expect(sent('/v1/batches').map((one) => batchesOf(one)[0]!.ops.length)).toEqual([32, 64, 128]);
   });
 
   it('are not held up by a stalled partition', async () => {
@@ -222,8 +229,7 @@ it('a call with the default timeout expires in the queue of a stalled partition'
   onTestFinished(() => void vi.useRealTimers());
   const { scripts, sent, setAll } = await started({});
   scripts['/v1/batches'] = () => 'never';
-  // A lane has at most 512 calls in flight.
-  const calls = setAll(keysIn(1, 600)).map(errorOf);
+  const calls = setAll(keysIn(2, 100)).map(errorOf);
   await expect.poll(() => sent('/v1/batches').length, { timeout: 30_000 }).toBe(1);
   const realNow = performance.now.bind(performance);
   const clock = vi.spyOn(performance, 'now').mockImplementation(() => realNow() + 5000);
@@ -231,7 +237,7 @@ it('a call with the default timeout expires in the queue of a stalled partition'
   vi.advanceTimersByTime(5000);
   const errors = await Promise.all(calls);
   expect(errors.map(({ code, outcome }) => `${code} ${outcome}`)).toEqual(
-    errors.map((_, i) => `deadline_exceeded ${i < 512 ? 'unknown' : 'not_applied'}`),
+    errors.map((_, i) => `deadline_exceeded ${i < clientLimits.laneWindowMin ? 'unknown' : 'not_applied'}`),
   );
   expect(errors.at(-1)!.message).toContain('still queued');
 });

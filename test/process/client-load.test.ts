@@ -32,6 +32,13 @@ function keysIn(partitions: readonly PartitionStatus[], count: number): string[]
   return keys;
 }
 
+test('50,000 concurrent sets on a new store all succeed with default options', async () => {
+  const { store } = await start({});
+  const results = await Promise.all(times(50_000, (i) => store.set(`burst/${i}`, 'x'.repeat(256))));
+  expect(results.find(({ created }) => !created)).toBeUndefined();
+  expect(await countKeys(store, 'burst/')).toBe(50_000);
+}, 300_000);
+
 test('writes under one tag never fill the idempotency table', async () => {
   const idempotencyEntriesMax = 2000;
   const { cluster, store } = await start({ partitions: 3, settings: { state: { idempotencyEntriesMax } } });

@@ -145,7 +145,8 @@ export class Batcher {
       if (call === undefined) break;
       void this.#sendAlone(lane, call);
     }
-    const room = callsInFlightMax(routing.leaders.partitionCount) - lane.callsInFlight;
+    lane.window = Math.min(lane.window, callsInFlightMax(routing.leaders.partitionCount));
+    const room = lane.window - lane.callsInFlight;
     if (lane.requestsInFlight >= laneRequestsMax || room <= 0 || lane.waiting.peek() === undefined) return 'done';
     const { node } = routing.choose(lane.partition);
     const gate = `${lane.kind} ${node}`;

@@ -2,6 +2,7 @@
 import { performance } from 'node:perf_hooks';
 import type { Refusal } from '../answers.ts';
 import { FlotillaError } from '../flotilla-error.ts';
+import { clientLimits } from '../limits.ts';
 import type { Burst, Pending, QueueProgress } from './pending.ts';
 
 export class Lane implements QueueProgress {
@@ -14,6 +15,8 @@ export class Lane implements QueueProgress {
   readonly waiting = new Queue();
   requestsInFlight = 0;
   callsInFlight = 0;
+  /** How many calls may be in flight. */
+  window: number = clientLimits.laneWindowMin;
   succeededAtMs = -Infinity;
   obstacle: Refusal | undefined;
   #isWatching = false;
@@ -32,6 +35,14 @@ export class Lane implements QueueProgress {
   succeeded(): void {
     this.succeededAtMs = performance.now();
     this.obstacle = undefined;
+  }
+
+  /**
+   * Slow start, as in TCP. Calls that a node cannot serve soon wait here, where the default timeout is extended, and not
+   * at the node, where their request would time out.
+   */
+  adaptWindow(calls: number, wasQuick: boolean): void {
+    this.window = Math.max(clientLimits.laneWindowMin, this.window + (wasQuick ? calls : -Math.ceil(calls / 2)));
   }
 
   failed(error: unknown): void {

@@ -2,10 +2,12 @@
  * One `POST /v1/batches` that carries several calls. It is a single attempt: a call that it does not settle is retried
  * in a request of its own, where `Caller` handles every kind of failure.
  */
+import { performance } from 'node:perf_hooks';
 import type { Problem } from '../../api/errors.ts';
 import { positionKey } from '../../api/session-keys.ts';
 import { resultOf, type JsonResult } from '../batch.ts';
 import type { Caller } from '../caller.ts';
+import { clientLimits } from '../limits.ts';
 import { isDecided } from '../outcome.ts';
 import type { Sessions, Ticket } from '../sessions.ts';
 import type { Lane } from './lane.ts';
@@ -39,6 +41,7 @@ export class SharedRequest {
   readonly #unanswered = new Set<Batch>();
   /** For each lane, how many of its batches are unanswered. */
   readonly #lanes = new Map<Lane, number>();
+  #quickUntilMs = 0;
 
   constructor(parts: SharedRequestParts, node: string, shares: ReadonlyMap<Lane, readonly Pending[]>) {
     this.#parts = parts;
@@ -55,6 +58,7 @@ export class SharedRequest {
   /** Resolves when every call is settled or queued for a retry. Never rejects. */
   async send(timeoutMs: number): Promise<void> {
     const { caller, sessions } = this.#parts;
+    this.#quickUntilMs = performance.now() + timeoutMs * clientLimits.quickBatchShare;
     const body = Buffer.from(JSON.stringify({ batches: this.#batches.map((batch) => this.#begin(batch)) }));
     const onLine = (text: string): void => this.#receive(text);
     const attempt = await caller.attempt(this.#node, { path: '/v1/batches', body, timeoutMs, onLine });
@@ -131,6 +135,7 @@ export class SharedRequest {
     this.#unanswered.delete(batch);
     this.#lanes.set(lane, left);
     lane.callsInFlight -= calls.length;
+    lane.adaptWindow(calls.length, performance.now() < this.#quickUntilMs);
     if (left === 0) lane.requestsInFlight -= 1;
     this.#parts.wake(lane);
   }
