@@ -132,7 +132,7 @@ export default tseslint.config(
       ],
     },
   },
-  { files: ['src/cli/**', 'bench/**', 'config/**', 'examples/**'], rules: { 'no-console': 'off' } },
+  { files: ['src/cli/**', 'bench/**', 'config/**', 'docs/examples/**'], rules: { 'no-console': 'off' } },
   {
     files: ['test/**'],
     // A wrong `!` fails the test it stands in.

@@ -62,7 +62,7 @@ test('passes the suite of abstract-level, as a database and as a sublevel', { ti
 });
 
 test('the example prints the same on level and on a cluster', async () => {
-  const example = fileURLToPath(new URL('../../examples/level.js', import.meta.url));
+  const example = fileURLToPath(new URL('../../docs/examples/level.js', import.meta.url));
   const run = (...words: string[]) => promisify(execFile)(process.execPath, [example, ...words]);
   const printed = { stdout: '1900 Lord Jim\n1883 Treasure Island\n', stderr: '' };
   expect([await run(), await run(urls.join(','))]).toEqual([printed, printed]);

@@ -1,8 +1,8 @@
 /**
  * One program, two databases. Both commands print the same:
  *
- *     node examples/level.js                  # `level`, in a temporary directory
- *     node examples/level.js localhost:7001   # the cluster of `npm start`
+ *     node docs/examples/level.js                  # `level`, in a temporary directory
+ *     node docs/examples/level.js localhost:7001   # the cluster of `npm start`
  */
 import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
