@@ -8,7 +8,7 @@ import type { HttpAnswer } from './http-exchange.ts';
 import type { KeyOperation } from './key-operation.ts';
 import type { BatchResult } from './options.ts';
 import { isDecided, labelledError, type RetryPolicy } from './outcome.ts';
-import { bytesOf, jsonBytes, keyBytes, ttlText } from './request-parts.ts';
+import { emptyKey, keyBytes, textOrBytes, ttlText } from './request-parts.ts';
 import { valueOf } from './values.ts';
 
 export interface JsonResult {
@@ -67,23 +67,29 @@ function undecidedProblem(answer: HttpAnswer): Problem | undefined {
   return error === undefined || isDecided(error.code) ? undefined : error;
 }
 
+/** `JSON.stringify` omits the undefined fields. They are listed because a spread costs more than everything else here. */
 export function operationInJson(operation: KeyOperation): object {
-  const key = jsonBytes('key', keyBytes(operation.key));
-  if (operation.op === 'get') return { op: 'get', ...key };
-  const { ifMatch, ifNoneMatch } = operation;
-  if (operation.op === 'delete') return { op: 'delete', ...key, ifMatch, ifNoneMatch };
-  const fields = {
-    ...key,
-    ifMatch,
-    ifNoneMatch,
-    ttl: operation.ttl === undefined ? undefined : ttlText(operation.ttl),
+  const { op } = operation;
+  const key = textOrBytes(operation.key, 'key');
+  if (key.length === 0) throw emptyKey();
+  const write = op === 'get' ? undefined : operation;
+  const put = op === 'put' ? operation : undefined;
+  const value = put && textOrBytes(put.value, 'value');
+  const ttl = write?.op === 'delete' ? undefined : write?.ttl;
+  return {
+    op,
+    key: typeof key === 'string' ? key : undefined,
+    keyBase64: typeof key === 'string' ? undefined : key.toString('base64'),
+    ifMatch: write?.ifMatch,
+    ifNoneMatch: write?.ifNoneMatch,
+    ttl: ttl === undefined ? undefined : ttlText(ttl),
+    by: op === 'increment' ? amountText(operation.by) : undefined,
+    value: typeof value === 'string' ? value : undefined,
+    valueBase64: typeof value === 'string' ? undefined : value?.toString('base64'),
+    // Older nodes reject the field, even if it is false.
+    keepTtl: put?.keepTtl === true ? true : undefined,
+    contentType: put?.contentType,
   };
-  if (operation.op === 'touch') return { op: 'touch', ...fields };
-  if (operation.op === 'increment') return { op: 'increment', ...fields, by: amountText(operation.by) };
-  const value = jsonBytes('value', bytesOf(operation.value, 'value'));
-  // Older nodes reject the field, even if it is false.
-  const keepTtl = operation.keepTtl === true ? true : undefined;
-  return { op: 'put', ...fields, ...value, keepTtl, contentType: operation.contentType };
 }
 
 function amountText(by: number | bigint = 1): string {
@@ -116,9 +122,10 @@ export function resultOf({ op }: KeyOperation, result: JsonResult, policy: Retry
       return { type: 'touch', touched: true, revision, etag, expiresAt };
     case 'get': {
       const { contentType = 'application/octet-stream' } = result;
+      const { value, text, json } = valueOf(result);
       return {
         type: 'get',
-        entry: { ...valueOf(result), revision, etag, contentType, expiresAt, stalenessMs: undefined },
+        entry: { value, text, json, revision, etag, contentType, expiresAt, stalenessMs: undefined },
       };
     }
   }

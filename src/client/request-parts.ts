@@ -6,8 +6,12 @@ import type { GetOptions, Key } from './options.ts';
 /** Throws a FlotillaError for an empty key and for text that is not well formed, which would be stored as something else. */
 export function keyBytes(key: Key): Buffer {
   const bytes = bytesOf(key, 'key');
-  if (bytes.length === 0) throw invalidArgument('The key is empty. Pass a key of at least one byte.');
+  if (bytes.length === 0) throw emptyKey();
   return bytes;
+}
+
+export function emptyKey(): Error {
+  return invalidArgument('The key is empty. Pass a key of at least one byte.');
 }
 
 /** A string's UTF-8, or a view of the bytes. `what` names it in the error. */
@@ -18,10 +22,19 @@ export function bytesOf(text: string | Uint8Array, what: string): Buffer {
       throw invalidArgument(`The ${what} must be a string or a Uint8Array.`);
     return Buffer.from(text.buffer, text.byteOffset, text.byteLength);
   }
-  if (/\p{Surrogate}/u.test(text)) {
-    throw invalidArgument(`The ${what} contains an unpaired surrogate. Pass valid Unicode or a Uint8Array.`);
-  }
-  return Buffer.from(text);
+  return Buffer.from(wellFormed(text, what));
+}
+
+/** Text if JSON carries it well, and otherwise the bytes, for base64. JSON would write each zero byte as six. */
+export function textOrBytes(given: string | Uint8Array, what: string): string | Buffer {
+  if (typeof given === 'string' && !given.includes('\0')) return wellFormed(given, what);
+  const bytes = bytesOf(given, what);
+  return isUtf8(bytes) && !bytes.includes(0) ? bytes.toString() : bytes;
+}
+
+function wellFormed(text: string, what: string): string {
+  if (!/\p{Surrogate}/u.test(text)) return text;
+  throw invalidArgument(`The ${what} contains an unpaired surrogate. Pass valid Unicode or a Uint8Array.`);
 }
 
 /** Under `/v1/kv/` where a path can carry the bytes unchanged, else under `/v1/kv64/`. */

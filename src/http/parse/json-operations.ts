@@ -113,9 +113,9 @@ export interface JsonResult {
   readonly etag?: string;
   readonly created?: boolean;
   readonly deleted?: true;
-  readonly value?: string;
-  readonly valueBase64?: string;
-  readonly contentType?: string;
+  readonly value?: string | undefined;
+  readonly valueBase64?: string | undefined;
+  readonly contentType?: string | undefined;
   readonly expiresAt?: string | undefined;
   readonly error?: Problem;
 }
@@ -150,9 +150,19 @@ export function resultInJson(key: Uint8Array, result: OperationResult, context: 
       return { status: 200, ...named, revision: result.revision, deleted: true };
     case 'value': {
       const { value, contentType, revision, incarnation, expiresAt } = result.record;
-      const content = { revision, etag: formatETag(incarnation, revision), ...valueInJson(asBuffer(value)) };
-      const due = expiresAt === 0 ? {} : { expiresAt: timeOfDay(expiresAt) };
-      return { status: 200, ...named, ...content, ...(contentType === '' ? {} : { contentType }), ...due };
+      const bytes = asBuffer(value);
+      const isText = isUtf8(bytes);
+      return {
+        status: 200,
+        key: named.key,
+        keyBase64: named.keyBase64,
+        revision,
+        etag: formatETag(incarnation, revision),
+        value: isText ? bytes.toString() : undefined,
+        valueBase64: isText ? undefined : bytes.toString('base64'),
+        contentType: contentType === '' ? undefined : contentType,
+        expiresAt: expiresAt === 0 ? undefined : timeOfDay(expiresAt),
+      };
     }
     case 'not_found':
       return failedInJson(key, failure('key_not_found', 'The key does not exist.'), context);
