@@ -66,13 +66,13 @@ export class HttpExchanger {
   readonly connections: FreeConnections;
   /** For streams, which have connections of their own. */
   readonly streamAgent: Agent;
-  readonly #agent: Agent;
+  readonly #agents: Agents;
   readonly #open = new Set<ClientRequest>();
   readonly #sessions = new Map<string, Session>();
   #closed = false;
 
   constructor(connectionsPerNode: number, agents: Agents) {
-    this.#agent = agents.calls;
+    this.#agents = agents;
     this.streamAgent = agents.streams;
     this.connections = new FreeConnections(connectionsPerNode);
   }
@@ -105,7 +105,10 @@ export class HttpExchanger {
     if (this.#closed) return Promise.resolve({ ...failureOf('the store was closed'), neverSent: true });
     return new Promise((resolve) => {
       const { body } = request;
-      const outgoing = beginRequest(request, this.#agent);
+      const outgoing = beginRequest(
+        request,
+        request.path.startsWith('/v1/kv/') ? this.#agents.keys : this.#agents.calls,
+      );
       const attempt = new Attempt(outgoing, request);
       this.#open.add(outgoing);
       if (!outgoing.reusedSocket) outgoing.once('socket', (socket) => this.#track(request.node, socket));
@@ -134,7 +137,8 @@ export class HttpExchanger {
     this.#closed = true;
     this.connections.close();
     for (const outgoing of this.#open) outgoing.destroy(new Error('the store was closed'));
-    this.#agent.destroy();
+    this.#agents.calls.destroy();
+    this.#agents.keys.destroy();
   }
 }
 

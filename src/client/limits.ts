@@ -39,8 +39,8 @@ export const clientLimits = {
   quickBatchShare: 0.1,
   /** Requests in flight for one partition's reads or writes, so that a stalled partition takes few connections. */
   laneRequestsMax: 4,
-  /** Calls to a node are collected while it has this many requests that are younger than `recentRequestMs`. */
-  recentRequestsMax: 2,
+  /** Calls to a node are collected while it has this many requests in flight that are younger than `recentRequestMs`. */
+  recentRequestsMax: 1,
   recentRequestMs: 20,
   /** The size of a shared request. Escaping can multiply the bytes by six; a node accepts 8 MiB by default. */
   sharedCallsMax: 1000,

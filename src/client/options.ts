@@ -14,7 +14,7 @@ export interface ConnectOptions extends TokenOptions {
   readonly tls?: TlsOptions | undefined;
   /** The timeout of each call, including redirects and retries: 1 to 60,000 ms. Default 5,000. */
   readonly timeoutMs?: number;
-  /** The maximum number of connections to each node. Default 64. */
+  /** The maximum number of connections in use to each node. Default 64. */
   readonly connectionsPerNode?: number;
   /** Lets concurrent calls share requests. Default true. */
   readonly autoBatch?: boolean;

@@ -14,6 +14,8 @@ export interface TlsOptions {
 export interface Agents {
   /** Keeps connections open between calls. */
   readonly calls: Agent;
+  /** The same for single-key requests. A node serves them faster on a connection that has carried nothing else. */
+  readonly keys: Agent;
   /** Opens a connection for each stream. */
   readonly streams: Agent;
 }
@@ -22,7 +24,7 @@ export interface Agents {
 export function createAgents(tls: boolean, ca: readonly string[] | undefined): Agents {
   // The most recently used connection is reused first, so that the others become idle and the nodes close them.
   const pooled: AgentOptions = { keepAlive: true, scheduling: 'lifo' };
-  if (!tls) return { calls: new Agent(pooled), streams: new Agent() };
+  if (!tls) return { calls: new Agent(pooled), keys: new Agent(pooled), streams: new Agent() };
   // Loaded on demand, so that a plaintext command starts faster.
   const https = process.getBuiltinModule('node:https');
   // A cluster's CA may be an intermediate.
@@ -30,7 +32,11 @@ export function createAgents(tls: boolean, ca: readonly string[] | undefined): A
   const secureContext = process.getBuiltinModule('node:tls').createSecureContext(trust);
   // Explicit, because NODE_TLS_REJECT_UNAUTHORIZED=0 would otherwise hand the token to any server.
   const verified = { secureContext, rejectUnauthorized: true };
-  return { calls: new https.Agent({ ...pooled, ...verified }), streams: new https.Agent(verified) };
+  return {
+    calls: new https.Agent({ ...pooled, ...verified }),
+    keys: new https.Agent({ ...pooled, ...verified }),
+    streams: new https.Agent(verified),
+  };
 }
 
 /** Validates the `tls` option and returns its CAs as PEM. Throws a FlotillaError (`invalid_argument`). */

@@ -2,8 +2,8 @@
  * Lets concurrent calls to one leader share a request. Calls wait in a lane per partition until the end of the current
  * event loop turn. A call that finds no company is sent by itself.
  *
- * Batches grow with the load, because only a few requests to a node are in flight at a time. A request stops counting
- * against that limit after a few milliseconds, so one that waits for a stalled partition delays only that lane.
+ * Batches grow with the load, because calls are collected while a request to their node is in flight. A request stops
+ * holding others back after a few milliseconds, so one that waits for a stalled partition delays only that lane.
  */
 import { performance } from 'node:perf_hooks';
 import { clientLimits } from '../limits.ts';

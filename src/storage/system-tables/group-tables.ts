@@ -6,6 +6,7 @@ import type { AreaCounts } from '../format/record-family.ts';
 import { putRecord } from '../format/sealing.ts';
 import { keyOfOverlay, overlayKey, type Overlay, type Staged } from '../state/overlay.ts';
 import { readTimeOrder, type TimeOrder } from '../state/time-order.ts';
+import { RecentRows } from './recent-rows.ts';
 import {
   decodeIndexEntry,
   decodeRow,
@@ -24,6 +25,7 @@ export class GroupTables {
   #counts: AreaCounts;
   /** Undefined while no row is staged, which is true of most groups. */
   #overlays: Map<SystemTable, Overlay<unknown>> | undefined;
+  readonly #recent = new RecentRows();
 
   constructor(database: StateDatabase, place: Place, counts: AreaCounts) {
     this.#database = database;
@@ -36,6 +38,8 @@ export class GroupTables {
     const staged = this.#overlayOf(table)?.get(overlayKey(name));
     if (staged !== undefined) return staged.record;
     if (table.counter !== undefined && this.#counts[table.counter] === 0) return undefined;
+    const recent = this.#recent.get(table, name);
+    if (recent !== undefined) return recent;
     const key = namedKey(this.#place, table.prefix, name);
     // Every row is read when it expires. The very version that the sweep names needs no block verification.
     const unverified = expectedTime === undefined ? undefined : this.#database.getUnverified?.(key);
@@ -72,6 +76,7 @@ export class GroupTables {
     let overlay = overlays.get(table);
     if (overlay === undefined) overlays.set(table, (overlay = new Map<string, Staged<unknown>>()));
     overlay.set(overlayKey(name), { ordinal, record: put?.row });
+    this.#recent.written(table, name, put?.fields);
     this.#counts = counts;
   }
 
@@ -88,6 +93,7 @@ export class GroupTables {
   /** Switches to the rows of a snapshot. */
   install(place: Place, counts: AreaCounts): void {
     this.#overlays = undefined;
+    this.#recent.clear();
     this.#place = place;
     this.#counts = counts;
   }

@@ -11,6 +11,7 @@ import { writeBytes, writeU16, writeU32, writeU64 } from '../../base/bytes.ts';
 import type { ByteReader } from '../../kv/byte-reader.ts';
 import { dedupDigestBytes } from '../../kv/idempotency.ts';
 import { decodeResult, resultBytes, writeResult } from '../../kv/result-codec.ts';
+import { isSessionName } from '../../kv/sessions.ts';
 import type { IdempotencyRecord, RecordedResult, RememberedResult, SessionRecord } from '../../kv/types.ts';
 import type { SystemTable } from './system-table.ts';
 
@@ -22,6 +23,7 @@ export const idempotencyTable: SystemTable<IdempotencyRecord> = {
   prefix: Buffer.of(0),
   counter: 'remembered',
   timeIndex: { prefix: Buffer.of(1), timeOf: ({ at }) => at },
+  isHot: isSessionName,
   encode: (record) => ('sequence' in record ? encodeSession(record) : encodeRemembered(record)),
   decode: (fields) =>
     fields.peek() === sessionTag

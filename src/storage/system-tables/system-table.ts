@@ -39,6 +39,8 @@ export interface SystemTable<Row = unknown> {
    */
   readonly counter?: Exclude<keyof AreaCounts, 'keys' | 'bytes' | 'expiring'>;
   readonly timeIndex?: TimeIndex<Row>;
+  /** Selects the rows that are read again soon after each write. The latest of them are kept in memory. */
+  isHot?(name: Uint8Array): boolean;
   /** The row's fields. Storage adds the version and the checksum. */
   encode(row: Row): Uint8Array;
   /** Throws a CommandFormatError, as the reader does. */

@@ -85,3 +85,23 @@ test("no record family has a prefix that starts with another family's", () => {
   const prefixes = recordFamilies.map(({ prefix }) => prefix.toString('hex'));
   for (const prefix of prefixes) expect(prefixes.filter((other) => other.startsWith(prefix))).toEqual([prefix]);
 });
+
+test('hot rows read the same from memory, after eviction, after a delete and after a snapshot', async () => {
+  const { tables, stage } = await openTables();
+  const hot: SystemTable<string> = {
+    name: 'hot',
+    prefix: Buffer.of(4, 9),
+    isHot: () => true,
+    encode: (text) => Buffer.from(text),
+    decode: (fields) => fields.rest().toString(),
+  };
+  const [a, b, c] = [bytes('a'), bytes('b'), bytes('c')];
+  const large = 'é'.repeat(100_000);
+  await stage(1, putRow(hot, a, 'one'), putRow(hot, b, 'two'), putRow(hot, c, 'three'))();
+  await stage(2, putRow(hot, a, large), deleteRow(hot, b))();
+  expect([a, b, c].map((name) => tables.get(hot, name))).toEqual([large, undefined, 'three']);
+  await stage(3, ...Array.from({ length: 1000 }, (_, n) => putRow(hot, bytes(`n${n}`), 'é'.repeat(50))))();
+  expect([c, bytes('n999')].map((name) => tables.get(hot, name))).toEqual(['three', 'é'.repeat(50)]);
+  tables.install({ partition: p1, area: 0 }, nothingCounted);
+  expect(tables.get(hot, bytes('n999'))).toBeUndefined();
+});

@@ -1,0 +1,46 @@
+/**
+ * The latest written rows of one group that their table marks as hot. Reading such a row from LevelDB would verify a
+ * whole block for every log entry. Rows are kept as strings, which hold on to no shared buffer.
+ */
+import { ByteReader } from '../../kv/byte-reader.ts';
+import { overlayKey } from '../state/overlay.ts';
+import type { SystemTable } from './system-table.ts';
+
+const bytesMax = 32 * 1024;
+
+export class RecentRows {
+  /** Encoded fields by table and name, oldest first. */
+  readonly #rows = new Map<string, string>();
+  #bytes = 0;
+
+  get<Row>(table: SystemTable<Row>, name: Uint8Array): Row | undefined {
+    const fields = table.isHot?.(name) === true ? this.#rows.get(table.name + overlayKey(name)) : undefined;
+    return fields === undefined ? undefined : table.decode(new ByteReader(Buffer.from(fields, 'latin1')));
+  }
+
+  /** Must see every write, so that it never holds an outdated row. `fields` is undefined for a delete. */
+  written(table: SystemTable, name: Uint8Array, fields: Uint8Array | undefined): void {
+    if (table.isHot?.(name) !== true) return;
+    const key = table.name + overlayKey(name);
+    this.#remove(key);
+    if (fields === undefined || fields.length > bytesMax / 2) return;
+    this.#rows.set(key, overlayKey(fields));
+    this.#bytes += key.length + fields.length;
+    for (const oldest of this.#rows.keys()) {
+      if (this.#bytes <= bytesMax) break;
+      this.#remove(oldest);
+    }
+  }
+
+  clear(): void {
+    this.#rows.clear();
+    this.#bytes = 0;
+  }
+
+  #remove(key: string): void {
+    const fields = this.#rows.get(key);
+    if (fields === undefined) return;
+    this.#rows.delete(key);
+    this.#bytes -= key.length + fields.length;
+  }
+}
