@@ -2,7 +2,7 @@
  * Compares the client library on three Flotilla nodes with the npm package etcd3 on three etcd nodes.
  *
  *   npm run bench -- client [--cases set:1,set:256,get:1,get:256,set:16:16384] [--targets flotilla,etcd3,secure]
- *       [--seconds 10] [--turns 3] [--warm-up 5] [--keys 10000] [--settings JSON] [--out FILE]
+ *       [--seconds 5] [--turns 3] [--warm-up 25] [--keys 10000] [--settings JSON] [--out FILE]
  *
  * A case is OPERATION:CALLERS[:VALUE_BYTES], with 256-byte values by default. The targets are:
  *
@@ -67,9 +67,9 @@ export async function client(args) {
   const flags = parseFlags(args, {
     cases: 'set:1,set:256,get:1,get:256,set:16:16384',
     targets: 'flotilla,etcd3,secure',
-    seconds: 10,
+    seconds: 5,
     turns: 3,
-    'warm-up': 5,
+    'warm-up': 25,
     keys: 10_000,
     settings: '{}',
   });

@@ -82,6 +82,6 @@ describe('an EventSource', () => {
     expectProblem(await send(front.baseUrl, { path: `/v1/watch?from=${cursor}` }), 'no_leader');
     front.node.watchOutcome = () => ({ type: 'too_old', detail: 'the log begins at 9' });
     const { detail } = expectProblem(await send(front.baseUrl, reconnect), 'cursor_expired');
-    expect(detail).toMatch(/Take a new cursor.*read the keys.*watch from that cursor/);
+    expect(detail).toMatch(/initial=true, or take a new cursor.*read the keys.*watch from that cursor/);
   });
 });

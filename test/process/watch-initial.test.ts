@@ -164,11 +164,11 @@ test('a mirror needs a grant for its whole prefix, and stops with an error when 
   const secure = await startCluster({ nodes: 1, partitions: 2, secure: true });
   onTestFinished(() => secure.close());
   const connectWith = (token: string): Store => {
-    const one = connect(secure.nodes[0]!.url, { tls: { ca: secure.ca! }, token, timeoutMs: 30_000 });
+    const one = connect(secure.nodes[0]!.url, { tls: { ca: secure.ca }, token, timeoutMs: 30_000 });
     onTestFinished(() => one.close());
     return one;
   };
-  const admin = connectWith(secure.token!);
+  const admin = connectWith(secure.token);
   for (const key of ['app/a', 'apq']) await admin.set(key, 'v');
   await admin.auth.putRole('reader', { read: ['app/'] });
   const { id, token } = await admin.auth.createToken({ name: 'reader', roles: ['reader'] });
