@@ -60,7 +60,7 @@ test('writes that would wait too long for the disk are refused, and nothing else
     );
     const [, writes, ms] = told ?? [];
     // The first ones may have waited out what was taken for a stall.
-    const seconds = told === null ? 1 : Math.ceil((Number(writes) * Number(ms)) / 1000);
+    const seconds = told === null ? 1 : Math.max(1, Math.ceil((Number(writes) * Number(ms)) / 1000));
     if (told === null) expect(problem.detail).toMatch(/^\d+ writes are waiting for this node's disk, which stalled$/);
     expect(answer.headers['retry-after']).toBe(String(seconds));
   }
