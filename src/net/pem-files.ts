@@ -27,7 +27,7 @@ const readProblems: Readonly<Record<string, string>> = {
   EACCES: 'permission denied. Make the file readable by the user that runs the node',
 };
 
-/** Follows symbolic links anew on each call, which is how Kubernetes replaces a mounted secret. */
+/** Resolves symbolic links on each call, which is how Kubernetes replaces a mounted secret. */
 export async function readPemFile(setting: string, path: string): Promise<PemFile> {
   const refuse = (problem: string): never => {
     throw new TlsFileError({ setting, path }, problem);
