@@ -1,9 +1,11 @@
 /**
  * `node config/bundle.js <directory>` bundles the compiled program in that directory into `flotilla.js` and `bundle/`.
- * Resolving and reading three hundred modules would add a quarter of a second to every start.
+ * Resolving and reading three hundred modules would add a quarter of a second to every start. It also writes the
+ * files of the web pages to `assets/`.
  */
 import { readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { build } from 'rolldown';
+import { docsAssets, swaggerUiRoot, writeAssets } from './assets.js';
 
 const [directory] = process.argv.slice(2);
 if (directory === undefined) throw new Error('usage: node config/bundle.js <directory of the compiled program>');
@@ -31,7 +33,9 @@ const { output } = await build({
   output: { dir: directory, format: 'esm', entryFileNames: 'flotilla.js', chunkFileNames: 'bundle/[name].js' },
   logLevel: 'warn',
 });
-writeFileSync(`${directory}/bundle/LICENSES.txt`, licenses(output.flatMap((chunk) => chunk.moduleIds ?? [])));
+writeAssets(directory, docsAssets());
+const modules = [...output.flatMap((chunk) => chunk.moduleIds ?? []), swaggerUiRoot];
+writeFileSync(`${directory}/bundle/LICENSES.txt`, licenses(modules));
 
 /** The bundle redistributes other packages, so it carries their license texts. */
 function licenses(modules) {

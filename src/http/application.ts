@@ -11,6 +11,7 @@ import { base64KeyPrefix, handleKey, keyPrefix, methodNotAllowed } from './route
 import { RequestMemory } from '../service/memory-budget.ts';
 import { releaseWhenSent } from './response-memory.ts';
 import { routeNotFound, setSlashHint } from './route-hints.ts';
+import { assetsRoute } from './routes/assets.ts';
 import { authRoutes } from './routes/auth.ts';
 import { batchRoute } from './routes/batch.ts';
 import { batchesRoute } from './routes/batches.ts';
@@ -36,6 +37,7 @@ export const routes: readonly Route[] = [
   metricsRoute,
   openApiRoute,
   docsRoute,
+  assetsRoute,
   ...clusterRoutes,
   ...authRoutes,
   keysRoute,
@@ -121,7 +123,7 @@ async function serveRoute(context: FrontContext, exchange: Exchange, route: Rout
   try {
     await route.answer(context, exchange, variableOf(route, splitTarget(url).path), memory);
   } finally {
-    releaseWhenSent(memory, exchange);
+    if (route.isStatic !== true) releaseWhenSent(memory, exchange);
   }
 }
 

@@ -126,7 +126,7 @@ describe('installed globally', () => {
 
 test('the tarball holds the built program and its license, and no sources or tests', async () => {
   const files = (await run(root, 'tar', '-tzf', tarball)).split('\n').map((path) => path.replace('package/', ''));
-  expect(files.filter((path) => !/^dist\/.*\.(js|d\.ts)$/.test(path)).toSorted()).toEqual([
+  expect(files.filter((path) => !/^dist\/(.*\.(js|d\.ts)|assets\/.*\.gz)$/.test(path)).toSorted()).toEqual([
     'LICENSE',
     'README.md',
     'dist/bundle/LICENSES.txt',

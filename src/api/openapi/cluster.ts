@@ -77,6 +77,24 @@ export const nodeRouteDescriptions: readonly RouteDescription[] = [
   },
   { path: '/openapi.json', operations: { get: told('openApi', 'openApi', 'Get the OpenAPI document') } },
   { path: '/docs', operations: { get: shown('docs', 'View the API reference') } },
+  {
+    path: '/assets/{file}',
+    operations: {
+      get: {
+        operationId: 'asset',
+        tag: 'node',
+        access: 'public',
+        summary: 'Get a script or style sheet of the web pages',
+        description: 'File names may change between releases.',
+        parameters: ['assetFile', 'requestId'],
+        answers: [
+          { status: 200, description: 'The file.', content: { type: 'bytes' } },
+          { status: 304, description: 'The cached copy is current.' },
+        ],
+        problems: ['not_found'],
+      },
+    },
+  },
   { path: '/', operations: { get: shown('page', 'View the dashboard') } },
 ];
 

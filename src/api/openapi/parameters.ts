@@ -51,6 +51,7 @@ export const parameters = {
     example: 1,
   },
   nodeId: { ...inPath('id', 'The node id.'), example: 'n3' },
+  assetFile: { ...inPath('file', 'The file name.'), example: 'swagger-ui.css' },
   roleName: { ...inPath('name', 'The role name.'), example: 'orders' },
   tokenId: { ...inPath('id', 'The token id, not the token itself.'), example: '5d41402abc4b2a76' },
   force: inQuery('force', 'Revokes even the last admin token.', { type: 'boolean', default: false }),

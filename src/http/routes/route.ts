@@ -14,6 +14,8 @@ export interface Route {
   readonly operation: Operation | ((method: string) => Operation);
   /** All others are answered 405. */
   readonly methods: readonly string[];
+  /** All responses share one buffer, so unsent ones do not count against the memory budget. */
+  readonly isStatic?: true;
   /** Answers the exchange. `variable` is the raw rest or segment: empty for a whole path. */
   readonly answer: (
     context: FrontContext,

@@ -20,6 +20,7 @@ const samples: Readonly<Record<string, Sample>> = {
   'GET /livez': ['public'],
   'GET /readyz': ['public'],
   'GET /docs': ['public'],
+  'GET /assets/': ['public', () => ['/assets/swagger-ui.css']],
   'GET /openapi.json': ['public'],
   'GET /metrics': ['monitor'],
   'GET /dashboard': ['monitor'],
