@@ -49,7 +49,7 @@ export const rooms = {
   recovery: { values: ['raft', 'kv', 'replica', 'rpc', 'storage', 'cluster', ...shared], packages: ['node:'] },
   /** Only parses and renders. Of `kv/` it may use the vocabulary of operations, but no codec, and nothing of routing. */
   http: {
-    values: ['api', 'service', 'kv/types', 'kv/conditions', 'net', 'dashboard', ...shared],
+    values: ['api', 'backup', 'service', 'kv/types', 'kv/conditions', 'net', 'dashboard', ...shared],
     types: [
       'metrics/ports',
       'cluster/admin',
@@ -74,6 +74,8 @@ export const rooms = {
     values: ['client/connect', 'client/flotilla-error', 'api/limits', 'api/ttl'],
     packages: ['node:', 'abstract-level'],
   },
+  /** The backup file format, shared by the server and the command line. */
+  backup: { values: ['rpc/shapes', ...shared], packages: ['node:'] },
   dashboard: { values: ['api'], packages: ['node:'] },
   history: { values: shared },
   /** Issues certificates. A running node never loads it. */
@@ -85,7 +87,20 @@ export const rooms = {
   /** Uses the simulator's random numbers, and reads the peer handshake to learn who dials. */
   chaos: { values: ['testing', 'history', 'sim/random', 'transport', ...shared], packages: ['node:'] },
   cli: {
-    values: ['client', 'api', 'config', 'net/dial', 'testing', 'history', 'sim', 'chaos', 'recovery', 'pki', ...shared],
+    values: [
+      'backup',
+      'client',
+      'api',
+      'config',
+      'net/dial',
+      'testing',
+      'history',
+      'sim',
+      'chaos',
+      'recovery',
+      'pki',
+      ...shared,
+    ],
     packages: ['node:', 'commander'],
   },
   sim: {
