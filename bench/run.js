@@ -24,6 +24,7 @@ const benches = {
   restart: async () => (await import('./restart.js')).restart(args),
   expiry: async () => (await import('./expiry.js')).expiry(args),
   scan: async () => (await import('./scan.js')).scan(args),
+  folders: async () => (await import('./folders.js')).folders(args),
   increments: async () => (await import('./increments.js')).increments(args),
   watch: async () => (await import('./watch.js')).watch(args),
   overload: async () => (await import('./overload.js')).overload(args),

@@ -66,14 +66,18 @@ const scanned: JsonSchema = {
   ),
 };
 
+/** A folder of a scan with a delimiter. */
+const folder: JsonSchema = { oneOf: [object({ prefix: name }), object({ prefixBase64: base64 })] };
+
 const changed = { revision: count, etag: name, partition: count };
 
 export const schemas = {
-  scan: object({ items: list(scanned) }, { cursor: name }),
+  scan: object({ items: list(scanned) }, { prefixes: list(folder), cursor: name }),
   /** A line of a scan that streams. */
   scanLine: {
     oneOf: [
       scanned,
+      folder,
       object({ end: { const: true }, count }, { cursor: name }),
       object({ end: { const: false }, count, error: problem }, { cursor: name }),
     ],

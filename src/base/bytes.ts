@@ -137,6 +137,23 @@ export function asBuffer(bytes: Uint8Array): Buffer {
   return Buffer.isBuffer(bytes) ? bytes : Buffer.from(bytes.buffer, bytes.byteOffset, bytes.byteLength);
 }
 
+/** The lowest key above `key`. */
+export function successor(key: Uint8Array): Buffer {
+  return Buffer.concat([key, Buffer.alloc(1)]);
+}
+
+/** The lowest key above all that begin with `prefix`; undefined when there is none. */
+export function prefixEnd(prefix: Uint8Array): Buffer | undefined {
+  const end = Buffer.from(prefix);
+  for (let last = end.length - 1; last >= 0; last -= 1) {
+    const byte = end[last] as number;
+    if (byte === 0xff) continue;
+    end[last] = byte + 1;
+    return end.subarray(0, last + 1);
+  }
+  return undefined;
+}
+
 /**
  * Memory that bytes are put together in, one time after the other: what is made of it must have been copied, or be of no more use,
  * by the next time.

@@ -22,6 +22,7 @@ export const featureLevels = {
   sessions: 2,
   keepTtl: 2,
   auth: 2,
+  taggedWatch: 2,
 } as const satisfies Record<string, number>;
 
 export type Feature = keyof typeof featureLevels;

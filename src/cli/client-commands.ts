@@ -102,6 +102,7 @@ function addScan(program: Command): void {
     .description('list keys in order, one per line')
     .option('--values', 'print a tab and the value after each key')
     .option('--keys-only', 'omit the values from --json output')
+    .option('-d, --delimiter <text>', 'list folders in place of their keys, as in --delimiter /')
     .option('--limit <count>', 'maximum number of keys', countNumber)
     .option('--reverse', 'list in descending order')
     .action(async (argument: string | undefined, words: ScanWords & PrefixOption) => {

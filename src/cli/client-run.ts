@@ -1,6 +1,6 @@
 /** Runs the client commands. Results go to stdout; a failure is one line on stderr and an exit code. */
 import { isUtf8 } from 'node:buffer';
-import type { Entry, Key, ScanEntry, ScanKey } from '../client/connect.ts';
+import type { Entry, Key, ScanEntry, ScanFolder, ScanKey } from '../client/connect.ts';
 import { exitCodes, line, print, printNotice, withStore, type ClientWords } from './client-session.ts';
 import { statusLines } from './client-status.ts';
 import { escapeField } from './terminal-text.ts';
@@ -21,6 +21,7 @@ export interface IncrementWords extends ClientWords {
 export interface ScanWords extends ClientWords {
   readonly values?: boolean;
   readonly keysOnly?: boolean;
+  readonly delimiter?: string;
   readonly limit?: number;
   readonly reverse?: boolean;
 }
@@ -86,9 +87,9 @@ export async function runTouch(key: string, ttl: string, words: ClientWords): Pr
 
 export async function runScan(prefix: string | undefined, words: ScanWords): Promise<void> {
   await withStore(words, async (store) => {
-    const { limit, reverse } = words;
+    const { delimiter, limit, reverse } = words;
     const wanted = words.keysOnly !== true && (words.values === true || words.json === true);
-    const options = definedOnly({ prefix: prefix === '' ? undefined : prefix, limit, reverse });
+    const options = definedOnly({ prefix: prefix === '' ? undefined : prefix, delimiter, limit, reverse });
     for await (const entry of store.scan({ ...options, keysOnly: !wanted })) {
       if (!(await print(scanLine(entry, words)))) return;
     }
@@ -107,8 +108,9 @@ function notFound(key: string): void {
   process.exitCode = exitCodes.notFound;
 }
 
-function scanLine(entry: ScanKey | ScanEntry, { json, values }: ScanWords): string | Uint8Array {
+function scanLine(entry: ScanKey | ScanEntry | ScanFolder, { json, values }: ScanWords): string | Uint8Array {
   if (json === true) {
+    if ('folder' in entry) return line(bytesInJson('prefix', Buffer.from(entry.key)));
     const { revision, etag, expiresAt } = entry;
     const value = 'value' in entry ? bytesInJson('value', entry.value) : {};
     return line({ ...keyInJson(entry.key), ...value, revision, etag, expiresAt });

@@ -153,8 +153,9 @@ export const optionCheckers = {
     atomic: unsupported(flag('transaction'), 'call txn'),
   }),
   txn: optionsOf<Options.BatchOptions>('txn', { ...write, ...noConditions('use compare') }),
-  scan: optionsOf<Options.ScanOptions & { keysOnly: boolean }>('scan', {
+  scan: optionsOf<Options.FolderScanOptions & { keysOnly: boolean }>('scan', {
     prefix,
+    delimiter: bytes('separator'),
     start: bytes('gt', 'gte', 'after', 'startAfter', 'startKey', 'min', 'cursor'),
     end: bytes('lt', 'lte', 'to', 'before', 'endKey', 'rangeEnd', 'max'),
     limit: number('count', 'take', 'maxKeys'),

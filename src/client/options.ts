@@ -235,6 +235,16 @@ export interface ScanKey {
 
 export interface ScanEntry extends ScanKey, Content {}
 
+export interface FolderScanOptions extends ScanOptions {
+  /** Keys that contain this after the prefix are not listed. Their folder is listed instead, once. */
+  readonly delimiter: Key;
+}
+
+/** Stands for all keys that start with `key`, which ends with the delimiter. Test for it with `'folder' in item`. */
+export interface ScanFolder extends Pick<ScanKey, 'key' | 'keyText'> {
+  readonly folder: true;
+}
+
 export interface NodeStatus {
   readonly nodeId: string;
   /** The advertised client URL. */

@@ -4,7 +4,7 @@ import { jsonOf } from './answers.ts';
 import type { Caller, CallLimits } from './caller.ts';
 import { FlotillaError, invalidArgument } from './flotilla-error.ts';
 import { clientLimits } from './limits.ts';
-import type { ScanEntry, ScanKey, ScanOptions } from './options.ts';
+import type { Key, ScanEntry, ScanFolder, ScanKey, ScanOptions } from './options.ts';
 import { bytesOf, jsonBytes } from './request-parts.ts';
 import { keyOf, valueOf } from './values.ts';
 
@@ -20,18 +20,20 @@ interface JsonItem {
 
 interface JsonPage {
   readonly items: readonly JsonItem[];
+  readonly prefixes?: readonly { readonly prefix?: string; readonly prefixBase64?: string }[];
   /** Where the next page begins; absent at the end. */
   readonly cursor?: string;
 }
 
-type Options = ScanOptions & { readonly keysOnly?: boolean };
+type Options = ScanOptions & { readonly keysOnly?: boolean; readonly delimiter?: Key };
+type Item = ScanKey | ScanEntry | ScanFolder;
 
 export async function* scanPages(
   caller: Caller,
   options: Options,
   limits: CallLimits,
-): AsyncGenerator<ScanKey | ScanEntry, void, undefined> {
-  const { keysOnly = false, limit = Infinity } = options;
+): AsyncGenerator<Item, void, undefined> {
+  const { limit = Infinity } = options;
   const query = rangeQuery(options);
   const pageSize = checkedPageSize(options);
   let left = limit;
@@ -39,21 +41,37 @@ export async function* scanPages(
   while (left > 0) {
     query.set('limit', String(Math.min(left, pageSize)));
     if (cursor !== undefined) query.set('cursor', cursor);
-    const answer = await caller.call({ method: 'GET', path: `/v1/kv?${query.toString()}`, ...limits });
+    const answer = await caller
+      .call({ method: 'GET', path: `/v1/kv?${query.toString()}`, ...limits })
+      .catch(explainOldNode);
     const page = jsonOf(answer, 'not_applied') as JsonPage;
-    for (const item of page.items.slice(0, left)) {
+    const items = itemsOf(page, options);
+    for (const item of items.slice(0, left)) {
       if (limits.signal?.aborted === true) throw new FlotillaError(abortedRefusal(limits.signal));
-      yield entryOf(item, keysOnly);
+      yield item;
     }
-    left -= page.items.length;
+    left -= items.length;
     cursor = page.cursor;
     if (cursor === undefined) return;
   }
 }
 
-function rangeQuery({ prefix, start, end, reverse = false, keysOnly = false }: Options): URLSearchParams {
+/** A node of an earlier version names the query parameter that it does not know. */
+function explainOldNode(error: unknown): never {
+  if (!(error instanceof FlotillaError) || !error.message.includes('query parameter "delimiter')) throw error;
+  const detail = 'The node runs an older version that cannot list folders. Upgrade it, or scan without a delimiter.';
+  throw new FlotillaError({
+    code: 'feature_not_enabled',
+    detail,
+    outcome: 'not_applied',
+    retryable: false,
+    cause: error,
+  });
+}
+
+function rangeQuery({ prefix, start, end, delimiter, reverse = false, keysOnly = false }: Options): URLSearchParams {
   const query = new URLSearchParams();
-  for (const [name, key] of Object.entries({ prefix, start, end })) {
+  for (const [name, key] of Object.entries({ prefix, start, end, delimiter })) {
     if (key === undefined) continue;
     for (const [field, text] of Object.entries(jsonBytes(name, bytesOf(key, name)))) query.set(field, text);
   }
@@ -70,6 +88,19 @@ function checkedPageSize({ pageSize, limit = 1, keysOnly = false }: Options): nu
   }
   if (!Number.isInteger(limit) && limit !== Infinity) throw invalidArgument('limit must be an integer.');
   return size;
+}
+
+/** A page lists its keys and its folders apart. This puts them into one order. */
+function itemsOf({ items, prefixes = [] }: JsonPage, { keysOnly = false, reverse = false }: Options): Item[] {
+  const entries = items.map((item) => entryOf(item, keysOnly));
+  if (prefixes.length === 0) return entries;
+  const folders = prefixes.map(({ prefix, prefixBase64 = '' }): ScanFolder => {
+    return { ...keyOf(prefix === undefined ? { keyBase64: prefixBase64 } : { key: prefix }), folder: true };
+  });
+  return [...entries, ...folders]
+    .map((item) => ({ item, bytes: Buffer.from(item.key) }))
+    .sort((one, other) => one.bytes.compare(other.bytes) * (reverse ? -1 : 1))
+    .map(({ item }) => item);
 }
 
 function entryOf(item: JsonItem, keysOnly: boolean): ScanKey | ScanEntry {

@@ -17,11 +17,13 @@ import type {
   DeletePrefixResult,
   DeleteResult,
   Entry,
+  FolderScanOptions,
   GetOptions,
   IncrementOptions,
   IncrementResult,
   Key,
   ScanEntry,
+  ScanFolder,
   ScanKey,
   ScanOptions,
   SetOptions,
@@ -192,14 +194,21 @@ export class Store {
   /**
    * Iterates over entries in bytewise key order, fetching pages on demand. `timeoutMs` applies to each page. Within a
    * page, each partition is read at one point in time, but the scan is not a single snapshot.
+   *
+   * With `delimiter`, it yields the folders under the prefix, in order among the keys, and skips their contents.
    */
+  scan(options: FolderScanOptions & { readonly keysOnly: true }): AsyncIterable<ScanKey | ScanFolder>;
+  scan(options: FolderScanOptions & { readonly keysOnly?: false }): AsyncIterable<ScanEntry | ScanFolder>;
+  scan(options: FolderScanOptions & AnyScanOptions): AsyncIterable<ScanKey | ScanFolder>;
+  scan(prefix: Key, options: FolderScanOptions & { readonly keysOnly?: false }): AsyncIterable<ScanEntry | ScanFolder>;
+  scan(prefix: Key, options: FolderScanOptions & AnyScanOptions): AsyncIterable<ScanKey | ScanFolder>;
   scan(options: ScanOptions & { readonly keysOnly: true }): AsyncIterable<ScanKey>;
   scan(options?: ScanOptions & { readonly keysOnly?: false }): AsyncIterable<ScanEntry>;
   scan(options: AnyScanOptions): AsyncIterable<ScanKey | ScanEntry>;
   scan(prefix: Key, options: ScanOptions & { readonly keysOnly: true }): AsyncIterable<ScanKey>;
   scan(prefix: Key, options?: ScanOptions & { readonly keysOnly?: false }): AsyncIterable<ScanEntry>;
   scan(prefix: Key, options: AnyScanOptions): AsyncIterable<ScanKey | ScanEntry>;
-  scan(first: Key | AnyScanOptions = {}, second?: AnyScanOptions): AsyncIterable<ScanKey | ScanEntry> {
+  scan(first: Key | AnyScanOptions = {}, second?: AnyScanOptions): AsyncIterable<ScanKey | ScanEntry | ScanFolder> {
     const options = this.#keys.range(withPrefix(optionCheckers.scan, first, second));
     return this.#keys.strip(scanPages(this.#connection.caller, options, this.#connection.limits(options)));
   }

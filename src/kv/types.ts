@@ -82,6 +82,16 @@ export interface KeyRange {
   readonly bytesMax: number;
   /** Values are left out: they come with no bytes. */
   readonly keysOnly: boolean;
+  /** Only the first key of each folder is needed, without its value. A node of an earlier version returns them all. */
+  readonly folding?: Folding | undefined;
+}
+
+/** How a scan groups keys into folders (`folders.ts`). */
+export interface Folding {
+  /** At least one byte. */
+  readonly delimiter: Uint8Array;
+  /** The length of the scanned prefix, in which delimiters do not count. */
+  readonly prefixBytes: number;
 }
 
 export interface KeyValue {

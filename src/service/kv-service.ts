@@ -42,7 +42,7 @@ export interface Caller {
   readonly fail: (error: unknown) => void;
 }
 
-export interface WatchRequest extends Omit<WatchCall, 'deadlineAt' | 'list'> {
+export interface WatchRequest extends Omit<WatchCall, 'deadlineAt' | 'list' | 'byTag'> {
   /** Lists the current entries first. With `from` it is ignored: the cursor says what is left to list. */
   readonly initial?: boolean;
 }
@@ -140,7 +140,8 @@ export class KvService {
     if (refused !== undefined) return refused;
     const lists = request.from === undefined ? request.initial === true : request.from.unlistedSuffix !== undefined;
     const list = lists ? listingReader(this.#ports, this.memory, request.target, context) : undefined;
-    const call = { ...request, list, deadlineAt: deadlineOf(this.#ports, context) };
+    const byTag = featureRefusal('taggedWatch', this.#ports.backend.activeLevel()) === undefined;
+    const call = { ...request, list, byTag, deadlineAt: deadlineOf(this.#ports, context) };
     return guardWatch(this.#ports.backend, call, { access: this.#access, recheck });
   }
 

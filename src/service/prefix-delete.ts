@@ -5,6 +5,7 @@
  * bounds the whole request. With a cursor, the request stops early and returns the position of the first unfinished
  * partition.
  */
+import { successor } from '../base/bytes.ts';
 import type { KvOutcome, KvRequest } from '../cluster/routing/requests.ts';
 import { encodeCommand } from '../kv/command.ts';
 import { unconditional } from '../kv/types.ts';
@@ -14,7 +15,7 @@ import type { Recheck } from './auth/streams.ts';
 import type { ServicePorts } from './backend.ts';
 import { forwarded, timeoutOf, type RequestContext } from './context.ts';
 import { refusal, type Refusal } from './refusal.ts';
-import { prefixBounds, successor } from './scan/merge.ts';
+import { prefixBounds } from './scan/merge.ts';
 
 export interface PrefixDeleteRequest {
   readonly prefix: Uint8Array;

@@ -230,6 +230,15 @@ describe('a namespace', () => {
     expect(await all(store.namespace(binary).scan())).toMatchObject([{ key: 'text', keyText: 'text' }]);
   });
 
+  it('lists folders in order among its keys', async () => {
+    const space = store.namespace('tree/');
+    await space.batch(['a', 'b/1', 'b/2/x', 'c', 'd/1'].map((key) => ({ op: 'put', key, value: key })));
+    const listed = await all(space.scan({ delimiter: '/', pageSize: 3 }));
+    expect(listed.map((item) => ('folder' in item ? item.key : `=${item.text()}`))).toEqual(['=a', 'b/', '=c', 'd/']);
+    expect(await keysOf(space.scan({ delimiter: '/', reverse: true, limit: 3 }))).toEqual(['d/', 'c', 'b/']);
+    expect(await keysOf(space.scan('b/', { delimiter: '/', keysOnly: true }))).toEqual(['b/1', 'b/2/']);
+  });
+
   it('watches only its own keys', async () => {
     const space = store.namespace('{w}/');
     const [from, fromKey] = [await space.watchCursor(), await space.watchCursor({ key: 'b' })];

@@ -6,7 +6,7 @@ import { sessionKey } from '../../src/api/session-keys.ts';
 import { silentLogger } from '../../src/base/logger.ts';
 import { newToken } from '../../src/base/tokens.ts';
 import { formatScanCursor } from '../../src/service/scan/cursor.ts';
-import { prefixEnd } from '../../src/service/scan/merge.ts';
+import { prefixEnd } from '../../src/base/bytes.ts';
 import { expectJson, expectProblem } from './expect-answer.ts';
 import { send, type Answer, type Call } from './http-client.ts';
 import { startFront, type Front } from './start-front.ts';

@@ -19,6 +19,7 @@ const get = (query: string, headers = {}): Promise<Answer> => send(front.baseUrl
 
 interface Page {
   readonly items: readonly { readonly key?: string; readonly keyBase64?: string; readonly value?: string }[];
+  readonly prefixes?: readonly object[];
   readonly cursor?: string;
 }
 const pageOf = (answer: Answer): Page => {
@@ -54,6 +55,19 @@ describe('a scan', () => {
     expect(await keys('?prefixBase64=/w==')).toBe('(/w==)');
     expect(await keys('?prefix=e%2B')).toBe('e+');
     expect(await keys('?prefix=')).toBe('a b/1 b/2 b/3 c d e+ 🚢 (/w==)');
+  });
+
+  it('lists folders apart from keys with a delimiter, and pages through both', async () => {
+    const page = pageOf(await get('?delimiter=/&end=d&keys_only=true'));
+    expect([keysOf(page), page.prefixes]).toEqual(['a c', [{ prefix: 'b/' }]]);
+    expect(pageOf(await get('?delimiter=/&prefix=b/'))).toMatchObject({ items: { length: 3 }, prefixes: [] });
+    expect(pageOf(await get('?delimiter='))).not.toHaveProperty('prefixes');
+    expect(pageOf(await get('?delimiterBase64=/w==')).prefixes).toEqual([{ prefixBase64: '/w==' }]);
+    const { cursor } = pageOf(await get('?delimiter=/&limit=2'));
+    expect(await keys(`?delimiter=/&limit=1&cursor=${cursor}`)).toBe('c');
+    expectProblem(await get(`?limit=1&cursor=${cursor}`), 'invalid_request');
+    const { body } = await get('?delimiter=/&start=b&end=c', { accept: 'application/x-ndjson' });
+    expect(String(body)).toBe('{"prefix":"b/"}\n{"end":true,"count":1}\n');
   });
 
   it('leaves out values where keys are enough', async () => {

@@ -7,6 +7,7 @@ import type { NodeId } from '../../src/ports/ids.ts';
 import { encodeCommand } from '../../src/kv/command.ts';
 import type { Command } from '../../src/kv/commands/table.ts';
 import { unconditional, type Conditions } from '../../src/kv/types.ts';
+import { formatCursor, nameOf, parseCursor, type WatchCursor } from '../../src/service/watch/cursor.ts';
 import { Random } from '../../src/sim/random.ts';
 import { Clients } from './clients.ts';
 import { Listener } from './listener.ts';
@@ -42,6 +43,22 @@ describe('what a watcher hears', () => {
     expect(everything.told).toEqual(['put a', 'put ab', 'put b', 'delete a', 'expire ab']);
     expect(some.told).toEqual(['put a', 'put ab', 'delete a', 'expire ab']);
     expect(one.told).toEqual(['put a', 'delete a']);
+  });
+
+  test('a prefix with a tag is followed in one partition, unless its cursor names them all', async () => {
+    const nodes = await Nodes.start({ partitions: 3 });
+    const target = { type: 'prefix', bytes: Buffer.from('a{tag}') } as const;
+    const [narrow, everything, wide] = [new Listener(nodes, target), new Listener(nodes), new Listener(nodes, target)];
+    for (const listener of [narrow, everything]) expect(await listener.watch('n2')).toBe('watching');
+    expect(parseCursor(target, narrow.cursor ?? '')).toMatchObject({ positions: { size: 1 } });
+    // As a node of the previous release issues it.
+    const all = parseCursor({ type: 'prefix', bytes: Buffer.alloc(0) }, everything.cursor ?? '') as WatchCursor;
+    wide.cursor = formatCursor(nameOf(target), all);
+    narrow.close();
+    await execute(nodes, put('a{tag}1'), 'a{tag}1');
+    for (const listener of [narrow, wide]) expect(await listener.watch('n3')).toBe('watching');
+    await nodes.run(1000);
+    expect([narrow.told, wide.told]).toEqual([['put a{tag}1'], ['put a{tag}1']]);
   });
 
   test('it begins behind all that was acknowledged before, at a node that lags as well', async () => {

@@ -17,7 +17,7 @@ import { Trace } from '../../src/sim/trace.ts';
 import type { World } from '../../src/sim/world/world.ts';
 import { goodDisk, quality, slowDisk } from './quality.ts';
 
-/** The only partition. */
+/** The first partition, and by default the only one. */
 export const p1 = 1 as PartitionId;
 
 const seed = 1;
@@ -27,6 +27,8 @@ export interface NodesOptions {
   /** Instead of n1, n2, …: by their names the ring gives them what they hold. */
   readonly names?: readonly string[];
   readonly replicationFactor?: number;
+  /** Default 1. The helpers below that name no partition use the first. */
+  readonly partitions?: number;
   /** Nodes that start with an older build, and its feature level. */
   readonly supportedLevels?: Readonly<Record<string, number>>;
   readonly settings?: {
@@ -66,13 +68,13 @@ export class Nodes {
     return nodes;
   }
 
-  private constructor({ nodes = 3, names, replicationFactor = nodes, settings = {} }: NodesOptions) {
+  private constructor({ nodes = 3, names, replicationFactor = nodes, partitions = 1, settings = {} }: NodesOptions) {
     const scheduler = new Scheduler();
     const trace = new Trace(() => scheduler.now());
     const founders = (names ?? Array.from({ length: nodes }, (_, index) => `n${index + 1}`)) as NodeId[];
     const listener = { host: '127.0.0.1', port: 1, advertise: '127.0.0.1:1' };
     const bootstrap = {
-      partitions: 1,
+      partitions,
       replicationFactor,
       nodes: founders.map((nodeId) => ({ nodeId, http: `http://${nodeId}:1`, peer: `${nodeId}:1` })),
     };

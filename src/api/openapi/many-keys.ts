@@ -21,6 +21,8 @@ export const manyKeysRoutes: readonly RouteDescription[] = [
           'startBase64',
           'end',
           'endBase64',
+          'delimiter',
+          'delimiterBase64',
           'limit',
           'cursor',
           'keysOnly',

@@ -111,6 +111,12 @@ export const parameters = {
     maximum: 10_000,
     default: 100,
   }),
+  delimiter: inQuery(
+    'delimiter',
+    'Lists folders. A key that contains the delimiter after `prefix` is left out of `items`, and its part up to and ' +
+      'including the delimiter appears once in `prefixes`. Keys and prefixes both count toward `limit`.',
+  ),
+  delimiterBase64: inQuery('delimiterBase64', 'The delimiter in base64, for bytes that are not UTF-8.'),
   cursor: inQuery('cursor', 'The cursor from the previous page of the same scan.'),
   keysOnly: inQuery('keys_only', 'Omits values.', { type: 'boolean', default: false }),
   reverse: inQuery('reverse', 'Scans in descending order. `start` is still the lower bound.', {

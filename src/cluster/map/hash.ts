@@ -29,6 +29,16 @@ export function keyHash(key: Uint8Array): number {
   return fmix32(hash);
 }
 
+/** `key` up to the end of its tag, if it has one. All keys that start with these bytes share a partition. */
+export function throughTag(key: Uint8Array): Uint8Array | undefined {
+  for (let open = key.indexOf(openBrace); open !== -1; open = key.indexOf(openBrace, open + 1)) {
+    const close = key.indexOf(closeBrace, open + 1);
+    if (close === -1) return undefined;
+    if (close > open + 1) return key.subarray(0, close + 1);
+  }
+  return undefined;
+}
+
 /** The hash of a name of ours (node ids, partition names): places points on the ring. */
 export function textHash(text: string): number {
   const bytes = Buffer.from(text);

@@ -74,11 +74,16 @@ function decodeForward(payload: unknown, partitionOf: (key: Uint8Array) => Parti
 
 function decodeRange({ partition, range }: Fields): KvRequest | undefined {
   if (!isPartitionId(partition) || !isFields(range)) return undefined;
-  const { from, to, reverse, limit, bytesMax, keysOnly } = range;
+  const { from, to, reverse, limit, bytesMax, keysOnly, folding } = range;
   if (!isBytes(from) || (to !== null && !isBytes(to))) return undefined;
   if (typeof reverse !== 'boolean' || typeof keysOnly !== 'boolean') return undefined;
   if (!isCount(limit) || limit === 0 || !isCount(bytesMax)) return undefined;
-  return { type: 'range', partition, range: { from, to: to ?? undefined, reverse, limit, bytesMax, keysOnly } };
+  const plain = { from, to: to ?? undefined, reverse, limit, bytesMax, keysOnly };
+  if (folding === undefined) return { type: 'range', partition, range: plain };
+  if (!isFields(folding)) return undefined;
+  const { delimiter, prefixBytes } = folding;
+  if (!isBytes(delimiter) || delimiter.length === 0 || !isCount(prefixBytes)) return undefined;
+  return { type: 'range', partition, range: { ...plain, folding: { delimiter, prefixBytes } } };
 }
 
 /** It names `key`, and nothing of another partition; what a leader proposes by itself is nobody's to forward. */

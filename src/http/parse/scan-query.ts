@@ -1,9 +1,10 @@
 /** What a scan is asked for, in its query: which keys, in which order, how many, from where on. */
 import type { IncomingHttpHeaders } from 'node:http';
+import { prefixEnd } from '../../base/bytes.ts';
 import type { Config } from '../../config/config.ts';
 import { failure, refusalFailure, type Failure } from '../failure.ts';
 import { parseQuery, parseSwitch, parseTimeout } from './key-options.ts';
-import { prefixEnd, type ScanQuery } from '../../service/scan/merge.ts';
+import type { ScanQuery } from '../../service/scan/merge.ts';
 import { checkScanLimit } from '../../service/limits.ts';
 import { formatScanCursor, resumeScan } from '../../service/scan/cursor.ts';
 
@@ -26,6 +27,8 @@ const known = [
   'startBase64',
   'end',
   'endBase64',
+  'delimiter',
+  'delimiterBase64',
   'limit',
   'cursor',
   'keys_only',
@@ -59,8 +62,13 @@ export function parseScan(
   if (typeof keysOnly !== 'boolean') return keysOnly;
   const limit = parseLimit(values.get('limit'), limits.scanKeysMax);
   if (typeof limit === 'object') return limit;
+  const delimiter = parseBytes(values, 'delimiter', limits.keyBytesMax);
+  if (delimiter !== undefined && !Buffer.isBuffer(delimiter)) return delimiter;
 
-  const whole: ScanQuery = { from: bounds.from, to: bounds.to, reverse, keysOnly };
+  const { from, to, prefixBytes } = bounds;
+  // As in S3, an empty delimiter is none.
+  const folding = delimiter === undefined || delimiter.length === 0 ? undefined : { delimiter, prefixBytes };
+  const whole: ScanQuery = { from, to, reverse, keysOnly, folding };
   const cursor = values.get('cursor');
   const rest = cursor === undefined ? whole : resumeScan(whole, cursor);
   if ('type' in rest) return refusalFailure(rest);
@@ -71,6 +79,7 @@ interface Bounds {
   readonly type: 'bounds';
   readonly from: Buffer;
   readonly to: Buffer | undefined;
+  readonly prefixBytes: number;
 }
 
 /** What the prefix and the ends have in common. */
@@ -81,7 +90,7 @@ function parseBounds(values: ReadonlyMap<string, string>, keyBytesMax: number): 
   const froms = [low, start as Buffer | undefined].filter((one) => one !== undefined);
   const tos = [low === undefined ? undefined : prefixEnd(low), high].filter((one) => one !== undefined);
   const from = froms.toSorted(byBytes).at(-1) ?? Buffer.alloc(0);
-  return { type: 'bounds', from, to: tos.toSorted(byBytes)[0] };
+  return { type: 'bounds', from, to: tos.toSorted(byBytes)[0], prefixBytes: low?.length ?? 0 };
 }
 
 function byBytes(one: Buffer, other: Buffer): number {

@@ -40,9 +40,11 @@ async function answerScan(context: FrontContext, exchange: Exchange, memory: Req
   const page = await context.kv.scanPage(call, requestContext, memory);
   if (page.type === 'refused') return exchange.problem(refusalFailure(page));
   if (page.type === 'failed') return exchange.problem(outcomeFailure(page.outcome, 'read', ''));
-  const items = page.items.map((item) => itemInJson(context, call, item));
+  const inJson = (item: ScanItem): object => itemInJson(context, call, item);
+  const items = page.items.filter(({ folder }) => folder === undefined).map(inJson);
+  const prefixes = call.query.folding && page.items.filter(({ folder }) => folder !== undefined).map(inJson);
   const cursor = page.more ? cursorAfter(call, page.items.at(-1)) : undefined;
-  exchange.json(200, { items, cursor }, [...scanHeaders]);
+  exchange.json(200, { items, prefixes, cursor }, [...scanHeaders]);
 }
 
 /** Lines are buffered up to this length before they are sent. */
@@ -88,11 +90,15 @@ async function streamLines(
 }
 
 function cursorAfter(call: ScanCall, last: ScanItem | undefined): string | undefined {
-  return last && call.cursorAfter(last.key);
+  return last && call.cursorAfter(last.folder ?? last.key);
 }
 
 /** Every item has the same properties, so V8 uses one shape. JSON omits the undefined ones. */
-function itemInJson({ kv }: FrontContext, { query }: ScanCall, { key, record, logTime }: ScanItem): object {
+function itemInJson({ kv }: FrontContext, { query }: ScanCall, { key, record, logTime, folder }: ScanItem): object {
+  if (folder !== undefined) {
+    const { text, base64 } = asText(folder);
+    return { prefix: text, prefixBase64: base64 };
+  }
   const { revision, incarnation, expiresAt } = record;
   const name = asText(key);
   const value = query.keysOnly ? undefined : asText(record.value);

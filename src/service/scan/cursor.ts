@@ -3,13 +3,14 @@
  * works on any node and never expires.
  */
 import { createHash } from 'node:crypto';
+import { afterFolder, afterKey, folderOf } from '../../kv/folders.ts';
 import { refusal, type Refusal } from '../refusal.ts';
-import { successor, type ScanQuery } from './merge.ts';
+import type { ScanQuery } from './merge.ts';
 
 const cursorVersion = 1;
 const digestBytes = 8;
 
-/** The cursor that continues `query` after `key`. */
+/** The cursor that continues `query` after `key`, and after its folder if it is in one. */
 export function formatScanCursor(query: ScanQuery, key: Uint8Array): string {
   return Buffer.concat([Buffer.from([cursorVersion]), digestOf(query), key]).toString('base64url');
 }
@@ -23,13 +24,16 @@ export function resumeScan(query: ScanQuery, cursor: string): ScanQuery | Refusa
     return refusal('invalid_request', detail);
   }
   if (!bytes.subarray(1, 1 + digestBytes).equals(digestOf(query))) {
-    const detail = 'The cursor belongs to another scan: send it with the same prefix, start, end and reverse.';
+    const detail =
+      'The cursor belongs to another scan: send it with the same prefix, start, end, delimiter and reverse.';
     return refusal('invalid_request', detail);
   }
-  return query.reverse ? { ...query, to: key } : { ...query, from: successor(key) };
+  const folder = folderOf(key, query.folding);
+  return folder === undefined ? afterKey(query, key) : afterFolder(query, folder);
 }
 
-function digestOf({ from, to, reverse }: ScanQuery): Buffer {
+function digestOf({ from, to, reverse, folding }: ScanQuery): Buffer {
   const parts = [String(reverse), from.toString('hex'), to?.toString('hex') ?? '-'];
+  if (folding !== undefined) parts.push(Buffer.from(folding.delimiter).toString('hex'), String(folding.prefixBytes));
   return createHash('sha256').update(parts.join(' ')).digest().subarray(0, digestBytes);
 }

@@ -1,4 +1,6 @@
 /** Delivers a scan as one page or as a stream, within its deadline and the memory budget. */
+import { prefixEnd } from '../../base/bytes.ts';
+import { throughTag } from '../../cluster/map/hash.ts';
 import type { KvOutcome } from '../../cluster/routing/requests.ts';
 import type { PartitionId } from '../../ports/ids.ts';
 import type { ServicePorts } from '../backend.ts';
@@ -15,7 +17,7 @@ export interface ScanRequest {
 }
 
 export interface PageRequest extends ScanRequest {
-  /** The partitions that can hold keys of the range. Default: all. */
+  /** The partitions that can hold keys of the range. Default: the one of its tag, or all. */
   readonly partitions?: readonly PartitionId[];
 }
 
@@ -36,7 +38,7 @@ export type ScanEvent =
 /** A page ends at its limit or at `limits.scanPageBytesMax`. One deadline covers all of it. */
 export async function readPage(
   ports: ServicePorts,
-  { query, limit = ports.limits.scanKeysDefault, partitions = ports.backend.partitions() }: PageRequest,
+  { query, limit = ports.limits.scanKeysDefault, partitions = partitionsOf(ports, query) }: PageRequest,
   context: RequestContext,
   memory: RequestMemory,
 ): Promise<PageOutcome> {
@@ -72,9 +74,10 @@ export async function* streamScan(
   memory: RequestMemory,
 ): AsyncGenerator<ScanEvent> {
   const readAhead = new ScanMemory(memory, ports.limits.scanBytesMax);
+  const source = { ...scanPorts(ports, context, readAhead), partitions: partitionsOf(ports, query) };
   let left = limit;
   try {
-    for await (const items of scan(query, scanPorts(ports, context, readAhead), limit + 1)) {
+    for await (const items of scan(query, source, limit + 1)) {
       if (items.length > left) {
         yield { type: 'items', items: items.slice(0, left) };
         yield { type: 'end', more: true };
@@ -90,11 +93,24 @@ export async function* streamScan(
   }
 }
 
+/** A range whose keys all have the same tag lies in one partition. */
+function partitionsOf({ backend }: ServicePorts, { from, to }: ScanQuery): readonly PartitionId[] {
+  const tagged = throughTag(from);
+  const end = tagged && prefixEnd(tagged);
+  const isWithin = end !== undefined && to !== undefined && to.compare(end) <= 0;
+  return isWithin ? [backend.partitionOf(from)] : backend.partitions();
+}
+
 /** Without `deadlineAt`, each read gets the full timeout. */
-function scanPorts(ports: ServicePorts, context: RequestContext, memory: ScanMemory, deadlineAt?: number): ScanPorts {
+function scanPorts(
+  ports: ServicePorts,
+  context: RequestContext,
+  memory: ScanMemory,
+  deadlineAt?: number,
+): Omit<ScanPorts, 'partitions'> {
   const { backend, limits, frameBytesMax } = ports;
   return {
-    partitions: backend.partitions(),
+    discard: (item) => memory.consumed([item]),
     limits,
     frameBytesMax,
     read: async (partition, range) => {

@@ -7,9 +7,14 @@
  *
  * Memory: a partition holds at most one page and a quarter. A value larger than a page is *oversized*. Once oversized
  * values total `scanBytesMax`, partitions fetch only their next key, and the value when the merge reaches that key.
+ *
+ * Folders: with a delimiter, a partition returns one key of each folder, and the merge delivers each folder once. A node
+ * of an earlier version ignores the delimiter and returns every key. The result is the same, only slower.
  */
+import { prefixEnd, successor } from '../../base/bytes.ts';
 import type { KvOutcome } from '../../cluster/routing/requests.ts';
-import type { KeyRange, KeyValue } from '../../kv/types.ts';
+import { afterFolder, afterKey, folderOf, isEmptyRange, isInFolder } from '../../kv/folders.ts';
+import type { Folding, KeyRange, KeyValue } from '../../kv/types.ts';
 import type { PartitionId } from '../../ports/ids.ts';
 import type { KeyBounds } from '../access.ts';
 import { KeyHeap } from './key-heap.ts';
@@ -20,11 +25,14 @@ export interface ScanQuery {
   readonly to: Buffer | undefined;
   readonly reverse: boolean;
   readonly keysOnly: boolean;
+  readonly folding?: Folding | undefined;
 }
 
 export interface ScanPorts {
   readonly partitions: readonly PartitionId[];
   read(partition: PartitionId, range: KeyRange): Promise<KvOutcome>;
+  /** Receives the items that were read but are not delivered, because their folder already was. */
+  discard?(item: ScanItem): void;
   readonly limits: ScanLimits;
   /** What another node answers comes in one frame. */
   readonly frameBytesMax: number;
@@ -44,6 +52,8 @@ export interface ScanLimits {
 export interface ScanItem extends KeyValue {
   /** Of the answer that it came with, ms: by it `expiresAt` becomes a time of day. */
   readonly logTime: number;
+  /** If set, the item stands for this folder. `key` is then one of the folder's keys, and `record` is of no use. */
+  readonly folder: Buffer | undefined;
 }
 
 /** A partition did not answer: the scan goes no further. */
@@ -72,11 +82,11 @@ export async function* scan(
   ports: ScanPorts,
   wanted = Infinity,
 ): AsyncGenerator<readonly ScanItem[]> {
-  if (query.to !== undefined && Buffer.compare(query.from, query.to) >= 0) return;
+  if (isEmptyRange(query)) return;
   const { partitions, limits } = ports;
   const size = pieceSize(ports, wanted);
   const oversized = { bytes: 0 };
-  const streams = partitions.map((partition) => new Stream(partition, query, { ports, oversized, ...size }));
+  const streams = partitions.map((partition) => new Stream(partition, query, { ports, oversized, wanted, ...size }));
   const heap = new KeyHeap<{ readonly key: Uint8Array; readonly stream: Stream }>(query.reverse);
   const add = (stream: Stream): void => {
     const key = stream.nextKey();
@@ -85,10 +95,15 @@ export async function* scan(
   await readAhead(streams, limits.scanPiecesAtOnce);
   streams.forEach(add);
   let ready: ScanItem[] = [];
+  let folder: Buffer | undefined;
   for (let head = heap.pop(); head !== undefined; head = heap.pop()) {
     const { stream } = head;
     const item = stream.take();
-    if (item !== undefined) ready.push(item);
+    if (item !== undefined && isInFolder(item.key, folder)) ports.discard?.(item);
+    else if (item !== undefined) {
+      ready.push(item);
+      folder = item.folder;
+    }
     if (stream.isDry()) {
       // Deliver first: a caller that has enough must not wait for another read.
       if (ready.length > 0) yield ready;
@@ -110,8 +125,10 @@ function pieceSize({ partitions, limits, frameBytesMax }: ScanPorts, wanted: num
   const share = Math.ceil((wanted / partitions.length) * 1.33) + pieceKeysMin;
   const keysInFrame = Math.floor(frameBytesMax / 4 / (limits.contentTypeBytesMax + valueFieldsBytes));
   const bytes = Math.max(pieceBytesMin, Math.floor(limits.scanBytesMax / partitions.length));
+  const limitMax = Math.max(1, Math.min(limits.scanPieceKeysMax, keysInFrame));
   return {
-    limit: Math.max(1, Math.min(limits.scanPieceKeysMax, share, keysInFrame)),
+    limit: Math.min(limitMax, share),
+    limitMax,
     bytesMax: Math.min(bytes, Math.floor(frameBytesMax / 2)),
   };
 }
@@ -128,10 +145,11 @@ async function readAhead(streams: readonly Stream[], atOnce: number): Promise<vo
   if (failed !== undefined) throw failed.reason;
 }
 
-type PieceSize = Pick<KeyRange, 'limit' | 'bytesMax'>;
+type PieceSize = Pick<KeyRange, 'limit' | 'bytesMax'> & { readonly limitMax: number };
 
 interface StreamOptions extends PieceSize {
   readonly ports: ScanPorts;
+  readonly wanted: number;
   /** Shared by all streams of a scan. */
   readonly oversized: { bytes: number };
 }
@@ -147,12 +165,13 @@ class Stream {
   /** The next key, if only the key was fetched. `#items` is then empty. */
   #deferredKey: Uint8Array | undefined;
   #ended = false;
+  #itemsRead = 0;
 
-  constructor(partition: PartitionId, { from, to, reverse, keysOnly }: ScanQuery, options: StreamOptions) {
+  constructor(partition: PartitionId, { from, to, reverse, keysOnly, folding }: ScanQuery, options: StreamOptions) {
     this.#partition = partition;
     this.#options = options;
     const { limit, bytesMax } = options;
-    this.#range = { from, to, reverse, keysOnly, limit, bytesMax };
+    this.#range = { from, to, reverse, keysOnly, limit, bytesMax, ...(folding && { folding }) };
   }
 
   /** After a read, undefined only at the end. */
@@ -188,6 +207,17 @@ class Stream {
     for (const item of items) this.#account(item, 1);
     this.#items = [...items.reverse(), ...this.#items];
     this.#deferredKey = undefined;
+    this.#itemsRead += items.length;
+    if (items.filter(({ folder }) => folder !== undefined).length > items.length / 2) this.#askForTheRest();
+  }
+
+  /**
+   * A large folder has keys in every partition, so a partition's share of the folders can be all of them. Asking for
+   * the rest at once takes two round trips for a page, where fair shares would take one per partition.
+   */
+  #askForTheRest(): void {
+    const { wanted, limit, limitMax } = this.#options;
+    this.#range = { ...this.#range, limit: Math.min(limitMax, Math.max(limit, wanted - this.#itemsRead)) };
   }
 
   /** The next page starts at this key, so it cannot hold an earlier one, whatever is written meanwhile. */
@@ -206,9 +236,16 @@ class Stream {
       const outcome = await this.#options.ports.read(this.#partition, { ...this.#range, ...overrides });
       if (outcome.type !== 'values') throw new ScanFailure(outcome);
       const { values, moreAfter } = outcome.page;
-      if (moreAfter === undefined) this.#ended = true;
-      else this.#range = startingAfter(this.#range, moreAfter);
-      if (values.length > 0) return values.map(({ key, record }) => ({ key, record, logTime: outcome.logTime }));
+      const { logTime } = outcome;
+      const items = values.map(({ key, record }) => ({
+        key,
+        record,
+        logTime,
+        folder: folderOf(key, this.#range.folding),
+      }));
+      if (moreAfter !== undefined) this.#range = startingAfter(this.#range, moreAfter, items.at(-1)?.folder);
+      this.#ended = moreAfter === undefined || isEmptyRange(this.#range);
+      if (items.length > 0) return items;
     }
     return [];
   }
@@ -224,28 +261,12 @@ function startingAt(range: KeyRange, key: Uint8Array): KeyRange {
   return range.reverse ? { ...range, to: successor(key) } : { ...range, from: key };
 }
 
-function startingAfter(range: KeyRange, key: Uint8Array): KeyRange {
-  return range.reverse ? { ...range, to: Buffer.from(key) } : { ...range, from: successor(key) };
-}
-
-/** The lowest key above `key`. */
-export function successor(key: Uint8Array): Buffer {
-  return Buffer.concat([key, Buffer.alloc(1)]);
+/** Safety: only a folder that is `listed` is skipped. `key` may be an expired or deleted key of the next folder. */
+function startingAfter(range: KeyRange, key: Uint8Array, listed: Buffer | undefined): KeyRange {
+  return listed !== undefined && isInFolder(key, listed) ? afterFolder(range, listed) : afterKey(range, key);
 }
 
 /** The range of the keys that start with `prefix`. */
 export function prefixBounds(prefix: Uint8Array): KeyBounds {
   return { from: prefix, to: prefixEnd(prefix) };
-}
-
-/** The lowest key above all that begin with `prefix`; undefined when there is none. */
-export function prefixEnd(prefix: Uint8Array): Buffer | undefined {
-  const end = Buffer.from(prefix);
-  for (let last = end.length - 1; last >= 0; last -= 1) {
-    const byte = end[last] as number;
-    if (byte === 0xff) continue;
-    end[last] = byte + 1;
-    return end.subarray(0, last + 1);
-  }
-  return undefined;
 }

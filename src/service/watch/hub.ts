@@ -10,7 +10,7 @@ import type { WatchConfig } from '../../config/config.ts';
 import type { ChangePoint } from '../../replica/change-log.ts';
 import type { Clock } from '../../ports/clock.ts';
 import type { PartitionId } from '../../ports/ids.ts';
-import { keyHash } from '../../cluster/map/hash.ts';
+import { keyHash, throughTag } from '../../cluster/map/hash.ts';
 import type { PartitionMap } from '../../cluster/map/partition-map.ts';
 import type { KvOutcome } from '../../cluster/routing/requests.ts';
 import type { ChangeSource } from './change-source.ts';
@@ -46,6 +46,11 @@ export interface WatchCall {
   readonly cursorOnly?: true;
   /** Lists the current entries first, or the rest of them if `from` is the cursor of a listing. */
   readonly list?: ReadListingPage | undefined;
+  /**
+   * A new watch of a prefix with a tag follows only the tag's partition. Nodes of an earlier version refuse its cursors.
+   * A resumed watch keeps the partitions of its cursor.
+   */
+  readonly byTag?: boolean;
 }
 
 export type WatchOutcome =
@@ -114,9 +119,9 @@ export class WatchHub {
     }
   }
 
-  async #begin({ target, from, deadlineAt, begin, cursorOnly, list }: WatchCall): Promise<WatchOutcome> {
+  async #begin({ target, from, deadlineAt, begin, cursorOnly, list, byTag }: WatchCall): Promise<WatchOutcome> {
     const { clock } = this.#options;
-    const partitions = this.#partitionsOf(target);
+    const partitions = this.#partitionsOf(target, from === undefined ? byTag === true : from.positions.size === 1);
     const points = await Promise.all(partitions.map((id) => this.#points.ask(id, deadlineAt)));
     const failed = points.find(({ type }) => type !== 'point');
     if (failed !== undefined) return { type: 'failed', outcome: failed };
@@ -185,9 +190,10 @@ export class WatchHub {
     this.#options.keepHistory?.(oldest);
   }
 
-  #partitionsOf({ type, bytes }: WatchTarget): readonly PartitionId[] {
+  #partitionsOf({ type, bytes }: WatchTarget, byTag: boolean): readonly PartitionId[] {
     const { map } = this.#options;
-    return type === 'key' ? [map.partitionOf(keyHash(bytes)).id] : map.partitions.map(({ id }) => id);
+    const isOne = type === 'key' || (byTag && throughTag(bytes) !== undefined);
+    return isOne ? [map.partitionOf(keyHash(bytes)).id] : map.partitions.map(({ id }) => id);
   }
 
   /** Looked at before anything is answered: later it could only be broken off. */

@@ -1,11 +1,10 @@
 /** One page of a watch's initial listing: read by a scan, then updated from the log until it is sent. */
-import { asBuffer } from '../../base/bytes.ts';
+import { asBuffer, prefixEnd, successor } from '../../base/bytes.ts';
 import type { Change } from '../../kv/changes.ts';
 import type { ServicePorts } from '../backend.ts';
 import type { RequestContext } from '../context.ts';
 import { RequestMemory, type MemoryBudget } from '../memory-budget.ts';
 import { readPage, type PageOutcome } from '../scan/delivery.ts';
-import { prefixEnd, successor } from '../scan/merge.ts';
 import type { WatchTarget } from './cursor.ts';
 
 export type ListingFailure = Exclude<PageOutcome, { type: 'page' }>;
@@ -27,8 +26,8 @@ export function listingReader(
   const pageContext = { ...context, timeoutMs: undefined };
   return async (from) => {
     const query = { from: asBuffer(from), to, reverse: false, keysOnly: false };
-    const partitions = type === 'key' ? [ports.backend.partitionOf(bytes)] : ports.backend.partitions();
-    const request = { query, limit: ports.limits.scanKeysMax, partitions };
+    const partitions = type === 'key' ? { partitions: [ports.backend.partitionOf(bytes)] } : {};
+    const request = { query, limit: ports.limits.scanKeysMax, ...partitions };
     const readAhead = new RequestMemory(budget);
     const found = await readPage(ports, request, pageContext, readAhead).finally(() => readAhead.finish(0));
     if (found.type !== 'page') return found;

@@ -2,10 +2,10 @@
  * One who watches: where it is in each partition, and what it is told. It never holds anything up: whoever takes changes more slowly than they come
  * goes its own way through the log until it has caught up, and is cut off, with the cursor of what it was told last, when it takes nothing at all.
  */
+import { successor } from '../../base/bytes.ts';
 import type { Change } from '../../kv/changes.ts';
 import type { ChangePoint, EntryChanges } from '../../replica/change-log.ts';
 import type { PartitionId } from '../../ports/ids.ts';
-import { successor } from '../scan/merge.ts';
 import { formatCursor, nameOf, type Positions, type WatchPosition, type WatchTarget } from './cursor.ts';
 import type { ListingFailure } from './listing-page.ts';
 

@@ -2,10 +2,11 @@
  * Reading values in the order of their keys: what is durable, by a scan of one moment, and what is staged beside it, which
  * comes before it. Both are taken when the read begins, so that it shows the state of that moment and nothing that comes after it.
  */
+import { afterFolder, afterKey, folderOf, isEmptyRange, isInFolder } from '../../kv/folders.ts';
 import { isDue, type DueKey, type KeyValue, type ValueRecord } from '../../kv/types.ts';
 import type { PartitionId } from '../../ports/ids.ts';
 import type { ValuePage, ValueRange } from '../../ports/storage.ts';
-import type { DatabaseReader, DatabaseRecord } from '../database.ts';
+import type { DatabaseReader, DatabaseRecord, ScanRange } from '../database.ts';
 import { areaPrefixBytes, valueKey, valuesEnd, type Area } from '../format/keys.ts';
 import { decodeValue } from '../format/value-record.ts';
 
@@ -26,7 +27,10 @@ export async function readRange(source: RangeSource, range: ValueRange): Promise
   const page = new Page(range);
   let next = 0;
   // Enough mostly: what is read ahead and not taken costs as much as what is.
-  for await (const piece of storedWithin(source, range, range.limit + 1 + staged.length)) {
+  const atOnce = range.limit + 1 + staged.length;
+  const pieces =
+    range.folding === undefined ? storedWithin(source, range, { atOnce }) : skipFolders(source, range, page);
+  for await (const piece of pieces) {
     for (const [storedKey, value] of piece) {
       const stored = storedKey.subarray(areaPrefixBytes);
       // A scan takes both its ends in, a range its first alone.
@@ -52,11 +56,44 @@ export async function readRange(source: RangeSource, range: ValueRange): Promise
 function storedWithin(
   source: RangeSource,
   range: ValueRange,
-  atOnce: number,
+  size: Pick<ScanRange, 'atOnce' | 'limit'>,
 ): AsyncIterable<readonly DatabaseRecord[]> {
   const [from, to] = scanEnds(source, range);
-  return source.database.scanPieces({ from, to, reverse: range.reverse, atOnce });
+  return source.database.scanPieces({ from, to, reverse: range.reverse, ...size });
 }
+
+/**
+ * The stored records in short runs. A run that ends inside a folder that the page has listed is followed by a seek past
+ * that folder. Runs double while every record is of use, and shrink again where folders are large.
+ */
+async function* skipFolders(
+  source: RangeSource,
+  range: ValueRange,
+  page: Page,
+): AsyncGenerator<readonly DatabaseRecord[]> {
+  let limit = 2;
+  for (let rest = range; !isEmptyRange(rest);) {
+    const skippedBefore = page.skipped;
+    const run: DatabaseRecord[] = [];
+    let bytes = 0;
+    for await (const piece of storedWithin(source, rest, { limit })) {
+      run.push(...piece);
+      bytes += piece.reduce((sum, [, value]) => sum + value.length, 0);
+      if (bytes > range.bytesMax && run.length > 1) break;
+    }
+    const last = run.at(-1)?.[0].subarray(areaPrefixBytes);
+    if (last === undefined) return;
+    // The database includes the upper bound, which a reverse read has already passed.
+    const { to } = rest;
+    yield run.filter(([key]) => to === undefined || key.subarray(areaPrefixBytes).compare(to) < 0);
+    if (run.length < limit && bytes <= range.bytesMax) return;
+    const { folder } = page;
+    rest = folder !== undefined && isInFolder(last, folder) ? afterFolder(rest, folder) : afterKey(rest, last);
+    limit = Math.min(runRecordsMax, Math.max(2, 2 * (run.length - (page.skipped - skippedBefore))));
+  }
+}
+
+const runRecordsMax = 256;
 
 function scanEnds({ partition, area }: RangeSource, { from, to }: ValueRange): readonly [from: Buffer, to: Buffer] {
   return [
@@ -78,6 +115,10 @@ function compare(one: Uint8Array, other: Uint8Array, { reverse }: ValueRange): n
 }
 
 class Page {
+  /** The folder of the last value, whose other keys are left out. */
+  folder: Buffer | undefined;
+  /** How many keys were left out for that reason. */
+  skipped = 0;
   readonly #range: ValueRange;
   readonly #values: KeyValue[] = [];
   readonly #due: DueKey[] = [];
@@ -91,6 +132,10 @@ class Page {
   /** False when there is no more room: then it was not taken. The first one always is. */
   add(key: Buffer, record: ValueRecord | undefined): boolean {
     if (record === undefined) return true;
+    if (isInFolder(key, this.folder)) {
+      this.skipped += 1;
+      return true;
+    }
     const taken = isDue(record, this.#range.dueBy) ? this.#addDue(key, record) : this.#addValue(key, record);
     if (taken) this.#last = key;
     return taken;
@@ -103,11 +148,14 @@ class Page {
   }
 
   #addValue(key: Buffer, record: ValueRecord): boolean {
-    const { limit, bytesMax, keysOnly } = this.#range;
+    const { limit, bytesMax, folding } = this.#range;
+    const folder = folderOf(key, folding);
+    const keysOnly = this.#range.keysOnly || folder !== undefined;
     const bytes = key.length + (keysOnly ? 0 : record.value.length);
     if (this.#values.length > 0 && (this.#values.length >= limit || this.#bytes + bytes > bytesMax)) return false;
     this.#values.push({ key, record: keysOnly ? { ...record, value: noBytes } : record });
     this.#bytes += bytes;
+    this.folder = folder;
     return true;
   }
 

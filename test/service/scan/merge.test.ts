@@ -1,9 +1,10 @@
 /** The merge behind a scan: every key once, in order, whatever the partitions' pieces are like. */
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
+import { prefixEnd } from '../../../src/base/bytes.ts';
 import type { KvOutcome } from '../../../src/cluster/routing/requests.ts';
 import { KeyHeap } from '../../../src/service/scan/key-heap.ts';
-import { prefixEnd, scan, ScanFailure, type ScanPorts, type ScanQuery } from '../../../src/service/scan/merge.ts';
+import { scan, ScanFailure, type ScanPorts, type ScanQuery } from '../../../src/service/scan/merge.ts';
 import type { KeyRange } from '../../../src/kv/types.ts';
 import type { NodeId, PartitionId } from '../../../src/ports/ids.ts';
 import type { Term } from '../../../src/raft/types.ts';

@@ -1,0 +1,73 @@
+/**
+ * Measures how long a folder takes to open in a large store, with a scan that has a delimiter.
+ *
+ *   npm run bench -- folders [--keys 1000000] [--folders 1000] [--page 100] [--partitions 16] [--value-bytes 100]
+ *       [--repeats 5] [--out FILE]
+ *
+ * The keys are spread evenly over --folders subfolders of one folder, so every partition holds keys of every subfolder.
+ * The target is a first page of --page entries in under a second, the first time included.
+ */
+import http from 'node:http';
+import { fillKeys } from './lib/filling.js';
+import { LeaderMap } from './lib/partitions.js';
+import { median, parseFlags, writeReport } from './lib/report.js';
+import { send } from './lib/requests.js';
+import { startFlotilla } from './lib/targets.js';
+
+const bars = { openMs: 1000 };
+
+export async function folders(args) {
+  const flags = parseFlags(args, {
+    keys: 1_000_000,
+    folders: 1000,
+    page: 100,
+    partitions: 16,
+    'value-bytes': 100,
+    repeats: 5,
+  });
+  const { cluster, close } = await startFlotilla({ partitions: flags.partitions });
+  const agent = new http.Agent({ keepAlive: true });
+  try {
+    const folderOf = (i) => `data/${String(i % flags.folders).padStart(6, '0')}/`;
+    const keyOf = (i) => `${folderOf(i)}${i}`;
+    const leaders = await LeaderMap.read(cluster);
+    const seconds = await fillKeys({ leaders, count: flags.keys, keyOf, valueBytes: flags['value-bytes'] });
+    console.log(`${flags.keys} keys in ${flags.folders} subfolders, loaded in ${seconds.toFixed(1)} s`);
+    const { page } = flags;
+    const cases = [
+      { name: 'the root', prefix: '', limit: page, entries: 1 },
+      { name: 'a page of subfolders', prefix: 'data/', limit: page, entries: flags.folders },
+      { name: 'a page of keys', prefix: folderOf(0), limit: page, entries: Math.ceil(flags.keys / flags.folders) },
+      { name: 'all subfolders in one page', prefix: 'data/', limit: flags.folders, entries: flags.folders },
+    ];
+    const summary = {};
+    for (const each of cases) {
+      const times = [];
+      for (let i = 0; i < flags.repeats; i += 1) times.push(await open(agent, cluster.nodes[0], each));
+      const worstMs = Math.max(...times);
+      summary[each.name] = { medianMs: median(times), worstMs };
+      const missed = each.limit === page && worstMs >= bars.openMs;
+      if (missed) process.exitCode = 1;
+      const verdict = each.limit === page ? ` (${missed ? 'MISSED' : 'ok'}, limit ${bars.openMs})` : '';
+      console.log(
+        `${each.name.padEnd(28)} median ${median(times).toFixed(0)} ms, worst ${worstMs.toFixed(0)} ms${verdict}`,
+      );
+    }
+    writeReport(flags, { summary, bars });
+  } finally {
+    agent.destroy();
+    await close();
+  }
+}
+
+/** Reads one page, checks its size, and returns the milliseconds that it took. */
+async function open(agent, { url }, { prefix, limit, entries }) {
+  const startedAt = performance.now();
+  const answer = await send(agent, 'GET', `${url}/v1/kv?prefix=${prefix}&delimiter=/&keys_only=true&limit=${limit}`);
+  const elapsedMs = performance.now() - startedAt;
+  if (answer.status !== 200) throw new Error(`the scan failed with status ${answer.status}: ${answer.body}`);
+  const { items, prefixes } = JSON.parse(answer.body);
+  const [found, expected] = [items.length + prefixes.length, Math.min(limit, entries)];
+  if (found !== expected) throw new Error(`"${prefix}" listed ${found} entries, expected ${expected}`);
+  return elapsedMs;
+}
