@@ -5,6 +5,7 @@
  */
 import { runCommandLine, type NodeStart } from './cli/program.ts';
 import { onStopRequest } from './cli/stop-signals.ts';
+import { version } from './cli/version.ts';
 import { AssertionError } from './base/assert.ts';
 import type { WaitingServer } from './http/server/waiting-server.ts';
 import type { Logger } from './base/logger.ts';
@@ -14,6 +15,7 @@ import type { Certificates } from './net/certificates.ts';
 import { systemClock } from './node/clock.ts';
 import { fitToDescriptors } from './node/descriptor-budget.ts';
 import type { NodeOptions, RunningNode } from './node/node.ts';
+import { processFigures } from './node/process-figures.ts';
 
 const exitCodes = { startFailed: 1, bug: 70, diskFailed: 74 } as const;
 
@@ -43,6 +45,7 @@ async function runNode({ config, notices }: NodeStart): Promise<void> {
         askToJoin: ask,
         onWaiting,
         meter,
+        figures: processFigures({ version: version(), certificates, counters: () => metrics?.counters() }),
       }),
     );
   const { createLogger } = await import('./base/logger.ts');

@@ -13,3 +13,7 @@ export const authLimits = {
   /** All roles and tokens as stored. They form one record, which every node holds in memory. */
   policyBytesMax: 1024 * 1024,
 } as const;
+
+/** A node keeps this many cluster events, and a response holds at most as many. */
+export const eventsMax = 1000;
+export const eventsDefault = 100;

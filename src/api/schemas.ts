@@ -1,5 +1,6 @@
 /** JSON schemas (draft 7) of every JSON body that is answered, and of those that are taken. Nothing else may appear: `additionalProperties` is false throughout. */
 import { authRequestSchemas, authSchemas, type AuthRequestBodies } from './auth-schemas.ts';
+import { monitorSchemas } from './monitor-schemas.ts';
 import { addNode, cluster, operations, partition, plan, upgrade, type AddNodeBody } from './cluster-schemas.ts';
 import { errorTable } from './errors.ts';
 import { operationsMax } from './limits.ts';
@@ -127,6 +128,7 @@ export const schemas = {
   plan,
   operations,
   upgrade,
+  ...monitorSchemas,
   ...authSchemas,
   locate: withKey({ hash, partition: count, leader: nodeIdOrNull, replicas: list(name) }),
   livez: object({ status: { const: 'ok' }, nodeId: name }),

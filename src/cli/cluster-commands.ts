@@ -1,8 +1,9 @@
 /** The commands on the cluster itself: who is in it, what it consists of, what moves. */
 import { InvalidArgumentError, Option, type Command } from 'commander';
+import { eventsDefault, eventsMax } from '../api/limits.ts';
 import { clientCommand } from './client-commands.ts';
 import type { ClientWords } from './client-session.ts';
-import type { AddWords, ChangeWords } from './cluster-run.ts';
+import type { AddWords, ChangeWords, EventsWords } from './cluster-run.ts';
 
 export function addClusterCommands(program: Command): void {
   const node = program.command('node').description('list, add and remove cluster members');
@@ -14,6 +15,7 @@ export function addClusterCommands(program: Command): void {
   addPartitionTransfer(partition);
   addRebalance(program);
   addOperations(program);
+  addEvents(program);
   const upgrade = program.command('upgrade').description('inspect and finalize a rolling upgrade');
   addUpgradeStatus(upgrade);
   addUpgradeFinalize(upgrade);
@@ -94,6 +96,16 @@ function addOperations(program: Command): void {
     });
 }
 
+function addEvents(program: Command): void {
+  clientCommand(program, 'events')
+    .description('list recent elections, replica moves and node changes, newest first')
+    .option('--limit <count>', `maximum number of events, up to ${eventsMax}`, eventCount, eventsDefault)
+    .action(async (words: EventsWords) => {
+      const { runEvents } = await import('./cluster-run.ts');
+      await runEvents(words);
+    });
+}
+
 function addUpgradeStatus(upgrade: Command): void {
   clientCommand(upgrade, 'status')
     .description('show the feature levels of the cluster and its nodes')
@@ -130,6 +142,11 @@ function weightNumber(text: string): number {
   const weight = Number(text);
   if (/^[0-9]{1,4}(\.[0-9]{1,6})?$/.test(text) && weight > 0 && weight <= 1000) return weight;
   throw new InvalidArgumentError('Expected a number above 0, at most 1000.');
+}
+
+function eventCount(text: string): number {
+  if (/^[1-9]\d*$/.test(text) && Number(text) <= eventsMax) return Number(text);
+  throw new InvalidArgumentError(`Expected a whole number from 1 to ${eventsMax}.`);
 }
 
 function partitionId(text: string): number {

@@ -1,5 +1,5 @@
 /** Nodes, partitions, plans and moves as a person reads them. */
-import type { NodeStatus, Operation, PartitionStatus, Plan, PlannedMove } from '../client/connect.ts';
+import type { ClusterEvent, NodeStatus, Operation, PartitionStatus, Plan, PlannedMove } from '../client/connect.ts';
 import { table } from './table.ts';
 
 /** More than fit on a screen tell nobody more than their number does. */
@@ -69,6 +69,11 @@ export function operationLines(operations: readonly Operation[]): string[] {
     blockedBy,
   ]);
   return table([['partition', 'reason', 'from', 'to', 'step', 'done', 'lag', 'since', 'blocked by'], ...rows]);
+}
+
+export function eventLines(events: readonly ClusterEvent[]): string[] {
+  if (events.length === 0) return ['no recent events'];
+  return table([['time', 'type', 'detail'], ...events.map(({ at, type, detail }) => [at.toISOString(), type, detail])]);
 }
 
 function percent(share: number): string {

@@ -2,7 +2,7 @@
 import type { ClusterCalls, Plan, UpgradeStatus } from '../client/connect.ts';
 import { FlotillaError } from '../client/flotilla-error.ts';
 import { printLines, printNotice, withStore, type ClientWords } from './client-session.ts';
-import { nodeLines, operationLines, partitionLines, planLines } from './cluster-lines.ts';
+import { eventLines, nodeLines, operationLines, partitionLines, planLines } from './cluster-lines.ts';
 import { upgradeLines } from './upgrade-lines.ts';
 
 export interface ChangeWords extends ClientWords {
@@ -14,6 +14,10 @@ export interface AddWords extends ChangeWords {
   readonly peer: string;
   readonly label: Readonly<Record<string, string>>;
   readonly weight?: number;
+}
+
+export interface EventsWords extends ClientWords {
+  readonly limit: number;
 }
 
 const oldNodeAdvice = 'That node has not been upgraded yet. Pass an upgraded node with --server.';
@@ -73,6 +77,13 @@ export async function runOperations(words: ClientWords): Promise<void> {
   });
 }
 
+export async function runEvents(words: EventsWords): Promise<void> {
+  await withStore(words, async ({ cluster }) => {
+    const events = await cluster.events({ limit: words.limit }).catch(adviseOfOldNode);
+    return printLines(words, events, eventLines(events));
+  });
+}
+
 export function runUpgradeStatus(words: ClientWords): Promise<void> {
   return runUpgrade(words, (cluster) => cluster.upgradeStatus());
 }
@@ -83,12 +94,14 @@ export function runUpgradeFinalize(words: ClientWords): Promise<void> {
 
 async function runUpgrade(words: ClientWords, call: (cluster: ClusterCalls) => Promise<UpgradeStatus>): Promise<void> {
   await withStore(words, async ({ cluster }) => {
-    const status = await call(cluster).catch((error: unknown) => {
-      if (error instanceof FlotillaError && error.code === 'route_not_found') printNotice(oldNodeAdvice);
-      throw error;
-    });
+    const status = await call(cluster).catch(adviseOfOldNode);
     return printLines(words, status, upgradeLines(status));
   });
+}
+
+function adviseOfOldNode(error: unknown): never {
+  if (error instanceof FlotillaError && error.code === 'route_not_found') printNotice(oldNodeAdvice);
+  throw error;
 }
 
 /** `said`: what has been decided, besides the moves. */

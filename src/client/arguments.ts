@@ -1,6 +1,6 @@
 /** What each call accepts. To add an option, add it to its type and add one line to its table here. */
 import type { EnableAuthOptions, NewToken, RevokeOptions, Role } from './auth-options.ts';
-import type { ChangeOptions, NewNode } from './cluster-options.ts';
+import type { ChangeOptions, EventsOptions, NewNode } from './cluster-options.ts';
 import { invalidArgument } from './flotilla-error.ts';
 import { clientLimits } from './limits.ts';
 import { OptionChecker, isRecord, type Rule, type Rules } from './option-checker.ts';
@@ -181,6 +181,8 @@ export const optionCheckers = {
   rebalance: optionsOf<ChangeOptions>('rebalance', { dryRun, ...call }),
   moveLeader: optionsOf<Options.CallOptions>('moveLeader', change),
   operations: optionsOf<Options.CallOptions>('operations', call),
+  stats: optionsOf<Options.CallOptions>('stats', call),
+  events: optionsOf<EventsOptions>('events', { limit: number('count', 'take'), ...call }),
   upgradeStatus: optionsOf<Options.CallOptions>('upgradeStatus', call),
   finalizeUpgrade: optionsOf<Options.CallOptions>('finalizeUpgrade', change),
   putRole: optionsOf<Options.CallOptions>('putRole', change),

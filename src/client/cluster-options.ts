@@ -82,3 +82,43 @@ export interface NodeUpgradeStatus {
   readonly promisedLevel: number | null;
   readonly activeLevel: number | null;
 }
+
+/** `counts[i]` values were above `bounds[i - 1]` and at most `bounds[i]`. One more count holds those above all bounds. */
+export interface Histogram {
+  readonly bounds: readonly number[];
+  readonly counts: readonly number[];
+}
+
+/** A node that is unreachable or runs an earlier release has only `id` and `reachable`. Counters restart with a node. */
+export interface NodeStats {
+  readonly id: string;
+  readonly reachable: boolean;
+  readonly version?: string;
+  readonly uptimeMs?: number;
+  /** The node's clock, in milliseconds since the Unix epoch. */
+  readonly timeMs?: number;
+  readonly memoryBytes?: number;
+  readonly disk?: { readonly freeBytes: number; readonly totalBytes: number };
+  readonly descriptors?: { readonly open: number; readonly limit: number };
+  /** When the node's certificate or one of its issuers expires, whichever is first. Absent without TLS. */
+  readonly certificate?: { readonly expiresAt: Date };
+  /** Requests for data. Watches, monitoring and administration do not count. */
+  readonly requests?: { readonly total: number; readonly errors: number; readonly seconds: Histogram };
+  /** Synced writes of the Raft log. */
+  readonly fsync?: { readonly seconds: Histogram };
+}
+
+export interface EventsOptions extends CallOptions {
+  /** The maximum number of events, from 1 to 1,000. Default 100. */
+  readonly limit?: number;
+}
+
+export interface ClusterEvent {
+  readonly at: Date;
+  /** Later releases may add types. */
+  readonly type: 'election' | 'move' | 'member' | 'node_down' | 'node_up';
+  readonly partition?: number;
+  readonly node?: string;
+  /** A human-readable description of the whole event. */
+  readonly detail: string;
+}

@@ -2,7 +2,17 @@
 import { jsonOf } from './answers.ts';
 import { optionCheckers, partCheckers } from './arguments.ts';
 import type { Call, Caller, CallLimits } from './caller.ts';
-import type { ChangeOptions, LeaderMoved, NewNode, Operation, Plan, UpgradeStatus } from './cluster-options.ts';
+import type {
+  ChangeOptions,
+  ClusterEvent,
+  EventsOptions,
+  LeaderMoved,
+  NewNode,
+  NodeStats,
+  Operation,
+  Plan,
+  UpgradeStatus,
+} from './cluster-options.ts';
 import { invalidArgument } from './flotilla-error.ts';
 import type { CallOptions, PartitionStatus, StoreStatus } from './options.ts';
 
@@ -65,6 +75,25 @@ export class ClusterCalls {
     return operations.map((one) => ({ ...one, since: new Date(one.since), blockedBy: one.blockedBy }));
   }
 
+  /** Reports the resource use and counters of every node. Fails with `route_not_found` if no node is upgraded. */
+  async stats(options: CallOptions = {}): Promise<NodeStats[]> {
+    optionCheckers.stats.check(options);
+    const call = { method: 'GET', path: '/v1/cluster/stats', newRoute: true, ...this.#limitsOf(options) } as const;
+    const { nodes } = jsonOf(await this.#caller.call(call), 'not_applied') as { readonly nodes: StatsInJson[] };
+    return nodes.map(({ certificate, ...node }) =>
+      certificate === undefined ? node : { ...node, certificate: { expiresAt: new Date(certificate.expiresAt) } },
+    );
+  }
+
+  /** Lists recent elections, replica moves and node changes, newest first. Fails like `stats`. */
+  async events(options: EventsOptions = {}): Promise<ClusterEvent[]> {
+    optionCheckers.events.check(options);
+    const path = `/v1/cluster/events${options.limit === undefined ? '' : `?limit=${options.limit}`}`;
+    const call = { method: 'GET', path, newRoute: true, ...this.#limitsOf(options) } as const;
+    const { events } = jsonOf(await this.#caller.call(call), 'not_applied') as { readonly events: EventInJson[] };
+    return events.map((event) => ({ ...event, at: new Date(event.at) }));
+  }
+
   /** Reports the feature levels of the cluster and its nodes. Fails with `route_not_found` if no node is upgraded. */
   async upgradeStatus(options: CallOptions = {}): Promise<UpgradeStatus> {
     optionCheckers.upgradeStatus.check(options);
@@ -111,6 +140,9 @@ type OperationInJson = Omit<Operation, 'since' | 'blockedBy'> & {
   readonly since: string;
   readonly blockedBy?: string;
 };
+
+type StatsInJson = Omit<NodeStats, 'certificate'> & { readonly certificate?: { readonly expiresAt: string } };
+type EventInJson = Omit<ClusterEvent, 'at'> & { readonly at: string };
 
 function jsonBody(value: object): Pick<Call, 'headers' | 'body'> {
   return { headers: { 'Content-Type': 'application/json' }, body: Buffer.from(JSON.stringify(value)) };

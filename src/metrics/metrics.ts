@@ -3,10 +3,11 @@
  * else is asked and nothing is waited for, so that it tells of an overload while that lasts.
  */
 import { Registry } from 'prom-client';
+import type { Counters } from '../cluster/admin/node-stats.ts';
 import type { MetricsConfig } from '../config/config.ts';
 import type { Certificates } from '../net/certificates.ts';
 import { NodeGauges } from './node-gauges.ts';
-import type { Exposition, FrontMetrics, FrontReadings, NodeReadings, StorageMeter } from './ports.ts';
+import type { Exposition, FrontMetrics, FrontReadings, NodeReadings } from './ports.ts';
 import { ProcessMetrics } from './process-metrics.ts';
 import { FrontGauges, RequestMetrics } from './request-metrics.ts';
 import { ReplicaGauges } from './replica-gauges.ts';
@@ -15,7 +16,7 @@ import { registerTlsGauges } from './tls-gauges.ts';
 
 export class Metrics implements FrontMetrics {
   readonly requests: RequestMetrics;
-  readonly storage: StorageMeter;
+  readonly storage: StorageMetrics;
   readonly #registry = new Registry();
   readonly #front: FrontGauges;
   readonly #node: NodeGauges;
@@ -42,6 +43,11 @@ export class Metrics implements FrontMetrics {
   /** A node that comes in anew within this process takes the place of the one before. */
   followNode(readings: () => NodeReadings): void {
     this.#nodeReadings = readings;
+  }
+
+  /** The few figures that `GET /v1/cluster/stats` reports. Much cheaper than a scrape. */
+  counters(): Counters {
+    return { requests: this.requests.summary(), fsync: { seconds: this.storage.fsyncSeconds() } };
   }
 
   async scrape(): Promise<Exposition> {

@@ -1,11 +1,25 @@
 /** Requests: how long they took, what they came to, and why they were refused. */
 import { Counter, Gauge, type Registry } from 'prom-client';
 import { errorTable, type ErrorCode } from '../api/errors.ts';
+import type { Counters } from '../cluster/admin/node-stats.ts';
 import type { FrontReadings, Operation, RequestMeter, RequestOutcome } from './ports.ts';
 import { TalliedHistogram, type Tally } from './tallies.ts';
 
 /** Seconds. A put of a quiet node takes a few ms, most of it for the disk; a deadline is 5 s unless a client says otherwise. */
 const durationBounds = [0.0005, 0.001, 0.0025, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1, 2.5, 5, 10];
+
+/** Monitoring would swamp the figures of a quiet cluster, and requests that wait by design would be its p99. */
+const dataOperations: readonly Operation[] = [
+  'get',
+  'put',
+  'delete',
+  'scan',
+  'delete_prefix',
+  'batch',
+  'batches',
+  'txn',
+];
+const errorOutcomes: readonly RequestOutcome[] = ['overloaded', 'unavailable', 'unknown', 'error'];
 
 type Labels = 'operation' | 'outcome';
 
@@ -57,6 +71,24 @@ export class RequestMetrics implements RequestMeter {
     let tally = outcomes.get(outcome);
     if (tally === undefined) outcomes.set(outcome, (tally = this.#duration.tally({ operation, outcome })));
     tally.observe(ms / 1000);
+  }
+
+  /** Sums up the requests for data, and those that were shed before their operation was known. */
+  summary(): Counters['requests'] {
+    let counts = [...durationBounds, Infinity].map(() => 0);
+    let [total, errors] = [0, 0];
+    for (const tally of [...this.#tallies.values()].flatMap((outcomes) => [...outcomes.values()])) {
+      const { operation, outcome } = tally.labels as { operation: Operation; outcome: RequestOutcome };
+      const isError = errorOutcomes.includes(outcome);
+      // A redirected request counts at the leader.
+      const isData = dataOperations.includes(operation) && outcome !== 'redirected';
+      if (!isData && !(operation === 'none' && isError)) continue;
+      const count = tally.counts.reduce((sum, one) => sum + one);
+      total += count;
+      if (isError) errors += count;
+      if (isData) counts = counts.map((sum, at) => sum + (tally.counts[at] ?? 0));
+    }
+    return { total, errors, seconds: { bounds: durationBounds, counts } };
   }
 
   refused(code: ErrorCode): void {

@@ -1,11 +1,13 @@
 /** Synced batches: how long they took, and what was in them. */
 import type { Registry } from 'prom-client';
+import type { Histogram } from '../cluster/admin/node-stats.ts';
 import type { StorageMeter } from './ports.ts';
 import { TalliedHistogram, type Tally } from './tallies.ts';
 
 type Database = 'log' | 'state';
 
 const KiB = 1024;
+const durationBounds = [0.0001, 0.00025, 0.0005, 0.001, 0.0025, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1, 2.5];
 
 export class StorageMetrics implements StorageMeter {
   readonly #databases: Readonly<Record<Database, BatchHistograms>>;
@@ -14,7 +16,7 @@ export class StorageMetrics implements StorageMeter {
     const duration = new TalliedHistogram<'database'>({
       name: 'flotilla_storage_batch_duration_seconds',
       help: 'Histogram, seconds: time to write and fsync a batch, by database.',
-      bounds: [0.0001, 0.00025, 0.0005, 0.001, 0.0025, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1, 2.5],
+      bounds: durationBounds,
       registry,
     });
     const size = new TalliedHistogram<'database'>({
@@ -35,6 +37,11 @@ export class StorageMetrics implements StorageMeter {
       items: items.tally({ database }),
     });
     this.#databases = { log: of('log'), state: of('state') };
+  }
+
+  /** Only the log's syncs, because writes wait for those. */
+  fsyncSeconds(): Histogram {
+    return { bounds: durationBounds, counts: [...this.#databases.log.duration.counts] };
   }
 
   batchBegun(database: Database, { items, bytes }: { readonly items: number; readonly bytes: number }): () => void {

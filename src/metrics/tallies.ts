@@ -25,6 +25,11 @@ export class Tally<Label extends string> {
     this.#sum += value;
   }
 
+  /** The number of values in each bucket. */
+  get counts(): readonly number[] {
+    return this.#counts;
+  }
+
   /** In Prometheus's words, where a bucket holds all that the smaller ones do. */
   series(name: string): readonly { labels: Record<string, string | number>; value: number; metricName: string }[] {
     const { labels } = this;

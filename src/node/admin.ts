@@ -4,6 +4,9 @@ import type { IdentityStore } from '../ports/identity.ts';
 import type { NodeId, PartitionId } from '../ports/ids.ts';
 import type { LeaderHints } from '../cluster/routing/hints.ts';
 import type { LeaderTransfers } from '../cluster/admin/leader-transfer.ts';
+import type { ClusterEvent } from '../cluster/admin/events.ts';
+import type { ClusterMonitor } from '../cluster/admin/monitor.ts';
+import type { NodeStats } from '../cluster/admin/node-stats.ts';
 import type { LiveMap } from '../cluster/map/live-map.ts';
 import {
   clusterStatus,
@@ -35,6 +38,7 @@ export interface NodeAdminOptions {
   readonly host: GroupHost;
   readonly transfers: LeaderTransfers;
   readonly metadata: MetadataHost;
+  readonly monitor: ClusterMonitor;
   readonly reports: () => Promise<StatusReports>;
   readonly identity: IdentityStore;
   readonly clock: Clock;
@@ -78,6 +82,14 @@ export class NodeAdmin implements AdminBackend {
 
   async partitionStatus(): Promise<readonly PartitionStatus[]> {
     return partitionStatuses(this.#options.map, await this.#options.reports());
+  }
+
+  stats(): Promise<readonly NodeStats[]> {
+    return this.#options.monitor.stats();
+  }
+
+  events(limit: number): Promise<readonly ClusterEvent[]> {
+    return this.#options.monitor.events(limit);
   }
 
   readiness(): Readiness {

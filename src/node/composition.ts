@@ -9,6 +9,9 @@ import type { Logger } from '../base/logger.ts';
 import { Formation, type FormationResult } from '../cluster/bootstrap/formation.ts';
 import { canonicalFounding, parseFounding } from '../cluster/bootstrap/founding.ts';
 import { LeaderHints } from '../cluster/routing/hints.ts';
+import { EventLog } from '../cluster/admin/event-log.ts';
+import { ClusterMonitor } from '../cluster/admin/monitor.ts';
+import type { NodeFigures } from '../cluster/admin/node-stats.ts';
 import { LeaderTransfers } from '../cluster/admin/leader-transfer.ts';
 import { LiveMap } from '../cluster/map/live-map.ts';
 import { decodeMapChange } from '../cluster/map/records.ts';
@@ -87,6 +90,8 @@ export interface NodeParts {
   readonly disk: DiskSpace;
   /** Undefined where nothing is merged. */
   readonly mergeCycle?: MergeCycle;
+  /** Measures the process. Absent in the simulator. */
+  readonly figures?: (() => NodeFigures | undefined) | undefined;
   /** Hears of each batch of the storage's log. */
   readonly admission: WriteAdmission;
   /** The disk has little room left, or again enough: what deleted records take is worth more than usual, or no longer. */
@@ -141,6 +146,7 @@ export async function composeNode(parts: NodeParts): Promise<ComposedNode> {
   map.take(decodeMapChange(identity.map()) ?? { nodes: [], partitions: [] });
 
   const levels = new NodeLevels({ identity, supportedLevel, logger });
+  const events = new EventLog({ nodeId, map, clock });
 
   // The transport calls into what is made from it; nothing can arrive before all of it stands.
   let host: GroupHost | undefined;
@@ -161,15 +167,18 @@ export async function composeNode(parts: NodeParts): Promise<ComposedNode> {
       // Hints only: what Raft relies on is answers and silence.
       onPeerUp: (peer) => {
         logger.info({ peer }, 'peer connected');
+        events.peerUp(peer);
         host?.peerChanged(peer);
         metadata?.peerUp(peer);
       },
       onPeerDown: (peer, reason) => {
         logger.info({ peer, reason }, 'peer lost');
+        events.peerDown(peer);
         host?.peerChanged(peer);
       },
       onPeerRefused: (peer) => {
         logger.info({ peer }, 'peer refused the connection');
+        events.peerRefused(peer);
         host?.peerGone(peer);
       },
     },
@@ -244,6 +253,11 @@ export async function composeNode(parts: NodeParts): Promise<ComposedNode> {
   const { statusTimeoutMs } = config.limits;
   const reports = (): Promise<StatusReports> =>
     collectStatus({ nodeId, map, transport: reachable, statusTimeoutMs, local: () => hosted.statuses() });
+  const figures = (): NodeFigures | undefined => {
+    const measured = parts.figures?.();
+    return measured && { ...measured, disk: disks.space };
+  };
+  const monitor = new ClusterMonitor({ ...ports, statusTimeoutMs, events, figures });
   const contacts = new Map<NodeId, string>();
   const connect = (): void => {
     const peers = new Map(memberNodes(map).map((node) => [node.nodeId, node.peer]));
@@ -282,6 +296,7 @@ export async function composeNode(parts: NodeParts): Promise<ComposedNode> {
     router.leaderChanged(partition);
     transfers.leaderChanged(partition);
     metadataHost.leaderChanged(partition);
+    events.leaderChanged(partition, hosted.replicas.replica(partition));
   });
   const formation = new Formation({
     store: identity,
@@ -298,6 +313,7 @@ export async function composeNode(parts: NodeParts): Promise<ComposedNode> {
   for (const subsystem of [router, transfers, host, formation, metadataHost, disks, merges, changes, history]) {
     subsystem?.register(server);
   }
+  monitor.register(server);
   server.register(statusRpc, () => hosted.statuses());
   registerLeaving(server, identity, (peer) => hosted.peers.markLeaving(peer));
   requests = server;
@@ -330,6 +346,7 @@ export async function composeNode(parts: NodeParts): Promise<ComposedNode> {
     host,
     transfers,
     metadata: metadataHost,
+    monitor,
     reports,
     identity,
     clock,

@@ -26,7 +26,7 @@ import {
 } from '../storage/directory/set-aside.ts';
 import type { PeerTls } from '../transport/peer-tls.ts';
 import { systemClock } from './clock.ts';
-import type { NodeTransport, TransportBinding } from './composition.ts';
+import type { NodeParts, NodeTransport, TransportBinding } from './composition.ts';
 import { addressesOfOthers, DirectoryInDoubt, irreplaceable } from './quarantine/doubt.ts';
 import { canRebuild, findOldCopy, otherMembers } from './lifecycle/old-copy.ts';
 import { tellOfRecoveries } from './lifecycle/recoveries.ts';
@@ -52,6 +52,7 @@ export interface NodeOptions {
   readonly onWaiting: (reason: string) => void;
   /** Hears of each batch that is written. */
   readonly meter?: StorageMeter;
+  readonly figures?: NodeParts['figures'];
 }
 
 export interface RunningNode {
@@ -161,6 +162,7 @@ async function startOn(options: NodeOptions): Promise<RunningNode> {
       storage,
       disk,
       mergeCycle: storage.mergeCycle,
+      figures: options.figures,
       admission,
       onDiskChange: (isLow) => storage.saveSpace(isLow),
       onDiskFull: full.report,

@@ -10,7 +10,7 @@ export interface DiskSpace {
    * Calls back once with the bytes that may still be written there; undefined when the system does not say. By callback, so that one
    * which knows answers at once.
    */
-  measure(then: (freeBytes: number | undefined) => void): void;
+  measure(then: (freeBytes: number | undefined, totalBytes?: number) => void): void;
 }
 
 /** One replica's part of the next group commit: its Raft state. Within it: install, truncate, append, hard state, compact. */

@@ -5,6 +5,8 @@ import type {
   ClusterChangeOutcome,
   OperationsOutcome,
 } from '../cluster/admin/change-types.ts';
+import type { ClusterEvent } from '../cluster/admin/events.ts';
+import type { NodeStats } from '../cluster/admin/node-stats.ts';
 import type { ClusterStatus, KeyLocation, PartitionStatus, Readiness } from '../cluster/admin/status-types.ts';
 import type { TransferOutcome } from '../cluster/admin/transfer-types.ts';
 import type { NodeId, PartitionId } from '../ports/ids.ts';
@@ -21,6 +23,10 @@ export interface AdminBackend {
   locate(key: Uint8Array): KeyLocation;
   clusterStatus(): Promise<ClusterStatus>;
   partitionStatus(): Promise<readonly PartitionStatus[]>;
+  /** The figures of every member. Needs no leader. */
+  stats(): Promise<readonly NodeStats[]>;
+  /** The newest events that the reachable members remember, newest first. Needs no leader. */
+  events(limit: number): Promise<readonly ClusterEvent[]>;
   readiness(): Readiness;
   /** Asks the partition's current leader to transfer its leadership to `to`. */
   transferLeadership(partition: PartitionId, to: NodeId, deadlineAt: number): Promise<TransferOutcome>;

@@ -8,6 +8,8 @@ import type {
   ClusterChangeOutcome,
   OperationsOutcome,
 } from '../cluster/admin/change-types.ts';
+import type { ClusterEvent } from '../cluster/admin/events.ts';
+import type { NodeStats } from '../cluster/admin/node-stats.ts';
 import type { ClusterStatus, KeyLocation, PartitionStatus, Readiness } from '../cluster/admin/status-types.ts';
 import type { TransferOutcome } from '../cluster/admin/transfer-types.ts';
 import type { UpgradeStatus } from '../cluster/features/upgrade-status.ts';
@@ -69,6 +71,14 @@ export class AdminService {
 
   async metadataStatus(principal: Principal): Promise<PartitionStatus | Refusal> {
     return this.#access.check(principal, 'monitor', 'cluster.read') ?? this.#backend.metadataStatus();
+  }
+
+  async stats(principal: Principal): Promise<readonly NodeStats[] | Refusal> {
+    return this.#access.check(principal, 'monitor', 'cluster.read') ?? this.#backend.stats();
+  }
+
+  async events(principal: Principal, limit: number): Promise<readonly ClusterEvent[] | Refusal> {
+    return this.#access.check(principal, 'monitor', 'cluster.read') ?? this.#backend.events(limit);
   }
 
   async operations(principal: Principal, deadlineAt: number): Promise<OperationsOutcome | Refusal> {

@@ -61,6 +61,8 @@ const calls: Record<Exclude<keyof typeof optionCheckers, 'connect'>, (options: n
   rebalance: (options) => store.cluster.rebalance(options),
   moveLeader: (options) => store.cluster.moveLeader(1, 'n2', options),
   operations: (options) => store.cluster.operations(options),
+  stats: (options) => store.cluster.stats(options),
+  events: (options) => store.cluster.events(options),
   upgradeStatus: (options) => store.cluster.upgradeStatus(options),
   finalizeUpgrade: (options) => store.cluster.finalizeUpgrade(options),
   putRole: (options) => store.auth.putRole('r', {}, options),

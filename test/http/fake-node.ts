@@ -71,6 +71,8 @@ export class FakeNode implements KvBackend, AdminBackend {
     operations: [],
   });
   activeLevel: () => number = () => supportedLevel;
+  stats: AdminBackend['stats'] = () => Promise.resolve([{ id: this.nodeId, reachable: true, figures: undefined }]);
+  events: AdminBackend['events'] = () => Promise.resolve([]);
   upgradeStatus: AdminBackend['upgradeStatus'] = () => Promise.resolve(finalized);
   finalizeUpgrade: AdminBackend['finalizeUpgrade'] = () => Promise.resolve({ type: 'finalized', status: finalized });
   clusterId: () => string | undefined = () => 'c'.repeat(32);

@@ -101,6 +101,10 @@ test('a rolling upgrade, a rollback and finalizing fail no write, lose none and 
   const tooOld = `${third.nodeId} supports feature level 1, but level 2 is required: upgrade that node`;
   await expect.poll(() => statusAt(first)).toMatchObject({ state: 'pending', activeLevel: 1, blockers: [tooOld] });
   expect((await finalize(cluster)).json()).toMatchObject({ code: 'change_refused' });
+  const statsAt = async (node: TestNode) => (await cluster.request('GET', '/v1/cluster/stats', { node })).json();
+  const measured = expect.objectContaining({ reachable: true, memoryBytes: expect.any(Number) as number }) as object;
+  await expect.poll(() => statsAt(first)).toEqual({ nodes: [measured, measured, { id: 'n3', reachable: true }] });
+  expect((await cluster.request('GET', '/v1/cluster/events', { node: first })).text()).toContain('"election"');
 
   await replace(third, workingTree);
   expect(await increment(first)).toMatchObject({ code: 'feature_not_enabled' });

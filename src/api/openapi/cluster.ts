@@ -5,7 +5,7 @@ import type { ParameterName } from './parameters.ts';
 import type { OperationDescription, RouteDescription, TagName } from './types.ts';
 
 const ofNodes: readonly SchemaName[] = ['livez', 'readyz', 'openApi'];
-const forMonitors: readonly SchemaName[] = ['partition', 'dashboard'];
+const forMonitors: readonly SchemaName[] = ['partition', 'dashboard', 'clusterStats', 'clusterEvents'];
 
 export const clusterRouteDescriptions: readonly RouteDescription[] = [
   { path: '/v1/cluster', operations: { get: told('getCluster', 'cluster', 'Get the cluster and its nodes') } },
@@ -17,6 +17,27 @@ export const clusterRouteDescriptions: readonly RouteDescription[] = [
     path: '/v1/cluster/partitions/{id}',
     operations: {
       get: told('getPartition', 'partition', 'Get a partition', { of: 'partitionId', problem: 'not_found' }),
+    },
+  },
+  {
+    path: '/v1/cluster/stats',
+    operations: {
+      get: {
+        ...told('getClusterStats', 'clusterStats', 'Get the resource use and counters of every node'),
+        description:
+          'Counters start at zero when a node starts, so take the difference of two responses. A node that is ' +
+          'unreachable or runs an earlier release has only `id` and `reachable`.',
+      },
+    },
+  },
+  {
+    path: '/v1/cluster/events',
+    operations: {
+      get: {
+        ...told('listClusterEvents', 'clusterEvents', 'List recent elections, replica moves and node changes'),
+        description: 'Newest first, from the memory of the reachable nodes. Later releases may add types.',
+        parameters: ['eventsLimit', 'requestId'],
+      },
     },
   },
   {

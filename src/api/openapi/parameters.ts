@@ -1,4 +1,5 @@
 /** Parameters that requests take and headers that answers carry, each described once and referred to by name. */
+import { eventsDefault, eventsMax } from '../limits.ts';
 import type { JsonSchema } from '../schema-parts.ts';
 
 export interface Parameter {
@@ -56,6 +57,12 @@ export const parameters = {
   tokenId: { ...inPath('id', 'The token id, not the token itself.'), example: '5d41402abc4b2a76' },
   force: inQuery('force', 'Revokes even the last admin token.', { type: 'boolean', default: false }),
   clusterId: inHeader('Flotilla-Cluster', 'The expected cluster id. A node of another cluster responds 421.', someText),
+  eventsLimit: inQuery('limit', 'The maximum number of events.', {
+    type: 'integer',
+    minimum: 1,
+    maximum: eventsMax,
+    default: eventsDefault,
+  }),
   dryRun: inQuery('dry_run', 'Returns the planned moves and their risks without changing anything.', {
     type: 'boolean',
     default: false,

@@ -7,6 +7,7 @@ import { failure, refusalFailure } from '../failure.ts';
 import { clusterStatusFor } from '../member-urls.ts';
 import { keyInJson, parsePathKey } from '../parse/key.ts';
 import { leaderRoute } from './leader.ts';
+import { monitorRoutes } from './monitor.ts';
 import { maybeRefuseQuery } from './no-query.ts';
 import { nodeRoutes } from './nodes.ts';
 import { operationsRoute } from './operations.ts';
@@ -39,6 +40,7 @@ export const clusterRoutes: readonly Route[] = [
   ...nodeRoutes,
   rebalanceRoute,
   operationsRoute,
+  ...monitorRoutes,
   ...upgradeRoutes,
   // Before the route whose rest would take it in.
   leaderRoute,

@@ -50,6 +50,7 @@ export class DiskWatch {
   /** When each of the others said so last, on the monotonic clock. */
   readonly #toldAt = new Map<NodeId, number>();
   #freeBytes: number | undefined;
+  #space: { readonly freeBytes: number; readonly totalBytes: number } | undefined;
   #isUnknown = false;
   #isFull = false;
   #cancel: () => void = () => undefined;
@@ -62,6 +63,11 @@ export class DiskWatch {
   /** Nodes with too little room, and for people what is the matter. Changes as it becomes known. */
   get low(): ReadonlyMap<NodeId, string> {
     return this.#low;
+  }
+
+  /** This node's disk at the last check. Undefined if the system did not report it. */
+  get space(): { readonly freeBytes: number; readonly totalBytes: number } | undefined {
+    return this.#space;
   }
 
   /** Resolves once this node's own disk was looked at. */
@@ -96,8 +102,9 @@ export class DiskWatch {
 
   #look(then: () => void = () => undefined): void {
     const { disk, clock, limits } = this.#options;
-    disk.measure((freeBytes) => {
+    disk.measure((freeBytes, totalBytes) => {
       if (this.#stopped) return then();
+      this.#space = freeBytes === undefined || totalBytes === undefined ? undefined : { freeBytes, totalBytes };
       this.#cancel = clock.after(limits.diskCheckMs, () => this.#look());
       this.#forgetOld();
       this.#measured(freeBytes);

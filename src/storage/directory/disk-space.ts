@@ -26,20 +26,24 @@ export function diskSpaceOf(directory: string): DiskSpace {
   return {
     measure: (then) =>
       statfs(existing(path.resolve(directory)), (error, stats) =>
-        then(error === null ? freeBytesOf(stats) : undefined),
+        error === null ? then(freeBytesOf(stats), stats.blocks * blockBytes(stats)) : then(undefined),
       ),
   };
 }
 
+type Blocks = Pick<StatsFs, 'blocks' | 'bavail' | 'bsize'> & { readonly frsize?: number };
+
+/** Excludes space reserved for root. */
+export function freeBytesOf(stats: Blocks): number | undefined {
+  return stats.blocks > 0 ? stats.bavail * blockBytes(stats) : undefined;
+}
+
 /**
- * Excludes space reserved for root. Blocks are counted in units of `frsize`, which only recent versions of Node report.
- * `bsize` is the same on local file systems, but 256 times larger on Docker Desktop's virtiofs.
+ * Blocks are counted in units of `frsize`, which only recent versions of Node report. `bsize` is the same on local file
+ * systems, but 256 times larger on Docker Desktop's virtiofs.
  */
-export function freeBytesOf(
-  stats: Pick<StatsFs, 'blocks' | 'bavail' | 'bsize'> & { readonly frsize?: number },
-): number | undefined {
-  const { blocks, bavail, bsize, frsize = 0 } = stats;
-  return blocks > 0 ? bavail * (frsize > 0 ? frsize : bsize) : undefined;
+function blockBytes({ bsize, frsize = 0 }: Blocks): number {
+  return frsize > 0 ? frsize : bsize;
 }
 
 /** Rejects when so little is left that a node that starts would have to stop: opening its databases writes, too. */

@@ -28,6 +28,8 @@ const samples: Readonly<Record<string, Sample>> = {
   'GET /v1/cluster/partitions': ['token'],
   'GET /v1/cluster/partitions/': ['monitor', () => ['/v1/cluster/partitions/1']],
   'GET /v1/cluster/operations': ['monitor'],
+  'GET /v1/cluster/stats': ['monitor'],
+  'GET /v1/cluster/events': ['monitor'],
   'GET /v1/cluster/upgrade': ['monitor'],
   'GET /v1/locate/': ['token', (key) => [`/v1/locate/${key}`]],
   'POST /v1/cluster/nodes': ['join', () => ['/v1/cluster/nodes?dry_run=true', {}]],

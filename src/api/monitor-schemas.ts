@@ -1,0 +1,33 @@
+/** The schemas of the cluster's statistics and events. */
+import { count, list, name, object, text, time, type JsonSchema } from './schema-parts.ts';
+
+const histogram: JsonSchema = {
+  ...object({ bounds: list({ type: 'number' }), counts: list(count) }),
+  description:
+    '`counts[i]` values were above `bounds[i - 1]` and at most `bounds[i]`. One more count holds those above all bounds.',
+};
+
+const nodeStats: JsonSchema = object(
+  { id: name, reachable: { type: 'boolean' } },
+  {
+    version: text,
+    uptimeMs: count,
+    timeMs: { ...count, description: 'The node’s clock, in milliseconds since the Unix epoch.' },
+    memoryBytes: count,
+    disk: object({ freeBytes: count, totalBytes: count }),
+    descriptors: object({ open: count, limit: count }),
+    certificate: object({ expiresAt: time }),
+    requests: object({ total: count, errors: count, seconds: histogram }),
+    fsync: object({ seconds: histogram }),
+  },
+);
+
+const event: JsonSchema = object(
+  { at: time, type: { enum: ['election', 'move', 'member', 'node_down', 'node_up'] }, detail: text },
+  { partition: count, node: name },
+);
+
+export const monitorSchemas = {
+  clusterStats: object({ nodes: list(nodeStats) }),
+  clusterEvents: object({ events: list(event) }),
+};

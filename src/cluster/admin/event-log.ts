@@ -1,0 +1,132 @@
+/**
+ * The recent events that this node has observed, kept in memory. Several nodes observe each event, so it outlives the
+ * restart of any one of them. `events.ts` merges their observations.
+ */
+import { eventsMax } from '../../api/limits.ts';
+import type { Clock } from '../../ports/clock.ts';
+import type { LeaderHint, NodeId, PartitionId } from '../../ports/ids.ts';
+import type { PartitionDescriptor } from '../map/descriptors.ts';
+import type { LiveMap } from '../map/live-map.ts';
+import type { NodeStanding } from '../map/records.ts';
+import type { Observation } from './events.ts';
+
+const standingDetails: Readonly<Record<NodeStanding, string>> = {
+  joining: 'is joining the cluster',
+  up: 'joined the cluster',
+  draining: 'is draining',
+  removed: 'was removed from the cluster',
+};
+
+/** Nodes reconnect when they bootstrap or join. A connection that returns within this time is no outage. */
+const reconnectMsMax = 2000;
+
+export class EventLog {
+  readonly #nodeId: NodeId;
+  readonly #map: LiveMap;
+  readonly #clock: Pick<Clock, 'wallMs'>;
+  /** Oldest first. */
+  #observations: Observation[] = [];
+  /** The newest term in which this node has known a leader. */
+  readonly #terms = new Map<PartitionId, number>();
+  /** `isGone`: the peer has refused a connection, so its process had ended. */
+  readonly #lostPeers = new Map<NodeId, { readonly loss: Observation; isGone: boolean }>();
+  #groups: readonly PartitionDescriptor[];
+  #nodes: LiveMap['nodes'];
+
+  constructor(ports: { readonly nodeId: NodeId; readonly map: LiveMap; readonly clock: Pick<Clock, 'wallMs'> }) {
+    const { nodeId, map, clock } = ports;
+    this.#nodeId = nodeId;
+    this.#map = map;
+    this.#clock = clock;
+    this.#groups = [map.metadata, ...map.partitions];
+    this.#nodes = map.nodes;
+    map.onChange(() => {
+      this.#recordMembers();
+      this.#recordMoves();
+    });
+  }
+
+  /** The newest observations, oldest first. `limit` is at least 1. */
+  recent(limit: number): readonly Observation[] {
+    return this.#observations.slice(-limit);
+  }
+
+  /** `replica` is the local one, or undefined if it has just ended. */
+  leaderChanged(partition: PartitionId, replica: { leader(): LeaderHint | undefined } | undefined): void {
+    if (replica === undefined) this.#terms.delete(partition);
+    const leader = replica?.leader();
+    const knownTerm = this.#terms.get(partition);
+    if (leader === undefined || leader.term <= (knownTerm ?? 0)) return;
+    const { nodeId: node, term } = leader;
+    this.#terms.set(partition, term);
+    // The first leader that a follower hears from may have been elected long before.
+    if (knownTerm === undefined && node !== this.#nodeId) return;
+    const detail = `${node} became the leader of partition ${partition} in term ${term}`;
+    this.#record({ id: `election ${partition} ${term}`, type: 'election', partition, node, detail });
+  }
+
+  peerDown(node: NodeId): void {
+    // Connections to joining and removed nodes come and go as part of the change.
+    const standing = this.#map.node(node)?.standing;
+    if (standing !== 'up' && standing !== 'draining') return;
+    const loss = this.#record({ type: 'node_down', node, detail: `${node} became unreachable` });
+    this.#lostPeers.set(node, { loss, isGone: false });
+  }
+
+  peerRefused(node: NodeId): void {
+    const lost = this.#lostPeers.get(node);
+    if (lost !== undefined) lost.isGone = true;
+  }
+
+  peerUp(node: NodeId): void {
+    const lost = this.#lostPeers.get(node);
+    if (lost === undefined) return;
+    this.#lostPeers.delete(node);
+    if (lost.isGone || this.#clock.wallMs() - lost.loss.atMs > reconnectMsMax) {
+      this.#record({ type: 'node_up', node, detail: `${node} is reachable again` });
+    } else {
+      this.#observations = this.#observations.filter((observation) => observation !== lost.loss);
+    }
+  }
+
+  #recordMembers(): void {
+    const before = new Map(this.#nodes.map(({ nodeId, standing }) => [nodeId, standing]));
+    this.#nodes = this.#map.nodes;
+    for (const { record, revision } of this.#map.changesSince(0).nodes) {
+      const { nodeId: node, standing } = record;
+      if (before.get(node) === standing) continue;
+      const detail = `${node} ${standingDetails[standing]}`;
+      this.#record({ id: `member ${node} ${revision}`, type: 'member', node, detail });
+    }
+  }
+
+  #recordMoves(): void {
+    for (const before of this.#groups) {
+      const after = this.#map.partition(before.id);
+      if (after === undefined || after.epoch === before.epoch) continue;
+      const [added, removed] = [nodesOnlyIn(after, before), nodesOnlyIn(before, after)];
+      if (added.length + removed.length === 0) continue;
+      const { id: partition, epoch } = after;
+      const detail = `partition ${partition} ${moveDetail(removed.join(', '), added.join(', '))}`;
+      this.#record({ id: `move ${partition} ${epoch}`, type: 'move', partition, node: added[0] ?? removed[0], detail });
+    }
+    this.#groups = [this.#map.metadata, ...this.#map.partitions];
+  }
+
+  #record(event: Omit<Observation, 'atMs'>): Observation {
+    const observation = { ...event, atMs: Math.floor(this.#clock.wallMs()) };
+    if (this.#observations.push(observation) > eventsMax) this.#observations.shift();
+    return observation;
+  }
+}
+
+function nodesOnlyIn(one: PartitionDescriptor, other: PartitionDescriptor): NodeId[] {
+  const ids = new Set(other.replicas.map(({ replicaId }) => replicaId));
+  return one.replicas.filter(({ replicaId }) => !ids.has(replicaId)).map(({ nodeId }) => nodeId);
+}
+
+function moveDetail(from: string, to: string): string {
+  if (from === '') return `gained a replica on ${to}`;
+  if (to === '') return `dropped its replica on ${from}`;
+  return from === to ? `rebuilt its replica on ${to}` : `moved from ${from} to ${to}`;
+}

@@ -1,0 +1,80 @@
+/** Cluster events: the peer call that fetches a node's observations, and how those of all nodes become one list. */
+import type { NodeId, PartitionId } from '../../ports/ids.ts';
+import type { Rpc } from '../../rpc/rpc.ts';
+import { fieldsOf, isCount, isNodeId, isPartitionId } from '../../rpc/shapes.ts';
+import { compareText } from '../placement/ring.ts';
+import { isWallMs } from './node-stats.ts';
+
+const eventTypes = ['election', 'move', 'member', 'node_down', 'node_up'] as const;
+
+export interface ClusterEvent {
+  /** The wall clock of the first node that observed it. */
+  readonly atMs: number;
+  readonly type: (typeof eventTypes)[number];
+  readonly partition?: PartitionId | undefined;
+  readonly node?: NodeId | undefined;
+  readonly detail: string;
+}
+
+export interface Observation extends ClusterEvent {
+  /** The same on every node that observes the event. A lost or restored connection has none. */
+  readonly id?: string | undefined;
+}
+
+export const eventsRpc: Rpc<{ readonly limit: number }, readonly Observation[]> = {
+  name: 'monitor.events',
+  decodeRequest(payload) {
+    const { limit } = fieldsOf(payload);
+    return isCount(limit) && limit > 0 ? { limit } : undefined;
+  },
+  // A newer node may report types that this one does not know.
+  decodeResponse: (payload) => (Array.isArray(payload) ? payload.flatMap(decodeObservation) : undefined),
+};
+
+function decodeObservation(payload: unknown): Observation[] {
+  const { id, atMs, type: sentType, partition, node, detail } = fieldsOf(payload);
+  const type = eventTypes.find((known) => known === sentType);
+  if (type === undefined || !isWallMs(atMs) || typeof detail !== 'string') return [];
+  if (id !== undefined && typeof id !== 'string') return [];
+  if ((partition !== undefined && !isPartitionId(partition)) || (node !== undefined && !isNodeId(node))) return [];
+  return [{ id, atMs, type, partition, node, detail }];
+}
+
+/** Nodes that lose or regain the same peer within this time are taken to report one event. */
+const sameOutageMs = 10_000;
+
+interface Merged {
+  readonly first: Observation;
+  readonly observers: NodeId[];
+}
+
+/** Returns the newest `limit` events, newest first. The result does not depend on the order of `reports`. */
+export function mergeEvents(reports: ReadonlyMap<NodeId, readonly Observation[]>, limit: number): ClusterEvent[] {
+  const observations = [...reports]
+    .flatMap(([observer, observed]) => observed.map((observation) => ({ observer, observation })))
+    .toSorted((a, b) => a.observation.atMs - b.observation.atMs || compareText(a.observer, b.observer));
+  const events: Merged[] = [];
+  const latest = new Map<string, Merged>();
+  for (const { observer, observation } of observations) {
+    const key = observation.id ?? `${observation.type} ${observation.node}`;
+    const known = latest.get(key);
+    if (known !== undefined && isSameEvent(known, observer, observation)) {
+      known.observers.push(observer);
+    } else {
+      const event = { first: observation, observers: [observer] };
+      latest.set(key, event);
+      events.push(event);
+    }
+  }
+  return events.slice(-limit).map(toEvent).toReversed();
+}
+
+function isSameEvent({ first, observers }: Merged, observer: NodeId, { id, atMs }: Observation): boolean {
+  return id !== undefined || (!observers.includes(observer) && atMs - first.atMs <= sameOutageMs);
+}
+
+/** A connection event names its observers: an isolated node reports that all the others became unreachable. */
+function toEvent({ first: { id, ...event }, observers }: Merged): ClusterEvent {
+  if (id !== undefined) return event;
+  return { ...event, detail: `${event.detail} from ${observers.toSorted(compareText).join(', ')}` };
+}

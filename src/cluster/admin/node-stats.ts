@@ -1,0 +1,79 @@
+/** The resource use and counters of one node, and the peer call that fetches them. Nothing decides by them. */
+import type { NodeId } from '../../ports/ids.ts';
+import type { Rpc } from '../../rpc/rpc.ts';
+import { fieldsOf, isCount } from '../../rpc/shapes.ts';
+
+/** `counts[i]` values were above `bounds[i - 1]` and at most `bounds[i]`. One more count holds those above all bounds. */
+export interface Histogram {
+  readonly bounds: readonly number[];
+  readonly counts: readonly number[];
+}
+
+/** The counters start at zero with the process. */
+export interface Counters {
+  readonly requests: { readonly total: number; readonly errors: number; readonly seconds: Histogram };
+  readonly fsync: { readonly seconds: Histogram };
+}
+
+/** The optional parts are absent where the system does not report them, or without TLS. */
+export interface NodeFigures extends Counters {
+  readonly version: string;
+  readonly uptimeMs: number;
+  /** The node's wall clock. */
+  readonly timeMs: number;
+  readonly memoryBytes: number;
+  readonly disk?: { readonly freeBytes: number; readonly totalBytes: number } | undefined;
+  readonly descriptors?: { readonly open: number; readonly limit: number } | undefined;
+  readonly certificateExpiresAtMs?: number | undefined;
+}
+
+export interface NodeStats {
+  readonly id: NodeId;
+  readonly reachable: boolean;
+  /** Undefined for a node that is unreachable, is still joining, or runs a release without this call. */
+  readonly figures: NodeFigures | undefined;
+}
+
+/** A node without figures responds with null, which the caller treats like an unknown call. */
+export const statsRpc: Rpc<null, NodeFigures | null> = {
+  name: 'monitor.stats',
+  decodeRequest: () => null,
+  decodeResponse: decodeFigures,
+};
+
+function decodeFigures(payload: unknown): NodeFigures | undefined {
+  const fields = fieldsOf(payload);
+  const { version, certificateExpiresAtMs } = fields;
+  const process = decodeCounts(fields, 'uptimeMs', 'timeMs', 'memoryBytes');
+  const requests = decodeCounts(fields['requests'], 'total', 'errors');
+  const requestSeconds = decodeHistogram(fieldsOf(fields['requests'])['seconds']);
+  const fsyncSeconds = decodeHistogram(fieldsOf(fields['fsync'])['seconds']);
+  if (typeof version !== 'string' || !process || !requests || !requestSeconds || !fsyncSeconds) return undefined;
+  return {
+    version,
+    ...process,
+    disk: decodeCounts(fields['disk'], 'freeBytes', 'totalBytes'),
+    descriptors: decodeCounts(fields['descriptors'], 'open', 'limit'),
+    certificateExpiresAtMs: isWallMs(certificateExpiresAtMs) ? certificateExpiresAtMs : undefined,
+    requests: { ...requests, seconds: requestSeconds },
+    fsync: { seconds: fsyncSeconds },
+  };
+}
+
+/** A time that `Date` can represent. */
+export function isWallMs(value: unknown): value is number {
+  return isCount(value) && value <= 8.64e15;
+}
+
+function decodeCounts<Name extends string>(payload: unknown, ...names: Name[]): Record<Name, number> | undefined {
+  const entries = names.map((name) => [name, fieldsOf(payload)[name]] as const);
+  if (!entries.every(([, value]) => isCount(value))) return undefined;
+  return Object.fromEntries(entries) as Record<Name, number>;
+}
+
+function decodeHistogram(payload: unknown): Histogram | undefined {
+  const { bounds, counts } = fieldsOf(payload);
+  if (!Array.isArray(bounds) || !Array.isArray(counts) || counts.length !== bounds.length + 1) return undefined;
+  const isBound = (bound: unknown): bound is number => Number.isFinite(bound);
+  return bounds.every(isBound) && counts.every(isCount) ? { bounds, counts } : undefined;
+}

@@ -1,0 +1,43 @@
+/** The query of `/v1/cluster/events`, and which requests the statistics count. */
+import { afterAll, beforeAll, expect, it } from 'vitest';
+import { expectProblem } from './expect-answer.ts';
+import { send } from './http-client.ts';
+import { startFront, type Front } from './start-front.ts';
+
+let front: Front;
+beforeAll(async () => {
+  front = await startFront();
+});
+afterAll(() => front.close());
+
+it('passes on the limit, which is 100 by default', async () => {
+  const limits: number[] = [];
+  front.node.events = async (limit) => (limits.push(limit), []);
+  for (const query of ['', '?limit=1', '?limit=1000'])
+    await send(front.baseUrl, { path: `/v1/cluster/events${query}` });
+  expect(limits).toEqual([100, 1, 1000]);
+});
+
+it.each(['limit=0', 'limit=1001', 'limit=', 'limit=1.5', 'limit=1&limit=2', 'type=move'])(
+  'refuses ?%s',
+  async (query) => {
+    expectProblem(await send(front.baseUrl, { path: `/v1/cluster/events?${query}` }), 'invalid_request');
+  },
+);
+
+it('counts requests for data and shed requests, but no monitoring, watches or redirects', () => {
+  const { requests } = front.metrics;
+  for (const operation of ['cluster', 'watch', 'metrics', 'page', 'health'] as const) {
+    requests.answered(operation, 'ok', 60_000);
+    requests.answered(operation, 'unavailable', 60_000);
+  }
+  requests.answered('put', 'redirected', 1);
+  requests.answered('none', 'refused', 1);
+  requests.answered('none', 'overloaded', 1);
+  requests.answered('get', 'not_found', 0.5);
+  requests.answered('put', 'ok', 0.1);
+  requests.answered('txn', 'unknown', 20_000);
+  const { total, errors, seconds } = front.metrics.counters().requests;
+  expect({ total, errors }).toEqual({ total: 4, errors: 2 });
+  expect(seconds.counts).toEqual([2, ...Array<number>(seconds.bounds.length - 1).fill(0), 1]);
+});

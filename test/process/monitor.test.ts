@@ -1,0 +1,63 @@
+/** Statistics and events of real nodes with TLS and tokens, through the API, the client and the command line. */
+import { join } from 'node:path';
+import { Ajv } from 'ajv';
+import { afterAll, beforeAll, expect, test } from 'vitest';
+import { schemas } from '../../src/api/schemas.ts';
+import { connect, type NodeStats, type Store } from '../../src/client/connect.ts';
+import { startCluster, type SecureTestCluster } from '../../src/testing/cluster.ts';
+import { run } from '../cli/program.ts';
+
+let cluster: SecureTestCluster;
+let store: Store;
+beforeAll(async () => {
+  cluster = await startCluster({ secure: true, partitions: 3, settings: { limits: { statusTimeoutMs: 10_000 } } });
+  store = connect(cluster.nodes[0]!.url, { tls: { ca: cluster.ca }, token: cluster.token, timeoutMs: 30_000 });
+});
+afterAll(async () => {
+  await store.close();
+  await cluster.close();
+});
+
+const sum = (counts: readonly number[]): number => counts.reduce((total, count) => total + count);
+const requestsOf = (nodes: NodeStats[]): number => sum(nodes.map(({ requests }) => requests!.total));
+const syncsOf = (nodes: NodeStats[]): number => sum(nodes.flatMap(({ fsync }) => fsync!.seconds.counts));
+
+test('every node reports all its figures, and polling does not count as requests', async () => {
+  const before = await store.cluster.stats();
+  expect(before.map(({ id, reachable }) => [id, reachable])).toEqual(['n1', 'n2', 'n3'].map((id) => [id, true]));
+  for (const { version, uptimeMs, memoryBytes, disk, descriptors, certificate } of before) {
+    expect(version).toMatch(/^\d+\.\d+\.\d+/);
+    expect(Math.min(uptimeMs!, memoryBytes!, disk!.freeBytes, descriptors!.open)).toBeGreaterThan(0);
+    expect(disk!.totalBytes).toBeGreaterThanOrEqual(disk!.freeBytes);
+    expect(descriptors!.limit).toBeGreaterThan(descriptors!.open);
+    expect(certificate!.expiresAt.getTime()).toBeGreaterThan(Date.now());
+  }
+  await store.status();
+  await cluster.request('PUT', '/v1/kv/a?route=forward', { body: '1' });
+  const after = await store.cluster.stats();
+  expect(requestsOf(after)).toBe(requestsOf(before) + 1);
+  expect(syncsOf(after)).toBeGreaterThan(syncsOf(before));
+});
+
+test('a killed node is unreachable, and the events show it go and return', async () => {
+  const [first, , third] = cluster.nodes;
+  const killedAt = Date.now();
+  await third!.kill();
+  expect((await store.cluster.stats())[2]).toEqual({ id: 'n3', reachable: false });
+  await third!.restart();
+  const changes = async () =>
+    (await store.cluster.events()).filter(
+      ({ type, node, at }) => type !== 'election' && node === 'n3' && at.getTime() >= killedAt,
+    );
+  const types = async () => [...new Set((await changes()).map(({ type }) => type))];
+  await expect.poll(types, { timeout: 60_000 }).toEqual(['node_up', 'node_down']);
+
+  for (const [path, schema] of Object.entries({ stats: schemas.clusterStats, events: schemas.clusterEvents })) {
+    const check = new Ajv().compile(schema);
+    check((await cluster.request('GET', `/v1/cluster/${path}`)).json());
+    expect(check.errors).toBeNull();
+  }
+  const access = ['--ca', join(cluster.dataRoot, 'ca.pem'), '--token-file', join(cluster.dataRoot, 'admin.token')];
+  const { stdout } = await run(['events', '--limit', '2', '--server', first!.url, ...access]);
+  expect(stdout).toMatch(/^time +type +detail\n(\d{4}-\S+Z +\w+ +n\d .*\n){2}$/);
+});
