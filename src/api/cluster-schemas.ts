@@ -22,7 +22,7 @@ export const partition: JsonSchema = object(
       }),
     ),
   },
-  { keys: count, bytes: count },
+  { keys: count, bytes: count, restoring: { type: 'boolean' } },
 );
 
 const member: JsonSchema = object({

@@ -63,6 +63,8 @@ export const errorTable = {
   /** The transferee is shutting down, or did not catch up within an election timeout. */
   leader_not_moved: kind(503, 'Leadership transfer failed', 'not_applied', true),
   partition_stopped: kind(503, 'Partition stopped', 'not_applied', true),
+  /** The partition is closed to clients until a restore has finished or is aborted. */
+  restoring: kind(503, 'Restore in progress', 'not_applied', true),
   shutting_down: kind(503, 'Node shutting down', 'not_applied', true),
   /** A node that must store the write is low on disk space. Reads and deletes still work. */
   disk_full: kind(507, 'Insufficient disk space', 'not_applied', true),

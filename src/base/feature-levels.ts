@@ -18,6 +18,7 @@ export const supportedLevel = 2;
 /** The level that enables each feature. An operation is listed under its `type`. A released entry never changes. */
 export const featureLevels = {
   increment: 2,
+  restore: 2,
   touch: 2,
   sessions: 2,
   keepTtl: 2,

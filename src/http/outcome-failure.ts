@@ -5,6 +5,9 @@ import type { KeyOutcome } from '../service/kv-service.ts';
 import { failure, refusalFailure, type Failure } from './failure.ts';
 
 const retryAfter = ['Retry-After', '1'] as const;
+const restoringDetail =
+  'The cluster is being restored from a backup. Retry when that has finished. If the restore was interrupted, an ' +
+  'administrator must run "flotilla restore" again, or "flotilla restore --abort".';
 
 /** `target` is the raw path and query, which a redirect repeats. */
 export function outcomeFailure(outcome: KeyOutcome, kind: 'read' | 'write', target: string): Failure {
@@ -17,6 +20,8 @@ export function outcomeFailure(outcome: KeyOutcome, kind: 'read' | 'write', targ
     case 'partition_stopped':
     case 'disk_full':
       return unavailable(outcome.type, outcome.detail, outcome.partition);
+    case 'restoring':
+      return unavailable(outcome.type, restoringDetail, outcome.partition);
     case 'overloaded':
       return overloaded(outcome);
     case 'shutting_down':
@@ -89,7 +94,7 @@ export function overloaded({ partition, detail, retryAfterMs }: Extract<KvOutcom
 }
 
 export function unavailable(
-  code: 'no_leader' | 'too_stale' | 'leader_not_moved' | 'partition_stopped' | 'disk_full',
+  code: 'no_leader' | 'too_stale' | 'leader_not_moved' | 'partition_stopped' | 'disk_full' | 'restoring',
   detail: string,
   partition: number,
 ): Failure {

@@ -1,6 +1,7 @@
 /** The changes of one log entry so far. Commands read and write through it, so later operations see earlier ones. */
 import { asBuffer } from '../base/bytes.ts';
 import { appended, emptyList } from '../base/lists.ts';
+import type { RestoreRecord } from './restore-record.ts';
 import {
   isDue,
   type IdempotencyRecord,
@@ -35,7 +36,10 @@ export class EntryEffects {
   readonly incarnation: number;
   /** Keys that expire by this time are absent. */
   readonly logTime: number;
+  /** The number of keys in the partition before this entry. */
+  readonly keysBefore: number;
   readonly #reader: StateReader;
+  #restoreRecord: RestoreRecord | undefined;
   /** In order of first access. */
   #touched: Touched[] = emptyList();
   /** An index of `#touched`, built once that exceeds `linearSearchMax`. */
@@ -49,7 +53,12 @@ export class EntryEffects {
   #remembered = 0;
   #rewrittenBytes = 0;
 
-  constructor(reader: StateReader, { revision, incarnation, logTime }: Version & { readonly logTime: number }) {
+  constructor(
+    reader: StateReader,
+    { revision, incarnation, logTime }: Version & { readonly logTime: number },
+    keysBefore: number,
+  ) {
+    this.keysBefore = keysBefore;
     this.#reader = reader;
     this.revision = revision;
     this.incarnation = incarnation;
@@ -146,6 +155,15 @@ export class EntryEffects {
   #changeName(name: RequestName, now: IdempotencyRecord | undefined, write: StateWrite): void {
     (this.#names ??= new Map()).set(nameOf(name), now);
     (this.#tableWrites ??= []).push(write);
+  }
+
+  restoreRecord(): RestoreRecord {
+    return this.#restoreRecord ?? this.#reader.restoreRecord();
+  }
+
+  setRestoreRecord(record: RestoreRecord): void {
+    this.#restoreRecord = record;
+    (this.#tableWrites ??= []).push({ type: 'restore', record });
   }
 
   /** Reverts all changes to keys. Expired keys that were accessed are still removed. */

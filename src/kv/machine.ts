@@ -3,8 +3,9 @@
  * reaches the same state and results. Nothing here may depend on clocks, randomness, locale or configuration. Time
  * comes from the entries.
  *
- * The order of checks is: a retry gets the recorded result, a command for another range epoch changes nothing, expired
- * keys that the command accesses are removed, conditions are checked, and then the command takes effect.
+ * The order of checks is: a partition that is closed for a restore refuses the command, a retry gets the recorded
+ * result, a command for another range epoch changes nothing, expired keys that the command accesses are removed,
+ * conditions are checked, and then the command takes effect.
  */
 import { asBuffer } from '../base/bytes.ts';
 import { changesToKeep } from './changes.ts';
@@ -13,6 +14,7 @@ import { anyCommand, type Command } from './commands/table.ts';
 import { transactionReadBytesMax } from './commands/transaction.ts';
 import { EntryEffects } from './entry-effects.ts';
 import { runOnce } from './idempotency.ts';
+import { isRestoring } from './restore-record.ts';
 import { revisionOf } from './revision.ts';
 import type { CommandResult, Dedup, MachineState, StateEvent, StateReader, StateWrite } from './types.ts';
 
@@ -73,7 +75,16 @@ export function applyCommand(
   // Log time never goes back, whatever a leader stamps.
   const logTime = Math.max(state.logTime, stamp.logTime);
   const { incarnation } = stamp;
-  const effects = new EntryEffects(reader, { revision: revisionOf(incarnation, entry.index), incarnation, logTime });
+  const effects = new EntryEffects(
+    reader,
+    { revision: revisionOf(incarnation, entry.index), incarnation, logTime },
+    state.keys,
+  );
+  if (command.type === 'restore' || isRestoring(reader.restoreRecord())) {
+    const result = runInRestore(effects, command);
+    // No watcher may see unverified data. A restore expires all cursors instead (`commands/restore.ts`).
+    return { ...effects.outcome(state, entry), result, replayed: false, events: [], kept: changesToKeep(command, []) };
+  }
   // The range may have changed since the command was routed.
   const newEpoch = stamp.rangeEpoch === range.epoch ? undefined : range.epoch;
   const named = dedup === undefined ? undefined : runNamed(effects, command, newEpoch, dedup);
@@ -81,6 +92,12 @@ export function applyCommand(
   const { writes, events, state: after } = effects.outcome(state, entry);
   const kept = changesToKeep(command, events);
   return { result, replayed: named?.replayed ?? false, kept, writes, events, state: after };
+}
+
+/** Sweeps go on, so that imported keys expire. A refusal is not recorded for retries, which may succeed later. */
+function runInRestore(effects: EntryEffects, command: Command): CommandResult {
+  const isAllowed = command.type === 'restore' || command.type === 'sweep';
+  return isAllowed ? run(effects, command, undefined) : { type: 'restoring' };
 }
 
 /** Separate from `applyCommand`, where the closure would cost an allocation for every entry. */

@@ -5,6 +5,7 @@
 import { writeU64 } from '../base/bytes.ts';
 import { ByteReader, CommandFormatError } from './byte-reader.ts';
 import { readVersion, versionBytes, writeVersion } from './operation-head.ts';
+import { readRestoreRecord, restoreRecordBytes, writeRestoreRecord } from './restore-record.ts';
 import {
   rejectionReasons,
   type CommandResult,
@@ -27,6 +28,9 @@ const Code = {
   /** u8 position in `rejectionReasons` */
   rejected: 7,
   session_expired: 8,
+  restoring: 9,
+  /** u8 accepted, version, u64 keys, restore record */
+  restore: 10,
   /** u16 results, each as here */
   batch: 16,
   /** u8 succeeded, u16 results, each as here */
@@ -63,8 +67,11 @@ export function resultBytes(result: CommandResult): number {
     case 'not_found':
     case 'key_reused':
     case 'session_expired':
+    case 'restoring':
     case 'result_too_large':
       return 1;
+    case 'restore':
+      return 2 + versionBytes + 8 + restoreRecordBytes(result.record);
     case 'value': {
       const { contentType, value } = result.record;
       return 1 + versionBytes + 8 + 2 + Buffer.byteLength(contentType) + 4 + value.length;
@@ -106,8 +113,14 @@ export function writeResult(bytes: Buffer, from: number, result: CommandResult):
     case 'not_found':
     case 'key_reused':
     case 'session_expired':
+    case 'restoring':
     case 'result_too_large':
       return at;
+    case 'restore': {
+      const keysAt = writeVersion(bytes, bytes.writeUInt8(result.accepted ? 1 : 0, at), result);
+      writeU64(bytes, result.keys, keysAt);
+      return writeRestoreRecord(bytes, keysAt + 8, result.record);
+    }
     case 'value':
       return writeRecord(bytes, at, result.record);
     case 'condition_failed':
@@ -148,6 +161,12 @@ function writeRecord(bytes: Buffer, from: number, record: ValueRecord): number {
 function readResult(reader: ByteReader): CommandResult {
   const code = reader.u8();
   switch (code) {
+    case Code.restoring:
+      return { type: 'restoring' };
+    case Code.restore: {
+      const head = { accepted: reader.flag(), ...readVersion(reader), keys: reader.u64() };
+      return { type: 'restore', ...head, record: readRestoreRecord(reader) };
+    }
     case Code.batch:
       return { type: 'batch', results: readResults(reader) };
     case Code.transaction:

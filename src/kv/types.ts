@@ -1,4 +1,6 @@
 /** The words of the state machine: values, commands, results, and what it reads and writes. */
+import type { RestoreResult } from './commands/restore.ts';
+import type { RestoreRecord } from './restore-record.ts';
 
 /** A key's value as stored. */
 export interface ValueRecord {
@@ -114,6 +116,8 @@ export interface StateReader {
   get(key: Uint8Array): ValueRecord | undefined;
   /** Far cheaper than `get` for keys used lately. */
   header(key: Uint8Array): RecordHeader | undefined;
+  /** Every request checks it, so it is kept in memory. */
+  restoreRecord(): RestoreRecord;
   /** `expectedAt` does not change the result. Finding a record of that log time is cheaper. */
   remembered(name: RequestName, expectedAt?: number): IdempotencyRecord | undefined;
   /** The latest issue time of any session whose record was removed, or -1. */
@@ -124,6 +128,7 @@ export interface StateReader {
 export type StateWrite =
   | { readonly type: 'put'; readonly key: Uint8Array; readonly record: ValueRecord; readonly expiresBefore: number }
   | { readonly type: 'delete'; readonly key: Uint8Array; readonly expiresBefore: number }
+  | { readonly type: 'restore'; readonly record: RestoreRecord }
   | {
       readonly type: 'remember';
       readonly name: RequestName;
@@ -210,6 +215,9 @@ export type CommandResult =
   | { readonly type: 'swept'; readonly expired: number; readonly forgotten: number }
   /** A transaction that would have read more than `transactionReadBytesMax`: nothing was changed. */
   | { readonly type: 'result_too_large' }
+  | RestoreResult
+  /** The partition is closed for a restore: nothing was changed. */
+  | { readonly type: 'restoring' }
   /** The range moved on between the door and apply: nothing was changed; ask again by the newer map. */
   | { readonly type: 'wrong_epoch'; readonly epoch: number };
 

@@ -48,8 +48,8 @@ export interface Configuration {
    */
   readonly replicaIdMax: ReplicaId;
   /**
-   * How often the group has begun: 1 as it was founded, one more each time that it was begun anew by hand, from less than a majority.
-   * No change of the members changes it. Opaque to the core.
+   * The partition's generation: 1 at bootstrap, and raised by a forced recovery or a restore. It never decreases, and
+   * membership changes keep it.
    */
   readonly incarnation: number;
   /** Where each member lives, by its id. Opaque to the core. */
@@ -67,6 +67,8 @@ export type ConfigurationChange =
   /** A newcomer that lives at `host` receives the log and decides nothing. Its id is the next one. */
   | { readonly type: 'addLearner'; readonly host: string }
   | { readonly type: 'removeLearner'; readonly replicaId: ReplicaId }
+  /** Keeps the members, and therefore every quorum. */
+  | { readonly type: 'raiseIncarnation'; readonly incarnation: number }
   /** By joint consensus. Voters that are new must be learners now, caught up and reachable; those left out are removed. */
   | { readonly type: 'changeVoters'; readonly voters: readonly ReplicaId[] };
 

@@ -54,7 +54,7 @@ export class ChangeLog {
     const { partition, firstIndex, now, entries } = this.#options;
     const { incarnation, index: applied } = now();
     if (after.incarnation !== incarnation) {
-      const detail = `partition ${partition} was force-recovered and is now at incarnation ${incarnation}`;
+      const detail = `partition ${partition} was force-recovered or restored and is now at incarnation ${incarnation}`;
       return { type: 'too_old', detail };
     }
     const from = (after.index + 1) as LogIndex;

@@ -126,6 +126,8 @@ export type ReplicaOutcome =
       readonly logTime: number;
     }
   | { readonly type: 'not_leader' }
+  /** A read found the partition closed for a restore, after confirming leadership. */
+  | { readonly type: 'restoring' }
   | { readonly type: 'overloaded'; readonly detail: string }
   | { readonly type: 'disk_full'; readonly detail: string }
   | { readonly type: 'unknown'; readonly detail: string }

@@ -5,6 +5,7 @@
  * replica, and then flushes the transport and storage once for all of them. `components.ts` builds the parts it calls.
  */
 import { appended, emptyList } from '../base/lists.ts';
+import type { RestoreRecord } from '../kv/restore-record.ts';
 import type { MachineState } from '../kv/types.ts';
 import type { LeaderHint, NodeId, PartitionId, ReplicaDescriptor } from '../ports/ids.ts';
 import type { InstallOutcome, SnapshotId, SnapshotWanted, StagedSnapshot } from '../ports/snapshot.ts';
@@ -266,6 +267,11 @@ export class Replica implements Driven {
 
   machineState(): MachineState {
     return this.#parts.applier.state;
+  }
+
+  /** As applied here. Throws a StorageDamage. */
+  restoreRecord(): RestoreRecord {
+    return this.#options.storage.state(this.partition).restoreRecord();
   }
 
   queues(): ReplicaQueues {

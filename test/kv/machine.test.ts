@@ -3,6 +3,7 @@ import { beforeEach, describe, expect, test } from 'vitest';
 import { CommandFormatError } from '../../src/kv/command.ts';
 import { transactionReadBytesMax, type Comparison } from '../../src/kv/commands/transaction.ts';
 import { applyCommand, applyNoop, emptyMachineState } from '../../src/kv/machine.ts';
+import { neverRestored } from '../../src/kv/restore-record.ts';
 import type { Operation } from '../../src/kv/commands/table.ts';
 import { del, get, incarnation, match, named, Partition, put } from './partition.ts';
 
@@ -427,6 +428,7 @@ test('a command of unknown version stops the replica', () => {
     header: () => undefined,
     remembered: () => undefined,
     sessionHorizon: () => -1,
+    restoreRecord: () => neverRestored,
   };
   const apply = () => applyCommand({ epoch: 1 }, nothing, emptyMachineState, { index: 1, term: 1, body });
   expect(apply).toThrow(CommandFormatError);

@@ -1,6 +1,7 @@
 /** One partition's state in plain maps, changed by nothing but what its entries come to. */
 import { encodeCommand, stampCommand } from '../../src/kv/command.ts';
 import { applyCommand, emptyMachineState, type Applied } from '../../src/kv/machine.ts';
+import { neverRestored } from '../../src/kv/restore-record.ts';
 import { ByteReader } from '../../src/kv/byte-reader.ts';
 import { idempotencyTable } from '../../src/storage/system-tables/idempotency.ts';
 import type { DeleteOperation } from '../../src/kv/commands/delete.ts';
@@ -33,6 +34,7 @@ export class Partition {
   readonly records = new Map<string, ValueRecord>();
   readonly remembered = new Map<string, IdempotencyRecord>();
   #sessionHorizon = -1;
+  restoreRecord = neverRestored;
   state: MachineState = emptyMachineState;
   readonly #reader: StateReader = {
     get: (key) => this.records.get(text(key)),
@@ -40,6 +42,7 @@ export class Partition {
       const record = this.records.get(text(key));
       return record && { ...record, valueBytes: record.value.length };
     },
+    restoreRecord: () => this.restoreRecord,
     remembered: (name) => this.remembered.get(text(name)),
     sessionHorizon: () => this.#sessionHorizon,
   };
@@ -75,6 +78,9 @@ export class Partition {
         this.remembered.set(text(write.name), idempotencyTable.decode(new ByteReader(fields)));
         break;
       }
+      case 'restore':
+        this.restoreRecord = write.record;
+        break;
       case 'horizon':
         this.#sessionHorizon = write.issuedAt;
         break;

@@ -2,6 +2,7 @@ import { expect, test } from 'vitest';
 import { encodeCommand } from '../../src/kv/command.ts';
 import { transactionReadBytesMax } from '../../src/kv/commands/transaction.ts';
 import { applyCommand, emptyMachineState } from '../../src/kv/machine.ts';
+import { neverRestored } from '../../src/kv/restore-record.ts';
 import type { StateReader } from '../../src/kv/types.ts';
 
 test('a transaction stops reading once it is over its limit, and still removes the expired keys it names', () => {
@@ -14,6 +15,7 @@ test('a transaction stops reading once it is over its limit, and still removes t
     header: (key) => ({ ...version, valueBytes: value.length, expiresAt: expired.equals(key) ? 1 : 0 }),
     remembered: () => undefined,
     sessionHorizon: () => -1,
+    restoreRecord: () => neverRestored,
   };
   const then = Array.from({ length: 1000 }, (_, i) => ({ type: 'get', key: Buffer.from(`k${i}`) }) as const);
   const body = encodeCommand({ type: 'transaction', compare: [], then, otherwise: [] });

@@ -197,6 +197,7 @@ function headersOf(code: ErrorCode): HeaderName[] {
     case 'too_stale':
     case 'leader_not_moved':
     case 'partition_stopped':
+    case 'restoring':
     case 'shutting_down':
     case 'request_in_progress':
       return ['Retry-After'];

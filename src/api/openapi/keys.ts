@@ -15,9 +15,10 @@ export const writeProblems = [
   'cross_site_refused',
   'no_leader',
   'partition_stopped',
+  'restoring',
   'outcome_unknown',
 ] as const satisfies ErrorCode[];
-export const readProblems = ['no_leader', 'partition_stopped'] as const satisfies ErrorCode[];
+export const readProblems = ['no_leader', 'partition_stopped', 'restoring'] as const satisfies ErrorCode[];
 
 const ofEveryKey = ['route', 'consistency', 'routeHeader', 'timeoutMs', 'requestId'] as const satisfies ParameterName[];
 const ofReads = [

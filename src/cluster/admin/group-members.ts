@@ -105,7 +105,8 @@ export class GroupMembers {
     const { replicas, groups } = this.#ports;
     if (groups.groupView(partition) === undefined) return undefined;
     const read = await replicas.execute(partition, { type: 'read', key: confirmingKey }, deadlineAt);
-    if (read.type !== 'value') return undefined;
+    // Replicas must stay movable during a restore.
+    if (read.type !== 'value' && read.type !== 'restoring') return undefined;
     const view = groups.groupView(partition);
     return view === undefined ? undefined : encodeView(view);
   }

@@ -15,6 +15,8 @@ export interface ReplicaStatus {
   readonly appliedIndex: number;
   readonly keys: number;
   readonly bytes: number;
+  /** The replica is closed to clients for a restore. */
+  readonly restoring?: true;
   readonly followers: readonly { readonly nodeId: NodeId; readonly matchIndex: number }[];
 }
 
@@ -36,7 +38,7 @@ export interface PartitionStatus {
   readonly id: PartitionId;
   readonly range: readonly [number, number];
   readonly epoch: number;
-  /** The recovery generation: 1 unless an operator has forced a recovery. */
+  /** The recovery generation: 1 unless an operator has forced a recovery or restored a backup. */
   readonly incarnation: number;
   readonly leader: NodeId | null;
   readonly term: number;
@@ -51,6 +53,8 @@ export interface PartitionStatus {
   }[];
   readonly keys?: number;
   readonly bytes?: number;
+  /** The partition is closed to clients for a restore, which is running or was interrupted. */
+  readonly restoring?: true;
 }
 
 export interface KeyLocation {

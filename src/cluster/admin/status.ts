@@ -83,6 +83,7 @@ function decodeReplica(fields: unknown): ReportedReplica | undefined {
     keys,
     bytes,
     followers,
+    ...(fields['restoring'] === true ? { restoring: true } : {}),
   };
 }
 
@@ -134,6 +135,7 @@ function partitionStatus(partition: PartitionDescriptor, reports: readonly Repli
     appliedIndex: newest('appliedIndex'),
     replicas,
     ...(leader === undefined ? {} : { keys: leader.keys, bytes: leader.bytes }),
+    ...((leader === undefined ? reports : [leader]).some(({ restoring }) => restoring) ? { restoring: true } : {}),
   };
 }
 

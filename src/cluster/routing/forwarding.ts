@@ -144,6 +144,8 @@ export function decodeOutcome(payload: unknown, asked: KvRequest['type']): KvOut
       return asked === 'write' ? decodeDone(payload) : undefined;
     case 'not_leader':
       return decodeNotLeader(payload);
+    case 'restoring':
+      return isPartitionId(partition) ? { type, partition } : undefined;
     case 'shutting_down':
       return { type };
     case 'overloaded':

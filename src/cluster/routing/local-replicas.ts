@@ -1,6 +1,6 @@
 /** The replicas of this node, as the router sees them. */
 import type { LeaderHint, PartitionId } from '../../ports/ids.ts';
-import type { KvOutcome, LeaderRequest, StaleValue } from './requests.ts';
+import type { KvOutcome, LeaderRequest, Restoring, StaleValue } from './requests.ts';
 
 export interface LocalReplicas {
   hosts(partition: PartitionId): boolean;
@@ -9,7 +9,7 @@ export interface LocalReplicas {
   /** Runs the request on the local replica and responds by `deadlineAt`. The replica takes over a write's body. */
   execute(partition: PartitionId, request: LeaderRequest, deadlineAt: number): Promise<LocalOutcome>;
   /** Reads the local replica's state. Undefined if there is no local replica, or if it has never had any state. */
-  staleRead(partition: PartitionId, key: Uint8Array): StaleValue | undefined;
+  staleRead(partition: PartitionId, key: Uint8Array): StaleValue | Restoring | undefined;
 }
 
 export interface RoutedReplicas extends LocalReplicas {

@@ -77,11 +77,18 @@ export type KvOutcome =
   /** A replica of the partition has too little disk space for a write that adds data. */
   | { readonly type: 'disk_full'; readonly partition: PartitionId; readonly detail: string }
   | { readonly type: 'partition_stopped'; readonly partition: PartitionId; readonly detail: string }
+  | Restoring
   | { readonly type: 'shutting_down' }
   /** The write may be applied once, now or later, or never. */
   | { readonly type: 'unknown'; readonly partition: PartitionId; readonly detail: string }
   /** Like `unknown`, for a retry whose first attempt is still in flight. */
   | { readonly type: 'in_progress'; readonly partition: PartitionId; readonly detail: string };
+
+/** The partition is closed to clients until a restore has finished or is aborted. */
+export interface Restoring {
+  readonly type: 'restoring';
+  readonly partition: PartitionId;
+}
 
 /** The result of a stale read, from a replica that need not be the leader. */
 export interface StaleValue {

@@ -224,6 +224,7 @@ export class Router {
       case 'in_progress':
       case 'overloaded':
       case 'disk_full':
+      case 'restoring':
       case 'stale_value':
       case 'too_stale':
         return outcome;

@@ -10,7 +10,7 @@ import { askingOrder, type Knowledge } from './best-leader.ts';
 import { forwardRpc } from './forwarding.ts';
 import { congested, isCongestion } from './leader-search.ts';
 import type { PartitionDescriptor } from '../map/descriptors.ts';
-import type { KvOutcome, KvRequest, RequestOptions, StaleValue } from './requests.ts';
+import type { KvOutcome, KvRequest, RequestOptions, Restoring, StaleValue } from './requests.ts';
 import { call } from '../../rpc/rpc.ts';
 
 export interface StaleReadsPorts extends Knowledge {
@@ -32,6 +32,7 @@ export class StaleReads {
   async read(request: StaleRequest, partition: PartitionDescriptor, options: RequestOptions): Promise<KvOutcome> {
     const { replicas, clock, limits } = this.#ports;
     const local = replicas.staleRead(partition.id, request.key);
+    if (local?.type === 'restoring') return local;
     if (local !== undefined && isFreshEnough(local, request)) return local;
     let freshest = local;
     let refusal: KvOutcome | undefined;
@@ -42,7 +43,7 @@ export class StaleReads {
         const found = await this.#ask(nodeId, request, { ...options, leftMs });
         if (found === 'congested') refusal = congested(partition.id, nodeId);
         if (found === undefined || found === 'congested') continue;
-        if (isFreshEnough(found, request)) return found;
+        if (found.type === 'restoring' || isFreshEnough(found, request)) return found;
         if (freshest === undefined || stalenessOf(found) < stalenessOf(freshest)) freshest = found;
       }
     }
@@ -58,7 +59,7 @@ export class StaleReads {
     nodeId: NodeId,
     request: StaleRequest,
     { hops, leftMs }: { readonly hops: number; readonly leftMs: number },
-  ): Promise<StaleValue | 'congested' | undefined> {
+  ): Promise<StaleValue | Restoring | 'congested' | undefined> {
     const { map, transport, limits } = this.#ports;
     const timeoutMs = Math.min(leftMs, limits.staleReadTimeoutMs);
     // Whatever it has: too stale for the caller may still be the freshest there is.
@@ -69,7 +70,7 @@ export class StaleReads {
     };
     try {
       const outcome = await call(transport, nodeId, forwardRpc(map), forwarded, timeoutMs);
-      return outcome?.type === 'stale_value' ? outcome : undefined;
+      return outcome?.type === 'stale_value' || outcome?.type === 'restoring' ? outcome : undefined;
     } catch (failure) {
       // It is gone, or does not answer: the next one may.
       return isCongestion(failure) ? 'congested' : undefined;

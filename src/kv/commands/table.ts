@@ -5,6 +5,7 @@ import { remove } from './delete.ts';
 import { get } from './get.ts';
 import { increment } from './increment.ts';
 import { put } from './put.ts';
+import { restore } from './restore.ts';
 import type { CommandSpec, NestedOperations } from './spec.ts';
 import { sweep } from './sweep.ts';
 import { touch } from './touch.ts';
@@ -25,6 +26,7 @@ export const anyOperation: NestedOperations<Operation> = dispatch(operations);
 const commands = {
   put,
   delete: remove,
+  restore,
   batch: batchOf(anyOperation),
   transaction: transactionOf(anyOperation),
   sweep,

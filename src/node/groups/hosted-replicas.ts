@@ -1,6 +1,7 @@
 /** The replicas that run on this node, and the entry point for reads, writes, watches and leadership transfers. */
 import { unreachable } from '../../base/assert.ts';
 import { Numbered } from '../../base/lists.ts';
+import { isRestoring } from '../../kv/restore-record.ts';
 import type { RaftStatus, Term } from '../../raft/types.ts';
 import type { LeaderHint, NodeId, PartitionId } from '../../ports/ids.ts';
 import type { ChangePoint, ChangesOutcome } from '../../replica/change-log.ts';
@@ -9,7 +10,7 @@ import type { Replica } from '../../replica/replica.ts';
 import { metadataPartition } from '../../cluster/map/records.ts';
 import type { ReplicaStatus } from '../../cluster/admin/status-types.ts';
 import type { LocalOutcome, RoutedReplicas } from '../../cluster/routing/local-replicas.ts';
-import type { KvOutcome, LeaderRequest, StaleValue } from '../../cluster/routing/requests.ts';
+import type { KvOutcome, LeaderRequest, Restoring, StaleValue } from '../../cluster/routing/requests.ts';
 import type { LocalLeaderships, LocalTransfer } from '../../cluster/admin/transfer-types.ts';
 import type { LocalChanges } from '../../service/watch/change-source.ts';
 import type { StalledWrites } from '../admission/stalled-writes.ts';
@@ -69,11 +70,12 @@ export class HostedReplicas implements RoutedReplicas, LocalLeaderships, LocalCh
     return this.#replicas.get(partition)?.leader();
   }
 
-  staleRead(partition: PartitionId, key: Uint8Array): StaleValue | undefined {
+  staleRead(partition: PartitionId, key: Uint8Array): StaleValue | Restoring | undefined {
     const replica = this.#readable(partition);
     try {
       const found = replica?.staleRead(key);
       if (replica === undefined || found === undefined) return undefined;
+      if (isRestoring(replica.restoreRecord())) return { type: 'restoring', partition };
       const { term, ...value } = found;
       return { type: 'stale_value', origin: this.#origin(replica, term), ...value };
     } catch (error) {
@@ -210,10 +212,13 @@ export class HostedReplicas implements RoutedReplicas, LocalLeaderships, LocalCh
         const { result, term, logTime, replayed } = outcome;
         // The range changed before the command was applied, so it had no effect. A newer map names the new owner.
         if (result.type === 'wrong_epoch') return { type: 'not_leader', partition, hint: undefined };
+        if (result.type === 'restoring') return { type: 'restoring', partition };
         return { type: 'done', origin: this.#origin(replica, term), result, logTime, replayed };
       }
       case 'not_leader':
         return { type: 'not_leader', partition, hint: replica.leader() };
+      case 'restoring':
+        return { type, partition };
       case 'overloaded':
         return this.#overloaded(partition, outcome.detail);
       case 'disk_full':
@@ -233,6 +238,15 @@ export class HostedReplicas implements RoutedReplicas, LocalLeaderships, LocalCh
     return { partition: replica.partition, term: term as LeaderHint['term'], nodeId: this.#options.nodeId };
   }
 
+  #isRestoring(replica: Replica): boolean {
+    try {
+      return this.#readable(replica.partition) !== undefined && isRestoring(replica.restoreRecord());
+    } catch (error) {
+      this.#options.onFailure(error);
+      return false;
+    }
+  }
+
   #status(replica: Replica, isReceiving: boolean): ReplicaStatus {
     const { partition } = replica;
     const status = replica.status();
@@ -249,6 +263,7 @@ export class HostedReplicas implements RoutedReplicas, LocalLeaderships, LocalCh
       appliedIndex: status.appliedIndex,
       keys: machine.keys,
       bytes: machine.bytes,
+      ...(this.#isRestoring(replica) ? { restoring: true } : {}),
       followers: status.progress.flatMap(({ replicaId, matchIndex }) => {
         const nodeId = replica.hostOf(replicaId);
         return nodeId === undefined || nodeId === this.#options.nodeId ? [] : [{ nodeId, matchIndex }];

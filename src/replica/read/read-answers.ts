@@ -6,6 +6,7 @@
  */
 import { encodeCommand } from '../../kv/command.ts';
 import type { SweepCommand } from '../../kv/commands/sweep.ts';
+import { isRestoring } from '../../kv/restore-record.ts';
 import { isDue, type KeyRange, type StateReader, type Version } from '../../kv/types.ts';
 import type { ChangePoint } from '../change-log.ts';
 import type { ReplicaLimits, ReplicaOutcome } from '../options.ts';
@@ -34,6 +35,7 @@ export interface ReadAnswersOptions {
 }
 
 const notLeader: ReplicaOutcome = { type: 'not_leader' };
+const restoring: ReplicaOutcome = { type: 'restoring' };
 
 export class ReadAnswers {
   readonly #options: ReadAnswersOptions;
@@ -47,8 +49,8 @@ export class ReadAnswers {
     const { query } = read;
     if (query.type === 'key') return this.#answerKey(query.key, read);
     if (query.type === 'point') {
-      const { term, point } = this.#options;
-      return read.answer({ type: 'point', term: term(), ...point() });
+      const { state, term, point } = this.#options;
+      return read.answer(isRestoring(state.restoreRecord()) ? restoring : { type: 'point', term: term(), ...point() });
     }
     const { rangeReadsMax } = this.#options.limits;
     if (this.#rangeReads >= rangeReadsMax) {
@@ -74,6 +76,7 @@ export class ReadAnswers {
    */
   #answerKey(key: Uint8Array, read: Pick<WaitingRead<ReplicaOutcome>, 'deadlineAt' | 'answer'>): void {
     const { state, now, term } = this.#options;
+    if (isRestoring(state.restoreRecord())) return read.answer(restoring);
     const logTime = now();
     const record = state.get(key);
     if (record === undefined || !isDue(record, logTime)) {
@@ -93,10 +96,11 @@ export class ReadAnswers {
    * by then, and the range shrinks to the first page.
    */
   async #readRange(requested: KeyRange, deadlineAt: number): Promise<ReplicaOutcome> {
-    const { partition, storage, clock, now, limits, term } = this.#options;
+    const { partition, state, storage, clock, now, limits, term } = this.#options;
     const logTime = now();
     let moreAfter: Uint8Array | undefined;
     while (clock.monotonicMs() < deadlineAt) {
+      if (isRestoring(state.restoreRecord())) return restoring;
       const range = moreAfter === undefined ? requested : through(requested, moreAfter);
       const found = await storage.values(partition, { ...range, dueBy: logTime, dueMax: limits.sweepItemsMax });
       moreAfter = found.moreAfter ?? moreAfter;

@@ -304,7 +304,7 @@ function isOf(positions: Positions, partitions: readonly PartitionId[]): boolean
 /** A cursor that says more than the partition has was never given for it. */
 function wrongPlace(partition: PartitionId, from: WatchPosition, now: ChangePoint): WatchOutcome | undefined {
   if (from.incarnation < now.incarnation) {
-    return { type: 'too_old', detail: `partition ${partition} was force-recovered` };
+    return { type: 'too_old', detail: `partition ${partition} was force-recovered or restored` };
   }
   const within = from.done > 0 ? from.index + 1 : from.index;
   if (from.incarnation === now.incarnation && within <= now.index) return undefined;

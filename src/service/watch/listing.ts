@@ -81,7 +81,7 @@ export class Listing {
     const watcher = this.#watcher;
     const { source, clock, limits, isFull } = this.#ports;
     if (goal.incarnation !== watcher.at(partition).incarnation) {
-      return watcher.end({ type: 'too_old', detail: `partition ${partition} was force-recovered` });
+      return watcher.end({ type: 'too_old', detail: `partition ${partition} was force-recovered or restored` });
     }
     let progressAt = clock.monotonicMs();
     while (!watcher.ended && watcher.at(partition).index < goal.index) {

@@ -65,6 +65,8 @@ function resultsOf(result: Exclude<CommandResult, { type: 'wrong_epoch' }>): rea
     case 'transaction':
       return result.results;
     case 'swept':
+    case 'restore':
+    case 'restoring':
     case 'aborted':
     case 'result_too_large':
       throw new Error(`nobody asked for what comes to ${result.type}`);

@@ -1,6 +1,7 @@
 import { assert } from '../../base/assert.ts';
 import type { Scratch } from '../../base/bytes.ts';
 import { appended, emptyList } from '../../base/lists.ts';
+import { neverRestored, type RestoreRecord } from '../../kv/restore-record.ts';
 import type {
   DueKey,
   MachineState,
@@ -23,6 +24,7 @@ import { encodeConfigurationRecord, type StagedSnapshot, type StateHead } from '
 import type { StoredGroup } from '../recovery.ts';
 import { encodeRowWrite, GroupTables } from '../system-tables/group-tables.ts';
 import { idempotencyTable, sessionHorizonName, sessionHorizonTable } from '../system-tables/idempotency.ts';
+import { restoreRowName, restoreTable } from '../system-tables/restore.ts';
 import { rowWriteBytes, type RowWrite } from '../system-tables/system-table.ts';
 import { rowWriteOf } from '../system-tables/table-list.ts';
 import { GroupValues, isValueWrite, valueWriteBytes, type StagedValues, type ValueCaches } from './group-values.ts';
@@ -66,6 +68,8 @@ export class GroupState implements StateReader {
   readonly #heads: StateHeads;
   /** Undefined until the first change record. Most groups have none. */
   #kept: KeptChanges | undefined;
+  /** Undefined until its first use after a start or a snapshot. */
+  #restoreRecord: RestoreRecord | undefined;
   #area: Area;
   #configurationIndex: LogIndex | undefined;
   #newestOrdinal = 0;
@@ -84,6 +88,7 @@ export class GroupState implements StateReader {
     const isEmpty = !stateFounded && machineState.appliedIndex === 0;
     this.#values = new GroupValues(database, { partition, area }, shared, isEmpty);
     this.#tables = new GroupTables(database, { partition, area }, machineState);
+    if (isEmpty) this.#restoreRecord = neverRestored;
     this.#heads = shared.heads;
     if (recovered.kept.length > 0) this.#kept = new KeptChanges(database, partition, recovered.kept);
     this.#area = area;
@@ -129,6 +134,10 @@ export class GroupState implements StateReader {
     return this.#values.header(key);
   }
 
+  restoreRecord(): RestoreRecord {
+    return (this.#restoreRecord ??= this.#tables.get(restoreTable, restoreRowName) ?? neverRestored);
+  }
+
   values(range: ValueRange): Promise<ValuePage> {
     return this.#values.range(range);
   }
@@ -172,6 +181,7 @@ export class GroupState implements StateReader {
         overlayKeys = appended(overlayKeys, this.#values.stage(ordinal, write));
         bytes += valueWriteBytes(write);
       } else {
+        if (write.type === 'restore') this.#restoreRecord = write.record;
         const rowWrite = rowWriteOf(write);
         this.#tables.stage(ordinal, rowWrite, machineState);
         rowWrites = appended(rowWrites, rowWrite);
@@ -242,6 +252,7 @@ export class GroupState implements StateReader {
    */
   install({ machineState, area, configuration }: StagedSnapshot): void {
     this.#values.install(area);
+    this.#restoreRecord = undefined;
     this.#tables.install({ partition: this.partition, area }, machineState);
     this.#area = area;
     this.#pendingOrdinal = undefined;

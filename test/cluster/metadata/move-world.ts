@@ -96,6 +96,7 @@ export class FakeGroup {
       expect(this.learners.delete(change.replicaId), 'only learners are removed like that').toBe(true);
       return;
     }
+    if (change.type === 'raiseIncarnation') throw new Error('a move never raises the generation');
     const before = new Map([...this.voters, ...this.learners]);
     for (const id of change.voters) {
       if (this.voters.has(id)) continue;

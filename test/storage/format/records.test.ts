@@ -44,6 +44,7 @@ import {
   sessionHorizonName,
   sessionHorizonTable,
 } from '../../../src/storage/system-tables/idempotency.ts';
+import { restoreRowName, restoreTable } from '../../../src/storage/system-tables/restore.ts';
 import {
   decodeIndexEntry,
   decodeRow,
@@ -55,6 +56,7 @@ import { bytes, present } from '../building.ts';
 
 const scratch = new Scratch();
 const digest = Buffer.from(Array.from({ length: 16 }, (_, position) => position));
+const sealedRestore = { phase: 'sealed', attempt: 259, servedGeneration: 2, backupId: 'ab' } as const;
 const session = { at: 259, sequence: 9, results: new Map([[2, { digest, result: { type: 'not_found' } as const }]]) };
 const anyChecksum: unknown = expect.any(Number);
 const partition = 0x01020304 as PartitionId;
@@ -258,6 +260,15 @@ const written: Record<
     value: '01 0000000000000103',
     content: 259,
   },
+  restore: {
+    encode: () =>
+      encodeRow(scratch, { partition, area: 0 }, restoreTable, restoreRowName, restoreTable.encode(sealedRestore)),
+    decode: (key, value) => decodeRow(restoreTable, key, value),
+    key: '01020304 05 0408',
+    //      version, phase, attempt, generation, length, backup id
+    value: '01 03 0000000000000103 00000002 02 6162',
+    content: sealedRestore,
+  },
   'idempotency index entry': {
     encode: () => encodeIndexEntry(scratch, { partition, area: 1 }, idempotencyTable, { at: 259, name: bytes('name') }),
     decode: (key, value) => decodeIndexEntry(idempotencyTable, key, value),
@@ -404,6 +415,7 @@ test('these are the checksums, worked out once and for all', () => {
       "fd56384e",
       "34fd43ed",
       "e99e5432",
+      "700d8c82",
       "df6c7e80",
       "d01f3fdf",
       "78188a75",

@@ -6,6 +6,7 @@
  */
 import { emptyMachineState } from '../../../kv/machine.ts';
 import { idempotencyTable } from '../../../storage/system-tables/idempotency.ts';
+import { restoreTable } from '../../../storage/system-tables/restore.ts';
 import type { MachineState, StateWrite, ValueRecord } from '../../../kv/types.ts';
 import type { PartitionId } from '../../../ports/ids.ts';
 import { Violation } from '../../violation.ts';
@@ -86,6 +87,8 @@ function isSameWrite(a: StateWrite, b: StateWrite): boolean {
     }
     case 'delete':
       return b.type === 'delete' && a.expiresBefore === b.expiresBefore && isSameBytes(a.key, b.key);
+    case 'restore':
+      return b.type === 'restore' && isSameBytes(restoreTable.encode(a.record), restoreTable.encode(b.record));
     case 'forget':
       return b.type === 'forget' && a.at === b.at && isSameBytes(a.name, b.name);
     case 'horizon':
