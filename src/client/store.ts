@@ -199,9 +199,10 @@ export class Store {
    */
   scan(options: FolderScanOptions & { readonly keysOnly: true }): AsyncIterable<ScanKey | ScanFolder>;
   scan(options: FolderScanOptions & { readonly keysOnly?: false }): AsyncIterable<ScanEntry | ScanFolder>;
-  scan(options: FolderScanOptions & AnyScanOptions): AsyncIterable<ScanKey | ScanFolder>;
+  scan(options: FolderScanOptions & AnyScanOptions): AsyncIterable<ScanKey | ScanEntry | ScanFolder>;
+  scan(prefix: Key, options: FolderScanOptions & { readonly keysOnly: true }): AsyncIterable<ScanKey | ScanFolder>;
   scan(prefix: Key, options: FolderScanOptions & { readonly keysOnly?: false }): AsyncIterable<ScanEntry | ScanFolder>;
-  scan(prefix: Key, options: FolderScanOptions & AnyScanOptions): AsyncIterable<ScanKey | ScanFolder>;
+  scan(prefix: Key, options: FolderScanOptions & AnyScanOptions): AsyncIterable<ScanKey | ScanEntry | ScanFolder>;
   scan(options: ScanOptions & { readonly keysOnly: true }): AsyncIterable<ScanKey>;
   scan(options?: ScanOptions & { readonly keysOnly?: false }): AsyncIterable<ScanEntry>;
   scan(options: AnyScanOptions): AsyncIterable<ScanKey | ScanEntry>;
