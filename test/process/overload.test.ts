@@ -20,6 +20,7 @@ const slowerBy = 1.5;
 const value = 'x'.repeat(256);
 const writers = 240;
 const announcers = 8;
+const readers = 16;
 const floodMs = 2000;
 /** A busy machine takes longer to refuse somebody: so long does it get at most. */
 const floodMsMax = 15_000;
@@ -71,11 +72,15 @@ test('writes that would wait too long for the disk are refused, and nothing else
   // Nobody was held to be dead, and it is all over at once.
   expect(await termsOf(cluster)).toEqual(terms);
   expect((await put('after', value)).status).toBe(201);
-  const looks = written.map(async ({ key, answer }) => {
-    const { status } = await get(key);
-    expect(status, `${key}, whose put was answered ${answer.status}`).toBe(answer.status === 201 ? 200 : 404);
-  });
-  await Promise.all(looks);
+  // Thousands of reads at once, each on a new connection, would be a second overload and could cause an election.
+  const unread = written.values();
+  const reader = async (): Promise<void> => {
+    for (const { key, answer } of unread) {
+      const { status } = await get(key);
+      expect(status, `${key}, whose put was answered ${answer.status}`).toBe(answer.status === 201 ? 200 : 404);
+    }
+  };
+  await Promise.all(Array.from({ length: readers }, reader));
 });
 
 /** All disks stand still, until some of the writes that come meanwhile wait in line. Each has a connection of its own, so that none waits for another. */
