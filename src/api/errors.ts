@@ -120,6 +120,11 @@ export function problem(options: ProblemOptions): Problem {
   };
 }
 
+/** Some details have no full stop. Use this before appending another sentence to one. */
+export function asSentence(detail: string): string {
+  return /[.!?]$/.test(detail) ? detail : `${detail}.`;
+}
+
 function kind(status: number, title: string, outcome: Outcome, retryable: boolean): ErrorKind {
   return { status, title, outcome, retryable };
 }

@@ -1,4 +1,5 @@
 /** Shared by all commands that contact a cluster: the connection, output, error messages and exit codes. */
+import { asSentence } from '../api/errors.ts';
 import { redactTokens } from '../base/tokens.ts';
 import { connect, FlotillaError, type Store } from '../client/connect.ts';
 import { credentialsOf, type CredentialWords } from './client-credentials.ts';
@@ -56,7 +57,8 @@ function refuse(error: FlotillaError): void {
       ? detail
       : detail.replace(/: repeat it with the idempotencyKey.*$/, '; read it to find out.');
   const reworded = rewordings.reduce((text, [from, to]) => text.replaceAll(from, to), said);
-  printNotice(reworded.replaceAll(/\s+/g, ' ') + (hints[code] ?? ''));
+  const hint = hints[code];
+  printNotice((hint === undefined ? reworded : asSentence(reworded) + hint).replaceAll(/\s+/g, ' '));
   process.exitCode = exitCodeOf(error);
 }
 

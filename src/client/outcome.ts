@@ -5,6 +5,7 @@
  * about the write. Once any attempt may have taken effect, the outcome therefore stays `unknown` until the partition's
  * log decides it: the log returns the first recorded result to every attempt with the same idempotency key.
  */
+import { asSentence } from '../api/errors.ts';
 import type { Refusal } from './answers.ts';
 import { FlotillaError } from './flotilla-error.ts';
 
@@ -50,12 +51,12 @@ export function labelledError(refusal: Refusal, policy: RetryPolicy, mayApply: b
   const undecided = changesState(policy) && !decidedByLog.has(refusal.code);
   if (undecided && (mayApply || refusal.outcome === 'unknown')) {
     const retryable = refusal.retryable && policy.repeatable === true;
-    const detail = `${refusal.detail} ${adviceFor(policy)}`;
+    const detail = `${asSentence(refusal.detail)} ${adviceFor(policy)}`;
     return new FlotillaError({ ...details, detail, outcome: 'unknown', retryable });
   }
   if (undecided && policy.keySupplied === true) {
     // `retryable` stays as it is: repeating this call repeats its key.
-    const detail = `${refusal.detail} This call changed nothing, but an earlier one with its idempotencyKey may have.`;
+    const detail = `${asSentence(refusal.detail)} This call changed nothing, but an earlier one with its idempotencyKey may have.`;
     return new FlotillaError({ ...details, detail, outcome: 'unknown' });
   }
   return new FlotillaError({ ...details, outcome: 'not_applied' });

@@ -60,3 +60,12 @@ it('a call whose attempts were all refused is not applied', async () => {
   expect(await store.batch([put])).toMatchObject([{ error }]);
   await expect(store.cluster.moveLeader(1, 'n2')).rejects.toMatchObject(error);
 });
+
+it.each(['The disk stalled', 'The disk stalled.'])(
+  'advice follows the detail "%s" as a new sentence',
+  async (detail) => {
+    const body = JSON.stringify(problem({ code: 'internal_error', detail, requestId: 'r1' }));
+    const store = await storeReceiving({ ...refusal('internal_error'), body });
+    await expect(store.set('k', 'v')).rejects.toThrow(/^The disk stalled\. The write may have been applied/);
+  },
+);

@@ -1,4 +1,5 @@
 /** `DELETE /v1/kv`: deletes all keys with a prefix. */
+import { asSentence } from '../../api/errors.ts';
 import { failure, refusalFailure, type Failure } from '../failure.ts';
 import type { FrontContext } from '../front-context.ts';
 import { outcomeFailure } from '../outcome-failure.ts';
@@ -62,12 +63,12 @@ function parsePrefix(values: ReadonlyMap<string, string>, keyBytesMax: number): 
 function partly(worst: Failure, deleted: number): Failure {
   const { code, detail, headers } = worst;
   if (deleted === 0 || code === 'outcome_unknown') {
-    return failure(code, `${detail} ${deleted} keys were removed; send it again to remove the rest.`, {
+    return failure(code, `${asSentence(detail)} ${deleted} keys were removed; send it again to remove the rest.`, {
       ...(headers === undefined ? {} : { headers }),
     });
   }
   return failure(
     'outcome_unknown',
-    `${deleted} keys were removed before a partition failed: ${detail} Send it again to remove the rest.`,
+    `${deleted} keys were removed before a partition failed: ${asSentence(detail)} Send it again to remove the rest.`,
   );
 }
