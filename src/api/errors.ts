@@ -28,6 +28,8 @@ export const errorTable = {
   tls_required: kind(400, 'TLS required', 'not_applied', false),
   cross_site_refused: kind(403, 'Cross-site write rejected', 'not_applied', false),
   key_not_found: kind(404, 'Key not found', 'not_applied', false),
+  /** The lease is unknown, revoked or expired. */
+  lease_not_found: kind(404, 'Lease not found', 'not_applied', false),
   route_not_found: kind(404, 'Route not found', 'not_applied', false),
   not_found: kind(404, 'Resource not found', 'not_applied', false),
   method_not_allowed: kind(405, 'Method not allowed', 'not_applied', false),

@@ -17,3 +17,7 @@ export const authLimits = {
 /** A node keeps this many cluster events, and a response holds at most as many. */
 export const eventsMax = 1000;
 export const eventsDefault = 100;
+
+/** The range of a lease's TTL. */
+export const leaseTtlMsMin = 1000;
+export const leaseTtlMsMax = 24 * 3_600_000;

@@ -3,6 +3,7 @@ import { authRequestSchemas, authSchemas, type AuthRequestBodies } from './auth-
 import { monitorSchemas } from './monitor-schemas.ts';
 import { addNode, cluster, operations, partition, plan, upgrade, type AddNodeBody } from './cluster-schemas.ts';
 import { errorTable } from './errors.ts';
+import { leaseRequestSchemas, leaseSchemas, type LeaseRequestBodies } from './lease-schemas.ts';
 import { operationsMax } from './limits.ts';
 import {
   anyObject,
@@ -130,6 +131,7 @@ export const schemas = {
   upgrade,
   ...monitorSchemas,
   ...authSchemas,
+  ...leaseSchemas,
   locate: withKey({ hash, partition: count, leader: nodeIdOrNull, replicas: list(name) }),
   livez: object({ status: { const: 'ok' }, nodeId: name }),
   readyz: object(
@@ -179,6 +181,7 @@ export type JsonOperation =
         readonly op: 'put';
         readonly ttl?: string | number;
         readonly keepTtl?: boolean;
+        readonly lease?: string;
         readonly contentType?: string;
       });
 
@@ -194,7 +197,7 @@ export interface JsonBatch {
 }
 
 /** What a request body holds once its schema has passed it. */
-export interface RequestBodies extends AuthRequestBodies {
+export interface RequestBodies extends AuthRequestBodies, LeaseRequestBodies {
   readonly batch: { readonly ops: readonly JsonOperation[] };
   readonly batches: { readonly batches: readonly JsonBatch[] };
   readonly transaction: {
@@ -221,7 +224,13 @@ const conditionFields = { ifMatch: text, ifNoneMatch: text };
  * field that it does not have is told it.
  */
 function operationList(conditions: Readonly<Record<string, JsonSchema>>, description?: string): JsonSchema {
-  const putOptions = { ...conditions, ttl: lifetime, keepTtl: { type: 'boolean' }, contentType: text } as const;
+  const putOptions = {
+    ...conditions,
+    ttl: lifetime,
+    keepTtl: { type: 'boolean' },
+    lease: text,
+    contentType: text,
+  } as const;
   const oneOf = [
     oneOfPairs({ op: { const: 'get' } }, {}, ['key']),
     oneOfPairs({ op: { const: 'delete' } }, conditions, ['key']),
@@ -273,6 +282,7 @@ export const requestSchemas = {
   moveLeader: object({ nodeId: name }),
   addNode,
   ...authRequestSchemas,
+  ...leaseRequestSchemas,
   // A value of any type, and a lifetime in seconds also as a number.
   simpleSet: oneOfPairs({}, { value: {}, ttl: lifetime }, ['key', 'value']),
 } as const satisfies Record<keyof RequestBodies, JsonSchema>;

@@ -32,9 +32,9 @@ export const ttlHelp =
   'Use 1 ms to 10 years, written like 1500ms, 60s, 1.5s, 5m, 1h30m, 1d, 1w or PT1H, or whole seconds such as 60.';
 
 /** The error message for a `text` that `parseTtl` refused. `field` is the name it was sent under. */
-export function explainDuration(field: string, text: string): string {
+export function explainDuration(field: string, text: string, help = ttlHelp): string {
   const shown = text.length > shownCharactersMax ? `${text.slice(0, shownCharactersMax)}…` : text;
-  return `Invalid ${field} ${JSON.stringify(shown)}${causeOf(shown)}. ${ttlHelp}`;
+  return `Invalid ${field} ${JSON.stringify(shown)}${causeOf(shown)}. ${help}`;
 }
 
 function causeOf(text: string): string {

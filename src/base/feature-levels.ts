@@ -24,6 +24,7 @@ export const featureLevels = {
   keepTtl: 2,
   auth: 2,
   taggedWatch: 2,
+  leases: 2,
 } as const satisfies Record<string, number>;
 
 export type Feature = keyof typeof featureLevels;

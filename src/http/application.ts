@@ -21,6 +21,7 @@ import { dashboardRoute } from './routes/dashboard.ts';
 import { docsRoute } from './routes/docs.ts';
 import { keysRoute } from './routes/keys.ts';
 import { healthRoutes } from './routes/health.ts';
+import { leaseRoutes } from './routes/leases.ts';
 import { metricsRoute } from './routes/metrics.ts';
 import { openApiRoute } from './routes/openapi.ts';
 import { pageRoutes } from './routes/page.ts';
@@ -45,6 +46,7 @@ export const routes: readonly Route[] = [
   batchesRoute,
   sessionsRoute,
   transactionRoute,
+  ...leaseRoutes,
   dashboardRoute,
   ...simpleRoutes,
   watchRoute,

@@ -69,6 +69,11 @@ export class ByteReader {
     return length === 0 ? '' : this.#bytes.toString('utf8', at, at + length);
   }
 
+  /** u16 count | items */
+  list<Item>(read: () => Item): Item[] {
+    return Array.from({ length: this.u16() }, read);
+  }
+
   /** A reader of the next `length` bytes alone. */
   part(length: number): ByteReader {
     const at = this.#move(length);

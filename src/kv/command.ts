@@ -17,6 +17,7 @@ import { asBuffer, readU64, writeU32, writeU64 } from '../base/bytes.ts';
 import { ByteReader, CommandFormatError } from './byte-reader.ts';
 import { batchCode } from './commands/batch.ts';
 import { compoundHeadBytes } from './commands/compound.ts';
+import { isRenewal } from './commands/lease.ts';
 import { anyCommand, type Command } from './commands/table.ts';
 import { dedupBytes, readDedup, writeDedup } from './idempotency.ts';
 import type { Dedup, RequestName } from './types.ts';
@@ -79,6 +80,11 @@ export function decodeCommand(body: Buffer): DecodedCommand {
   const dedup = flags === dedupFlag ? readDedup(reader) : undefined;
   if (flags === dedupFlag && dedup === undefined) throw new CommandFormatError('an empty idempotency key');
   return { stamp, dedup, command: anyCommand.read(reader) };
+}
+
+/** Whether an encoded command renews leases. */
+export function isLeaseRenewal(body: Buffer): boolean {
+  return body[1] === 0 && isRenewal(body, commandHeaderBytes);
 }
 
 /** The names of the idempotency records that an encoded command will use. Does not decode its operations. */

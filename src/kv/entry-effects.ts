@@ -2,6 +2,8 @@
 import { asBuffer } from '../base/bytes.ts';
 import { appended, emptyList } from '../base/lists.ts';
 import type { RestoreRecord } from './restore-record.ts';
+import { LeaseEffects } from './lease-effects.ts';
+import type { LeaseRecord } from './leases.ts';
 import {
   isDue,
   type IdempotencyRecord,
@@ -26,6 +28,8 @@ interface Touched {
   readonly expired: boolean;
   /** `'original'` while it is unchanged. */
   current: ValueRecord | 'original' | undefined;
+  /** The lease of the value that the entry wrote. */
+  lease: LeaseRecord | undefined;
 }
 
 const linearSearchMax = 16;
@@ -50,6 +54,7 @@ export class EntryEffects {
   /** Session records that this entry created, and may therefore still change. */
   #ownSessions: Set<SessionRecord> | undefined;
   #sessionHorizon: number | undefined;
+  #leases: LeaseEffects | undefined;
   #remembered = 0;
   #rewrittenBytes = 0;
 
@@ -88,8 +93,10 @@ export class EntryEffects {
   }
 
   /** Stores a new value, whose version must be this entry's. */
-  put(key: Uint8Array, record: ValueRecord): void {
-    this.#touch(key).current = record;
+  put(key: Uint8Array, record: ValueRecord, lease?: LeaseRecord): void {
+    const touched = this.#touch(key);
+    touched.current = record;
+    touched.lease = lease;
   }
 
   /** Stores the key's current value and version again, with other metadata. */
@@ -110,6 +117,10 @@ export class EntryEffects {
   expire(key: Uint8Array, version: Version): boolean {
     const { expired, original } = this.#touch(key);
     return expired && original?.revision === version.revision && original.incarnation === version.incarnation;
+  }
+
+  get leases(): LeaseEffects {
+    return (this.#leases ??= new LeaseEffects(this.#reader));
   }
 
   remembered(name: RequestName, expectedAt?: number): IdempotencyRecord | undefined {
@@ -183,7 +194,7 @@ export class EntryEffects {
     let writes: StateWrite[] = emptyList();
     let events: StateEvent[] = emptyList();
     let { keys, bytes, expiring } = state;
-    for (const { key, original, expired, current } of this.#touched) {
+    for (const { key, original, expired, current, lease } of this.#touched) {
       if (current === 'original') continue;
       const expiresBefore = original?.expiresAt ?? 0;
       if (expired) events = appended(events, { type: 'expire', key, revision: this.revision });
@@ -198,6 +209,7 @@ export class EntryEffects {
         if (current.expiresAt !== 0) expiring += 1;
         const write = { type: 'put', key, record: current, expiresBefore } as const;
         writes = appended<StateWrite>(writes, write);
+        if (lease !== undefined) this.leases.attach(key, current.revision, lease);
         // A value that was only rewritten has an older revision, and has not changed for watchers.
         if (current.revision === this.revision) events = appended<StateEvent>(events, write);
       } else if (original !== undefined) {
@@ -206,6 +218,7 @@ export class EntryEffects {
       }
     }
     if (this.#tableWrites !== undefined) writes = [...writes, ...this.#tableWrites];
+    if (this.#leases !== undefined) writes = [...writes, ...this.#leases.writes()];
     const { index, term } = entry;
     const remembered = state.remembered + this.#remembered;
     const after = { appliedIndex: index, appliedTerm: term, logTime: this.logTime, keys, bytes, expiring, remembered };
@@ -235,7 +248,7 @@ export class EntryEffects {
   #look(key: Uint8Array): Touched {
     const original = this.#reader.header(key);
     const expired = original !== undefined && isDue(original, this.logTime);
-    return { key, original, expired, current: expired ? undefined : 'original' };
+    return { key, original, expired, current: expired ? undefined : 'original', lease: undefined };
   }
 }
 

@@ -4,6 +4,8 @@
  */
 import { writeU64 } from '../base/bytes.ts';
 import { ByteReader, CommandFormatError } from './byte-reader.ts';
+import { ByteWriter } from './byte-writer.ts';
+import { readLeaseRecord, writeLeaseRecord } from './leases.ts';
 import { readVersion, versionBytes, writeVersion } from './operation-head.ts';
 import { readRestoreRecord, restoreRecordBytes, writeRestoreRecord } from './restore-record.ts';
 import {
@@ -42,6 +44,10 @@ const Code = {
   result_too_large: 20,
   /** u8 succeeded, u16 position of the operation, u8 position in `rejectionReasons` */
   aborted: 21,
+  /** u16 count, each record (`leases.ts`) */
+  leases: 22,
+  /** u8 more, u16 count, each: u16 length, key */
+  keys: 23,
 } as const;
 
 export function encodeResult(result: CommandResult): Buffer {
@@ -90,7 +96,17 @@ export function resultBytes(result: CommandResult): number {
       return 1 + 4 + 4;
     case 'wrong_epoch':
       return 1 + 4;
+    case 'leases':
+    case 'keys':
+      return 1 + leaseFields(result).length;
   }
+}
+
+function leaseFields(result: Extract<CommandResult, { type: 'leases' | 'keys' }>): Buffer {
+  const writer = new ByteWriter();
+  if (result.type === 'leases') writer.list(result.records, (record) => writeLeaseRecord(writer, record));
+  else writer.flag(result.more).list(result.keys, (key) => writer.key(key));
+  return writer.finish();
 }
 
 function sum(results: readonly OperationResult[]): number {
@@ -140,6 +156,9 @@ export function writeResult(bytes: Buffer, from: number, result: CommandResult):
       return bytes.writeUInt32BE(result.forgotten, bytes.writeUInt32BE(result.expired, at));
     case 'wrong_epoch':
       return bytes.writeUInt32BE(result.epoch, at);
+    case 'leases':
+    case 'keys':
+      return at + leaseFields(result).copy(bytes, at);
   }
 }
 
@@ -177,6 +196,10 @@ function readResult(reader: ByteReader): CommandResult {
       return { type: 'swept', expired: reader.u32(), forgotten: reader.u32() };
     case Code.wrong_epoch:
       return { type: 'wrong_epoch', epoch: reader.u32() };
+    case Code.leases:
+      return { type: 'leases', records: reader.list(() => readLeaseRecord(reader)) };
+    case Code.keys:
+      return { type: 'keys', more: reader.flag(), keys: reader.list(() => reader.bytes(reader.u16())) };
     case Code.result_too_large:
       return { type: 'result_too_large' };
     default:

@@ -1,6 +1,7 @@
 /** The words of the state machine: values, commands, results, and what it reads and writes. */
 import type { RestoreResult } from './commands/restore.ts';
 import type { RestoreRecord } from './restore-record.ts';
+import type { Attachment, LeaseId, LeaseRecord } from './leases.ts';
 
 /** A key's value as stored. */
 export interface ValueRecord {
@@ -122,6 +123,10 @@ export interface StateReader {
   remembered(name: RequestName, expectedAt?: number): IdempotencyRecord | undefined;
   /** The latest issue time of any session whose record was removed, or -1. */
   sessionHorizon(): number;
+  lease(id: LeaseId): LeaseRecord | undefined;
+  /** The number of leases and stubs. */
+  leaseCount(): number;
+  attachment(key: Uint8Array): Attachment | undefined;
 }
 
 /** `expiresBefore`: when the record that gives way was due, 0 for never: the index of due times loses that entry. */
@@ -136,6 +141,20 @@ export type StateWrite =
       /** The time of the record that it replaces. */
       readonly previousAt?: number | undefined;
     }
+  /** An undefined row is deleted. `previous` is the indexed revision of the row that it replaces. */
+  | {
+      readonly type: 'lease';
+      readonly id: LeaseId;
+      readonly record: LeaseRecord | undefined;
+      readonly previous: number | undefined;
+    }
+  | {
+      readonly type: 'attachment';
+      readonly key: Uint8Array;
+      readonly attachment: Attachment | undefined;
+      readonly previous: number | undefined;
+    }
+  | { readonly type: 'lease_count'; readonly count: number }
   | { readonly type: 'horizon'; readonly issuedAt: number }
   | { readonly type: 'forget'; readonly name: RequestName; readonly at: number };
 
@@ -174,7 +193,13 @@ export interface Dedup {
 }
 
 /** Why an operation cannot be applied to the key's current value. Stored by position: only append. */
-export const rejectionReasons = ['not_an_integer', 'integer_overflow', 'touches_too_large'] as const;
+export const rejectionReasons = [
+  'not_an_integer',
+  'integer_overflow',
+  'touches_too_large',
+  'lease_not_found',
+  'too_many_leases',
+] as const;
 
 export type RejectionReason = (typeof rejectionReasons)[number];
 
@@ -212,6 +237,10 @@ export type CommandResult =
       readonly position: number;
       readonly reason: RejectionReason;
     }
+  /** Records that do not exist are omitted. */
+  | { readonly type: 'leases'; readonly records: readonly LeaseRecord[] }
+  /** A page of attached keys. It is the result of a read, and never stored. */
+  | { readonly type: 'keys'; readonly keys: readonly Uint8Array[]; readonly more: boolean }
   | { readonly type: 'swept'; readonly expired: number; readonly forgotten: number }
   /** A transaction that would have read more than `transactionReadBytesMax`: nothing was changed. */
   | { readonly type: 'result_too_large' }

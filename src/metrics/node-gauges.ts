@@ -88,6 +88,8 @@ export class NodeGauges {
         'level: the highest feature level of this version.',
         ({ featureLevels }) => featureLevels.supported,
       ),
+      gauge('leases', 'leases: active in the partitions that this node leads.', ({ leasesActive }) => leasesActive),
+      total('leases_expired', 'leases: expired by this node.', ({ leasesExpired }) => leasesExpired),
       authGauges(registry),
       peers(registry),
     ];

@@ -16,6 +16,7 @@ export type Operation =
   | 'batch'
   | 'batches'
   | 'session'
+  | 'lease'
   | 'txn'
   | 'watch'
   | 'cluster'
@@ -97,6 +98,9 @@ export interface NodeReadings {
   readonly snapshots: SnapshotReadings;
   readonly watchers: number;
   readonly watchQueuedBytes: number;
+  /** In the partitions that this node leads. */
+  readonly leasesActive: number;
+  readonly leasesExpired: number;
   readonly featureLevels: { readonly active: number; readonly supported: number };
   readonly auth: AuthReadings;
   readonly peers: readonly PeerReading[];

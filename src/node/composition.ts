@@ -26,6 +26,7 @@ import { collectStatus, statusRpc, type StatusReports } from '../cluster/admin/s
 import type { AdminBackend } from '../service/admin-backend.ts';
 import type { ServicePorts } from '../service/backend.ts';
 import { AuditLog } from '../service/auth/audit-log.ts';
+import { LeaseReaper } from '../service/leases/reaper.ts';
 import type { KvService } from '../service/kv-service.ts';
 import { createServices, type Services } from '../service/services.ts';
 import type { NodeReadings } from '../metrics/ports.ts';
@@ -221,6 +222,7 @@ export async function composeNode(parts: NodeParts): Promise<ComposedNode> {
     metadata: records,
     disks,
     admission: parts.admission,
+    onLeasesDue: (partition, due) => reaper.reap(partition, due),
   });
   const hosted = host;
   // Safety: a wiped initial member does not know yet whether its cluster requires tokens, so it forwards nothing.
@@ -335,6 +337,7 @@ export async function composeNode(parts: NodeParts): Promise<ComposedNode> {
     refusal: (partition) => hosted.replicas.refusal(partition),
   });
   const servicePorts = { backend, clock, limits: config.limits, frameBytesMax: config.transport.frameBytesMax };
+  const reaper: LeaseReaper = new LeaseReaper(servicePorts);
   const { auth } = metadataHost;
   const admin = new NodeAdmin({
     map,
@@ -380,6 +383,8 @@ export async function composeNode(parts: NodeParts): Promise<ComposedNode> {
       writesUnderWayMax: parts.admission.underWayMax,
       watchers: watches.watchers,
       watchQueuedBytes: watches.queuedBytes,
+      leasesActive: hosted.replicas.all().reduce((sum, replica) => sum + replica.activeLeases(), 0),
+      leasesExpired: reaper.expired,
       featureLevels: levels.report(),
       auth: {
         required: auth.cache.required,

@@ -162,6 +162,8 @@ export interface TimePlace {
   readonly name: Uint8Array;
 }
 
+export type LeaseTableName = 'records' | 'attachments';
+
 export interface TimeRange {
   readonly after: TimePlace | undefined;
   /** Log time, ms; up to and with it. */
@@ -226,6 +228,8 @@ export interface Storage {
   values(partition: PartitionId, range: ValueRange): Promise<ValuePage>;
   /** Results that are kept for repeats by the time at which they were, likewise. */
   rememberedResults(partition: PartitionId, range: TimeRange): Promise<readonly RememberedAt[]>;
+  /** The rows of a lease table by the revision of their lease record, which takes the place of the time, likewise. */
+  leaseIndex(partition: PartitionId, table: LeaseTableName, range: TimeRange): Promise<readonly TimePlace[]>;
   /**
    * Applied changes; until they are durable they are read from memory. `configuration`: a configuration entry was applied. `kept`: what is to
    * be kept of the entry, for as long as the log has it, for those who want to hear again what it changed.

@@ -10,6 +10,7 @@ import type { InstallOutcome, StagedSnapshot } from '../ports/snapshot.ts';
 import type { Storage, StoredConfiguration } from '../ports/storage.ts';
 import type { Raft } from '../raft/raft.ts';
 import { type Entry, EntryKind, type LogIndex } from '../raft/types.ts';
+import type { LeaseTimers } from './expiry/lease-timers.ts';
 import { type LogClock, timeOf } from './expiry/log-clock.ts';
 import type { Sweeper } from './expiry/sweeper.ts';
 import type { ReplicaLimits, StateObserver } from './options.ts';
@@ -26,6 +27,7 @@ export interface ApplierOptions {
   readonly logClock: Pick<LogClock, 'applied'>;
   readonly proposals: Pick<Proposals, 'settle' | 'snapshotInstalled'>;
   readonly sweeper: Pick<Sweeper, 'applied' | 'installed'>;
+  readonly leases: Pick<LeaseTimers, 'applied'>;
   readonly observer: StateObserver | undefined;
   readonly limits: Pick<ReplicaLimits, 'pendingBytesMax'>;
 }
@@ -151,10 +153,11 @@ export class Applier {
     configuration: StoredConfiguration | undefined,
     kept: Applied['kept'],
   ): void {
-    const { partition, storage, sweeper, observer } = this.#options;
+    const { partition, storage, sweeper, leases, observer } = this.#options;
     this.#state = state;
     storage.stageState(partition, writes, state, configuration, kept);
     if (this.hasExpiring) sweeper.applied(writes);
+    leases.applied(writes);
     observer?.applied(writes);
   }
 }

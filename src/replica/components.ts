@@ -3,6 +3,7 @@ import { Raft } from '../raft/raft.ts';
 import type { LogIndex } from '../raft/types.ts';
 import { Applier } from './applier.ts';
 import { ChangeLog, type ChangePoint } from './change-log.ts';
+import { LeaseTimers } from './expiry/lease-timers.ts';
 import { LogClock, timeOf } from './expiry/log-clock.ts';
 import { Sweeper } from './expiry/sweeper.ts';
 import { configurationOf } from './founding.ts';
@@ -10,7 +11,7 @@ import { ReplicaLeadership } from './leadership.ts';
 import { LogCompactor } from './log-compactor.ts';
 import { MemberHosts } from './member-hosts.ts';
 import { MessageStamps } from './message-stamps.ts';
-import type { ReplicaOptions, StaleRead } from './options.ts';
+import type { ReplicaOptions, ReplicaOutcome, StaleRead } from './options.ts';
 import { Freshness } from './read/freshness.ts';
 import { LinearizableReads } from './read/linearizable-reads.ts';
 import { ReadAnswers } from './read/read-answers.ts';
@@ -27,6 +28,7 @@ export interface Components {
   readonly compactor: LogCompactor;
   readonly proposals: Proposals;
   readonly sweeper: Sweeper;
+  readonly leases: LeaseTimers;
   readonly applier: Applier;
   readonly reads: LinearizableReads;
   readonly freshness: Freshness;
@@ -70,12 +72,24 @@ export function createComponents(options: ReplicaOptions, wake: () => void): Com
     limits,
     wake,
   });
+  const propose = (body: Buffer, answer: (outcome: ReplicaOutcome) => void): void =>
+    proposals.admit(body, clock.monotonicMs() + limits.sweepTimeoutMs, answer);
+  const leases = new LeaseTimers({
+    partition,
+    state: reader,
+    storage,
+    now: () => logClock.now(),
+    propose,
+    onLeasesDue: options.onLeasesDue,
+    onFailure,
+  });
   const sweeper = new Sweeper({
     partition,
     storage,
     clock,
     limits,
-    propose: (body, answer) => proposals.admit(body, clock.monotonicMs() + limits.sweepTimeoutMs, answer),
+    propose,
+    hasLeases: () => leases.hasRecords,
     onFailure,
   });
   const applier = new Applier({
@@ -88,6 +102,7 @@ export function createComponents(options: ReplicaOptions, wake: () => void): Com
     logClock,
     proposals,
     sweeper,
+    leases,
     observer,
     limits,
   });
@@ -134,6 +149,7 @@ export function createComponents(options: ReplicaOptions, wake: () => void): Com
     compactor,
     proposals,
     sweeper,
+    leases,
     applier,
     reads,
     freshness,
@@ -145,6 +161,7 @@ export function createComponents(options: ReplicaOptions, wake: () => void): Com
       compactor,
       applier,
       sweeper,
+      leases,
       proposals,
       reads,
       logClock,

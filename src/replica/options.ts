@@ -1,4 +1,5 @@
 /** What a replica is made of, and what comes of what it is asked. */
+import type { LeaseRecord } from '../kv/leases.ts';
 import type { CommandResult, RangePage, StateWrite, ValueRecord } from '../kv/types.ts';
 import type { LogIndex, Message, RaftLimits, ReplicaId, RoleName, Term } from '../raft/types.ts';
 import type { ChangePoint } from './change-log.ts';
@@ -54,6 +55,8 @@ export interface ReplicaOptions {
   readonly onRole?: ((role: RoleName) => void) | undefined;
   /** A follower needs what the log no longer has: to be sent a snapshot, and reported by `snapshotEnded`. */
   readonly onSnapshotDue: (due: SnapshotDue) => void;
+  /** Asks the node to expire, clean up or check these records of a partition that is led here. Called again if needed. */
+  readonly onLeasesDue: (partition: PartitionId, records: readonly LeaseRecord[]) => Promise<void>;
   /** Where the oldest snapshot of the partition that is being sent ends: the log is kept from there on. */
   readonly pinnedIndex: (partition: PartitionId) => LogIndex | undefined;
   /** Something broke below that is no answer to anybody: the node has to stop. */

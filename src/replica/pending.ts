@@ -1,5 +1,6 @@
 /** Who waits for an answer: proposals by their place in the log, reads by the round that confirms them. */
 import { appended, emptyList } from '../base/lists.ts';
+import type { LeaseQuery } from '../kv/leases.ts';
 import type { KeyRange } from '../kv/types.ts';
 import type { LogIndex, Term } from '../raft/types.ts';
 
@@ -103,6 +104,7 @@ export class PendingProposals<Outcome> {
 export type ReadQuery =
   | { readonly type: 'key'; readonly key: Uint8Array }
   | { readonly type: 'range'; readonly range: KeyRange }
+  | { readonly type: 'leases'; readonly query: LeaseQuery }
   /** How far the partition is. */
   | { readonly type: 'point' };
 

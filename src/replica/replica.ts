@@ -99,13 +99,14 @@ export class Replica implements Driven {
 
   /** Stops for good and responds to every waiting request. `detail` explains the writes whose outcome is unknown. */
   stop(detail = 'The node stopped before the write was known to be committed.'): void {
-    const { changes, sweeper, proposals, reads } = this.#parts;
+    const { changes, sweeper, leases, proposals, reads } = this.#parts;
     this.#stopped = true;
     this.#options.stamps?.termEntered();
     changes.wake();
     for (const { done } of this.#installs.splice(0)) done('stopped');
     this.#earlyCampaign.cancel();
     sweeper.stop();
+    leases.stop();
     proposals.stop(detail);
     reads.stop();
   }
@@ -150,7 +151,8 @@ export class Replica implements Driven {
   /** Runs the tick at once if the mailbox is empty, and otherwise in the next turn, after the mail. */
   tick(): void {
     if (this.#stopped) return;
-    const { raft, applier, proposals, ticks, stamps } = this.#parts;
+    const { raft, applier, proposals, leases, ticks, stamps } = this.#parts;
+    leases.tick();
     // Storage does not signal when it has caught up, so a paused applier polls.
     if (applier.isPaused) this.#wake();
     if (!ticks.areNeeded()) return;
@@ -274,6 +276,11 @@ export class Replica implements Driven {
     return this.#options.storage.state(this.partition).restoreRecord();
   }
 
+  /** 0 on a follower. */
+  activeLeases(): number {
+    return this.#parts.leases.countActive();
+  }
+
   queues(): ReplicaQueues {
     return { messages: this.#messages.length, writes: this.#parts.proposals.size, reads: this.#parts.reads.size };
   }
@@ -361,11 +368,13 @@ export class Replica implements Driven {
   }
 
   #changeLeadership(changed: Leadership): void {
-    const { leadership, reads, freshness, logClock } = this.#parts;
+    const { leadership, reads, freshness, logClock, leases } = this.#parts;
     leadership.update(changed);
     reads.leadershipChanged();
     freshness.leadershipChanged();
     if (changed.role === 'leader') logClock.lead(changed.term);
+    if (changed.role === 'leader') leases.lead();
+    else leases.stop();
     this.#options.onRole?.(changed.role);
     this.#options.onLeader(leadership.leader());
   }

@@ -2,6 +2,7 @@
 import type { Clock } from '../ports/clock.ts';
 import type { Raft } from '../raft/raft.ts';
 import type { Applier } from './applier.ts';
+import type { LeaseTimers } from './expiry/lease-timers.ts';
 import type { LogClock } from './expiry/log-clock.ts';
 import type { Sweeper } from './expiry/sweeper.ts';
 import type { ReplicaLeadership } from './leadership.ts';
@@ -15,6 +16,7 @@ export interface TicksOptions {
   readonly compactor: Pick<LogCompactor, 'compactIfDue'>;
   readonly applier: Pick<Applier, 'state' | 'hasExpiring'>;
   readonly sweeper: Pick<Sweeper, 'isDue' | 'sweep'>;
+  readonly leases: Pick<LeaseTimers, 'hasRecords'>;
   readonly proposals: Pick<Proposals, 'hasPending' | 'expire'>;
   readonly reads: Pick<LinearizableReads, 'hasPending' | 'expire'>;
   readonly logClock: Pick<LogClock, 'now'>;
@@ -62,8 +64,10 @@ export class Ticks {
   }
 
   #isSweepDue(): boolean {
-    const { applier, leadership, sweeper, logClock } = this.#options;
-    return applier.hasExpiring && leadership.leads && sweeper.isDue(applier.state, logClock.now());
+    const { applier, leadership, sweeper, leases, logClock } = this.#options;
+    return (
+      (applier.hasExpiring || leases.hasRecords) && leadership.leads && sweeper.isDue(applier.state, logClock.now())
+    );
   }
 
   /**

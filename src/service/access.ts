@@ -44,9 +44,18 @@ export type Authorize = (principal: Principal, kind: AccessKind, keys: Uint8Arra
 /** What `KvService` asks before it sends anything. */
 export interface KeyAccess {
   readonly authorize: Authorize;
+  /** Returns undefined if the principal has the permission. `action` names the request in the audit log. */
+  check(principal: Principal, permission: Permission, action: string): Refusal | undefined;
+  /** Like `check`, without the audit log. */
+  holds(principal: Principal, permission: Permission): boolean;
   /** Calls `recheck` whenever a decision may have changed, until the returned function is called. */
   onChange(recheck: () => void): () => void;
 }
 
 /** For the simulator and tests. */
-export const allowAll: KeyAccess = { authorize: () => undefined, onChange: () => () => undefined };
+export const allowAll: KeyAccess = {
+  authorize: () => undefined,
+  check: () => undefined,
+  holds: () => true,
+  onChange: () => () => undefined,
+};

@@ -5,7 +5,7 @@
  * The service reaches time and the cluster only through ports, so the simulator runs it deterministically.
  */
 import { featureRefusal, isFeature } from '../base/feature-levels.ts';
-import type { KvOutcome } from '../cluster/routing/requests.ts';
+import type { KvOutcome, KvRequest, RequestOptions } from '../cluster/routing/requests.ts';
 import { encodeCommand } from '../kv/command.ts';
 import type { DeleteOperation } from '../kv/commands/delete.ts';
 import type { PutOperation } from '../kv/commands/put.ts';
@@ -17,6 +17,7 @@ import type { ServicePorts } from './backend.ts';
 import { Batches, type BatchOutcome } from './batch/batches.ts';
 import { deadlineOf, routed, type RequestContext } from './context.ts';
 import { dedupFor } from './idempotency.ts';
+import { Leases, namesLease } from './leases/leases.ts';
 import { checkCount, checkKey, checkOperation, checkScanLimit } from './limits.ts';
 import { LoadShedder } from './load-shedder.ts';
 import { MemoryBudget, type RequestMemory } from './memory-budget.ts';
@@ -50,12 +51,14 @@ export interface WatchRequest extends Omit<WatchCall, 'deadlineAt' | 'list' | 'b
 export class KvService {
   /** The memory that all requests share. A protocol also counts its request bodies and unsent responses against it. */
   readonly memory: MemoryBudget;
+  readonly leases: Leases;
   readonly #ports: ServicePorts;
   readonly #access: KeyAccess;
   readonly #batches: Batches;
 
   constructor(ports: ServicePorts, access: KeyAccess) {
     this.memory = new MemoryBudget(ports.limits);
+    this.leases = new Leases(ports, access);
     this.#ports = ports;
     this.#access = access;
     this.#batches = new Batches(ports);
@@ -78,7 +81,23 @@ export class KvService {
     const { idempotencyKey } = context;
     const dedup = idempotencyKey === undefined ? undefined : dedupFor(idempotencyKey, context.principal.id)(operation);
     const request = { type: 'write', key: operation.key, body: encodeCommand(operation, dedup) } as const;
-    this.#ports.backend.perform(request, routed(this.#ports, context), caller);
+    const options = routed(this.#ports, context);
+    if (namesLease(operation)) this.#writeLeased(operation, context, { request, options, caller }).catch(caller.fail);
+    else this.#ports.backend.perform(request, options, caller);
+  }
+
+  async #writeLeased(
+    operation: Operation,
+    context: RequestContext,
+    {
+      request,
+      options,
+      caller,
+    }: { readonly request: KvRequest; readonly options: RequestOptions; readonly caller: Caller },
+  ): Promise<void> {
+    const refused = await this.leases.prepare([operation], context);
+    if (refused === undefined) this.#ports.backend.perform(request, options, caller);
+    else caller.answer(refused);
   }
 
   /** The outcome of any write of `key`, if the node is certain to refuse it now. Lets a protocol skip the body. */
@@ -91,7 +110,7 @@ export class KvService {
     return (
       this.#admitOperations(context, operations) ??
       checkSession(this.#ports, context.idempotencyKey) ??
-      this.#batches.run(operations, context, memory)
+      this.#withLeases(operations, context, (rest) => this.#batches.run(operations, rest, memory))
     );
   }
 
@@ -103,7 +122,7 @@ export class KvService {
       this.#admitOperations(context, then) ??
       this.#admitOperations(context, otherwise) ??
       checkSession(this.#ports, context.idempotencyKey) ??
-      runTransaction(this.#ports, transaction, context)
+      this.#withLeases([...then, ...otherwise], context, (rest) => runTransaction(this.#ports, transaction, rest))
     );
   }
 
@@ -168,6 +187,20 @@ export class KvService {
     return new Date(this.#ports.clock.wallMs() + expiresAt - logTime);
   }
 
+  /** Runs a request after preparing the leases that it names. A timeout set by the client covers both. */
+  #withLeases<Outcome>(
+    operations: readonly Operation[],
+    context: RequestContext,
+    run: (context: RequestContext) => Promise<Outcome>,
+  ): Promise<Outcome | Refusal> {
+    if (!operations.some(namesLease)) return run(context);
+    const deadlineAt = deadlineOf(this.#ports, context);
+    return this.leases.prepare(operations, context).then<Outcome | Refusal>((refused) => {
+      const leftMs = Math.max(1, Math.floor(deadlineAt - this.#ports.clock.monotonicMs()));
+      return refused ?? run(context.timeoutMs === undefined ? context : { ...context, timeoutMs: leftMs });
+    });
+  }
+
   #admitKey(context: RequestContext, kind: AccessKind, key: Uint8Array): Refusal | undefined {
     return checkKey(key, this.#ports.limits.keyBytesMax) ?? this.#authorize(context, kind, key);
   }
@@ -184,7 +217,8 @@ export class KvService {
 
   /** Safety: a node of an earlier version stops when it finds an unknown operation or flag in its log. */
   #checkFeature(operation: Operation): Refusal | undefined {
-    const name = operation.type === 'put' && operation.keepTtl === true ? 'keepTtl' : operation.type;
+    const keepsTtl = operation.type === 'put' && operation.keepTtl === true;
+    const name = namesLease(operation) ? 'leases' : keepsTtl ? 'keepTtl' : operation.type;
     const refused = isFeature(name) ? featureRefusal(name, this.#ports.backend.activeLevel()) : undefined;
     return refused && refusal(refused.code, refused.detail);
   }

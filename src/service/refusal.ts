@@ -1,5 +1,6 @@
 import type { Origin } from '../cluster/routing/requests.ts';
 import { touchedBytesMax } from '../kv/commands/touch.ts';
+import { leaseRecordsMax } from '../kv/leases.ts';
 import type { RejectionReason } from '../kv/types.ts';
 import type { ErrorCode } from '../api/errors.ts';
 
@@ -38,5 +39,10 @@ export const rejections: Readonly<Record<RejectionReason, Refusal>> = {
   touches_too_large: refusal(
     'value_too_large',
     `This request has already touched ${touchedBytesMax} bytes of values in the partition. Touch fewer keys at once.`,
+  ),
+  lease_not_found: refusal('lease_not_found', 'The lease is unknown, revoked or expired. Grant a new one.'),
+  too_many_leases: refusal(
+    'overloaded',
+    `The partition already holds ${leaseRecordsMax} leases. Revoke some, or attach more keys to each.`,
   ),
 };

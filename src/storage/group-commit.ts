@@ -14,6 +14,8 @@ import type {
   StateSnapshot,
   StateTrap,
   StoredConfiguration,
+  LeaseTableName,
+  TimePlace,
   TimeRange,
   ValuePage,
   ValueRange,
@@ -235,6 +237,10 @@ export class GroupCommit implements OfflineStorage {
 
   rememberedResults(partition: PartitionId, range: TimeRange): Promise<readonly RememberedAt[]> {
     return this.#reading(this.#group(partition).state.rememberedResults(range));
+  }
+
+  leaseIndex(partition: PartitionId, table: LeaseTableName, range: TimeRange): Promise<readonly TimePlace[]> {
+    return this.#reading(this.#group(partition).state.leaseIndex(table, range));
   }
 
   /** The database is not closed before it ends. */

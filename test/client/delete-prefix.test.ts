@@ -47,7 +47,11 @@ async function slowNode(keysPerPartition: readonly number[]) {
       return { type: 'values', origin: localOrigin, page, logTime: 0 };
     }
     if (request.type !== 'write' || decodeCommand(request.body).command.type !== 'batch') throw new Error('no batch');
-    const at = Number(Buffer.from(request.key).toString().slice(2));
+    const at = Number(
+      Buffer.from('key' in request ? request.key : '')
+        .toString()
+        .slice(2),
+    );
     left[at] = (left[at] ?? 0) - 1;
     const result = { type: 'batch', results: [{ type: 'deleted', revision: 2, incarnation: 1 }] } as const;
     return { type: 'done', origin: localOrigin, result, logTime: 0, replayed: false };

@@ -246,6 +246,9 @@ export class FakeNode implements KvBackend, AdminBackend {
       return { type: 'values', origin: localOrigin, page: this.#page(request.range), logTime };
     }
     if (request.type === 'point') return { type: 'point', origin: localOrigin, point: { incarnation: 1, index: 1 } };
+    if (request.type === 'leases') {
+      return { type: 'done', origin: localOrigin, result: { type: 'leases', records: [] }, logTime, replayed: false };
+    }
     const { command, dedup } = decodeCommand(request.body);
     const { result, replayed } = this.#partition.apply(command, dedup === undefined ? { logTime } : { logTime, dedup });
     if (result.type === 'wrong_epoch') throw new Error('there is one epoch');

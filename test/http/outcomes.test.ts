@@ -208,7 +208,7 @@ describe.each([
       assert(request.type === 'write', 'it writes');
       const { command } = decodeCommand(request.body);
       assert(command.type === 'put' || command.type === 'delete', 'one key is written');
-      expect(Buffer.from(command.key).equals(Buffer.from(request.key))).toBe(true);
+      expect('key' in request && Buffer.from(command.key).equals(Buffer.from(request.key))).toBe(true);
       return command.type === 'put'
         ? [Buffer.from(command.key).toString(), Buffer.from(command.value).toString(), command.contentType]
         : [Buffer.from(command.key).toString('hex')];

@@ -429,6 +429,9 @@ test('a command of unknown version stops the replica', () => {
     remembered: () => undefined,
     sessionHorizon: () => -1,
     restoreRecord: () => neverRestored,
+    lease: () => undefined,
+    leaseCount: () => 0,
+    attachment: () => undefined,
   };
   const apply = () => applyCommand({ epoch: 1 }, nothing, emptyMachineState, { index: 1, term: 1, body });
   expect(apply).toThrow(CommandFormatError);

@@ -2,6 +2,7 @@
 import { encodeCommand, stampCommand } from '../../src/kv/command.ts';
 import { applyCommand, emptyMachineState, type Applied } from '../../src/kv/machine.ts';
 import { neverRestored } from '../../src/kv/restore-record.ts';
+import { formatLeaseId, type Attachment, type LeaseRecord } from '../../src/kv/leases.ts';
 import { ByteReader } from '../../src/kv/byte-reader.ts';
 import { idempotencyTable } from '../../src/storage/system-tables/idempotency.ts';
 import type { DeleteOperation } from '../../src/kv/commands/delete.ts';
@@ -33,6 +34,9 @@ interface When {
 export class Partition {
   readonly records = new Map<string, ValueRecord>();
   readonly remembered = new Map<string, IdempotencyRecord>();
+  readonly leases = new Map<string, LeaseRecord>();
+  readonly attachments = new Map<string, Attachment>();
+  leaseCount = 0;
   #sessionHorizon = -1;
   restoreRecord = neverRestored;
   state: MachineState = emptyMachineState;
@@ -45,6 +49,9 @@ export class Partition {
     restoreRecord: () => this.restoreRecord,
     remembered: (name) => this.remembered.get(text(name)),
     sessionHorizon: () => this.#sessionHorizon,
+    lease: (id) => this.leases.get(formatLeaseId(id)),
+    leaseCount: () => this.leaseCount,
+    attachment: (key) => this.attachments.get(text(key)),
   };
 
   /** Applies the next entry. */
@@ -80,6 +87,17 @@ export class Partition {
       }
       case 'restore':
         this.restoreRecord = write.record;
+        break;
+      case 'lease':
+        if (write.record === undefined) this.leases.delete(formatLeaseId(write.id));
+        else this.leases.set(formatLeaseId(write.id), write.record);
+        break;
+      case 'attachment':
+        if (write.attachment === undefined) this.attachments.delete(text(write.key));
+        else this.attachments.set(text(write.key), write.attachment);
+        break;
+      case 'lease_count':
+        this.leaseCount = write.count;
         break;
       case 'horizon':
         this.#sessionHorizon = write.issuedAt;

@@ -16,6 +16,9 @@ test('a transaction stops reading once it is over its limit, and still removes t
     remembered: () => undefined,
     sessionHorizon: () => -1,
     restoreRecord: () => neverRestored,
+    lease: () => undefined,
+    leaseCount: () => 0,
+    attachment: () => undefined,
   };
   const then = Array.from({ length: 1000 }, (_, i) => ({ type: 'get', key: Buffer.from(`k${i}`) }) as const);
   const body = encodeCommand({ type: 'transaction', compare: [], then, otherwise: [] });

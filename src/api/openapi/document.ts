@@ -6,6 +6,7 @@ import { errorTable, problemContentType, type ErrorCode } from '../errors.ts';
 import type { JsonSchema } from '../schema-parts.ts';
 import { requestSchemas, schemas } from '../schemas.ts';
 import { authRouteDescriptions } from './auth.ts';
+import { leaseRouteDescriptions } from './leases.ts';
 import { changeRouteDescriptions } from './changes.ts';
 import { clusterRouteDescriptions, nodeRouteDescriptions } from './cluster.ts';
 import { requestExamples } from './examples.ts';
@@ -32,6 +33,7 @@ export const routeDescriptions: readonly RouteDescription[] = [
   ...simpleRouteDescriptions,
   ...clusterRouteDescriptions,
   ...changeRouteDescriptions,
+  ...leaseRouteDescriptions,
   ...authRouteDescriptions,
   ...nodeRouteDescriptions,
 ];

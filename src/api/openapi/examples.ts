@@ -17,6 +17,8 @@ export const requestExamples: RequestBodies = {
     then: [{ op: 'put', key: '{user/1}/name', value: 'Ada' }],
     else: [{ op: 'get', key: '{user/1}/name' }],
   },
+  grantLease: { ttl: '10s' },
+  keepLeasesAlive: { ids: ['3-42', '7-15'] },
   moveLeader: { nodeId: 'n2' },
   addNode: { nodeId: 'n4', http: 'http://127.0.0.1:7004', peer: '127.0.0.1:7104' },
   putRole: { read: ['config/', 'orders/'], write: ['orders/'] },

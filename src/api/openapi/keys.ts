@@ -85,13 +85,14 @@ function write({ parameter, suffix, how }: Spelling): OperationDescription {
     summary: `Write ${how}`,
     description:
       'Responds once the write is durable on a majority of replicas. The Content-Type is stored with the value.',
-    parameters: [parameter, 'ttl', 'keepTtl', ...writeParameters],
+    parameters: [parameter, 'ttl', 'keepTtl', 'lease', ...writeParameters],
     body: { type: 'bytes' },
     answers: [answer(200, 'The value was replaced.'), answer(201, 'The key was created.')],
     problems: [
       'not_leader',
       'invalid_key',
       'invalid_ttl',
+      'lease_not_found',
       'feature_not_enabled',
       'value_too_large',
       'unsupported_media_type',

@@ -90,7 +90,8 @@ export const manyKeysRoutes: readonly RouteDescription[] = [
           'its own ETag. An operation that could overtake a failed one on its key is skipped and reports the same error. ' +
           'One malformed operation refuses the whole batch. `increment` adds `by` (default 1) to a 64-bit decimal ' +
           'counter and returns it as `value`; its `ttl` applies only on creation. `touch` sets a new TTL and keeps the ETag. ' +
-          'A `put` with `keepTtl` leaves the expiry time of an existing key unchanged.',
+          'A `put` with `keepTtl` leaves the expiry time of an existing key unchanged, and one with `lease` is deleted ' +
+          'when that lease ends.',
         parameters: ['route', 'routeHeader', 'timeoutMs', 'idempotencyKey', 'requestId'],
         body: { type: 'json', schema: 'batch' },
         answers: [
@@ -181,6 +182,7 @@ export const manyKeysRoutes: readonly RouteDescription[] = [
           'invalid_key',
           'invalid_ttl',
           'cross_partition',
+          'lease_not_found',
           'feature_not_enabled',
           'not_an_integer',
           'integer_overflow',

@@ -9,6 +9,8 @@ import { decodeResult, encodeResult } from '../../kv/result-codec.ts';
 import type { CommandResult, KeyValue, RangePage, ValueRecord } from '../../kv/types.ts';
 import type { PartitionId } from '../../ports/ids.ts';
 import { isBytes, isCount, isFields, isNodeId, isPartitionId, isTerm, type Fields } from '../../rpc/shapes.ts';
+import { decodeLeaseQuery } from './lease-queries.ts';
+import { metadataPartition } from '../map/records.ts';
 import type { KvOutcome, KvRequest, Origin } from './requests.ts';
 import type { Rpc } from '../../rpc/rpc.ts';
 import { keyHash } from '../map/hash.ts';
@@ -40,7 +42,7 @@ export function encodeForward({ request, hops, remainingMs }: ForwardedRequest):
     const { type, partition, range } = request;
     return { type, partition, range: { ...range, to: range.to ?? null }, hops, remainingMs };
   }
-  if (request.type === 'point') return { type: request.type, partition: request.partition, hops, remainingMs };
+  if (!('key' in request)) return { ...request, hops, remainingMs };
   const { type, key } = request;
   // How stale is too stale, its caller decides.
   if (type === 'stale') return { type, key, hops, remainingMs };
@@ -59,17 +61,31 @@ function decodeForward(payload: unknown, partitionOf: (key: Uint8Array) => Parti
     const range = decodeRange(payload);
     return range === undefined ? undefined : { request: range, hops, remainingMs };
   }
-  if (type === 'point') {
-    const { partition } = payload;
-    return isPartitionId(partition) ? { request: { type, partition }, hops, remainingMs } : undefined;
+  if (key === undefined) {
+    const request = decodeKeyless(payload, partitionOf);
+    return request && { request, hops, remainingMs };
   }
   if (!isBytes(key) || key.length === 0) return undefined;
   if (type === 'stale') return { request: { type, key, stalenessMsMax: Infinity }, hops, remainingMs };
   if (type === 'read') return { request: { type, key }, hops, remainingMs };
   if (type !== 'write' || !isBytes(body)) return undefined;
   const command = asBuffer(body);
-  if (!isCommandOf(command, key, partitionOf)) return undefined;
+  if (!isCommandOf(command, { key, partition: partitionOf(key) }, partitionOf)) return undefined;
   return { request: { type, key, body: command }, hops, remainingMs };
+}
+
+function decodeKeyless(payload: Fields, partitionOf: (key: Uint8Array) => PartitionId): KvRequest | undefined {
+  const { type, partition, body } = payload;
+  if (!isPartitionId(partition)) return undefined;
+  if (type === 'point') return { type, partition };
+  if (type === 'leases') {
+    const query = decodeLeaseQuery(payload.query);
+    return query && { type, partition, query };
+  }
+  if (type !== 'write' || !isBytes(body) || partition === metadataPartition) return undefined;
+  return isCommandOf(asBuffer(body), { partition }, partitionOf)
+    ? { type, partition, body: asBuffer(body) }
+    : undefined;
 }
 
 function decodeRange({ partition, range }: Fields): KvRequest | undefined {
@@ -86,15 +102,18 @@ function decodeRange({ partition, range }: Fields): KvRequest | undefined {
   return { type: 'range', partition, range: { ...plain, folding: { delimiter, prefixBytes } } };
 }
 
-/** It names `key`, and nothing of another partition; what a leader proposes by itself is nobody's to forward. */
-function isCommandOf(body: Buffer, key: Uint8Array, partitionOf: (key: Uint8Array) => PartitionId): boolean {
+/** The command must name `key`, if there is one, and no key of another partition. Sweeps are never forwarded. */
+function isCommandOf(
+  body: Buffer,
+  { key, partition }: { readonly key?: Uint8Array; readonly partition: PartitionId },
+  partitionOf: (key: Uint8Array) => PartitionId,
+): boolean {
   try {
     const { command } = decodeCommand(body);
     if (command.type === 'sweep') return false;
     const keys = anyCommand.keys(command);
-    const partition = partitionOf(key);
     return (
-      keys.some((one) => Buffer.compare(one, key) === 0) &&
+      (key === undefined || keys.some((one) => Buffer.compare(one, key) === 0)) &&
       keys.every((one) => one.length > 0 && partitionOf(one) === partition)
     );
   } catch (error) {
@@ -141,7 +160,7 @@ export function decodeOutcome(payload: unknown, asked: KvRequest['type']): KvOut
     case 'point':
       return asked === 'point' ? decodePoint(payload) : undefined;
     case 'done':
-      return asked === 'write' ? decodeDone(payload) : undefined;
+      return asked === 'write' || asked === 'leases' ? decodeDone(payload) : undefined;
     case 'not_leader':
       return decodeNotLeader(payload);
     case 'restoring':

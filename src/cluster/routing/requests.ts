@@ -1,4 +1,5 @@
 /** The requests that the router delivers to a partition, and their outcomes. */
+import type { LeaseQuery } from '../../kv/leases.ts';
 import type { CommandResult, KeyRange, RangePage, ValueRecord } from '../../kv/types.ts';
 import type { LeaderHint, NodeId, PartitionId } from '../../ports/ids.ts';
 import type { Term } from '../../raft/types.ts';
@@ -13,8 +14,12 @@ export type KvRequest =
   | { readonly type: 'range'; readonly partition: PartitionId; readonly range: KeyRange }
   /** Asks for a log position at or after every write that was acknowledged before this request. */
   | { readonly type: 'point'; readonly partition: PartitionId }
+  /** Reads lease records. The outcome is `done`. */
+  | { readonly type: 'leases'; readonly partition: PartitionId; readonly query: LeaseQuery }
   /** `key` selects the partition. `body` is the encoded command, which is encoded only once. */
-  | { readonly type: 'write'; readonly key: Uint8Array; readonly body: Buffer };
+  | { readonly type: 'write'; readonly key: Uint8Array; readonly body: Buffer }
+  /** A command that need not name a key. Nodes below feature level 2 reject it. */
+  | { readonly type: 'write'; readonly partition: PartitionId; readonly body: Buffer };
 
 /** The requests that only a leader can serve. */
 export type LeaderRequest = Exclude<KvRequest, { type: 'stale' }>;

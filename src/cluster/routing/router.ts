@@ -265,11 +265,9 @@ export class Router {
   }
 }
 
-/** Undefined only for a range of a partition that the map does not have. */
+/** Undefined only for a request to a partition that the map does not have. */
 function partitionFor(map: PartitionMap, request: KvRequest): PartitionDescriptor | undefined {
-  return request.type === 'range' || request.type === 'point'
-    ? map.partition(request.partition)
-    : map.partitionOf(keyHash(request.key));
+  return 'key' in request ? map.partitionOf(keyHash(request.key)) : map.partition(request.partition);
 }
 
 /**

@@ -8,6 +8,7 @@ import { asBuffer } from '../../base/bytes.ts';
 import type { Config } from '../../config/config.ts';
 import type { Operation } from '../../kv/commands/table.ts';
 import { unconditional, type Conditions, type OperationResult } from '../../kv/types.ts';
+import { parseLeaseId } from '../../service/leases/leases.ts';
 import { checkValue } from '../../service/limits.ts';
 import { rejections, sessionExpired } from '../../service/refusal.ts';
 import { parseWanted } from './conditions.ts';
@@ -45,7 +46,8 @@ export function parseOperation(fields: JsonOperation, limits: Limits): ParsedOpe
   if (tooLarge !== undefined) return refusalFailure(tooLarge);
   const contentType = storedContentType(fields.contentType, limits.contentTypeBytesMax);
   if (typeof contentType !== 'string') return contentType;
-  const operation = { type: 'put', key, value, contentType, ttlMs, conditions } as const;
+  const plain = { type: 'put', key, value, contentType, ttlMs, conditions } as const;
+  const operation = fields.lease === undefined ? plain : { ...plain, lease: parseLeaseId(fields.lease) };
   if (fields.keepTtl !== true) return { type: 'operation', operation };
   if (ttlMs !== 0) return failure('invalid_request', 'Use either ttl or keepTtl, not both.');
   return { type: 'operation', operation: { ...operation, keepTtl: true } };

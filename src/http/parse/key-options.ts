@@ -8,6 +8,7 @@ import { explainDuration, parseTtl } from '../../api/ttl.ts';
 import type { Config } from '../../config/config.ts';
 import type { Conditions } from '../../kv/types.ts';
 import type { RequestContext } from '../../service/context.ts';
+import { parseLeaseId, type LeaseId } from '../../service/leases/leases.ts';
 import { linearizable, type Consistency } from '../../service/stale-reads.ts';
 import type { Exchange } from '../server/exchange.ts';
 import { parseConditions } from './conditions.ts';
@@ -23,6 +24,7 @@ export interface KeyOptions extends RequestContext {
   /** 0 for a key that stays. */
   readonly ttlMs: number;
   readonly keepTtl: boolean;
+  readonly lease: LeaseId | undefined;
   readonly consistency: Consistency;
 }
 
@@ -32,7 +34,7 @@ type Settings = Pick<Config, 'routing' | 'limits'>;
 const parametersOf: Readonly<Record<KeyMethod, readonly string[]>> = {
   GET: ['route', 'consistency', 'max_staleness', 'fallback'],
   HEAD: ['route', 'consistency', 'max_staleness', 'fallback'],
-  PUT: ['route', 'consistency', 'ttl', 'keep_ttl'],
+  PUT: ['route', 'consistency', 'ttl', 'keep_ttl', 'lease'],
   DELETE: ['route', 'consistency'],
   POST: ['route'],
 };
@@ -68,6 +70,7 @@ export function parseKeyOptions(
   const hops = wholeNumber(headers['flotilla-hops'], 0);
   if (hops < 0) return failure('invalid_request', 'Flotilla-Hops must be a whole number.');
   const { conditions } = parsed;
+  const lease = values.get('lease');
   return {
     type: 'options',
     principal,
@@ -77,6 +80,7 @@ export function parseKeyOptions(
     conditions,
     ttlMs,
     keepTtl,
+    lease: lease === undefined ? undefined : parseLeaseId(lease),
     idempotencyKey,
     consistency,
   };

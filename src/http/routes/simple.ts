@@ -210,6 +210,7 @@ function callFor(
     hops: 0,
     ttlMs: 0,
     keepTtl: false,
+    lease: undefined,
     conditions: parsed.conditions,
   } as const;
   return { type: 'call', context, exchange, key, options: { ...options, idempotencyKey } };

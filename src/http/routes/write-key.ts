@@ -6,7 +6,7 @@ import type { PutOperation } from '../../kv/commands/put.ts';
 import { checkDeclaredBody, readBody, type BodyResult } from '../parse/body.ts';
 import { storedContentType } from '../parse/content-type.ts';
 import type { Exchange } from '../server/exchange.ts';
-import { failure } from '../failure.ts';
+import { failure, refusalFailure } from '../failure.ts';
 import {
   callerOf,
   failed,
@@ -20,7 +20,7 @@ import {
 } from './key-call.ts';
 import { keyInJson } from '../parse/key.ts';
 import { freeBytesPerRequest, RequestMemory } from '../../service/memory-budget.ts';
-import { sessionExpired } from '../../service/refusal.ts';
+import { rejections, sessionExpired } from '../../service/refusal.ts';
 import type { KeyOutcome } from '../../service/kv-service.ts';
 import { releaseWhenSent } from '../response-memory.ts';
 
@@ -82,8 +82,9 @@ function putBody(call: KeyCall, contentType: string, body: BodyResult): void {
 }
 
 function putOperation(call: KeyCall, contentType: string, value: Buffer): PutOperation {
-  const { ttlMs, keepTtl, conditions } = call.options;
-  const operation = { type: 'put', key: call.key, value, contentType, ttlMs, conditions } as const;
+  const { ttlMs, keepTtl, lease, conditions } = call.options;
+  const plain = { type: 'put', key: call.key, value, contentType, ttlMs, conditions } as const;
+  const operation = lease === undefined ? plain : { ...plain, lease };
   return keepTtl ? { ...operation, keepTtl } : operation;
 }
 
@@ -127,6 +128,14 @@ export function refuseWrite(call: Call, outcome: KeyOutcome): void {
       return refuseAbsent(call, origin, replayedHeader(outcome));
     case 'condition_failed':
       return refuseCondition(call, origin, { current: result.current, headers: replayedHeader(outcome) });
+    case 'rejected': {
+      const headers = writtenHeaders(call, outcome);
+      return call.exchange.problem({
+        ...refusalFailure(rejections[result.reason]),
+        partition: origin.partition,
+        headers,
+      });
+    }
     case 'session_expired':
       return refuse(call, sessionExpired);
     case 'key_reused': {

@@ -159,8 +159,8 @@ export class Exchange {
   #write(status: number, headers: string[], body: Buffer | string): void {
     assert(!this.#finished, 'a request is answered once');
     const length = typeof body === 'string' ? Buffer.byteLength(body) : body.length;
-    // A 304 would have to name the length of what it does not send (RFC 9110, section 8.6).
-    if (status !== 304) headers.push('Content-Length', String(length));
+    // A 304 would have to name the length of what it does not send, and a 204 has none (RFC 9110, section 8.6).
+    if (status !== 304 && status !== 204) headers.push('Content-Length', String(length));
     const lingers = this.#leavesBodyUnread();
     this.#writeHead(status, headers, lingers);
     if (lingers) this.#linger(body);

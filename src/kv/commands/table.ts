@@ -4,6 +4,7 @@ import { batchOf } from './batch.ts';
 import { remove } from './delete.ts';
 import { get } from './get.ts';
 import { increment } from './increment.ts';
+import { lease } from './lease.ts';
 import { put } from './put.ts';
 import { restore } from './restore.ts';
 import type { CommandSpec, NestedOperations } from './spec.ts';
@@ -30,6 +31,7 @@ const commands = {
   batch: batchOf(anyOperation),
   transaction: transactionOf(anyOperation),
   sweep,
+  lease,
 };
 
 export const anyCommand: Omit<CommandSpec<Command>, 'code'> = dispatch(commands);

@@ -8,7 +8,7 @@ import type { Clock } from '../../ports/clock.ts';
 import type { NodeId, PartitionId } from '../../ports/ids.ts';
 import type { ReplicaDoubts, Storage } from '../../ports/storage.ts';
 import type { PeerMessage, Transport } from '../../ports/transport.ts';
-import type { Driven, StateObserver } from '../../replica/options.ts';
+import type { Driven, ReplicaOptions, StateObserver } from '../../replica/options.ts';
 import type { Replica } from '../../replica/replica.ts';
 import type { RpcRegistry } from '../../rpc/server.ts';
 import { DigestHost } from '../../scrub/digest-host.ts';
@@ -47,6 +47,7 @@ export interface GroupHostOptions {
   /** See `DriveLoop`. */
   readonly schedule: (turn: () => void) => void;
   readonly logger: Logger;
+  readonly onLeasesDue: ReplicaOptions['onLeasesDue'];
   /** Stops the node. */
   readonly onFailure: (error: unknown) => void;
   /** The durable record of quarantined replicas. */
@@ -89,7 +90,7 @@ export class GroupHost {
 
   constructor(options: GroupHostOptions) {
     const { config, map, nodeId, incarnation, storage, transport, clock, random, schedule } = options;
-    const { admission, disks, history, metadata, logger } = options;
+    const { admission, disks, history, metadata, logger, onLeasesDue } = options;
     const replica = (partition: PartitionId): Replica | undefined => this.replicas.replica(partition);
     const replicas = (): readonly Replica[] => this.replicas.all();
     const wake = (driven: Driven): void => this.#loop.wake(driven);
@@ -157,7 +158,17 @@ export class GroupHost {
       nodeId,
       config,
       partitionCount: map.founding.partitions.length,
-      shared: { storage, transport, clock, random, wake, stamps: termStamps, lowDisks: disks.low, onFailure },
+      shared: {
+        storage,
+        transport,
+        clock,
+        random,
+        wake,
+        stamps: termStamps,
+        lowDisks: disks.low,
+        onLeasesDue,
+        onFailure,
+      },
       snapshots: this.#snapshots,
       history,
       metadata,

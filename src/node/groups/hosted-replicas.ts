@@ -2,6 +2,7 @@
 import { unreachable } from '../../base/assert.ts';
 import { Numbered } from '../../base/lists.ts';
 import { isRestoring } from '../../kv/restore-record.ts';
+import { isLeaseRenewal } from '../../kv/command.ts';
 import type { RaftStatus, Term } from '../../raft/types.ts';
 import type { LeaderHint, NodeId, PartitionId } from '../../ports/ids.ts';
 import type { ChangePoint, ChangesOutcome } from '../../replica/change-log.ts';
@@ -173,8 +174,8 @@ export class HostedReplicas implements RoutedReplicas, LocalLeaderships, LocalCh
   #write(replica: Replica, write: Write): void {
     const { admission, stalled } = this.#options;
     const { body, deadlineAt, answer } = write;
-    // Client load must not block metadata writes, and a follower redirects instead of reporting its own load.
-    if (replica.partition === metadataPartition || !replica.leads) {
+    // Client load must not block metadata writes or expire leases. A follower redirects instead of reporting its load.
+    if (replica.partition === metadataPartition || !replica.leads || isLeaseRenewal(body)) {
       return replica.propose(body, deadlineAt, answer);
     }
     if (stalled.size === 0 && admission.begin() === undefined) return this.#propose(replica, write);

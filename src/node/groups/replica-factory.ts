@@ -11,7 +11,7 @@ import type { SnapshotHost } from '../../snapshot/snapshot-host.ts';
 
 type SharedOptions = Pick<
   ReplicaOptions,
-  'storage' | 'transport' | 'clock' | 'random' | 'wake' | 'stamps' | 'lowDisks' | 'onFailure'
+  'storage' | 'transport' | 'clock' | 'random' | 'wake' | 'stamps' | 'lowDisks' | 'onLeasesDue' | 'onFailure'
 >;
 
 export interface ReplicaFactoryOptions {
@@ -51,7 +51,7 @@ export class ReplicaFactory {
     { onLeader, onRemoved }: Pick<ReplicaOptions, 'onLeader' | 'onRemoved'>,
   ): Replica {
     const { nodeId, shared, snapshots, history, metadata } = this.#options;
-    const { storage, transport, clock, random, wake, stamps, lowDisks, onFailure } = shared;
+    const { storage, transport, clock, random, wake, stamps, lowDisks, onLeasesDue, onFailure } = shared;
     const isMetadata = partition.id === metadataPartition;
     return new Replica({
       partition: partition.id,
@@ -78,6 +78,7 @@ export class ReplicaFactory {
         if (role === 'candidate') this.elections.started += 1;
         else if (role === 'leader') this.elections.won += 1;
       },
+      onLeasesDue,
       onLeader,
       onRemoved,
       onFailure,

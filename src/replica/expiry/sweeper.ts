@@ -7,7 +7,7 @@
  * time. It skips the rest for items that are long overdue; otherwise the backlog could grow without bound. It remembers
  * how far it has swept and when the next item expires, so it reads nothing until then.
  *
- * The sweeper also checkpoints the log clock of an idle partition that holds keys with a TTL.
+ * The sweeper also checkpoints the log clock of an idle partition that holds leases or keys with a TTL.
  */
 import { encodeCommand } from '../../kv/command.ts';
 import type { SweepCommand } from '../../kv/commands/sweep.ts';
@@ -30,12 +30,13 @@ export interface SweeperOptions {
   readonly limits: SweepLimits;
   /** Hands a command to the leader that this replica is; answers like `Replica.propose`. */
   readonly propose: (body: Buffer, answer: (outcome: ReplicaOutcome) => void) => void;
+  readonly hasLeases: () => boolean;
   readonly onFailure: (error: unknown) => void;
 }
 
 /**
- * Only commands make log time durable, so restarting all replicas loses the time since the last command. While any key
- * has a TTL, the leader proposes an empty sweep after this long without a command, which bounds the loss. Idempotency
+ * Only commands make log time durable, so restarting all replicas loses the time since the last command. While a key
+ * or lease can expire, the leader proposes an empty sweep after this long without a command, which bounds the loss. Idempotency
  * records need no checkpoints: their retention is only a minimum.
  *
  * Safety: a checkpoint is stamped like any write, with time that has really elapsed, so no key expires early.
@@ -75,7 +76,8 @@ export class Sweeper {
 
   isDue(state: MachineState, logTime: number): boolean {
     if (this.#busy) return false;
-    const needsCheckpoint = state.expiring > 0 && logTime - state.logTime >= clockCheckpointMs;
+    const needsCheckpoint =
+      logTime - state.logTime >= clockCheckpointMs && (state.expiring > 0 || this.#options.hasLeases());
     return needsCheckpoint || this.#hasItemsToSweep(state, logTime);
   }
 

@@ -7,6 +7,7 @@
 import { encodeCommand } from '../../kv/command.ts';
 import type { SweepCommand } from '../../kv/commands/sweep.ts';
 import { isRestoring } from '../../kv/restore-record.ts';
+import type { LeaseQuery } from '../../kv/leases.ts';
 import { isDue, type KeyRange, type StateReader, type Version } from '../../kv/types.ts';
 import type { ChangePoint } from '../change-log.ts';
 import type { ReplicaLimits, ReplicaOutcome } from '../options.ts';
@@ -14,13 +15,14 @@ import type { WaitingRead } from '../pending.ts';
 import type { Clock } from '../../ports/clock.ts';
 import type { PartitionId } from '../../ports/ids.ts';
 import type { Storage } from '../../ports/storage.ts';
+import { readLeases } from './lease-reads.ts';
 
 type Answer = (outcome: ReplicaOutcome) => void;
 
 export interface ReadAnswersOptions {
   readonly partition: PartitionId;
   readonly state: StateReader;
-  readonly storage: Pick<Storage, 'values'>;
+  readonly storage: Pick<Storage, 'values' | 'leaseIndex'>;
   readonly clock: Clock;
   /** Log time now, ms. */
   readonly now: () => number;
@@ -53,12 +55,15 @@ export class ReadAnswers {
       return read.answer(isRestoring(state.restoreRecord()) ? restoring : { type: 'point', term: term(), ...point() });
     }
     const { rangeReadsMax } = this.#options.limits;
-    if (this.#rangeReads >= rangeReadsMax) {
+    const scans = query.type === 'range' || query.query.type !== 'records';
+    if (scans && this.#rangeReads >= rangeReadsMax) {
       const detail = `${rangeReadsMax} range reads are already in flight on this partition`;
       return read.answer({ type: 'overloaded', detail });
     }
     this.#rangeReads += 1;
-    void this.#readRange(query.range, read.deadlineAt)
+    const reading =
+      query.type === 'range' ? this.#readRange(query.range, read.deadlineAt) : this.#readLeases(query.query);
+    void reading
       .catch((error: unknown) => {
         // Otherwise the storage fails or closes: the node stops and says so itself. Nothing has happened for the read.
         if (error instanceof Error && error.name === 'StorageDamage') this.#options.onFailure(error);
@@ -113,6 +118,15 @@ export class ReadAnswers {
       if (failure !== undefined) return failure;
     }
     return notLeader;
+  }
+
+  /** Safety: a replica that was deposed meanwhile may have replaced the state that it was reading, and missed rows. */
+  async #readLeases(query: LeaseQuery): Promise<ReplicaOutcome> {
+    const { state, now, term } = this.#options;
+    if (isRestoring(state.restoreRecord())) return restoring;
+    const [logTime, readIn] = [now(), term()];
+    const result = await readLeases(this.#options, query, logTime);
+    return term() === readIn ? { type: 'result', term: readIn, result, replayed: false, logTime } : notLeader;
   }
 
   #removeExpired(expire: SweepCommand['expire'], deadlineAt: number, done: (failure?: ReplicaOutcome) => void): void {

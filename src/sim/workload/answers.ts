@@ -67,6 +67,8 @@ function resultsOf(result: Exclude<CommandResult, { type: 'wrong_epoch' }>): rea
     case 'swept':
     case 'restore':
     case 'restoring':
+    case 'leases':
+    case 'keys':
     case 'aborted':
     case 'result_too_large':
       throw new Error(`nobody asked for what comes to ${result.type}`);

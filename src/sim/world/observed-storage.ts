@@ -88,6 +88,10 @@ export function observedStorage(
       scheduler.promisesMove();
       return storage.rememberedResults(partition, range);
     },
+    leaseIndex: (partition, table, range) => {
+      scheduler.promisesMove();
+      return storage.leaseIndex(partition, table, range);
+    },
     appendLog: (write, onDurable) => {
       const key = keyOf(write.partition);
       if (write.compactThrough !== undefined) judge.stateDurable(key, storage.durableAppliedIndex(write.partition));

@@ -13,8 +13,16 @@ import type {
   StateWrite,
   ValueRecord,
 } from '../../kv/types.ts';
+import { encodeLeaseId, type Attachment, type LeaseId, type LeaseRecord } from '../../kv/leases.ts';
 import type { PartitionId } from '../../ports/ids.ts';
-import type { StoredConfiguration, TimeRange, ValuePage, ValueRange } from '../../ports/storage.ts';
+import type {
+  LeaseTableName,
+  StoredConfiguration,
+  TimePlace,
+  TimeRange,
+  ValuePage,
+  ValueRange,
+} from '../../ports/storage.ts';
 import type { LogIndex } from '../../raft/types.ts';
 import type { DatabaseBatch, StateDatabase } from '../database.ts';
 import { groupKey, RecordKind, type Area } from '../format/keys.ts';
@@ -25,6 +33,7 @@ import type { StoredGroup } from '../recovery.ts';
 import { encodeRowWrite, GroupTables } from '../system-tables/group-tables.ts';
 import { idempotencyTable, sessionHorizonName, sessionHorizonTable } from '../system-tables/idempotency.ts';
 import { restoreRowName, restoreTable } from '../system-tables/restore.ts';
+import { attachmentTable, leaseCountName, leaseCountTable, leaseTable } from '../system-tables/leases.ts';
 import { rowWriteBytes, type RowWrite } from '../system-tables/system-table.ts';
 import { rowWriteOf } from '../system-tables/table-list.ts';
 import { GroupValues, isValueWrite, valueWriteBytes, type StagedValues, type ValueCaches } from './group-values.ts';
@@ -160,6 +169,22 @@ export class GroupState implements StateReader {
 
   rememberedResults(range: TimeRange): Promise<readonly RememberedAt[]> {
     return this.#tables.byTime(idempotencyTable, range);
+  }
+
+  lease(id: LeaseId): LeaseRecord | undefined {
+    return this.#tables.get(leaseTable, encodeLeaseId(id));
+  }
+
+  leaseCount(): number {
+    return this.#tables.get(leaseCountTable, leaseCountName) ?? 0;
+  }
+
+  attachment(key: Uint8Array): Attachment | undefined {
+    return this.#tables.get(attachmentTable, key);
+  }
+
+  leaseIndex(table: LeaseTableName, range: TimeRange): Promise<readonly TimePlace[]> {
+    return table === 'records' ? this.#tables.byTime(leaseTable, range) : this.#tables.byTime(attachmentTable, range);
   }
 
   /** The change record of an applied entry that is still in the log. See `KeptChanges.get`. */

@@ -18,6 +18,7 @@ export interface TimeOrder<Item> {
   readonly staged: () => Iterable<Item>;
 }
 
+/** Omits no item that exists throughout the call, so a result shorter than the limit ends the range. */
 export async function readTimeOrder<Item>(order: TimeOrder<Item>, range: TimeRange): Promise<readonly Item[]> {
   const { database, place, prefix, decode, isLive, placeOf } = order;
   const { after, through, limit } = range;
@@ -38,7 +39,16 @@ export async function readTimeOrder<Item>(order: TimeOrder<Item>, range: TimeRan
   }
   // What was staged may have been found twice.
   const all = new Map([...durable, ...staged].filter(isLive).map((item) => [textOf(placeOf(item)), item]));
-  return [...all.values()].sort((one, other) => comparePlaces(placeOf(one), placeOf(other))).slice(0, limit);
+  const sorted = [...all.values()].sort((one, other) => comparePlaces(placeOf(one), placeOf(other)));
+  const last = durable[limit - 1];
+  if (last === undefined) return sorted.slice(0, limit);
+  // The scan stopped early. If some of its items were deleted meanwhile, it must go on, or the result would have a gap.
+  const scanned = sorted.filter((item) => comparePlaces(placeOf(item), placeOf(last)) <= 0).slice(0, limit);
+  if (scanned.length === limit) return scanned;
+  return [
+    ...scanned,
+    ...(await readTimeOrder(order, { after: placeOf(last), through, limit: limit - scanned.length })),
+  ];
 }
 
 export function comparePlaces(one: TimePlace, other: TimePlace): number {

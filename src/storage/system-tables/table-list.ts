@@ -1,10 +1,19 @@
 /** All system tables, and how the state machine's writes map to their rows. */
+import { encodeLeaseId } from '../../kv/leases.ts';
 import type { StateWrite } from '../../kv/types.ts';
 import { idempotencyTable, sessionHorizonName, sessionHorizonTable } from './idempotency.ts';
+import { attachmentTable, leaseCountName, leaseCountTable, leaseTable } from './leases.ts';
 import { restoreRowName, restoreTable } from './restore.ts';
 import { deleteRow, putRow, type RowWrite, type SystemTable } from './system-table.ts';
 
-export const systemTables: readonly SystemTable[] = [idempotencyTable, sessionHorizonTable, restoreTable];
+export const systemTables: readonly SystemTable[] = [
+  idempotencyTable,
+  sessionHorizonTable,
+  leaseTable,
+  attachmentTable,
+  leaseCountTable,
+  restoreTable,
+];
 
 export function rowWriteOf(write: Exclude<StateWrite, { type: 'put' | 'delete' }>): RowWrite {
   switch (write.type) {
@@ -16,5 +25,20 @@ export function rowWriteOf(write: Exclude<StateWrite, { type: 'put' | 'delete' }
       return putRow(sessionHorizonTable, sessionHorizonName, write.issuedAt);
     case 'forget':
       return deleteRow(idempotencyTable, write.name, write.at);
+    case 'lease':
+      return putOrDelete(leaseTable, encodeLeaseId(write.id), write.record, write.previous);
+    case 'attachment':
+      return putOrDelete(attachmentTable, write.key, write.attachment, write.previous);
+    case 'lease_count':
+      return putRow(leaseCountTable, leaseCountName, write.count);
   }
+}
+
+function putOrDelete<Row>(
+  table: SystemTable<Row>,
+  name: Uint8Array,
+  row: Row | undefined,
+  previous?: number,
+): RowWrite {
+  return row === undefined ? deleteRow(table, name, previous) : putRow(table, name, row, previous);
 }

@@ -509,7 +509,7 @@ describe('what peers say is checked', () => {
     world.elect('n1', 3);
     const { router, replica } = world.node('n1');
     const good = write();
-    if (good.type !== 'write') throw new Error('a write was expected');
+    if (good.type !== 'write' || !('key' in good)) throw new Error('a write was expected');
     const base = { type: 'write', key: good.key, body: good.body, hops: 1, remainingMs: 100 };
     const wrong: readonly unknown[] = [
       undefined,

@@ -5,8 +5,7 @@
  * that is compared as well.
  */
 import { emptyMachineState } from '../../../kv/machine.ts';
-import { idempotencyTable } from '../../../storage/system-tables/idempotency.ts';
-import { restoreTable } from '../../../storage/system-tables/restore.ts';
+import { rowWriteOf } from '../../../storage/system-tables/table-list.ts';
 import type { MachineState, StateWrite, ValueRecord } from '../../../kv/types.ts';
 import type { PartitionId } from '../../../ports/ids.ts';
 import { Violation } from '../../violation.ts';
@@ -80,27 +79,16 @@ function isSameWrites(a: readonly StateWrite[], b: readonly StateWrite[]): boole
 }
 
 function isSameWrite(a: StateWrite, b: StateWrite): boolean {
-  switch (a.type) {
-    case 'put': {
-      if (b.type !== 'put' || a.expiresBefore !== b.expiresBefore) return false;
-      return isSameBytes(a.key, b.key) && isSameRecord(a.record, b.record);
-    }
-    case 'delete':
-      return b.type === 'delete' && a.expiresBefore === b.expiresBefore && isSameBytes(a.key, b.key);
-    case 'restore':
-      return b.type === 'restore' && isSameBytes(restoreTable.encode(a.record), restoreTable.encode(b.record));
-    case 'forget':
-      return b.type === 'forget' && a.at === b.at && isSameBytes(a.name, b.name);
-    case 'horizon':
-      return b.type === 'horizon' && a.issuedAt === b.issuedAt;
-    case 'remember':
-      return (
-        b.type === 'remember' &&
-        isSameBytes(a.name, b.name) &&
-        a.previousAt === b.previousAt &&
-        isSameBytes(idempotencyTable.encode(a.remembered), idempotencyTable.encode(b.remembered))
-      );
+  if (a.type === 'put') {
+    if (b.type !== 'put' || a.expiresBefore !== b.expiresBefore) return false;
+    return isSameBytes(a.key, b.key) && isSameRecord(a.record, b.record);
   }
+  if (a.type === 'delete')
+    return b.type === 'delete' && a.expiresBefore === b.expiresBefore && isSameBytes(a.key, b.key);
+  if (b.type === 'put' || b.type === 'delete') return false;
+  const [one, other] = [rowWriteOf(a), rowWriteOf(b)];
+  if (a.type !== b.type || one.previousTime !== other.previousTime || !isSameBytes(one.name, other.name)) return false;
+  return one.put && other.put ? isSameBytes(one.put.fields, other.put.fields) : one.put === other.put;
 }
 
 function isSameRecord(a: ValueRecord, b: ValueRecord): boolean {

@@ -1,0 +1,89 @@
+/** The routes for leases. */
+import type { ErrorCode } from '../errors.ts';
+import type { SchemaName } from '../schemas.ts';
+import type { AnswerDescription, RouteDescription } from './types.ts';
+
+const common = { tag: 'leases', parameters: ['timeoutMs', 'requestId'] } as const;
+const ofLease = { ...common, parameters: ['leaseId', ...common.parameters] } as const;
+const reading = ['feature_not_enabled', 'no_leader', 'overloaded', 'partition_stopped'] as const satisfies ErrorCode[];
+const changing = [...reading, 'outcome_unknown', 'cross_site_refused'] as const satisfies ErrorCode[];
+const withBody = [...changing, 'value_too_large', 'unsupported_media_type'] as const satisfies ErrorCode[];
+
+export const leaseRouteDescriptions: readonly RouteDescription[] = [
+  {
+    path: '/v1/leases',
+    operations: {
+      get: {
+        ...common,
+        operationId: 'listLeases',
+        summary: 'List leases',
+        description: 'Lists the leases of the caller’s token, or all leases for an administrator.',
+        parameters: ['leaseLimit', 'leaseCursor', ...common.parameters],
+        answers: [json(200, 'leases', 'A page of leases. `cursor` is absent on the last page.')],
+        problems: reading,
+      },
+      post: {
+        ...common,
+        operationId: 'grantLease',
+        summary: 'Grant a lease',
+        description:
+          '`ttl` is 1 second to 24 hours. With `near`, the lease lives in the partition of that key, which makes the ' +
+          'first put there faster. A retry grants another lease, and an unused one expires.',
+        body: { type: 'json', schema: 'grantLease' },
+        answers: [json(201, 'leaseGrant', 'The lease.')],
+        problems: [...withBody, 'invalid_ttl', 'invalid_key', 'disk_full'],
+      },
+    },
+  },
+  {
+    path: '/v1/leases/keepalive',
+    operations: {
+      post: {
+        ...common,
+        operationId: 'keepLeasesAlive',
+        summary: 'Renew several leases',
+        body: { type: 'json', schema: 'keepLeasesAlive' },
+        answers: [json(200, 'leaseRenewals', 'One result per id, in request order.')],
+        problems: withBody,
+      },
+    },
+  },
+  {
+    path: '/v1/leases/{id}/keepalive',
+    operations: {
+      post: {
+        ...ofLease,
+        operationId: 'keepLeaseAlive',
+        summary: 'Renew a lease',
+        description: 'Emits no watch event and changes no ETag.',
+        answers: [json(200, 'leaseGrant', 'The lease lasts at least `ttlMs` from when the request was sent.')],
+        problems: [...changing, 'lease_not_found'],
+      },
+    },
+  },
+  {
+    path: '/v1/leases/{id}',
+    operations: {
+      get: {
+        ...ofLease,
+        operationId: 'getLease',
+        summary: 'Get a lease',
+        parameters: [...ofLease.parameters, 'leaseKeys'],
+        answers: [json(200, 'lease', 'The lease.')],
+        problems: [...reading, 'lease_not_found'],
+      },
+      delete: {
+        ...ofLease,
+        operationId: 'revokeLease',
+        summary: 'Revoke a lease and delete its keys',
+        description: 'The keys are deleted in several steps, not atomically.',
+        answers: [{ status: 204, description: 'The lease has ended and its keys are deleted.' }],
+        problems: [...changing, 'lease_not_found'],
+      },
+    },
+  },
+];
+
+function json(status: number, schema: SchemaName, description: string): AnswerDescription {
+  return { status, description, content: { type: 'json', schema } };
+}

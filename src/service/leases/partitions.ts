@@ -1,0 +1,107 @@
+/** Sends lease commands and reads to partitions on behalf of one request or cleanup, with one deadline. */
+import { assert } from '../../base/assert.ts';
+import type { KvOutcome, KvRequest } from '../../cluster/routing/requests.ts';
+import { encodeCommand } from '../../kv/command.ts';
+import type { LeaseStep } from '../../kv/commands/lease.ts';
+import type { LeaseId, LeaseQuery, LeaseRecord } from '../../kv/leases.ts';
+import type { CommandResult } from '../../kv/types.ts';
+import type { PartitionId } from '../../ports/ids.ts';
+import type { ServicePorts } from '../backend.ts';
+import { refusal, rejections, type Refusal } from '../refusal.ts';
+
+export interface Records {
+  readonly type: 'leases';
+  readonly records: readonly LeaseRecord[];
+  readonly logTime: number;
+}
+
+export type Keys = Extract<CommandResult, { type: 'keys' }>;
+
+const retryDelayMs = 50;
+
+export class LeasePartitions {
+  readonly #ports: ServicePorts;
+  readonly #deadlineAt: number;
+
+  constructor(ports: ServicePorts, deadlineAt: number) {
+    this.#ports = ports;
+    this.#deadlineAt = deadlineAt;
+  }
+
+  /** An id that names no data partition is unknown. */
+  exists(partition: number): boolean {
+    return this.#ports.backend.partitions().includes(partition as PartitionId);
+  }
+
+  /** Steps are idempotent, so one with an unknown outcome is repeated. A surplus grant expires unused. */
+  write(partition: number, step: LeaseStep): Promise<Records | Refusal> {
+    const body = (): Buffer => encodeCommand({ type: 'lease', ...step });
+    return this.#send(() => ({ type: 'write', partition: partition as PartitionId, body: body() }), 'leases');
+  }
+
+  records(partition: number, query: Exclude<LeaseQuery, { type: 'keys' }>): Promise<Records | Refusal> {
+    return this.#send(() => ({ type: 'leases', partition: partition as PartitionId, query }), 'leases');
+  }
+
+  keys(partition: number, ids: readonly LeaseId[], includeObsolete: boolean): Promise<Keys | Refusal> {
+    const query = { type: 'keys', ids, includeObsolete } as const;
+    return this.#send(() => ({ type: 'leases', partition: partition as PartitionId, query }), 'keys');
+  }
+
+  async #send<Type extends 'leases' | 'keys'>(
+    request: () => KvRequest,
+    type: Type,
+  ): Promise<Extract<Records | Keys, { type: Type }> | Refusal> {
+    const { backend, clock } = this.#ports;
+    const deadlineAt = this.#deadlineAt;
+    let unknown: Refusal | undefined;
+    for (;;) {
+      const outcome = await backend.execute(request(), { route: 'forward', hops: 0, deadlineAt });
+      if (outcome.type === 'done') {
+        const { result, logTime } = outcome;
+        if (result.type === 'rejected') return rejections[result.reason];
+        assert(result.type === type, 'a lease request has a result of its kind');
+        return { ...result, logTime } as unknown as Extract<Records | Keys, { type: Type }>;
+      }
+      if (outcome.type === 'unknown') unknown = refusalOf(outcome);
+      const mayPass = outcome.type === 'unknown' || outcome.type === 'overloaded';
+      if (!mayPass || clock.monotonicMs() + retryDelayMs >= deadlineAt) return unknown ?? refusalOf(outcome);
+      await new Promise<void>((resolve) => void clock.after(retryDelayMs, resolve));
+    }
+  }
+}
+
+/** Groups items by partition, in order of first appearance. */
+export function byPartition<Item>(
+  items: readonly Item[],
+  partitionsOf: (item: Item) => readonly number[],
+): (readonly [number, Item[]])[] {
+  const groups = new Map<number, Item[]>();
+  for (const item of items) {
+    for (const partition of partitionsOf(item)) {
+      const group = groups.get(partition);
+      if (group === undefined) groups.set(partition, [item]);
+      else group.push(item);
+    }
+  }
+  return [...groups];
+}
+
+function refusalOf(outcome: KvOutcome): Refusal {
+  if (outcome.type === 'shutting_down')
+    return refusal('shutting_down', 'This node is shutting down. Try another node.');
+  if (outcome.type === 'restoring')
+    return refusal('restoring', 'A backup is being restored. Retry when it has finished.');
+  assert(outcome.type === 'not_leader' || 'detail' in outcome, 'a lease request has no outcome of another kind');
+  const detail = `Partition ${outcome.partition}: ${'detail' in outcome ? outcome.detail : 'no leader was found'}`;
+  switch (outcome.type) {
+    case 'unknown':
+    case 'in_progress':
+      return refusal('outcome_unknown', detail);
+    case 'not_leader':
+    case 'too_stale':
+      return refusal('no_leader', detail);
+    default:
+      return refusal(outcome.type, detail);
+  }
+}
