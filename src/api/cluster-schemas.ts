@@ -1,4 +1,5 @@
 /** What is said of the cluster: who is in it, what it consists of, how it is changed and what moves. */
+import { replicationFactors } from '../base/replication.ts';
 import { httpAddress, labels, nodeId, peerAddress } from './member-fields.ts';
 import { count, hash, list, name, nodeIdOrNull, object, text, time, type JsonSchema } from './schema-parts.ts';
 
@@ -35,11 +36,20 @@ const member: JsonSchema = object({
   replicas: count,
 });
 
+const replication: JsonSchema = object({
+  target: { ...count, description: 'The replication factor.' },
+  achieved: { ...count, description: 'The fewest replicas that any partition has, on nodes that are up or down.' },
+  pending: { ...count, description: 'Partitions, including partition 0, with more or fewer replicas than the target.' },
+});
+
+export const setReplicas: JsonSchema = object({ factor: { enum: replicationFactors } });
+
 export const cluster: JsonSchema = object({
   clusterId: text,
   name,
   nodes: list(member),
   partitions: count,
+  replication,
   epoch: count,
 });
 

@@ -1,7 +1,16 @@
 /** JSON schemas (draft 7) of every JSON body that is answered, and of those that are taken. Nothing else may appear: `additionalProperties` is false throughout. */
 import { authRequestSchemas, authSchemas, type AuthRequestBodies } from './auth-schemas.ts';
 import { monitorSchemas } from './monitor-schemas.ts';
-import { addNode, cluster, operations, partition, plan, upgrade, type AddNodeBody } from './cluster-schemas.ts';
+import {
+  addNode,
+  cluster,
+  operations,
+  partition,
+  plan,
+  setReplicas,
+  upgrade,
+  type AddNodeBody,
+} from './cluster-schemas.ts';
 import { errorTable } from './errors.ts';
 import { leaseRequestSchemas, leaseSchemas, type LeaseRequestBodies } from './lease-schemas.ts';
 import { operationsMax } from './limits.ts';
@@ -207,6 +216,7 @@ export interface RequestBodies extends AuthRequestBodies, LeaseRequestBodies {
   };
   readonly moveLeader: { readonly nodeId: string };
   readonly addNode: AddNodeBody;
+  readonly setReplicas: { readonly factor: number };
   readonly simpleSet: KeyFields & {
     readonly value?: unknown;
     readonly valueBase64?: string;
@@ -281,6 +291,7 @@ export const requestSchemas = {
   ),
   moveLeader: object({ nodeId: name }),
   addNode,
+  setReplicas,
   ...authRequestSchemas,
   ...leaseRequestSchemas,
   // A value of any type, and a lifetime in seconds also as a number.

@@ -1,8 +1,9 @@
 /** Formats the output of `flotilla status`. */
-import type { StoreStatus } from '../client/connect.ts';
+import type { ReplicationStatus, StoreStatus } from '../client/connect.ts';
 import { table } from './table.ts';
 
-export function statusLines({ name, nodes, partitions }: StoreStatus): string[] {
+export function statusLines(status: StoreStatus): string[] {
+  const { name, nodes, partitions, replication } = status;
   const up = nodes.filter(({ state }) => state === 'up').length;
   // Removed nodes are listed but not counted.
   const members = nodes.filter(({ state }) => state !== 'removed').length;
@@ -18,5 +19,20 @@ export function statusLines({ name, nodes, partitions }: StoreStatus): string[] 
     `cluster ${name}: ${up} of ${members} nodes up, ${partitions.length} partitions`,
     ...table([['node', 'state', 'API', 'leads', 'replicas'], ...rows]).map((line) => `  ${line}`),
     ...(leaderless.length === 0 ? [] : [`without a leader: partitions ${leaderless.join(', ')}`]),
+    ...(replication === undefined || replication.pending === 0 ? [] : [replicationLine(replication)]),
+    ...singleCopyWarning(status),
   ];
+}
+
+export function replicationLine({ target, achieved, pending }: ReplicationStatus): string {
+  const rest = pending === 0 ? '' : `, ${pending} ${pending === 1 ? 'partition' : 'partitions'} to go`;
+  return `replication factor: target ${target}, achieved ${achieved}${rest}`;
+}
+
+/** Adding nodes does not add copies, which is easy to overlook. */
+export function singleCopyWarning({ nodes, replication }: StoreStatus): string[] {
+  const up = nodes.filter(({ state }) => state === 'up').length;
+  if (replication?.target !== 1 || up < 2) return [];
+  const advice = up === 2 ? 'Add a third node, then run' : 'To keep three copies, run';
+  return [`warning: data has one copy, although ${up} nodes are up. ${advice}: flotilla replicas 3`];
 }

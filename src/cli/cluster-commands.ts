@@ -1,9 +1,11 @@
 /** The commands on the cluster itself: who is in it, what it consists of, what moves. */
 import { InvalidArgumentError, Option, type Command } from 'commander';
 import { eventsDefault, eventsMax } from '../api/limits.ts';
+import { isReplicationFactor } from '../base/replication.ts';
 import { clientCommand } from './client-commands.ts';
 import type { ClientWords } from './client-session.ts';
 import type { AddWords, ChangeWords, EventsWords } from './cluster-run.ts';
+import type { ReplicasWords } from './replicas-run.ts';
 
 export function addClusterCommands(program: Command): void {
   const node = program.command('node').description('list, add and remove cluster members');
@@ -14,6 +16,7 @@ export function addClusterCommands(program: Command): void {
   addPartitionList(partition);
   addPartitionTransfer(partition);
   addRebalance(program);
+  addReplicas(program);
   addOperations(program);
   addEvents(program);
   const upgrade = program.command('upgrade').description('inspect and finalize a rolling upgrade');
@@ -87,6 +90,18 @@ function addRebalance(program: Command): void {
     });
 }
 
+function addReplicas(program: Command): void {
+  clientCommand(program, 'replicas')
+    .description('show the replication factor, or change it and print the plan')
+    .argument('[factor]', 'copies of each partition: 1, 3, 5 or 7', replicationFactor)
+    .addOption(dryRunOption())
+    .addOption(new Option('--wait', 'return once every partition has that many replicas').conflicts('dryRun'))
+    .action(async (factor: number | undefined, words: ReplicasWords) => {
+      const { runReplicas } = await import('./replicas-run.ts');
+      await runReplicas(factor, words);
+    });
+}
+
 function addOperations(program: Command): void {
   clientCommand(program, 'ops')
     .description('list replica moves in progress and what blocks them')
@@ -147,6 +162,11 @@ function weightNumber(text: string): number {
 function eventCount(text: string): number {
   if (/^[1-9]\d*$/.test(text) && Number(text) <= eventsMax) return Number(text);
   throw new InvalidArgumentError(`Expected a whole number from 1 to ${eventsMax}.`);
+}
+
+function replicationFactor(text: string): number {
+  if (/^[0-9]$/.test(text) && isReplicationFactor(Number(text))) return Number(text);
+  throw new InvalidArgumentError('Expected 1, 3, 5 or 7. An even number tolerates no more failures than one fewer.');
 }
 
 function partitionId(text: string): number {

@@ -41,11 +41,16 @@ export function planLines({ moves, replicas, bytes, fraction, ideal, risks }: Pl
   return [
     ...shown,
     ...(more === 0 ? [] : [`and ${more} more`]),
-    moves.length === 0
-      ? 'No replica moves.'
+    replicas === 0
+      ? withoutCopies(moves.length)
       : `${sum}: ${percent(fraction)} of all replicas; the minimum is ${percent(ideal)}.`,
     ...risks.map((risk) => `risk: ${risk}`),
   ];
+}
+
+function withoutCopies(removals: number): string {
+  if (removals === 0) return 'No replica moves.';
+  return removals === 1 ? '1 replica is removed.' : `${removals} replicas are removed.`;
 }
 
 function moveLine({ partition, from, to, bytes }: PlannedMove): string {

@@ -20,7 +20,7 @@ export interface EventsWords extends ClientWords {
   readonly limit: number;
 }
 
-const oldNodeAdvice = 'That node has not been upgraded yet. Pass an upgraded node with --server.';
+export const oldNodeAdvice = 'That node has not been upgraded yet. Pass an upgraded node with --server.';
 
 export async function runNodeList(words: ClientWords): Promise<void> {
   await withStore(words, async (store) => {
@@ -99,13 +99,13 @@ async function runUpgrade(words: ClientWords, call: (cluster: ClusterCalls) => P
   });
 }
 
-function adviseOfOldNode(error: unknown): never {
+export function adviseOfOldNode(error: unknown): never {
   if (error instanceof FlotillaError && error.code === 'route_not_found') printNotice(oldNodeAdvice);
   throw error;
 }
 
 /** `said`: what has been decided, besides the moves. */
-function printPlan(plan: Plan, words: ChangeWords, said: string): Promise<boolean> {
+export function printPlan(plan: Plan, words: ChangeWords, said: string): Promise<boolean> {
   const end = words.dryRun === true ? 'Dry run: nothing was changed.' : `${said} Follow progress with: flotilla ops`;
   return printLines(words, plan, [...planLines(plan), end]);
 }

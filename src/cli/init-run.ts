@@ -43,7 +43,7 @@ export function runInit(options: InitOptions): Promise<void> {
     const issued = await createCluster({ directory, days }, inventory, { partitions, replicationFactor });
     return [
       `Created cluster ${clusterName} in ${directory} (partitions: ${partitions}, replicas of each: ${replicationFactor}).`,
-      ...(replicationFactor === 1 ? ['Data is not replicated, and adding nodes later does not change that.'] : []),
+      ...(replicationFactor === 1 ? ['Data is not replicated until you add nodes and run: flotilla replicas 3'] : []),
       `Keep ${clusterFiles.caKey} and ${clusterFiles.adminToken} secret, and back them up. The nodes need neither.`,
       expiry(issued, directory),
       '',

@@ -179,6 +179,7 @@ export const optionCheckers = {
   addNode: optionsOf<ChangeOptions>('addNode', { dryRun, ...call }),
   removeNode: optionsOf<ChangeOptions>('removeNode', { dryRun, ...call }),
   rebalance: optionsOf<ChangeOptions>('rebalance', { dryRun, ...call }),
+  setReplicas: optionsOf<ChangeOptions>('setReplicas', { dryRun, ...call }),
   moveLeader: optionsOf<Options.CallOptions>('moveLeader', change),
   operations: optionsOf<Options.CallOptions>('operations', call),
   stats: optionsOf<Options.CallOptions>('stats', call),

@@ -1,4 +1,5 @@
 /** Cluster administration calls. */
+import { isReplicationFactor } from '../base/replication.ts';
 import { jsonOf } from './answers.ts';
 import { optionCheckers, partCheckers } from './arguments.ts';
 import type { Call, Caller, CallLimits } from './caller.ts';
@@ -51,6 +52,16 @@ export class ClusterCalls {
   async rebalance(options: ChangeOptions = {}): Promise<Plan> {
     optionCheckers.rebalance.check(options);
     return this.#change({ method: 'POST', path: '/v1/cluster/rebalance' }, options);
+  }
+
+  /** Sets the replication factor to 1, 3, 5 or 7. `replication` in `store.status()` reports the progress. */
+  async setReplicas(factor: number, options: ChangeOptions = {}): Promise<Plan> {
+    optionCheckers.setReplicas.check(options);
+    if (!isReplicationFactor(factor)) throw invalidArgument('The replication factor must be 1, 3, 5 or 7.');
+    return this.#change(
+      { method: 'PUT', path: '/v1/cluster/replicas', ...jsonBody({ factor }), newRoute: true },
+      options,
+    );
   }
 
   /** Transfers a partition's leadership. Fails with `leader_not_moved` if the node cannot take over. Safe to retry. */
@@ -127,8 +138,14 @@ export async function clusterStatus(caller: Caller, limits: CallLimits): Promise
   const read = async (path: string): Promise<unknown> =>
     jsonOf(await caller.call({ method: 'GET', path, ...limits }), 'not_applied');
   const [cluster, partitions] = await Promise.all([read('/v1/cluster'), read('/v1/cluster/partitions')]);
-  const { clusterId, name, nodes } = cluster as StoreStatus;
-  return { clusterId, name, nodes, partitions: partitions as readonly PartitionStatus[] };
+  const { clusterId, name, nodes, replication } = cluster as StoreStatus;
+  return {
+    clusterId,
+    name,
+    nodes,
+    partitions: partitions as readonly PartitionStatus[],
+    ...(replication && { replication }),
+  };
 }
 
 function checkNodeId(nodeId: unknown): void {

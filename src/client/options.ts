@@ -280,10 +280,22 @@ export interface ReplicaStatus {
   readonly state: 'ok' | 'snapshot' | 'in_doubt' | 'stopped' | 'unreachable';
 }
 
+/** Counts replicas whether or not their nodes are up, and includes the metadata group. */
+export interface ReplicationStatus {
+  /** The replication factor. */
+  readonly target: number;
+  /** The fewest replicas that any partition has. */
+  readonly achieved: number;
+  /** The number of partitions with more or fewer replicas than the target. */
+  readonly pending: number;
+}
+
 /** One node's view of the cluster. */
 export interface StoreStatus {
   readonly clusterId: string;
   readonly name: string;
   readonly nodes: readonly NodeStatus[];
   readonly partitions: readonly PartitionStatus[];
+  /** Absent if the responding node runs an older version. */
+  readonly replication?: ReplicationStatus;
 }

@@ -194,7 +194,10 @@ function derive(draft: Draft, file: string | undefined): void {
   fill('bootstrap.replicationFactor', 1);
   const self = { nodeId: draft.get('nodeId'), peer: draft.get('peer.advertise'), http: draft.get('http.advertise') };
   fill('bootstrap.nodes', [self]);
-  draft.notices.push('running as a single-node store: the replication factor is 1, so data is not replicated');
+  draft.notices.push(
+    'running as a single-node store: the replication factor is 1, so data is not replicated, until you add nodes ' +
+      'and run "flotilla replicas 3"',
+  );
 }
 
 function ownEntry(draft: Draft): Record<string, unknown> | undefined {

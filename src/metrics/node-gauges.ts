@@ -90,6 +90,12 @@ export class NodeGauges {
       ),
       gauge('leases', 'leases: active in the partitions that this node leads.', ({ leasesActive }) => leasesActive),
       total('leases_expired', 'leases: expired by this node.', ({ leasesExpired }) => leasesExpired),
+      gauge('replication_factor_target', 'replicas: the replication factor.', ({ replication }) => replication.target),
+      gauge(
+        'replication_factor_achieved',
+        'replicas: the fewest that any partition has, on nodes that are up or down.',
+        ({ replication }) => replication.achieved,
+      ),
       authGauges(registry),
       peers(registry),
     ];

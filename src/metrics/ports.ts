@@ -102,6 +102,7 @@ export interface NodeReadings {
   readonly leasesActive: number;
   readonly leasesExpired: number;
   readonly featureLevels: { readonly active: number; readonly supported: number };
+  readonly replication: { readonly target: number; readonly achieved: number };
   readonly auth: AuthReadings;
   readonly peers: readonly PeerReading[];
 }

@@ -1,4 +1,6 @@
 /** Implements `AdminBackend` on the parts of a node. */
+import { featureRefusal } from '../base/feature-levels.ts';
+import type { NodeLevels } from '../cluster/features/node-levels.ts';
 import type { Clock } from '../ports/clock.ts';
 import type { IdentityStore } from '../ports/identity.ts';
 import type { NodeId, PartitionId } from '../ports/ids.ts';
@@ -39,6 +41,7 @@ export interface NodeAdminOptions {
   readonly transfers: LeaderTransfers;
   readonly metadata: MetadataHost;
   readonly monitor: ClusterMonitor;
+  readonly levels: Pick<NodeLevels, 'activeOrUnknown'>;
   readonly reports: () => Promise<StatusReports>;
   readonly identity: IdentityStore;
   readonly clock: Clock;
@@ -114,7 +117,11 @@ export class NodeAdmin implements AdminBackend {
   changeCluster(change: ClusterChange, options: ChangeOptions): Promise<ClusterChangeOutcome> {
     if (this.#shuttingDown)
       return Promise.resolve({ type: 'no_leader', detail: 'this node is shutting down; try another node' });
-    return this.#options.metadata.control.change(change, options);
+    const { levels, metadata } = this.#options;
+    // An older controller would ignore the new factor and move replicas back.
+    const refused = change.type === 'set_replicas' ? featureRefusal('replicas', levels.activeOrUnknown()) : undefined;
+    if (refused !== undefined) return Promise.resolve({ type: refused.code, detail: refused.detail });
+    return metadata.control.change(change, options);
   }
 
   operations(deadlineAt: number): Promise<OperationsOutcome> {

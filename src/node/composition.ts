@@ -22,7 +22,7 @@ import { clusterTag } from '../service/watch/cursor.ts';
 import { HistoryLeases } from '../service/watch/history-leases.ts';
 import { WatchHub } from '../service/watch/hub.ts';
 import { Router } from '../cluster/routing/router.ts';
-import { collectStatus, statusRpc, type StatusReports } from '../cluster/admin/status.ts';
+import { collectStatus, replicationStatus, statusRpc, type StatusReports } from '../cluster/admin/status.ts';
 import type { AdminBackend } from '../service/admin-backend.ts';
 import type { ServicePorts } from '../service/backend.ts';
 import { AuditLog } from '../service/auth/audit-log.ts';
@@ -142,8 +142,7 @@ export async function composeNode(parts: NodeParts): Promise<ComposedNode> {
   const { config, logger, clock, random, schedule, identity, storage, supportedLevel, onFailure } = parts;
   const { nodeId, formation: formed, incarnation, nonce } = identity.identity();
   const founding = formed.phase === 'unformed' ? foundingOf(config) : formed.founding;
-  const bootstrap = bootstrapOf(founding);
-  const map = new LiveMap(buildPartitionMap(bootstrap));
+  const map = new LiveMap(buildPartitionMap(bootstrapOf(founding)));
   map.take(decodeMapChange(identity.map()) ?? { nodes: [], partitions: [] });
 
   const levels = new NodeLevels({ identity, supportedLevel, logger });
@@ -217,7 +216,6 @@ export async function composeNode(parts: NodeParts): Promise<ComposedNode> {
     logger,
     onFailure,
     doubts: parts.doubts,
-    replicationFactor: bootstrap.replicationFactor,
     onReplicaInDoubt: parts.onReplicaInDoubt,
     metadata: records,
     disks,
@@ -279,7 +277,6 @@ export async function composeNode(parts: NodeParts): Promise<ComposedNode> {
     identity,
     levels,
     founding,
-    replicationFactor: bootstrap.replicationFactor,
     clock,
     logger,
     onFailure,
@@ -320,9 +317,8 @@ export async function composeNode(parts: NodeParts): Promise<ComposedNode> {
   registerLeaving(server, identity, (peer) => hosted.peers.markLeaving(peer));
   requests = server;
   connect();
-  const { replicationFactor } = bootstrap;
   const { rebuild, onWhole = () => undefined } = parts;
-  const rebuilding = rebuild && new Rebuilding({ map, nodeId, replicationFactor, note: rebuild, logger, onWhole });
+  const rebuilding = rebuild && new Rebuilding({ map, nodeId, note: rebuild, logger, onWhole });
   const checkSuperseded = (): void => {
     if (isSuperseded(map, { nodeId, incarnation })) parts.onSuperseded?.();
   };
@@ -350,6 +346,7 @@ export async function composeNode(parts: NodeParts): Promise<ComposedNode> {
     transfers,
     metadata: metadataHost,
     monitor,
+    levels,
     reports,
     identity,
     clock,
@@ -386,6 +383,7 @@ export async function composeNode(parts: NodeParts): Promise<ComposedNode> {
       leasesActive: hosted.replicas.all().reduce((sum, replica) => sum + replica.activeLeases(), 0),
       leasesExpired: reaper.expired,
       featureLevels: levels.report(),
+      replication: replicationStatus(map),
       auth: {
         required: auth.cache.required,
         policyAgeMs: auth.cache.ageMs(),

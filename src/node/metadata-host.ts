@@ -37,9 +37,8 @@ export interface MetadataHostOptions {
   readonly identity: IdentityStore;
   readonly levels: NodeLevels;
   readonly audit: AuditLog;
-  /** The founders' list, and how many nodes hold each partition. */
+  /** The bootstrap member list, as stored. */
   readonly founding: string;
-  readonly replicationFactor: number;
   readonly clock: Clock;
   readonly logger: Logger;
   readonly onFailure: (error: unknown) => void;
@@ -100,9 +99,12 @@ export class MetadataHost {
     this.control = new Control(this.#questions, this.#controller);
     this.upgrade = new Upgrade({ levels, levelExchange, questions: this.#questions, controller: this.#controller });
     this.auth = new AuthHost({ ...options, questions: this.#questions });
+    let factor = map.replicationFactor;
     map.onChange(() => {
       if (this.#controller.leads()) this.#exchange.announce();
-      this.#planSave();
+      // The stored factor keeps the last copy of a shrinking group from being quarantined, so it is saved at once.
+      this.#planSave(map.replicationFactor === factor ? config.placement.mapSaveDelayMs : 0);
+      factor = map.replicationFactor;
       options.lookAround();
     });
     state.onApplied(() => {
@@ -156,11 +158,11 @@ export class MetadataHost {
   }
 
   /** The stored copy is only where the next start begins: it may be a little old. */
-  #planSave(): void {
-    const { clock, config, identity, map } = this.#options;
-    if (this.#savePlanned) return;
+  #planSave(delayMs: number): void {
+    const { clock, identity, map } = this.#options;
+    if (this.#savePlanned && delayMs > 0) return;
     this.#savePlanned = true;
-    clock.after(config.placement.mapSaveDelayMs, () => {
+    clock.after(delayMs, () => {
       this.#savePlanned = false;
       if (!this.#stopped) identity.saveMap(map.changesSince(0));
     });

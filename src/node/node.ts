@@ -27,10 +27,10 @@ import {
 import type { PeerTls } from '../transport/peer-tls.ts';
 import { systemClock } from './clock.ts';
 import type { NodeParts, NodeTransport, TransportBinding } from './composition.ts';
-import { addressesOfOthers, DirectoryInDoubt, irreplaceable } from './quarantine/doubt.ts';
+import { addressesOfOthers, DirectoryInDoubt, irreplaceable, rebuildSources } from './quarantine/doubt.ts';
 import { canRebuild, findOldCopy, otherMembers } from './lifecycle/old-copy.ts';
 import { tellOfRecoveries } from './lifecycle/recoveries.ts';
-import { planJoin, reviewQuarantined, unquarantineCommand } from './lifecycle/rejoin.ts';
+import { planJoin, reviewQuarantined, unquarantineCommand, warnIfOnlyInitialMember } from './lifecycle/rejoin.ts';
 import { WriteAdmission } from './admission/write-admission.ts';
 import { supportedLevel } from '../base/feature-levels.ts';
 
@@ -109,7 +109,7 @@ async function startOn(options: NodeOptions): Promise<RunningNode> {
   await roomToStart(disk, { directory: config.dataDir, freeBytesStop: config.storage.diskFreeBytesStop });
   const opened: { identity?: OpenIdentity; storage?: Storage } = {};
   const inDoubt = (doubt: Doubt): DirectoryInDoubt =>
-    new DirectoryInDoubt(doubt, addressesOfOthers({ config, identity: opened.identity, joinAt }));
+    new DirectoryInDoubt(doubt, rebuildSources({ config, identity: opened.identity, joinAt }));
   const admission = new WriteAdmission({ limits: config.limits, now: () => clock.monotonicMs() });
   try {
     const identity = await openIdentity({
@@ -148,6 +148,7 @@ async function startOn(options: NodeOptions): Promise<RunningNode> {
     if (stale !== undefined) throw inDoubt(stale);
     await joinIfNeeded(options, { identity, storage, listen });
     reviewQuarantined(config.dataDir, identity, logger);
+    warnIfOnlyInitialMember(config, identity, logger);
     identity.markRunning();
     const node = await composeNode({
       config,
@@ -180,7 +181,7 @@ async function startOn(options: NodeOptions): Promise<RunningNode> {
       node.halt();
       const doubt = doubtOf(error);
       // The only copy of the data is never quarantined.
-      if (doubt === undefined || addressesOfOthers({ config, identity, joinAt }).length === 0) return;
+      if (doubt === undefined || rebuildSources({ config, identity, joinAt }).length === 0) return;
       isMarked = mark(config.dataDir, doubt, logger);
     });
     return {

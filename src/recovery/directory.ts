@@ -46,7 +46,7 @@ export function directoryOf(input: DirectoryInput): Directory | undefined {
   const { incarnation, term } = beginning;
   // What lies at or below it, its log holds already.
   const holds = own.type === 'empty' ? 0 : lastRevision(own.from);
-  const records = [...nodeRecords(input, holds), ...partitionRecords(input, holds)];
+  const records = [...nodeRecords(input, holds), ...partitionRecords(input, holds), ...replicationRecords(map, holds)];
   const stamp = {
     logTime: own.type === 'empty' ? 0 : own.from.replica.logTime,
     rangeEpoch: map.founding.metadata.epoch,
@@ -90,6 +90,14 @@ function nodeRecords({ map, lost }: DirectoryInput, holds: number): readonly Met
   const isLost = (nodeId: NodeId): boolean => lost.some((one) => one.nodeId === nodeId);
   const unheard = nodes.map(({ record }) => record).filter(({ nodeId }) => !isLost(nodeId));
   return [...gone, ...unheard].map((record) => ({ type: 'node', record }));
+}
+
+/** A survivor may have learned of a change of the factor that the recovered log lacks. */
+function replicationRecords(map: LiveMap, holds: number): readonly MetadataRecord[] {
+  const { replication } = map.changesSince(holds);
+  return replication !== undefined && replication.revision > holds
+    ? [{ type: 'replication', record: replication.record }]
+    : [];
 }
 
 function partitionRecords({ map, verdicts }: DirectoryInput, holds: number): readonly MetadataRecord[] {

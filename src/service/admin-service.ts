@@ -24,7 +24,12 @@ import type { Refusal } from './refusal.ts';
 /** The id of the metadata group, which protocols report when a cluster change fails. */
 export { metadataPartition } from '../cluster/map/records.ts';
 
-const changeActions = { add_node: 'node.add', remove_node: 'node.remove', rebalance: 'cluster.rebalance' } as const;
+const changeActions = {
+  add_node: 'node.add',
+  remove_node: 'node.remove',
+  rebalance: 'cluster.rebalance',
+  set_replicas: 'cluster.replicas',
+} as const;
 
 export class AdminService {
   readonly nodeId: NodeId;
@@ -110,8 +115,7 @@ export class AdminService {
     const refused = this.#access.check(principal, change.type === 'add_node' ? 'join' : 'admin', action);
     if (refused !== undefined) return refused;
     const outcome = this.#backend.changeCluster(change, options);
-    const target = change.type === 'add_node' ? change.node.nodeId : 'nodeId' in change ? change.nodeId : undefined;
-    return options.dryRun ? outcome : this.#audited(principal, { action, target }, outcome);
+    return options.dryRun ? outcome : this.#audited(principal, { action, target: targetOf(change) }, outcome);
   }
 
   async finalizeUpgrade(principal: Principal, deadlineAt: number): Promise<FinalizeOutcome | Refusal> {
@@ -132,5 +136,18 @@ export class AdminService {
     const isDone = outcome.type === 'accepted' || outcome.type === 'finalized';
     this.#audit.change({ ...change, outcome: isDone ? 'done' : outcome.type, ...actor });
     return outcome;
+  }
+}
+
+function targetOf(change: ClusterChange): string | undefined {
+  switch (change.type) {
+    case 'add_node':
+      return change.node.nodeId;
+    case 'remove_node':
+      return change.nodeId;
+    case 'set_replicas':
+      return String(change.factor);
+    case 'rebalance':
+      return undefined;
   }
 }

@@ -7,6 +7,7 @@ import { LogClockJudge } from './checkers/log-clock-judge.ts';
 import { RaftJudge } from './checkers/raft-judge.ts';
 import { TransactionJudge } from './checkers/transaction-judge.ts';
 import { WatchJudge } from './checkers/watch-judge.ts';
+import { lowestFactor } from './faults/cluster/factor-changes.ts';
 import { FaultInjector } from './faults/fault-injector.ts';
 import { Random } from './random.ts';
 import { simConfig } from './sim-config.ts';
@@ -141,9 +142,12 @@ function buildNodes(world: World, swarm: Swarm, injector: () => FaultInjector): 
   });
 }
 
-function buildRaftJudge(map: PartitionMap, { clusterChangeEveryMs, replicationFactor }: Swarm): RaftJudge {
+function buildRaftJudge(map: PartitionMap, swarm: Swarm): RaftJudge {
   const members = new Map([map.metadata, ...map.partitions].map((partition) => [partition.id, partition.replicas]));
-  return new RaftJudge((partition) => members.get(partition) ?? [], clusterChangeEveryMs > 0 ? replicationFactor : 0);
+  return new RaftJudge(
+    (partition) => members.get(partition) ?? [],
+    swarm.clusterChangeEveryMs > 0 ? lowestFactor(swarm) : 0,
+  );
 }
 
 function buildLogClockJudge({ network }: World, swarm: Swarm, nodes: readonly SimNode[]): LogClockJudge {

@@ -3,6 +3,7 @@ import type { PartitionId } from '../ports/ids.ts';
 import type { Simulation } from './build-world.ts';
 import { livenessBoundMs } from './checkers/liveness-bound.ts';
 import { leaderStatus } from './checkers/settled-check.ts';
+import { lowestFactor } from './faults/cluster/factor-changes.ts';
 
 /** A generous size for one key in a snapshot, alone in its chunk. */
 const recordBytes = 250;
@@ -21,7 +22,7 @@ export function availableWithinMs({ world: { config }, swarm, nodes, injector }:
     livenessBoundMs({
       quality: swarm.quality,
       // A group that has removed a wiped node and not yet replaced it has one voter less.
-      votersMin: swarm.replicationFactor - (emptied > 0 ? 1 : 0),
+      votersMin: lowestFactor(swarm) - (emptied > 0 ? 1 : 0),
       votersMax: nodes.length,
       away: nodes.filter((node) => node.state() === 'in_doubt').length + injector.absentNodes().length,
       electionTimeoutMs: tickMs * electionTicksMax,

@@ -47,6 +47,8 @@ export interface Swarm {
   readonly reserve: number;
   /** Between two changes of the cluster on average, ms; 0 for none. Then groups change their members by moves alone. */
   readonly clusterChangeEveryMs: number;
+  /** The mean time between changes of the replication factor, ms; 0 for none. Needs `clusterChangeEveryMs`. */
+  readonly factorChangeEveryMs: number;
   /** Between two attempts to empty a node's disk on average, ms; 0 for none. */
   readonly emptyEveryMs: number;
   /** Between two comparisons of a partition's replicas, ms; 0 for none. */
@@ -143,9 +145,14 @@ export function drawSwarm(random: Random, overrides: Partial<Swarm> = {}): Swarm
     watched: random.chance(0.4),
     // A bucket holds 16 keys and has one byte of overhead.
     headerCacheBytes: random.pick([1, 1, 2, 3, 72]) * (bucketBytes + 1),
+    factorChangeEveryMs: elastic && random.chance(0.3) ? random.magnitude(2000, 20_000) : 0,
     ...overrides,
   };
-  return bearsDamage(swarm) ? swarm : { ...swarm, faults: swarm.faults.filter((kind) => kind !== 'damage') };
+  return {
+    ...swarm,
+    faults: bearsDamage(swarm) ? swarm.faults : swarm.faults.filter((kind) => kind !== 'damage'),
+    factorChangeEveryMs: swarm.clusterChangeEveryMs === 0 ? 0 : swarm.factorChangeEveryMs,
+  };
 }
 
 /**

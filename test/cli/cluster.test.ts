@@ -314,3 +314,30 @@ describe('upgrade', () => {
     expect(ran.stderr).toContain('has not been upgraded yet');
   });
 });
+
+describe('replicas', () => {
+  const statusWith =
+    (replication: object | undefined): Script =>
+    ({ url }) =>
+      ok(url.pathname === '/v1/cluster' ? { clusterId: 'c', name: 'dev', nodes: [], replication } : []);
+
+  it('shows the target and the achieved factor separately', async () => {
+    const ran = await flotilla(['replicas'], statusWith({ target: 3, achieved: 1, pending: 5 }));
+    expect(ran).toMatchObject({ ...done, stdout: 'replication factor: target 3, achieved 1, 5 partitions to go\n' });
+  });
+
+  it('says so if the node is too old to report them', async () => {
+    const ran = await flotilla(['replicas'], statusWith(undefined));
+    expect([ran.code, ran.stderr]).toEqual([1, expect.stringContaining('has not been upgraded')]);
+  });
+
+  it('prints the plan of a dry run', async () => {
+    const ran = await flotilla(['replicas', '5', '--dry-run'], planned);
+    expect(ran).toMatchObject({ ...done, stdout: `${planText}Dry run: nothing was changed.\n` });
+    expect(ran.asked).toEqual(['PUT /v1/cluster/replicas?dry_run=true {"factor":5}']);
+  });
+
+  it.each(['2', '--dry-run'])('rejects "replicas %s" without contacting a node', async (word) => {
+    expect(await flotilla(['replicas', word], planned)).toMatchObject({ code: 2, asked: [] });
+  });
+});

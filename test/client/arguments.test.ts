@@ -58,6 +58,7 @@ const calls: Record<Exclude<keyof typeof optionCheckers, 'connect'>, (options: n
   status: (options) => store.status(options),
   addNode: (options) => store.cluster.addNode(newNode, options),
   removeNode: (options) => store.cluster.removeNode('n3', options),
+  setReplicas: (options) => store.cluster.setReplicas(3, options),
   rebalance: (options) => store.cluster.rebalance(options),
   moveLeader: (options) => store.cluster.moveLeader(1, 'n2', options),
   operations: (options) => store.cluster.operations(options),
@@ -201,6 +202,7 @@ describe('any other property', () => {
       'watch',
       'status',
       'rebalance',
+      'setReplicas',
     ] as const) {
       expect(() => optionCheckers[method].check(shared)).not.toThrow();
     }

@@ -150,7 +150,9 @@ describe('a store of one node', () => {
         nodes: [{ nodeId: 'n1', peer: '127.0.0.1:7601', http: 'http://127.0.0.1:7501' }],
       },
     });
-    expect(notices).toEqual(['running as a single-node store: the replication factor is 1, so data is not replicated']);
+    expect(notices).toEqual([
+      'running as a single-node store: the replication factor is 1, so data is not replicated, until you add nodes and run "flotilla replicas 3"',
+    ]);
   });
 
   it('is not what a file without founders means', () => {

@@ -169,7 +169,14 @@ export class FakeNode implements KvBackend, AdminBackend {
       const node = { nodeId, http: 'http://127.0.0.1:1', peer: '127.0.0.1:2', labels: { zone: 'a' } };
       return { ...node, state: 'up', leads: nodeId === this.#leader ? 1 : 0, replicas: 1 } as const;
     });
-    return Promise.resolve({ clusterId: this.clusterId() ?? '', name: 'test', epoch: 1, partitions: 1, nodes });
+    return Promise.resolve({
+      clusterId: this.clusterId() ?? '',
+      name: 'test',
+      epoch: 1,
+      partitions: 1,
+      replication: { target: 3, achieved: 3, pending: 0 },
+      nodes,
+    });
   }
 
   partitionStatus(): Promise<readonly PartitionStatus[]> {

@@ -111,7 +111,11 @@ export class MovingWorld {
     const { move, group } = this;
     if (move === undefined) return undefined;
     if (group === undefined) return 'waiting';
-    const next = nextStep(group, move.target, { ...this.nodes.world.config.raft, isLow: () => false });
+    const next = nextStep(group, move.target, {
+      ...this.nodes.world.config.raft,
+      isLow: () => false,
+      isUp: () => true,
+    });
     return next.type === 'done' ? 'record' : next.step;
   }
 

@@ -270,3 +270,10 @@ describe('a survey as a file', () => {
     }
   });
 });
+
+test('a replication factor that only a survivor has learned is written to the recovered metadata group', () => {
+  const map: MapChange = { ...noRecords, replication: { record: { factor: 5 }, revision: 50 } };
+  const surveys = left(...others).map((one) => (one.nodeId === third ? one : { ...one, map }));
+  const bodies = decided(surveys, twoOf).directory?.entries.map(({ body }) => Buffer.from(body).toString('latin1'));
+  expect(bodies?.join()).toMatch(/replication\/factor.*\{"factor":5\}/s);
+});

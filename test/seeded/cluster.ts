@@ -1,12 +1,15 @@
 /** Stories for the seeded bugs in membership changes and the node lifecycle. */
 import { expect } from 'vitest';
 import { nextStep } from '../../src/cluster/metadata/move.ts';
+import { encodeMapChange } from '../../src/cluster/map/records.ts';
+import { rebuildSources } from '../../src/node/quarantine/doubt.ts';
 import type { ReplicaId } from '../../src/raft/types.ts';
 import { openMemoryStorage } from '../../src/storage/memory-storage.ts';
 import { AdmissionWorld } from '../cluster/metadata/admission-world.ts';
 import { fourNodes } from '../cluster/metadata/controller-world.ts';
 import { FakeGroup, promotionLagMax, viewOf } from '../cluster/metadata/move-world.ts';
-import { names } from '../cluster/metadata/samples.ts';
+import { names, withFactor } from '../cluster/metadata/samples.ts';
+import { config, identityOf } from '../node/quarantine/identities.ts';
 import { JoinWorld, p1 as joined } from '../node/lifecycle/join-world.ts';
 import { append, bytes, hardState, logWrite, p1 } from '../storage/building.ts';
 import { staleRead, startDamageable, turnBit } from '../node/damaged-replicas.ts';
@@ -74,7 +77,7 @@ export const stories: readonly Story[] = [
     run: () => {
       const outgoing = { 1: 'n1', 2: 'n2', 3: 'n3' };
       const view = viewOf({ voters: { 1: 'n1', 2: 'n2', 4: 'n4' }, outgoing, committed: false });
-      return nextStep(view, names('n1', 'n2', 'n4'), { promotionLagMax, isLow: () => false }).type;
+      return nextStep(view, names('n1', 'n2', 'n4'), { promotionLagMax, isLow: () => false, isUp: () => true }).type;
     },
     without: 'wait',
     planted: 'done',
@@ -85,7 +88,8 @@ export const stories: readonly Story[] = [
     run: () => {
       const group = new FakeGroup(['n1', 'n2', 'n3']);
       group.quick = true;
-      const next = () => nextStep(group.view(), names('n1', 'n2', 'n4'), { promotionLagMax, isLow: () => false });
+      const next = () =>
+        nextStep(group.view(), names('n1', 'n2', 'n4'), { promotionLagMax, isLow: () => false, isUp: () => true });
       for (let step = next(); step.type === 'change'; step = next()) group.apply(step.change);
       return `${group.hosts().join(' ')}, ${group.fewestVoters} at the least`;
     },
@@ -104,6 +108,27 @@ export const stories: readonly Story[] = [
     },
     without: 'draining',
     planted: 'removed',
+  },
+  {
+    bug: 'shrink-to-dead',
+    title: 'the only remaining voter is down',
+    run: () => {
+      const view = viewOf({ voters: { 1: 'n1', 2: 'n2', 3: 'n3' } });
+      return nextStep(view, names('n3'), { promotionLagMax, isLow: () => false, isUp: (node) => node !== 'n3' }).type;
+    },
+    without: 'wait',
+    planted: 'change',
+  },
+  {
+    bug: 'doubt-by-target',
+    title: 'the target is 3, but the other replicas do not exist yet',
+    run: () => {
+      const identity = identityOf(1);
+      identity.saveMap(encodeMapChange(withFactor(3, 5)));
+      return rebuildSources({ config, identity, joinAt: undefined }).length;
+    },
+    without: 0,
+    planted: 2,
   },
   {
     bug: 'in-doubt-until-restart',

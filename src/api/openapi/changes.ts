@@ -32,6 +32,18 @@ export const changeRouteDescriptions: readonly RouteDescription[] = [
     },
   },
   {
+    path: '/v1/cluster/replicas',
+    operations: {
+      put: change('setReplicas', 'Change the replication factor', {
+        description:
+          'Adds or removes replicas while the cluster serves, and needs as many nodes up as the new factor. ' +
+          '`replication` in `GET /v1/cluster` reports the progress.',
+        body: { type: 'json', schema: 'setReplicas' },
+        problem: 'feature_not_enabled',
+      }),
+    },
+  },
+  {
     path: '/v1/cluster/operations',
     operations: {
       get: {

@@ -21,6 +21,7 @@ export const requestExamples: RequestBodies = {
   keepLeasesAlive: { ids: ['3-42', '7-15'] },
   moveLeader: { nodeId: 'n2' },
   addNode: { nodeId: 'n4', http: 'http://127.0.0.1:7004', peer: '127.0.0.1:7104' },
+  setReplicas: { factor: 3 },
   putRole: { read: ['config/', 'orders/'], write: ['orders/'] },
   createToken: { name: 'prometheus', roles: ['monitor'], ttl: '90d' },
   enableAuth: { insecure: false },

@@ -12,6 +12,7 @@ export interface NodeAddition extends NodeDescriptor {
 export type ClusterChange =
   | { readonly type: 'add_node'; readonly node: NodeAddition }
   | { readonly type: 'remove_node'; readonly nodeId: NodeId }
+  | { readonly type: 'set_replicas'; readonly factor: number }
   | { readonly type: 'rebalance' };
 
 export interface ChangeOptions {
@@ -46,12 +47,13 @@ export type ClusterChangeOutcome =
   | { readonly type: 'accepted'; readonly plan: PlanSummary }
   /** Nothing was started, and `detail` says why. With `mayPass`, the same change may be accepted later. */
   | { readonly type: 'refused'; readonly detail: string; readonly mayPass?: true }
+  | { readonly type: 'feature_not_enabled'; readonly detail: string }
   | { readonly type: 'not_found'; readonly detail: string }
   /** The metadata group has no leader. Nothing was started. */
   | { readonly type: 'no_leader'; readonly detail: string }
   | { readonly type: 'unknown'; readonly detail: string };
 
-/** `join` and `balance` rebalance, `repair` restores a missing replica, and `purge` removes one that a node lost. */
+/** `join` and `balance` rebalance, `repair` restores the replication factor, and `purge` removes a lost replica. */
 export type MoveReason = 'join' | 'drain' | 'replace' | 'repair' | 'balance' | 'purge';
 
 /** The current step of a move. `record` is the last. */

@@ -22,11 +22,22 @@ export interface ReplicaStatus {
 
 export type NodeState = 'up' | 'down' | 'joining' | 'draining' | 'removed';
 
+/** Counts the voters that the directory lists, whether or not their nodes are up. Includes the metadata group. */
+export interface ReplicationStatus {
+  /** The replication factor. */
+  readonly target: number;
+  /** The fewest replicas that any group has. */
+  readonly achieved: number;
+  /** The number of groups with more or fewer replicas than the target. */
+  readonly pending: number;
+}
+
 export interface ClusterStatus {
   readonly clusterId: string;
   readonly name: string;
   readonly epoch: number;
   readonly partitions: number;
+  readonly replication: ReplicationStatus;
   readonly nodes: readonly (NodeDescriptor & {
     readonly state: NodeState;
     readonly leads: number;

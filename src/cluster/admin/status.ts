@@ -4,7 +4,14 @@ import type { Transport } from '../../ports/transport.ts';
 import { keyHash } from '../map/hash.ts';
 import { memberNodes, type MapNode, type PartitionMap } from '../map/partition-map.ts';
 import { isCount, isFields, isNodeId, isPartitionId } from '../../rpc/shapes.ts';
-import type { ClusterStatus, KeyLocation, NodeState, PartitionStatus, ReplicaStatus } from './status-types.ts';
+import type {
+  ClusterStatus,
+  KeyLocation,
+  NodeState,
+  PartitionStatus,
+  ReplicaStatus,
+  ReplicationStatus,
+} from './status-types.ts';
 import type { PartitionDescriptor } from '../map/descriptors.ts';
 import { tryCall, type Rpc } from '../../rpc/rpc.ts';
 
@@ -176,7 +183,23 @@ export function clusterStatus(
     leads: partitions.filter(({ leader }) => leader === node.nodeId).length,
     replicas: partitions.filter(({ replicas }) => replicas.some(({ nodeId }) => nodeId === node.nodeId)).length,
   }));
-  return { clusterId, name, epoch: map.epoch, partitions: partitions.length, nodes };
+  return {
+    clusterId,
+    name,
+    epoch: map.epoch,
+    partitions: partitions.length,
+    replication: replicationStatus(map),
+    nodes,
+  };
+}
+
+export function replicationStatus({
+  replicationFactor: target,
+  metadata,
+  partitions,
+}: PartitionMap): ReplicationStatus {
+  const counts = [metadata, ...partitions].map(({ replicas }) => replicas.length);
+  return { target, achieved: Math.min(...counts), pending: counts.filter((count) => count !== target).length };
 }
 
 function stateOf({ nodeId, standing }: MapNode, reports: StatusReports): NodeState {

@@ -2,6 +2,7 @@
  * What the founders agree on, as one text. It is stored on every founder's disk and the partition map follows from it
  * alone, so its form is frozen: version 1 means exactly the placement of `partition-map.ts`.
  */
+import { replicationFactors } from '../../base/replication.ts';
 import { withScheme } from '../../base/url-scheme.ts';
 import type { BootstrapConfig, FounderConfig } from '../../config/config.ts';
 import { compareText } from '../placement/ring.ts';
@@ -9,7 +10,6 @@ import { compareText } from '../placement/ring.ts';
 const foundingVersion = 1;
 /** More would make a node host thousands of groups before the first key is stored. */
 const partitionsMax = 4096;
-const replicationFactors: readonly number[] = [1, 3, 5, 7];
 const nodeIdPattern = /^[A-Za-z0-9._-]{1,64}$/;
 
 /** What is wrong with a bootstrap section, one line each; empty when nothing is. */

@@ -3,7 +3,7 @@
  * Only ever a directory: who is a member of a group, the group's own log decides, and a map that is old costs time, never safety.
  */
 import type { PartitionId } from '../../ports/ids.ts';
-import type { MapChange, NodeRecord, PartitionRecord, Revised } from './records.ts';
+import type { MapChange, NodeRecord, PartitionRecord, ReplicationRecord, Revised } from './records.ts';
 import { createPartitionMap, type MapNode, type PartitionMap } from './partition-map.ts';
 import { compareText } from '../placement/ring.ts';
 import type { PartitionDescriptor } from './descriptors.ts';
@@ -14,6 +14,7 @@ export class LiveMap implements PartitionMap {
   readonly #nodes = new Map<string, Revised<NodeRecord>>();
   readonly #partitions = new Map<PartitionId, Revised<PartitionRecord>>();
   readonly #listeners: (() => void)[] = [];
+  #replication: Revised<ReplicationRecord> | undefined;
   #current: PartitionMap;
 
   constructor(founding: PartitionMap) {
@@ -24,6 +25,11 @@ export class LiveMap implements PartitionMap {
   /** The revision of the newest record that is known; that of the founding is 1. */
   get epoch(): number {
     return this.#current.epoch;
+  }
+
+  /** Safety: a change never touches `founding`, from which every replica derives its group's initial voters. */
+  get replicationFactor(): number {
+    return this.#current.replicationFactor;
   }
 
   get nodes(): PartitionMap['nodes'] {
@@ -61,21 +67,27 @@ export class LiveMap implements PartitionMap {
   }
 
   /** Takes what is newer than what is known, in any order and from anybody who knows it. Returns whether anything was. */
-  take({ nodes, partitions }: MapChange): boolean {
+  take({ nodes, partitions, replication }: MapChange): boolean {
     const newerNodes = takeNewer<string, NodeRecord>(this.#nodes, ({ nodeId }) => nodeId, nodes);
     const newerPartitions = takeNewer(this.#partitions, ({ id }) => id, partitions);
-    if (newerNodes === 0 && newerPartitions === 0) return false;
-    this.#current = this.#build(Math.max(this.epoch, newerNodes, newerPartitions));
+    const isNewFactor = replication !== undefined && replication.revision > (this.#replication?.revision ?? 0);
+    if (isNewFactor) this.#replication = replication;
+    if (newerNodes === 0 && newerPartitions === 0 && !isNewFactor) return false;
+    this.#current = this.#build(Math.max(this.epoch, newerNodes, newerPartitions, replication?.revision ?? 0));
     for (const listener of this.#listeners) listener();
     return true;
   }
 
-  /** All records with a revision above `epoch`. */
+  /**
+   * All records with a revision above `epoch`. The replication factor is always included: an epoch does not prove that
+   * a node has it, because older versions skip the record and still advance their epoch.
+   */
   changesSince(epoch: number): MapChange {
     const isNewer = ({ revision }: Revised<unknown>): boolean => revision > epoch;
     return {
       nodes: [...this.#nodes.values()].filter(isNewer),
       partitions: [...this.#partitions.values()].filter(isNewer),
+      ...(this.#replication && { replication: this.#replication }),
     };
   }
 
@@ -94,6 +106,7 @@ export class LiveMap implements PartitionMap {
     };
     return createPartitionMap({
       epoch,
+      replicationFactor: this.#replication?.record.factor ?? founding.replicationFactor,
       nodes: [...founders, ...recorded].toSorted((a, b) => compareText(a.nodeId, b.nodeId)),
       partitions: founding.partitions.map(current),
       metadata: current(founding.metadata),

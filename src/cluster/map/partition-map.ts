@@ -24,6 +24,8 @@ export interface MapNode extends NodeDescriptor {
 export interface PartitionMap {
   /** Grows with every change of the map. */
   readonly epoch: number;
+  /** The target number of replicas. While a change is in progress, a group has more or fewer. */
+  readonly replicationFactor: number;
   /** Sorted by node id; those that were removed are among them. */
   readonly nodes: readonly MapNode[];
   /** All that hold keys, sorted by range. */
@@ -43,10 +45,17 @@ export function memberNodes({ nodes }: Pick<PartitionMap, 'nodes'>): readonly Ma
 }
 
 /** Partitions, the metadata group among them, that have fewer replicas than they should and could. */
-export function lackingReplicas(map: PartitionMap, replicationFactor: number): readonly PartitionId[] {
+export function lackingReplicas(map: PartitionMap): readonly PartitionId[] {
   const holders = map.nodes.filter(({ standing }) => standing === 'up').length;
-  const due = Math.min(replicationFactor, holders);
+  const due = Math.min(map.replicationFactor, holders);
   return [map.metadata, ...map.partitions].flatMap(({ id, replicas }) => (replicas.length < due ? [id] : []));
+}
+
+/** The groups whose only replica is on this node. */
+export function onlyCopiesOn(map: PartitionMap, nodeId: NodeId): readonly PartitionId[] {
+  return [map.metadata, ...map.partitions].flatMap(({ id, replicas }) =>
+    replicas.length === 1 && replicas[0]?.nodeId === nodeId ? [id] : [],
+  );
 }
 
 /**
@@ -88,7 +97,7 @@ export function buildPartitionMap(founding: BootstrapConfig): PartitionMap {
     replicas: ofMetadata.map(({ nodeId }, r) => ({ replicaId: (r + 1) as ReplicaId, nodeId })),
     preferredLeader: ofMetadata[0]?.nodeId as NodeId,
   };
-  return createPartitionMap({ epoch: 1, nodes, partitions, metadata });
+  return createPartitionMap({ epoch: 1, replicationFactor: founding.replicationFactor, nodes, partitions, metadata });
 }
 
 /** Where the i-th of `count` equal shares begins; exact, as i times 2^32 stays below 2^53. */
@@ -96,10 +105,16 @@ function rangeStart(i: number, count: number): number {
   return Math.floor((i * hashSpace) / count);
 }
 
-export type MapContent = Pick<PartitionMap, 'epoch' | 'nodes' | 'partitions' | 'metadata'>;
+export type MapContent = Pick<PartitionMap, 'epoch' | 'replicationFactor' | 'nodes' | 'partitions' | 'metadata'>;
 
 /** Indexes a map's content. Its ranges must cover the hash space without gap or overlap. */
-export function createPartitionMap({ epoch, nodes, partitions, metadata }: MapContent): PartitionMap {
+export function createPartitionMap({
+  epoch,
+  replicationFactor,
+  nodes,
+  partitions,
+  metadata,
+}: MapContent): PartitionMap {
   let next = 0;
   for (const { id, from, to } of partitions) {
     assert(from === next && to >= from, () => `partition ${id} owns [${from}, ${to}], expected to begin at ${next}`);
@@ -112,6 +127,7 @@ export function createPartitionMap({ epoch, nodes, partitions, metadata }: MapCo
   assert(byId.size === partitions.length + 1, 'a partition id is used twice');
   return {
     epoch,
+    replicationFactor,
     nodes,
     partitions,
     metadata,

@@ -3,6 +3,7 @@
  * finished. The founding map is what holds where there is no record. Only the controller writes them, each in a transaction that
  * compares the revision that it had read.
  */
+import { isReplicationFactor } from '../../base/replication.ts';
 import type { ReplicaId } from '../../raft/types.ts';
 import type { NodeId, PartitionId, ReplicaDescriptor } from '../../ports/ids.ts';
 import { isCount, isFields, isNodeId, isPartitionId, type Fields } from '../../rpc/shapes.ts';
@@ -64,7 +65,13 @@ export interface LevelRecord {
   readonly phase: 'raising' | 'active';
 }
 
+/** The number of replicas that each group should have. Without this record, the bootstrap factor applies. */
+export interface ReplicationRecord {
+  readonly factor: number;
+}
+
 export type MetadataRecord =
+  | { readonly type: 'replication'; readonly record: ReplicationRecord }
   | { readonly type: 'level'; readonly record: LevelRecord }
   | { readonly type: 'policy'; readonly record: Policy }
   | { readonly type: 'node'; readonly record: NodeRecord }
@@ -82,6 +89,7 @@ export interface Revised<T> {
 export interface MapChange {
   readonly nodes: readonly Revised<NodeRecord>[];
   readonly partitions: readonly Revised<PartitionRecord>[];
+  readonly replication?: Revised<ReplicationRecord>;
 }
 
 const staysApart = 2 ** 20;
@@ -112,6 +120,7 @@ export function moveKey(partition: PartitionId): Buffer {
 }
 
 const balanceKey = Buffer.from('balance/wanted');
+const replicationKey = Buffer.from('replication/factor');
 export const levelKey = Buffer.from('level/cluster');
 export const policyKey = Buffer.from('auth/policy');
 
@@ -125,6 +134,8 @@ export function keyOfRecord({ type, record }: MetadataRecord): Buffer {
       return moveKey(record.partition);
     case 'balance':
       return balanceKey;
+    case 'replication':
+      return replicationKey;
     case 'level':
       return levelKey;
     case 'policy':
@@ -159,6 +170,7 @@ const decoders: ReadonlyMap<string, (fields: Fields) => MetadataRecord | undefin
   ['partition', (fields) => tagged('partition', toPartitionRecord(fields))],
   ['move', (fields) => tagged('move', toMoveRecord(fields))],
   ['level', (fields) => tagged('level', toLevelRecord(fields))],
+  ['replication', (fields) => tagged('replication', toReplicationRecord(fields))],
   ['auth', (fields) => tagged('policy', decodePolicy(fields))],
   ['balance', ({ sinceMs }) => tagged('balance', isCount(sinceMs) ? { sinceMs } : undefined)],
 ]);
@@ -223,6 +235,10 @@ function toLevelRecord({ level, phase }: Fields): LevelRecord | undefined {
   return isCount(level) && (phase === 'raising' || phase === 'active') ? { level, phase } : undefined;
 }
 
+function toReplicationRecord({ factor }: Fields): ReplicationRecord | undefined {
+  return isReplicationFactor(factor) ? { factor } : undefined;
+}
+
 function toMoveRecord(fields: Fields): MoveRecord | undefined {
   const { partition, target, reason, sinceMs } = fields;
   if (!isPartitionId(partition) || !Array.isArray(target) || !target.every(isNodeId)) return undefined;
@@ -231,8 +247,8 @@ function toMoveRecord(fields: Fields): MoveRecord | undefined {
 }
 
 /** As it travels between nodes and lies in a node's cache: plain values, which msgpack and JSON carry. */
-export function encodeMapChange({ nodes, partitions }: MapChange): Fields {
-  return { nodes, partitions };
+export function encodeMapChange({ nodes, partitions, replication }: MapChange): Fields {
+  return { nodes, partitions, ...(replication && { replication }) };
 }
 
 /** Undefined when malformed. */
@@ -240,17 +256,22 @@ export function decodeMapChange(payload: unknown): MapChange | undefined {
   if (!isFields(payload)) return undefined;
   const nodes = decodeList(payload['nodes'], toNodeRecord);
   const partitions = decodeList(payload['partitions'], toPartitionRecord);
-  return nodes === undefined || partitions === undefined ? undefined : { nodes, partitions };
+  if (nodes === undefined || partitions === undefined) return undefined;
+  if (payload['replication'] === undefined) return { nodes, partitions };
+  const replication = decodeRevised(payload['replication'], toReplicationRecord);
+  return replication && { nodes, partitions, replication };
 }
 
 function decodeList<T>(list: unknown, toRecord: (fields: Fields) => T | undefined): readonly Revised<T>[] | undefined {
   if (!Array.isArray(list)) return undefined;
-  const decoded = list.map((item): Revised<T> | undefined => {
-    if (!isFields(item) || !isFields(item['record']) || !isCount(item['revision'])) return undefined;
-    const record = toRecord(item['record']);
-    return record === undefined ? undefined : { record, revision: item['revision'] };
-  });
+  const decoded = list.map((item) => decodeRevised(item, toRecord));
   return decoded.every((item) => item !== undefined) ? decoded : undefined;
+}
+
+function decodeRevised<T>(item: unknown, toRecord: (fields: Fields) => T | undefined): Revised<T> | undefined {
+  if (!isFields(item) || !isFields(item['record']) || !isCount(item['revision'])) return undefined;
+  const record = toRecord(item['record']);
+  return record === undefined ? undefined : { record, revision: item['revision'] };
 }
 
 /** The members of a configuration as the directory has them. */

@@ -20,7 +20,7 @@ import type { LiveMap } from '../map/live-map.ts';
 import type { NodeAddition } from '../admin/change-types.ts';
 import { joinAdmitRpc, joinStateRpc, type JoinState, type Tombstone } from './join-messages.ts';
 import { allPartitions, placementOf, placementWithout } from './placements.ts';
-import { memberNodes } from '../map/partition-map.ts';
+import { memberNodes, onlyCopiesOn } from '../map/partition-map.ts';
 import { incarnationOf, levelKey, type MoveRecord, type NodeRecord, type Revised } from '../map/records.ts';
 import type { MetadataState } from './state.ts';
 import { removeUnlistedLearner } from './unlisted-learners.ts';
@@ -96,7 +96,14 @@ export class Admission {
         return { refused: `no node named ${nodeId} responds at ${peer}: ${advice}`, mayPass: true };
       }
       const refused = this.#refusal(node, state);
-      return refused === undefined ? { state, revision, levelRevision: records.level?.revision ?? 0 } : { refused };
+      if (refused !== undefined) return { refused };
+      const [only] = state.phase === 'joining' ? onlyCopiesOn(map, nodeId) : [];
+      if (only === undefined) return { state, revision, levelRevision: records.level?.revision ?? 0 };
+      const advice = 'start it with its data directory, or run "flotilla recover" on the other nodes';
+      return {
+        refused: `${nodeId} has no data, but held the only copy of partition ${only}: ${advice}`,
+        mayPass: true,
+      };
     } finally {
       // From here on it is known by the map, or not at all.
       if (isContacted) contact(nodeId, undefined);

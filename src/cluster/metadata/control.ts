@@ -1,4 +1,5 @@
 /** What any node may ask of the controller, wherever it is: changes of the cluster, and which moves are under way. */
+import { isReplicationFactor } from '../../base/replication.ts';
 import type { NodeId } from '../../ports/ids.ts';
 import { isUnanswered, type LeaderQuestions, type Question } from '../routing/leader-questions.ts';
 import { isCount, isFields, isNodeId, isPartitionId, type Fields } from '../../rpc/shapes.ts';
@@ -101,10 +102,12 @@ function decodeAsked({ change, dryRun }: Fields): Asked | undefined {
   return decoded === undefined || typeof dryRun !== 'boolean' ? undefined : { change: decoded, dryRun };
 }
 
-function decodeChange({ type, nodeId, node }: Fields): ClusterChange | undefined {
+function decodeChange({ type, nodeId, node, factor }: Fields): ClusterChange | undefined {
   switch (type) {
     case 'rebalance':
       return { type };
+    case 'set_replicas':
+      return isReplicationFactor(factor) ? { type, factor } : undefined;
     case 'remove_node':
       return isNodeId(nodeId) ? { type, nodeId } : undefined;
     case 'add_node': {

@@ -30,7 +30,9 @@ import {
   allPartitions,
   mayRedirect,
   planFor,
+  planForFactor,
   refusalToRemove,
+  refusalToSetFactor,
   summaryOf,
   type Cluster,
   type Target,
@@ -42,12 +44,11 @@ import type { Written } from './writer.ts';
 import { LevelRaiser, type LevelRaiserPorts } from '../features/level-raiser.ts';
 
 export interface ControllerPorts
-  extends Omit<AdmissionPorts, 'limits'>, Omit<MovesPorts, 'limits' | 'confirm' | 'map'> {
+  extends Omit<AdmissionPorts, 'limits'>, Omit<MovesPorts, 'limits' | 'confirm' | 'isUp' | 'map'> {
   readonly nodeId: NodeId;
   readonly config: Pick<Config, 'placement' | 'raft'>;
   readonly levels: AdmissionPorts['levels'] & LevelRaiserPorts['levels'];
   readonly levelExchange: LevelRaiserPorts['levelExchange'];
-  readonly replicationFactor: number;
   readonly replicas: Pick<LocalReplicas, 'leader' | 'execute'>;
   /** What each node that answers says of its replicas. */
   readonly reports: () => Promise<StatusReports>;
@@ -84,7 +85,13 @@ export class Controller {
     const { config, map } = ports;
     this.#ports = ports;
     const limits = { ...config.placement, promotionLagMax: config.raft.promotionLagMax };
-    this.#moves = new Moves({ ...ports, map, limits, confirm: () => this.#confirm() });
+    this.#moves = new Moves({
+      ...ports,
+      map,
+      limits,
+      isUp: (nodeId) => this.#cluster().isUp(nodeId),
+      confirm: () => this.#confirm(),
+    });
     this.#admission = new Admission({ ...ports, limits: config.placement });
     this.#levelRaiser = new LevelRaiser({ ...ports, confirm: (deadlineAt) => this.#confirm(deadlineAt) });
     this.#plans = new Plans(ports);
@@ -159,12 +166,17 @@ export class Controller {
           if (!(await this.#isRead(options.deadlineAt))) return undefined;
           return this.#remove(change.nodeId, options);
         });
+      case 'set_replicas':
+        return this.#oneAfterTheOther(async () => {
+          if (!(await this.#isRead(options.deadlineAt))) return undefined;
+          return this.#setReplicas(change.factor, options);
+        });
       case 'rebalance':
         return this.#rebalance(options);
     }
   }
 
-  /** Each may go by itself, and not all of them: whether one may is asked when the one before is written down. */
+  /** Removals and factor changes may be valid singly but not together, so each is checked after the previous write. */
   #oneAfterTheOther<T>(work: () => Promise<T>): Promise<T> {
     const done = this.#removal.then(work);
     this.#removal = done.catch(() => undefined);
@@ -200,6 +212,25 @@ export class Controller {
     const record: NodeRecord = { nodeId, http, peer, labels, weight, standing, stay: map.stayOf(nodeId), nonce: '' };
     const put = { type: 'put', record: { type: 'node', record }, revision: known?.revision ?? 0 } as const;
     return (await writer.write([put], deadlineAt)) === 'written' ? { type: 'accepted', plan } : this.#notWritten();
+  }
+
+  /** Only records the target. The planner and the moves do the rest, starting with the metadata group. */
+  async #setReplicas(factor: number, { dryRun, deadlineAt }: ChangeOptions): Promise<ClusterChangeOutcome> {
+    const { state, writer, logger } = this.#ports;
+    const cluster = this.#cluster();
+    const refused = refusalToSetFactor(cluster, factor);
+    if (refused !== undefined) return { type: 'refused', detail: refused };
+    const plan = planForFactor(cluster, factor);
+    if (dryRun) return { type: 'accepted', plan };
+    // An unchanged factor is written too, so that an earlier change with an unknown outcome cannot take effect later.
+    const record = { type: 'replication', record: { factor } } as const;
+    const written = await writer.write(
+      [{ type: 'put', record, revision: state.replication?.revision ?? 0 }],
+      deadlineAt,
+    );
+    if (written !== 'written') return this.#notWritten();
+    logger.info({ from: cluster.replicationFactor, to: factor }, 'replication factor set');
+    return { type: 'accepted', plan };
   }
 
   async #rebalance({ dryRun, deadlineAt }: ChangeOptions): Promise<ClusterChangeOutcome> {
@@ -369,7 +400,7 @@ export class Controller {
   }
 
   #cluster(): Cluster {
-    const { map, state, transport, nodeId, replicationFactor, config, clock, isLow } = this.#ports;
+    const { map, state, transport, nodeId, config, clock, isLow } = this.#ports;
     const { virtualNodes, replaceDownAfterMs } = config.placement;
     const isUp = (other: NodeId): boolean => other === nodeId || transport.connected(other);
     const now = clock.monotonicMs();
@@ -379,7 +410,7 @@ export class Controller {
       isUp,
       isLost: (other) => !isUp(other) && now - (this.#downSince.get(other) ?? now) >= replaceDownAfterMs,
       isLow,
-      replicationFactor,
+      replicationFactor: map.replicationFactor,
       virtualNodes,
       bytesOf: (partition) => this.#bytes.get(partition) ?? 0,
     };

@@ -19,6 +19,8 @@ export interface StepContext {
   readonly promotionLagMax: number;
   /** Its disk has little room left, as far as is known. */
   readonly isLow: (nodeId: NodeId) => boolean;
+  /** Whether the controller is connected to the node. */
+  readonly isUp: (nodeId: NodeId) => boolean;
 }
 
 export type NextStep =
@@ -55,9 +57,26 @@ export function nextStep(view: GroupView, target: readonly NodeId[], context: St
   }
   const behind = furthestBehind(view, [...learners.keys()], context);
   if (behind !== undefined) return behind;
-  if (learners.size > 0 || staying.length < voters.size)
-    return changes('voters', { type: 'changeVoters', voters: [...staying, ...learners.keys()] });
-  return { type: 'done' };
+  if (learners.size === 0 && staying.length === voters.size) return { type: 'done' };
+  const wanted = [...staying, ...learners.keys()];
+  if (wanted.length < voters.size && !hasLiveMajority(view, wanted, context)) {
+    return waits('voters', 'too few of the remaining replicas are responding and caught up');
+  }
+  return changes('voters', { type: 'changeVoters', voters: wanted });
+}
+
+/** A joint configuration commits nothing without a majority of the new voters, and cannot be rolled back. */
+function hasLiveMajority(view: GroupView, voters: readonly ReplicaId[], context: StepContext): boolean {
+  const live = [...hostsOf(view.configuration, voters)].filter(([id, host]) => {
+    if (id === view.leader) return true;
+    const known = view.progress.find(({ replicaId }) => replicaId === id);
+    return (
+      known?.recentlyActive === true &&
+      context.isUp(host) &&
+      view.lastIndex - known.matchIndex <= context.promotionLagMax
+    );
+  });
+  return 2 * live.length > voters.length;
 }
 
 /** Who takes over before a change of voters leaves the leader out; undefined when it stays, or no other voter does. */

@@ -32,6 +32,7 @@ export interface MovesPorts {
   readonly confirm: () => Promise<boolean>;
   /** Its disk has little room left, as far as is known. */
   readonly isLow: (nodeId: NodeId) => boolean;
+  readonly isUp: (nodeId: NodeId) => boolean;
   readonly logger: Logger;
 }
 
@@ -78,12 +79,12 @@ export class Moves {
   }
 
   async #stepOf(id: PartitionId, move: Revised<MoveRecord>): Promise<void> {
-    const { members, limits, clock, isLow } = this.#ports;
+    const { members, limits, clock, isLow, isUp } = this.#ports;
     const { target } = move.record;
     const deadlineAt = clock.monotonicMs() + limits.stepTimeoutMs;
     const view = await members.view(id, deadlineAt);
     if (isUnanswered(view)) return this.#note(id, waiting('waiting', 'no leader of the partition responds'));
-    const next = nextStep(view, target, { ...limits, isLow });
+    const next = nextStep(view, target, { ...limits, isLow, isUp });
     if (next.type === 'wait') return this.#note(id, next);
     if (next.type === 'done') {
       this.#note(id, { step: 'record', progress: 1, lag: 0, blockedBy: undefined });

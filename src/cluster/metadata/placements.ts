@@ -104,7 +104,8 @@ export function targetsOf(cluster: Pick<Cluster, 'map' | 'moves' | 'isLost'>, { 
  * Whether the move in flight may be redirected to `target`. A move normally finishes removing a node before the node
  * may return, because its replica may be quarantined and must then be replaced, not kept.
  *
- * The exception is a move that cannot finish, because the destination that `target` gives up cannot take the replica.
+ * The exception is a move that cannot finish, because the destination that `target` gives up cannot take the replica,
+ * or because most of the nodes that it keeps are down.
  * Safety: a quarantined replica that is kept this way stays silent, and repeats its request to be removed.
  */
 export function mayRedirect({ map, moves, isUp, isLow }: Cluster, { partition, target }: Target): boolean {
@@ -112,7 +113,8 @@ export function mayRedirect({ map, moves, isUp, isLow }: Cluster, { partition, t
   const held = placementOf({ map, moves: new Map() }, partition);
   const returns = target.some((nodeId) => held.includes(nodeId) && !current.includes(nodeId));
   const abandoned = current.filter((nodeId) => !held.includes(nodeId) && !target.includes(nodeId));
-  return !returns || abandoned.some((nodeId) => !isUp(nodeId) || isLow(nodeId));
+  const lacksMajority = current.filter(isUp).length < majority(current.length);
+  return !returns || lacksMajority || abandoned.some((nodeId) => !isUp(nodeId) || isLow(nodeId));
 }
 
 /** For people, before anything of it is done. */
@@ -154,6 +156,33 @@ export function refusalToRemove(cluster: Cluster, nodeId: NodeId): string | unde
   if (left.length < replicationFactor) {
     return `${left.length} nodes would be left, but the replication factor is ${replicationFactor}: add a node first`;
   }
+  return missingMajority(cluster);
+}
+
+/** Why the replication factor cannot be set to `factor` now. Undefined if it can. */
+export function refusalToSetFactor(cluster: Cluster, factor: number): string | undefined {
+  if (factor === cluster.replicationFactor) return undefined;
+  const up = members(cluster).filter(({ nodeId, standing }) => standing === 'up' && cluster.isUp(nodeId)).length;
+  if (up < factor) {
+    const available = up === 1 ? '1 is' : `${up} are`;
+    return `replication factor ${factor} needs ${factor} nodes that are up, but only ${available}: add or start nodes first`;
+  }
+  return missingMajority(cluster);
+}
+
+/** The moves that reach `factor`. A rebalance may follow them. */
+export function planForFactor(cluster: Cluster, factor: number): PlanSummary {
+  const changed = { ...cluster, replicationFactor: factor };
+  const plan = summaryOf(changed, planFor(changed, { balance: false }));
+  if (factor >= cluster.replicationFactor) return plan;
+  const risk =
+    factor === 1
+      ? 'each partition keeps a single copy: losing a node or its disk loses data'
+      : `each partition tolerates fewer node failures: ${(factor - 1) / 2} instead of ${(cluster.replicationFactor - 1) / 2}`;
+  return { ...plan, risks: [risk, ...plan.risks] };
+}
+
+function missingMajority(cluster: Cluster): string | undefined {
   for (const id of allPartitions(cluster)) {
     const holders = placementOf(cluster, id);
     const up = holders.filter((holder) => cluster.isUp(holder));

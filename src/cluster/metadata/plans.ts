@@ -39,7 +39,7 @@ export class Plans {
     };
     return allPartitions(cluster).some((id) => {
       const placement = placementOf(cluster, id);
-      return placement.length < cluster.replicationFactor || placement.some(isLeaving);
+      return placement.length !== cluster.replicationFactor || placement.some(isLeaving);
     });
   }
 

@@ -15,6 +15,7 @@ import {
   type MoveRecord,
   type NodeRecord,
   type PartitionRecord,
+  type ReplicationRecord,
   type Revised,
 } from '../map/records.ts';
 
@@ -34,6 +35,7 @@ export class MetadataState {
   readonly partitions = new Map<PartitionId, Revised<PartitionRecord>>();
   readonly moves = new Map<PartitionId, Revised<MoveRecord>>();
   balance: Revised<BalanceRecord> | undefined;
+  replication: Revised<ReplicationRecord> | undefined;
   level: Revised<LevelRecord> | undefined;
   policy: Revised<Policy> | undefined;
   readonly #options: MetadataStateOptions;
@@ -111,12 +113,14 @@ export class MetadataState {
     this.partitions.clear();
     this.moves.clear();
     this.balance = undefined;
+    this.replication = undefined;
     this.level = undefined;
     this.policy = undefined;
   }
 
   #take(writes: readonly StateWrite[]): void {
     const change = { nodes: [] as Revised<NodeRecord>[], partitions: [] as Revised<PartitionRecord>[] };
+    let replication: Revised<ReplicationRecord> | undefined;
     for (const write of writes) {
       if (write.type === 'delete') this.#forget(write.key);
       if (write.type !== 'put') continue;
@@ -125,6 +129,9 @@ export class MetadataState {
       if (decoded === undefined) continue;
       if (decoded.type === 'balance') {
         this.balance = { record: decoded.record, revision };
+      } else if (decoded.type === 'replication') {
+        replication = { record: decoded.record, revision };
+        this.replication = replication;
       } else if (decoded.type === 'level') {
         this.level = { record: decoded.record, revision };
       } else if (decoded.type === 'policy') {
@@ -139,7 +146,8 @@ export class MetadataState {
         change.partitions.push({ record: decoded.record, revision });
       }
     }
-    if (change.nodes.length + change.partitions.length > 0) this.#options.onMapChange(change);
+    if (replication !== undefined) this.#options.onMapChange({ ...change, replication });
+    else if (change.nodes.length + change.partitions.length > 0) this.#options.onMapChange(change);
   }
 
   /** Moves and the balancing come to an end; nodes and partitions stay known for good. */

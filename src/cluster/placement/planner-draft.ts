@@ -205,8 +205,12 @@ export class Draft {
     const held = [...new Set(replicas)].toSorted(compareText);
     const before = held.flatMap((nodeId) => this.#places.get(nodeId) ?? []);
     const leaving = held.filter((nodeId) => !this.#places.has(nodeId));
-    const entry: Entry = { id, before, holders: [...before], leaving, proposed: undefined };
-    for (const place of before) this.#count(entry, place);
+    // Surplus replicas on unavailable nodes go first. Keeping them could leave the smaller group without a majority.
+    const surplus = Math.max(0, before.length - this.replicationFactor);
+    const dropped = before.filter((place) => !this.takes(place)).slice(0, surplus);
+    const holders = before.filter((place) => !dropped.includes(place));
+    const entry: Entry = { id, before, holders, leaving, proposed: undefined };
+    for (const place of holders) this.#count(entry, place);
     return entry;
   }
 

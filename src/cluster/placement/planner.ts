@@ -21,7 +21,8 @@ export interface PlanNode {
   /** Its share relative to others; above 0, 1 for a usual node. */
   readonly weight: number;
   /**
-   * `takes`: may be given replicas. `keeps`: is given none now and loses none, as it is down for a moment or about to join.
+   * `takes`: may be given replicas. `keeps`: down, low on disk space or about to join; it is given none, and loses
+   * only those above the replication factor.
    * `leaves`: must give up all that it has, drained or down for good.
    */
   readonly standing: 'takes' | 'keeps' | 'leaves';
@@ -75,7 +76,7 @@ export interface Plan {
  *   quotas: all replicas of those that take, shared out by weight. No such move makes a partition share more. Where all nodes
  *   take and none has labels, every load ends less than one from its quota.
  * - No node has two replicas of a partition, and no partition ends with fewer than it had, up to the replication factor.
- *   One that has more does so only as nodes that keep theirs hold them.
+ *   One that has more loses those on unavailable nodes first.
  */
 export function planMoves(request: PlanRequest): Plan {
   const draft = new Draft(request);

@@ -1,3 +1,4 @@
+import { replicationFactors } from '../../base/replication.ts';
 import { integer, oneOf, section, setting, type Format } from '../declaration.ts';
 import { hostPort, httpUrl, labels, name } from '../formats.ts';
 
@@ -38,13 +39,13 @@ export const bootstrap = section('Creates a new cluster. A node has either this 
     public: true,
     description: 'Number of partitions. It cannot be changed after the cluster is created.',
   }),
-  replicationFactor: oneOf<number>([1, 3, 5, 7], {
+  replicationFactor: oneOf<number>(replicationFactors, {
     defaultText: '1 in a single-node store',
     required: true,
     public: true,
     description:
-      'Replicas per partition, at most the number of initial members. It cannot be changed later, even when nodes ' +
-      'join.',
+      'Replicas per partition in a new cluster, at most the number of initial members. To change it later, run ' +
+      '`flotilla replicas` and leave this setting as it is.',
   }),
   nodes: setting<readonly FounderConfig[]>(members, {
     defaultText: 'this node in a single-node store',

@@ -78,7 +78,8 @@ function changeFailure(outcome: Exclude<ClusterChangeOutcome, { type: 'accepted'
     case 'refused':
       return failure('change_refused', detail, outcome.mayPass === true ? { retryable: true } : undefined);
     case 'not_found':
-      return failure('not_found', detail);
+    case 'feature_not_enabled':
+      return failure(type, detail);
     case 'no_leader':
       return unavailable('no_leader', detail, metadataPartition);
     case 'unknown':

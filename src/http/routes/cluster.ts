@@ -12,6 +12,7 @@ import { maybeRefuseQuery } from './no-query.ts';
 import { nodeRoutes } from './nodes.ts';
 import { operationsRoute } from './operations.ts';
 import { rebalanceRoute } from './rebalance.ts';
+import { replicasRoute } from './replicas.ts';
 import { reading, type Route } from './route.ts';
 import { answerStatus } from './status-answer.ts';
 import { upgradeRoutes } from './upgrade.ts';
@@ -39,6 +40,7 @@ export const clusterRoutes: readonly Route[] = [
   },
   ...nodeRoutes,
   rebalanceRoute,
+  replicasRoute,
   operationsRoute,
   ...monitorRoutes,
   ...upgradeRoutes,

@@ -52,7 +52,6 @@ export interface GroupHostOptions {
   readonly onFailure: (error: unknown) => void;
   /** The durable record of quarantined replicas. */
   readonly doubts: ReplicaDoubts;
-  readonly replicationFactor: number;
   /** Called for each replica that is quarantined from now on. */
   readonly onReplicaInDoubt?: ((partition: PartitionId, reason: string) => void) | undefined;
   readonly disks: Pick<DiskWatch, 'low' | 'refusal'>;

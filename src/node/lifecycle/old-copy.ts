@@ -14,9 +14,8 @@
 import type { LimitsConfig } from '../../config/config.ts';
 import type { Logger } from '../../base/logger.ts';
 import { parseFounding } from '../../cluster/bootstrap/founding.ts';
-import { LiveMap } from '../../cluster/map/live-map.ts';
 import { decodeMapChange } from '../../cluster/map/records.ts';
-import { buildPartitionMap } from '../../cluster/map/partition-map.ts';
+import { storedMap } from '../../cluster/map/stored-map.ts';
 import type { Clock } from '../../ports/clock.ts';
 import type { IdentityStore, PeerIncarnation } from '../../ports/identity.ts';
 import type { NodeId } from '../../ports/ids.ts';
@@ -71,11 +70,9 @@ export function otherMembers(identity: Pick<IdentityStore, 'identity' | 'map'>):
 
 /** Whether every group keeps a majority without this node, according to the stored map. */
 export function canRebuild(identity: Pick<IdentityStore, 'identity' | 'map'>): boolean {
-  const { nodeId, formation } = identity.identity();
-  const parsed = formation.phase === 'unformed' ? undefined : parseFounding(formation.founding);
-  if (parsed?.type !== 'founding') return false;
-  const map = new LiveMap(buildPartitionMap(parsed.bootstrap));
-  map.take(decodeMapChange(identity.map()) ?? { nodes: [], partitions: [] });
+  const { nodeId } = identity.identity();
+  const map = storedMap(identity);
+  if (map === undefined) return false;
   return [map.metadata, ...map.partitions].every(
     ({ replicas }) => 2 * replicas.filter((replica) => replica.nodeId !== nodeId).length > replicas.length,
   );

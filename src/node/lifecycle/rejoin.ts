@@ -13,6 +13,7 @@ import { ownerOf } from '../../storage/directory/identity.ts';
 import { supersededName } from '../../storage/directory/layout.ts';
 import { quarantinedDirectories, rebuildNote } from '../../storage/directory/set-aside.ts';
 import { addressesOfOthers } from '../quarantine/doubt.ts';
+import { otherMembers } from './old-copy.ts';
 
 export interface JoinPlan {
   readonly addresses: readonly string[];
@@ -47,6 +48,17 @@ export function planJoin(options: {
     addresses: [...new Set([...known, ...addressesOfOthers({ config, identity, joinAt })])],
     advice: `waiting to rejoin the cluster: this node was a member and will not bootstrap a new one. ${remedy}`,
   };
+}
+
+/** The only initial member bootstraps without asking any peer, so with an empty directory it would start a new store. */
+export function warnIfOnlyInitialMember(config: Config, identity: IdentityStore, logger: Logger): void {
+  if (config.bootstrap?.nodes.length !== 1) return;
+  const [member] = otherMembers(identity);
+  if (member === undefined) return;
+  logger.warn(
+    'the cluster has grown, but this node is still configured to bootstrap alone, and would create a new, empty ' +
+      `store if it lost its data directory. Remove any bootstrap section and start it with --join ${member.http}`,
+  );
 }
 
 export function unquarantineCommand(dataDir: string): string {

@@ -10,7 +10,10 @@
  */
 import type { Config } from '../../config/config.ts';
 import { parseFounding } from '../../cluster/bootstrap/founding.ts';
+import { onlyCopiesOn } from '../../cluster/map/partition-map.ts';
+import { storedMap } from '../../cluster/map/stored-map.ts';
 import type { IdentityStore } from '../../ports/identity.ts';
+import type { NodeId } from '../../ports/ids.ts';
 import { StorageDamage } from '../../storage/damage.ts';
 import type { Doubt } from '../../storage/directory/set-aside.ts';
 import { otherMembers } from '../lifecycle/old-copy.ts';
@@ -41,25 +44,45 @@ export interface Known {
   readonly joinAt: readonly string[] | undefined;
 }
 
-/** Of members as far as the disk knows, and of those whom the configuration names. None where each partition has a single replica. */
+/**
+ * The URLs of the members that can rebuild this node. Empty if it may hold the only copy of a partition, which must
+ * never be quarantined.
+ */
+export function rebuildSources(known: Known): readonly string[] {
+  return mayHoldOnlyCopy(known) ? [] : addressesOfOthers(known);
+}
+
+/**
+ * Safety: this counts actual replicas, because a group still has one while the factor grows from 1. A target of 1
+ * counts too, because the stored map lags behind the groups as they shrink.
+ */
+function mayHoldOnlyCopy({ config, identity }: Known): boolean {
+  const map = identity && unlessCorrupt(() => storedMap(identity));
+  if (map === undefined) return bootstrapOf({ config, identity })?.replicationFactor === 1;
+  return map.replicationFactor === 1 || onlyCopiesOn(map, config.nodeId as NodeId).length > 0;
+}
+
+/** The URLs of the other members, from the stored map and from the configuration. */
 export function addressesOfOthers({ config, identity, joinAt }: Known): readonly string[] {
+  const members = (identity && unlessCorrupt(() => otherMembers(identity))) ?? [];
+  const founders = (bootstrapOf({ config, identity })?.nodes ?? []).filter(({ nodeId }) => nodeId !== config.nodeId);
+  const named = [...(joinAt ?? []), ...(config.join ?? []), ...founders.map(({ http }) => http)];
+  return [...new Set([...members.map(({ http }) => http), ...named])];
+}
+
+function bootstrapOf({ config, identity }: Omit<Known, 'joinAt'>): Config['bootstrap'] {
   const formation = identity?.identity().formation;
   const parsed =
     formation === undefined || formation.phase === 'unformed' ? undefined : parseFounding(formation.founding);
-  const bootstrap = parsed?.type === 'founding' ? parsed.bootstrap : config.bootstrap;
-  if (bootstrap?.replicationFactor === 1) return [];
-  const founders = (bootstrap?.nodes ?? []).filter((founder) => founder.nodeId !== config.nodeId);
-  const named = [...(joinAt ?? []), ...(config.join ?? []), ...founders.map(({ http }) => http)];
-  return [...new Set([...membersOn(identity), ...named])];
+  return parsed?.type === 'founding' ? parsed.bootstrap : config.bootstrap;
 }
 
-/** The map may be what is damaged. */
-function membersOn(identity: Known['identity']): readonly string[] {
-  if (identity === undefined) return [];
+/** The stored map may be the corrupt file. */
+function unlessCorrupt<T>(read: () => T): T | undefined {
   try {
-    return otherMembers(identity).map(({ http }) => http);
+    return read();
   } catch (error) {
-    if (error instanceof StorageDamage) return [];
+    if (error instanceof StorageDamage) return undefined;
     throw error;
   }
 }

@@ -14,7 +14,6 @@ import type { ReplicasInDoubt } from './replicas-in-doubt.ts';
 
 export interface QuarantinePolicyOptions {
   readonly map: LiveMap;
-  readonly replicationFactor: number;
   readonly peers: Pick<PeerLiveness, 'areAllConnected'>;
   readonly quarantined: Pick<ReplicasInDoubt, 'has' | 'hasRoom' | 'add'>;
   readonly replica: (partition: PartitionId) => Replica | undefined;
@@ -59,9 +58,9 @@ export class QuarantinePolicy {
   }
 
   #isClusterHealthy(): boolean {
-    const { map, replicationFactor, peers } = this.#options;
+    const { map, peers } = this.#options;
     return (
-      lackingReplicas(map, replicationFactor).length === 0 &&
+      lackingReplicas(map).length === 0 &&
       map.nodes.every(({ standing }) => standing !== 'joining') &&
       peers.areAllConnected()
     );

@@ -10,7 +10,6 @@ import type { RebuildNote } from '../../storage/directory/set-aside.ts';
 export interface RebuildingOptions {
   readonly map: LiveMap;
   readonly nodeId: NodeId;
-  readonly replicationFactor: number;
   readonly note: RebuildNote;
   readonly logger: Pick<Logger, 'info'>;
   /** Called once: nobody has to know of it any more. */
@@ -54,7 +53,7 @@ export class Rebuilding {
   }
 
   #lacking(): readonly number[] {
-    return lackingReplicas(this.#options.map, this.#options.replicationFactor);
+    return lackingReplicas(this.#options.map);
   }
 }
 

@@ -24,7 +24,6 @@ export interface ReplicasInDoubtOptions {
   readonly nodeId: NodeId;
   readonly doubts: ReplicaDoubts;
   readonly map: LiveMap;
-  readonly replicationFactor: number;
   readonly clock: Clock;
   readonly replicasInDoubtMax: number;
   readonly limits: { readonly stepTimeoutMs: number; readonly idleStepMs: number };
@@ -146,9 +145,9 @@ export class ReplicasInDoubt {
 
   /** The directory names a replica once it votes. */
   #look(): void {
-    const { doubts, map, replicationFactor, logger } = this.#options;
+    const { doubts, map, logger } = this.#options;
     if (this.#stopped || doubts.all().length === 0) return;
-    const lacking = lackingReplicas(map, replicationFactor);
+    const lacking = lackingReplicas(map);
     for (const { partition, replicaId, isGone, reason } of doubts.all()) {
       const isListed = map.partition(partition)?.replicas.some((replica) => replica.replicaId === replicaId) ?? false;
       if (!isGone || isListed || lacking.includes(partition)) continue;

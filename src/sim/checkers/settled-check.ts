@@ -21,6 +21,9 @@ export async function findUnsettled(world: World, nodes: readonly SimNode[]): Pr
   const cluster = await asked.counted(admin.clusterStatus());
   const changing = cluster.nodes.find(({ state }) => state === 'draining' || state === 'joining');
   if (changing !== undefined) return `${changing.nodeId} is ${changing.state}`;
+  const { target, pending } = cluster.replication;
+  const up = cluster.nodes.filter(({ state }) => state === 'up').length;
+  if (pending > 0 && up >= target) return `${pending} partitions do not have ${target} replicas`;
   const removed = new Set(cluster.nodes.filter(({ state }) => state === 'removed').map(({ nodeId }) => nodeId));
   const partitions = [await asked.counted(admin.metadataStatus()), ...(await asked.counted(admin.partitionStatus()))];
   for (const { id, replicas } of partitions) {

@@ -1,5 +1,6 @@
 /** Every fault that the simulator injects. */
 import { clusterChanges } from './cluster/cluster-changes.ts';
+import { factorChanges } from './cluster/factor-changes.ts';
 import { memberChanges } from './cluster/member-changes.ts';
 import { transfer } from './cluster/transfer.ts';
 import { damage } from './disk/damage.ts';
@@ -54,6 +55,7 @@ export const faults = {
   // Background faults.
   members: memberChanges,
   cluster: clusterChanges,
+  factor: factorChanges,
   emptied: wipedNodes,
   rot: rottenValues,
   'low disks': lowDisks,

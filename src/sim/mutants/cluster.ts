@@ -56,6 +56,14 @@ export const clusterMutants = {
       'never deleted.',
     edits: [{ file: 'cluster/metadata/controller', find: 'reports.get(nodeId)?.length === 0', replace: 'true' }],
   },
+  'shrink-to-dead': {
+    description: 'A group shrinks to voters that are down, and its joint configuration then commits nothing.',
+    edits: [{ file: 'cluster/metadata/move', find: '2 * live.length > voters.length', replace: 'true' }],
+  },
+  'doubt-by-target': {
+    description: 'A node trusts the target replication factor, and quarantines the only copy of a partition.',
+    edits: [{ file: 'node/quarantine/doubt', find: '|| onlyCopiesOn(', replace: '&& onlyCopiesOn(' }],
+  },
   'in-doubt-until-restart': {
     description:
       "A replica's quarantine is kept only in memory, so after a restart it votes and acknowledges despite having " +

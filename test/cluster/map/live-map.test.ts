@@ -6,7 +6,7 @@ import type { MapChange } from '../../../src/cluster/map/records.ts';
 import { buildPartitionMap } from '../../../src/cluster/map/partition-map.ts';
 import type { NodeId } from '../../../src/ports/ids.ts';
 import { bootstrap } from '../bootstrap/founders.ts';
-import { id, nodeRecord, ofNodes, ofPartitions, partitionRecord } from '../metadata/samples.ts';
+import { id, nodeRecord, ofNodes, ofPartitions, partitionRecord, withFactor } from '../metadata/samples.ts';
 
 const founding = buildPartitionMap(bootstrap(3));
 const n1 = 'n1' as NodeId;
@@ -158,4 +158,13 @@ test('in whatever order and however often the same changes come, the map ends th
     }),
     { seed: 7, numRuns: 200 },
   );
+});
+
+test('the replication factor reaches a node whose epoch has passed its record, and never goes back', () => {
+  const [source, node] = [0, 1].map(() => new LiveMap(buildPartitionMap(bootstrap(5)))) as [LiveMap, LiveMap];
+  source.take(withFactor(5, 4));
+  for (const map of [source, node]) map.take(ofNodes([nodeRecord('n6'), 9]));
+  expect(node.take(source.changesSince(node.epoch))).toBe(true);
+  expect(node.take(withFactor(1, 3))).toBe(false);
+  expect([node.replicationFactor, node.epoch, node.founding.replicationFactor]).toEqual([5, 9, 3]);
 });

@@ -17,7 +17,6 @@ export class ControllerWorld extends MetadataWorld {
   mostMoves = 0;
   readonly controller = new Controller({
     ...this.ports(),
-    replicationFactor: 3,
     levelExchange: { raiseAll: () => expect.unreachable('no raise was begun') },
     reports: () => Promise.resolve(this.#reports()),
     onFailure: (error) => void this.failures.push(error),

@@ -12,7 +12,11 @@ const low = new Set<string>();
 afterEach(() => low.clear());
 
 function step(parts: ViewParts, ...target: readonly string[]): NextStep {
-  return nextStep(viewOf(parts), names(...target), { promotionLagMax, isLow: (nodeId) => low.has(nodeId) });
+  return nextStep(viewOf(parts), names(...target), {
+    promotionLagMax,
+    isLow: (nodeId) => low.has(nodeId),
+    isUp: () => true,
+  });
 }
 
 function adds(host: string): NextStep {
@@ -227,7 +231,11 @@ test('from any start to any target, retargeted midway or not: done, with exactly
         // Each node comes and goes at most once, and each newcomer is waited for.
         let left = isLast ? 40 : stepsBeforeRetarget;
         for (; left > 0; left--) {
-          const next = nextStep(group.view(), names(...target), { promotionLagMax, isLow: () => false });
+          const next = nextStep(group.view(), names(...target), {
+            promotionLagMax,
+            isLow: () => false,
+            isUp: () => true,
+          });
           if (next.type === 'done') break;
           if (next.type === 'change') group.apply(next.change);
           else for (const id of group.learners.keys()) group.caughtUp.add(id);

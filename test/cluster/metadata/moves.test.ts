@@ -12,6 +12,7 @@ class World extends MetadataWorld {
   onAsked: () => void | Promise<void> = () => undefined;
   readonly moves = new Moves({
     ...this.ports(),
+    isUp: () => true,
     confirm: async () => {
       await this.onAsked();
       return this.confirmed;

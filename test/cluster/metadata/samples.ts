@@ -73,3 +73,8 @@ export function ofNodes(...list: readonly (readonly [NodeRecord, number])[]): Ma
 export function ofPartitions(...list: readonly (readonly [PartitionRecord, number])[]): MapChange {
   return { nodes: [], partitions: list.map(([record, revision]) => ({ record, revision })) };
 }
+
+/** A change of the replication factor alone. */
+export function withFactor(factor: number, revision: number): MapChange {
+  return { nodes: [], partitions: [], replication: { record: { factor }, revision } };
+}

@@ -53,17 +53,19 @@ function staying({ nodes: members }: PlanRequest, { replicas }: PlanPartition): 
   return members.filter((member) => member.standing !== 'leaves' && replicas.includes(member.nodeId));
 }
 
-test('every move can be made; only those that take are given any, and those that keep lose none', () => {
+test('every move can be made; only those that take are given any, and those that keep lose only a surplus', () => {
   fc.assert(
     fc.property(anyRequest, (asked) => {
       const plan = planMoves(asked);
       after(asked, plan);
       const of = (kind: PlanNode['standing']): readonly NodeId[] =>
         asked.nodes.filter((member) => member.standing === kind).map(({ nodeId }) => nodeId);
-      for (const { from, to, reason } of plan.moves) {
+      for (const { partition, from, to, reason } of plan.moves) {
         if (to !== undefined) expect(of('takes')).toContain(to);
-        if (from !== undefined) expect(of('keeps')).not.toContain(from);
-        const leaves = from !== undefined && !of('takes').includes(from);
+        const keeps = from !== undefined && of('keeps').includes(from);
+        const old = asked.partitions.find(({ id }) => id === partition) as PlanPartition;
+        if (keeps) expect(staying(asked, old).length).toBeGreaterThan(asked.replicationFactor);
+        const leaves = from !== undefined && !keeps && !of('takes').includes(from);
         expect(reason).toBe(leaves ? 'drain' : from === undefined || to === undefined ? 'repair' : 'balance');
       }
       if (!asked.balance) expect(plan.moves.filter(({ reason }) => reason === 'balance')).toEqual([]);
@@ -83,7 +85,7 @@ test('each partition ends with as many replicas as the factor says, or with all 
         const kept = staying(asked, old).filter((member) => member.standing === 'keeps').length;
         const takers = asked.nodes.filter((member) => member.standing === 'takes').length;
         const stay = staying(asked, made).length;
-        expect(stay).toBe(Math.max(kept, Math.min(rf, kept + takers)));
+        expect(stay).toBe(Math.min(rf, kept + takers));
         // What leaves stays only where nobody is free for it, and then it does stay.
         const leaving = old.replicas.length - staying(asked, old).length;
         expect(made.replicas.length - stay).toBe(Math.min(leaving, Math.max(0, rf - stay)));

@@ -175,5 +175,5 @@ export function onePartition(): PartitionMap {
   const address = { http: 'http://127.0.0.1:7004', peer: '127.0.0.1:7104' };
   const extra = { nodeId: 'n4' as NodeId, ...address, labels: {}, weight: 1, standing: 'up' as const };
   const placed = partitions.map((p) => ({ ...p, preferredLeader: 'n1' as NodeId }));
-  return createPartitionMap({ epoch: 1, nodes: [...nodes, extra], partitions: placed, metadata });
+  return createPartitionMap({ epoch: 1, replicationFactor: 3, nodes: [...nodes, extra], partitions: placed, metadata });
 }

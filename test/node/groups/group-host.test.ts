@@ -87,7 +87,6 @@ class World {
       disks: { low: new Map(), refusal: () => undefined },
       admission: new WriteAdmission({ limits: defaults.limits, now: () => 0 }),
       doubts: new SimDoubts(),
-      replicationFactor: 3,
       metadata: { applied: () => undefined, replaced: () => undefined, dropped: () => undefined },
     });
     world.host.start();

@@ -1,31 +1,16 @@
 /** Whom a node asks to be let in by whose own data directory can't be believed, and until when it is not ready. */
 import { describe, expect, test } from 'vitest';
-import { canonicalFounding } from '../../../src/cluster/bootstrap/founding.ts';
 import { LiveMap } from '../../../src/cluster/map/live-map.ts';
 import { encodeMapChange } from '../../../src/cluster/map/records.ts';
 import { buildPartitionMap } from '../../../src/cluster/map/partition-map.ts';
-import { addressesOfOthers, irreplaceable } from '../../../src/node/quarantine/doubt.ts';
+import { addressesOfOthers, irreplaceable, rebuildSources } from '../../../src/node/quarantine/doubt.ts';
 import { Rebuilding } from '../../../src/node/quarantine/rebuilding.ts';
-import type { NodeId } from '../../../src/ports/ids.ts';
-import { newIdentity, SimIdentity } from '../../../src/sim/world/disk-identity.ts';
 import { StorageDamage } from '../../../src/storage/damage.ts';
-import { bootstrap } from '../../cluster/bootstrap/founders.ts';
-import { nodeRecord, ofNodes, ofPartitions, partitionRecord } from '../../cluster/metadata/samples.ts';
+import { nodeRecord, ofNodes, ofPartitions, partitionRecord, withFactor } from '../../cluster/metadata/samples.ts';
+import { config, founders, identityOf, n1 } from './identities.ts';
 import type { RebuildNote } from '../../../src/storage/directory/set-aside.ts';
 
-const n1 = 'n1' as NodeId;
-const founders = bootstrap(3);
 const [, second, third] = founders.nodes.map(({ http }) => http);
-const config = { nodeId: 'n1', bootstrap: founders, join: undefined };
-
-function identityOf(replicationFactor = 3): SimIdentity {
-  const founding = canonicalFounding({ ...founders, replicationFactor });
-  return new SimIdentity({
-    self: { nodeId: n1, clusterName: 'demo', nonce: 'mine' },
-    stored: { ...newIdentity, formation: { phase: 'formed', clusterId: 'c'.repeat(32), founding } },
-    save: () => undefined,
-  });
-}
 
 describe('a node in doubt asks to be let in by', () => {
   test('the members that its disk knows, those who came later first, and the founders', () => {
@@ -51,10 +36,29 @@ describe('a node in doubt asks to be let in by', () => {
   });
 
   test('nobody, where each partition has a single replica: what is there is all that is left', () => {
-    expect(addressesOfOthers({ config, identity: identityOf(1), joinAt: undefined })).toEqual([]);
+    expect(rebuildSources({ config, identity: identityOf(1), joinAt: undefined })).toEqual([]);
     expect(irreplaceable('/data/n1', { kind: 'damaged', reason: 'a table is corrupt' })).toMatch(
       /^a table is corrupt; data directory \/data\/n1 was left in place because no other node can rebuild it/,
     );
+  });
+});
+
+describe('after the replication factor has changed, a corrupt directory', () => {
+  const groups = [0, ...buildPartitionMap(founders).partitions.map(({ id }) => id)];
+  const sources = (bootstrapFactor: number, factor: number, holders: readonly string[]): readonly string[] => {
+    const identity = identityOf(bootstrapFactor);
+    const { partitions } = ofPartitions(...groups.map((id) => [partitionRecord(id, 2, holders), 6] as const));
+    identity.saveMap(encodeMapChange({ ...withFactor(factor, 5), partitions }));
+    return rebuildSources({ config, identity, joinAt: undefined });
+  };
+
+  test('is rebuilt once the other copies exist, and not before', () => {
+    expect(sources(1, 3, ['n1', 'n2', 'n3'])).toEqual([second, third]);
+    expect(sources(1, 3, ['n1'])).toEqual([]);
+  });
+
+  test('stays in place as soon as the target is 1, because the stored map may lag', () => {
+    expect(sources(3, 1, ['n1', 'n2', 'n3'])).toEqual([]);
   });
 });
 
@@ -75,7 +79,7 @@ describe('a node that is filled again', () => {
     const told: string[] = [];
     const logger = { info: (...said: unknown[]) => void told.push(String(said.at(-1))) };
     const onWhole = (): void => void told.push('forgotten');
-    const rebuilding = new Rebuilding({ map, nodeId: n1, replicationFactor: 3, note, logger, onWhole });
+    const rebuilding = new Rebuilding({ map, nodeId: n1, note, logger, onWhole });
     return { map, rebuilding, told };
   }
 

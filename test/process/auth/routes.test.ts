@@ -35,6 +35,7 @@ const samples: Readonly<Record<string, Sample>> = {
   'POST /v1/cluster/nodes': ['join', () => ['/v1/cluster/nodes?dry_run=true', {}]],
   'DELETE /v1/cluster/nodes/': ['admin', () => ['/v1/cluster/nodes/n3?dry_run=true']],
   'POST /v1/cluster/rebalance': ['admin', () => ['/v1/cluster/rebalance?dry_run=true']],
+  'PUT /v1/cluster/replicas': ['admin', () => ['/v1/cluster/replicas?dry_run=true', { factor: 3 }]],
   'POST /v1/cluster/upgrade/finalize': ['admin'],
   'POST /v1/cluster/partitions/{id}/leader': ['admin', () => ['/v1/cluster/partitions/99/leader', { nodeId: 'n1' }]],
   'GET /v1/auth': ['monitor'],
