@@ -37,6 +37,8 @@ export const errorTable = {
   change_refused: kind(409, 'Cluster change rejected', 'not_applied', false),
   /** The operation needs a feature level that the cluster has not activated. Run `flotilla upgrade finalize`. */
   feature_not_enabled: kind(409, 'Feature not enabled', 'not_applied', false),
+  /** The lock was not acquired within the wait. */
+  lock_held: kind(409, 'Lock is held', 'not_applied', true),
   not_an_integer: kind(409, 'Value is not an integer', 'not_applied', false),
   integer_overflow: kind(409, 'Integer overflow', 'not_applied', false),
   /** An earlier request with this idempotency key did not complete before the deadline. */

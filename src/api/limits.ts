@@ -21,3 +21,11 @@ export const eventsDefault = 100;
 /** The range of a lease's TTL. */
 export const leaseTtlMsMin = 1000;
 export const leaseTtlMsMax = 24 * 3_600_000;
+
+export const lockLimits = {
+  waitMsDefault: 30_000,
+  waitMsMax: 3_600_000,
+  valueBytesMax: 4096,
+  /** The requests in flight that try or wait for a lock, on one node. */
+  waitersMax: 2048,
+} as const;

@@ -14,6 +14,7 @@ import {
 import { errorTable } from './errors.ts';
 import { leaseRequestSchemas, leaseSchemas, type LeaseRequestBodies } from './lease-schemas.ts';
 import { operationsMax } from './limits.ts';
+import { lockRequestSchemas, lockSchemas, type LockRequestBodies } from './lock-schemas.ts';
 import {
   anyObject,
   base64,
@@ -141,6 +142,7 @@ export const schemas = {
   ...monitorSchemas,
   ...authSchemas,
   ...leaseSchemas,
+  ...lockSchemas,
   locate: withKey({ hash, partition: count, leader: nodeIdOrNull, replicas: list(name) }),
   livez: object({ status: { const: 'ok' }, nodeId: name }),
   readyz: object(
@@ -206,7 +208,7 @@ export interface JsonBatch {
 }
 
 /** What a request body holds once its schema has passed it. */
-export interface RequestBodies extends AuthRequestBodies, LeaseRequestBodies {
+export interface RequestBodies extends AuthRequestBodies, LeaseRequestBodies, LockRequestBodies {
   readonly batch: { readonly ops: readonly JsonOperation[] };
   readonly batches: { readonly batches: readonly JsonBatch[] };
   readonly transaction: {
@@ -294,6 +296,7 @@ export const requestSchemas = {
   setReplicas,
   ...authRequestSchemas,
   ...leaseRequestSchemas,
+  ...lockRequestSchemas,
   // A value of any type, and a lifetime in seconds also as a number.
   simpleSet: oneOfPairs({}, { value: {}, ttl: lifetime }, ['key', 'value']),
 } as const satisfies Record<keyof RequestBodies, JsonSchema>;

@@ -26,6 +26,7 @@ export const featureLevels = {
   taggedWatch: 2,
   leases: 2,
   replicas: 2,
+  locks: 2,
 } as const satisfies Record<string, number>;
 
 export type Feature = keyof typeof featureLevels;

@@ -22,6 +22,7 @@ import { docsRoute } from './routes/docs.ts';
 import { keysRoute } from './routes/keys.ts';
 import { healthRoutes } from './routes/health.ts';
 import { leaseRoutes } from './routes/leases.ts';
+import { lockRoutes } from './routes/locks.ts';
 import { metricsRoute } from './routes/metrics.ts';
 import { openApiRoute } from './routes/openapi.ts';
 import { pageRoutes } from './routes/page.ts';
@@ -47,6 +48,7 @@ export const routes: readonly Route[] = [
   sessionsRoute,
   transactionRoute,
   ...leaseRoutes,
+  ...lockRoutes,
   dashboardRoute,
   ...simpleRoutes,
   watchRoute,

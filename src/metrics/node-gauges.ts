@@ -96,6 +96,8 @@ export class NodeGauges {
         'replicas: the fewest that any partition has, on nodes that are up or down.',
         ({ replication }) => replication.achieved,
       ),
+      gauge('lock_waiters', 'requests: trying or waiting for a lock on this node.', ({ lockWaiters }) => lockWaiters),
+      total('lock_grants', 'requests: granted a lock by this node.', ({ lockGrants }) => lockGrants),
       authGauges(registry),
       peers(registry),
     ];

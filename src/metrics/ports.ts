@@ -17,6 +17,7 @@ export type Operation =
   | 'batches'
   | 'session'
   | 'lease'
+  | 'lock'
   | 'txn'
   | 'watch'
   | 'cluster'
@@ -101,6 +102,8 @@ export interface NodeReadings {
   /** In the partitions that this node leads. */
   readonly leasesActive: number;
   readonly leasesExpired: number;
+  readonly lockWaiters: number;
+  readonly lockGrants: number;
   readonly featureLevels: { readonly active: number; readonly supported: number };
   readonly replication: { readonly target: number; readonly achieved: number };
   readonly auth: AuthReadings;

@@ -382,6 +382,8 @@ export async function composeNode(parts: NodeParts): Promise<ComposedNode> {
       watchQueuedBytes: watches.queuedBytes,
       leasesActive: hosted.replicas.all().reduce((sum, replica) => sum + replica.activeLeases(), 0),
       leasesExpired: reaper.expired,
+      lockWaiters: services.kv.locks.waiters,
+      lockGrants: services.kv.locks.grants,
       featureLevels: levels.report(),
       replication: replicationStatus(map),
       auth: {

@@ -20,6 +20,7 @@ import { dedupFor } from './idempotency.ts';
 import { Leases, namesLease } from './leases/leases.ts';
 import { checkCount, checkKey, checkOperation, checkScanLimit } from './limits.ts';
 import { LoadShedder } from './load-shedder.ts';
+import { Locks } from './locks/locks.ts';
 import { MemoryBudget, type RequestMemory } from './memory-budget.ts';
 import { deletePrefix, type PrefixDeleteOutcome, type PrefixDeleteRequest } from './prefix-delete.ts';
 import { refusal, type Refusal } from './refusal.ts';
@@ -43,7 +44,7 @@ export interface Caller {
   readonly fail: (error: unknown) => void;
 }
 
-export interface WatchRequest extends Omit<WatchCall, 'deadlineAt' | 'list' | 'byTag'> {
+export interface WatchRequest extends Omit<WatchCall, 'deadlineAt' | 'list' | 'byTag' | 'fromLeader'> {
   /** Lists the current entries first. With `from` it is ignored: the cursor says what is left to list. */
   readonly initial?: boolean;
 }
@@ -52,6 +53,7 @@ export class KvService {
   /** The memory that all requests share. A protocol also counts its request bodies and unsent responses against it. */
   readonly memory: MemoryBudget;
   readonly leases: Leases;
+  readonly locks: Locks;
   readonly #ports: ServicePorts;
   readonly #access: KeyAccess;
   readonly #batches: Batches;
@@ -59,6 +61,7 @@ export class KvService {
   constructor(ports: ServicePorts, access: KeyAccess) {
     this.memory = new MemoryBudget(ports.limits);
     this.leases = new Leases(ports, access);
+    this.locks = new Locks(ports, access, this.leases, this.memory);
     this.#ports = ports;
     this.#access = access;
     this.#batches = new Batches(ports);
@@ -168,7 +171,7 @@ export class KvService {
     return issueSession(this.#ports);
   }
 
-  /** Ends all watches on this node and refuses new ones, because the node is about to stop. */
+  /** Ends all watches and lock waits on this node and refuses new ones, because the node is about to stop. */
   endWatches(): void {
     this.#ports.backend.endWatches();
   }

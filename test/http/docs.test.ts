@@ -84,9 +84,11 @@ it.each(calls.map((call) => [call.operation.operationId, call] as const))(
       ...(type === undefined ? {} : { headers: { 'Content-Type': type } }),
     });
     // Enabling needs an admin token even on an open node. Its body is checked before that.
-    expect(id === 'enableAuth' ? [401] : [200, 201, 202, 303, 404]).toContain(answer.status);
+    // A lock needs a watch, which this node ends at once.
+    const refusals: Record<string, number[]> = { enableAuth: [401], acquireLock: [503] };
+    expect(refusals[id] ?? [200, 201, 202, 204, 303, 404]).toContain(answer.status);
     // Where nothing is: a key that nobody has put, and no route or parameter that does not exist.
-    if (answer.status === 404) expect(answer.body.toString()).toMatch(/key_not_found|"not_found"/);
+    if (answer.status === 404) expect(answer.body.toString()).toMatch(/(?:key|lease)_not_found|"not_found"/);
   },
 );
 
@@ -118,6 +120,7 @@ describe('a schema', () => {
         etag: string
         expiresAt?: string
       }
+      or { prefix or prefixBase64: string }
       or { end: true, count: integer, cursor?: string }
       or { end: false, count: integer, error: problem, cursor?: string }"
     `);
@@ -185,6 +188,7 @@ describe('a schema', () => {
           ifNoneMatch?: string
           ttl?: string | number
           keepTtl?: boolean
+          lease?: string
           contentType?: string
           key?: string
           keyBase64?: string

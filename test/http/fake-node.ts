@@ -22,7 +22,7 @@ import { asBuffer } from '../../src/base/bytes.ts';
 import type { WatchCall, WatchOutcome } from '../../src/service/watch/hub.ts';
 import type { WatchSink } from '../../src/service/watch/watcher.ts';
 import { decodeCommand } from '../../src/kv/command.ts';
-import type { KeyRange, RangePage } from '../../src/kv/types.ts';
+import type { CommandResult, KeyRange, RangePage } from '../../src/kv/types.ts';
 import type { NodeId, PartitionId } from '../../src/ports/ids.ts';
 import type { Term } from '../../src/raft/types.ts';
 import { Partition } from '../kv/partition.ts';
@@ -254,7 +254,9 @@ export class FakeNode implements KvBackend, AdminBackend {
     }
     if (request.type === 'point') return { type: 'point', origin: localOrigin, point: { incarnation: 1, index: 1 } };
     if (request.type === 'leases') {
-      return { type: 'done', origin: localOrigin, result: { type: 'leases', records: [] }, logTime, replayed: false };
+      const result: Extract<CommandResult, { type: 'keys' | 'leases' }> =
+        request.query.type === 'keys' ? { type: 'keys', keys: [], more: false } : { type: 'leases', records: [] };
+      return { type: 'done', origin: localOrigin, result, logTime, replayed: false };
     }
     const { command, dedup } = decodeCommand(request.body);
     const { result, replayed } = this.#partition.apply(command, dedup === undefined ? { logTime } : { logTime, dedup });

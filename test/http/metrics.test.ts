@@ -225,6 +225,8 @@ function nodeWith(partitions: readonly number[]): NodeReadings {
     snapshots: { sending: 0, receiving: 0, sentBytes: 6, ended: { installed: 1 }, installed: 1 },
     watchers: 0,
     watchQueuedBytes: 0,
+    lockWaiters: 0,
+    lockGrants: 0,
     leasesActive: 0,
     leasesExpired: 0,
     auth: { required: true, policyAgeMs: 250, requests: { valid: 3 }, auditSuppressed: { forbidden: 0 } },

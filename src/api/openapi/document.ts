@@ -7,6 +7,7 @@ import type { JsonSchema } from '../schema-parts.ts';
 import { requestSchemas, schemas } from '../schemas.ts';
 import { authRouteDescriptions } from './auth.ts';
 import { leaseRouteDescriptions } from './leases.ts';
+import { lockRouteDescriptions } from './locks.ts';
 import { changeRouteDescriptions } from './changes.ts';
 import { clusterRouteDescriptions, nodeRouteDescriptions } from './cluster.ts';
 import { requestExamples } from './examples.ts';
@@ -34,6 +35,7 @@ export const routeDescriptions: readonly RouteDescription[] = [
   ...clusterRouteDescriptions,
   ...changeRouteDescriptions,
   ...leaseRouteDescriptions,
+  ...lockRouteDescriptions,
   ...authRouteDescriptions,
   ...nodeRouteDescriptions,
 ];

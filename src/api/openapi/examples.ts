@@ -19,6 +19,7 @@ export const requestExamples: RequestBodies = {
   },
   grantLease: { ttl: '10s' },
   keepLeasesAlive: { ids: ['3-42', '7-15'] },
+  acquireLock: { ttl: '30s', wait: '5s' },
   moveLeader: { nodeId: 'n2' },
   addNode: { nodeId: 'n4', http: 'http://127.0.0.1:7004', peer: '127.0.0.1:7104' },
   setReplicas: { factor: 3 },

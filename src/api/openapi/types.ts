@@ -54,6 +54,7 @@ export const tags = {
   keys: 'Single keys: linearizable reads and durable writes.',
   'many keys': 'Several keys in one request.',
   leases: 'Keys that are deleted when their client stops renewing them.',
+  locks: 'Fair locks with fencing tokens. An election is a lock with a value.',
   'simple routes': 'Shorthand routes to set, get and delete a key. Always forwarded, never redirected.',
   cluster: 'Membership, partition leaders and key placement.',
   auth: 'Roles and tokens.',

@@ -2,49 +2,26 @@
 import { errorTable } from '../../api/errors.ts';
 import { explainDuration, parseTtl } from '../../api/ttl.ts';
 import { asBuffer } from '../../base/bytes.ts';
-import type { RequestContext } from '../../service/context.ts';
-import { formatLeaseId, parseLeaseId, type Lease, type LeaseId } from '../../service/leases/leases.ts';
-import type { RequestMemory } from '../../service/memory-budget.ts';
+import { formatLeaseId, parseLeaseId, type Lease } from '../../service/leases/leases.ts';
 import { isRefusal, type Refusal } from '../../service/refusal.ts';
-import { failure, refusalFailure, type Failure } from '../failure.ts';
-import type { FrontContext } from '../front-context.ts';
+import { failure } from '../failure.ts';
 import { readJson } from '../parse/json-body.ts';
 import { parseJsonKey } from '../parse/json-operations.ts';
-import { parseClientTimeout, parseQuery, parseSwitch, plainContext } from '../parse/key-options.ts';
+import { parseSwitch } from '../parse/key-options.ts';
 import { keyInJson } from '../parse/key.ts';
-import { splitTarget } from '../parse/target.ts';
-import type { Exchange } from '../server/exchange.ts';
-import { reading, type Route } from './route.ts';
-
-interface LeaseRequest {
-  readonly front: FrontContext;
-  readonly exchange: Exchange;
-  readonly memory: RequestMemory;
-  readonly context: RequestContext;
-  readonly query: ReadonlyMap<string, string>;
-  /** The lease in the path. */
-  readonly id: LeaseId;
-}
-
-type Reply =
-  | { readonly type: 'reply'; readonly status: number; readonly body?: object }
-  | { readonly type: 'aborted' }
-  | Failure
-  | Refusal;
-
-/** The query parameters that a method accepts, and its handler. */
-type Handler = readonly [parameters: readonly string[], serve: (request: LeaseRequest) => Promise<Reply>];
+import { jsonRoute, ok, type JsonRequest, type Reply } from './json-route.ts';
+import type { Route } from './route.ts';
 
 const listLimitDefault = 100;
 
 export const leaseRoutes: readonly Route[] = [
-  route('/v1/leases', { GET: [['limit', 'cursor'], list], POST: [[], grant] }),
-  route('/v1/leases/keepalive', { POST: [[], keepManyAlive] }),
-  route('/v1/leases/{id}/keepalive', { POST: [[], keepAlive] }),
-  route('/v1/leases/', { GET: [['keys'], get], DELETE: [[], revoke] }),
+  jsonRoute('/v1/leases', 'lease', { GET: [['limit', 'cursor'], list], POST: [[], grant] }),
+  jsonRoute('/v1/leases/keepalive', 'lease', { POST: [[], keepManyAlive] }),
+  jsonRoute('/v1/leases/{id}/keepalive', 'lease', { POST: [[], keepAlive] }),
+  jsonRoute('/v1/leases/', 'lease', { GET: [['keys'], get], DELETE: [[], revoke] }),
 ];
 
-async function grant({ front: { kv, config }, exchange, memory, context }: LeaseRequest): Promise<Reply> {
+async function grant({ front: { kv, config }, exchange, memory, context }: JsonRequest): Promise<Reply> {
   const body = await readJson(exchange, 'grantLease', config.limits, memory);
   if (body.type !== 'json') return body;
   const ttl = String(body.value.ttl);
@@ -57,13 +34,13 @@ async function grant({ front: { kv, config }, exchange, memory, context }: Lease
   return isRefusal(lease) ? lease : { type: 'reply', status: 201, body: grantInJson(lease) };
 }
 
-async function keepAlive({ front, context, id }: LeaseRequest): Promise<Reply> {
-  const results = await front.kv.leases.keepAlive([id], context);
+async function keepAlive({ front, context, variable }: JsonRequest): Promise<Reply> {
+  const results = await front.kv.leases.keepAlive([parseLeaseId(variable)], context);
   const lease = isRefusal(results) ? results : (results[0] as Lease | Refusal);
   return isRefusal(lease) ? lease : ok(grantInJson(lease));
 }
 
-async function keepManyAlive({ front: { kv, config }, exchange, memory, context }: LeaseRequest): Promise<Reply> {
+async function keepManyAlive({ front: { kv, config }, exchange, memory, context }: JsonRequest): Promise<Reply> {
   const body = await readJson(exchange, 'keepLeasesAlive', config.limits, memory);
   if (body.type !== 'json') return body;
   const { ids } = body.value;
@@ -77,7 +54,8 @@ async function keepManyAlive({ front: { kv, config }, exchange, memory, context 
   return ok({ results });
 }
 
-async function get({ front: { kv }, context, query, id }: LeaseRequest): Promise<Reply> {
+async function get({ front: { kv }, context, query, variable }: JsonRequest): Promise<Reply> {
+  const id = parseLeaseId(variable);
   const withKeys = parseSwitch(query, 'keys');
   if (typeof withKeys !== 'boolean') return withKeys;
   if (!withKeys) {
@@ -90,12 +68,12 @@ async function get({ front: { kv }, context, query, id }: LeaseRequest): Promise
   return ok({ ...leaseInJson(lease), keys, moreKeys: lease.moreKeys || undefined });
 }
 
-async function revoke({ front, context, id }: LeaseRequest): Promise<Reply> {
-  const revoked = await front.kv.leases.revoke(id, context);
+async function revoke({ front, context, variable }: JsonRequest): Promise<Reply> {
+  const revoked = await front.kv.leases.revoke(parseLeaseId(variable), context);
   return isRefusal(revoked) ? revoked : { type: 'reply', status: 204 };
 }
 
-async function list({ front, context, query }: LeaseRequest): Promise<Reply> {
+async function list({ front, context, query }: JsonRequest): Promise<Reply> {
   const cursor = query.get('cursor');
   const after = cursor === undefined ? undefined : parseLeaseId(cursor);
   if (after !== undefined && formatLeaseId(after) !== cursor) {
@@ -104,46 +82,6 @@ async function list({ front, context, query }: LeaseRequest): Promise<Reply> {
   const page = await front.kv.leases.list({ limit: Number(query.get('limit') ?? listLimitDefault), after }, context);
   if (isRefusal(page)) return page;
   return ok({ leases: page.leases.map(leaseInJson), cursor: page.last && formatLeaseId(page.last) });
-}
-
-function route(path: string, handlers: Readonly<Record<string, Handler>>): Route {
-  return {
-    path,
-    access: 'token',
-    operation: 'lease',
-    methods: Object.keys(handlers).flatMap((method) => (method === 'GET' ? reading : method)),
-    answer: async (front, exchange, variable, memory) => {
-      const { method = '' } = exchange.request;
-      const [parameters, serve] = handlers[method === 'HEAD' ? 'GET' : method] as Handler;
-      const parsed = parseRequest(front, exchange, parameters);
-      const reply =
-        'type' in parsed ? parsed : await serve({ front, exchange, memory, id: parseLeaseId(variable), ...parsed });
-      if (reply.type === 'aborted') exchange.abandon();
-      else if (reply.type !== 'reply') exchange.problem(reply.type === 'refused' ? refusalFailure(reply) : reply);
-      else if (reply.body === undefined) exchange.answer(reply.status, [], '');
-      else exchange.json(reply.status, reply.body);
-    },
-  };
-}
-
-function parseRequest(
-  { config }: FrontContext,
-  exchange: Exchange,
-  parameters: readonly string[],
-): Pick<LeaseRequest, 'context' | 'query'> | Failure {
-  const { url = '', headers } = exchange.request;
-  const query = parseQuery(splitTarget(url).query);
-  if (query.type === 'failure') return query;
-  const unknown = [...query.values.keys()].find((name) => name !== 'route' && !parameters.includes(name));
-  if (unknown !== undefined) return failure('invalid_request', `Unknown query parameter ${JSON.stringify(unknown)}.`);
-  const timeoutMs = parseClientTimeout(headers, config.limits);
-  return typeof timeoutMs === 'object'
-    ? timeoutMs
-    : { context: plainContext(exchange, timeoutMs), query: query.values };
-}
-
-function ok(body: object): Reply {
-  return { type: 'reply', status: 200, body };
 }
 
 function grantInJson({ id, ttlMs }: Lease): object {

@@ -46,6 +46,18 @@ export class Connection {
     return () => this.#onClosed.delete(callback);
   }
 
+  /** Like `whenClosed`, but also for a half-close, which is all that arrives when a client process ends. */
+  whenClientEnds(callback: () => void): () => void {
+    const { socket } = this;
+    const cancel = this.whenClosed(callback);
+    if (socket.readableEnded) callback();
+    else socket.once('end', callback);
+    return () => {
+      cancel();
+      socket.off('end', callback);
+    };
+  }
+
   /**
    * Asked now and then, so that no answer has to look at a clock: for how long the client has taken nothing of what waits for it. `now` in ms, by
    * a clock of the asker's.

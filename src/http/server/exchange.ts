@@ -46,8 +46,8 @@ export class Exchange {
   detached = false;
   /** For metrics and logs. */
   operation: Operation = 'none';
-  /** Its headers had come, monotonic ms. */
-  readonly begunAt = performance.now();
+  /** When its headers arrived, in monotonic ms, plus any time that it asked to wait. Its duration counts from here. */
+  begunAt = performance.now();
   /** It is being answered, or was. */
   begunAnswer = false;
   readonly #response: Responder;

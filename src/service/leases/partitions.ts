@@ -87,12 +87,13 @@ export function byPartition<Item>(
   return [...groups];
 }
 
-function refusalOf(outcome: KvOutcome): Refusal {
+/** Turns the failure of a forwarded request into an error for the client. */
+export function refusalOf(outcome: KvOutcome): Refusal {
   if (outcome.type === 'shutting_down')
     return refusal('shutting_down', 'This node is shutting down. Try another node.');
   if (outcome.type === 'restoring')
     return refusal('restoring', 'A backup is being restored. Retry when it has finished.');
-  assert(outcome.type === 'not_leader' || 'detail' in outcome, 'a lease request has no outcome of another kind');
+  assert(outcome.type === 'not_leader' || 'detail' in outcome, 'the outcome is a failure');
   const detail = `Partition ${outcome.partition}: ${'detail' in outcome ? outcome.detail : 'no leader was found'}`;
   switch (outcome.type) {
     case 'unknown':

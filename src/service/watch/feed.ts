@@ -18,6 +18,9 @@ export interface FeedOptions {
   readonly isFull: (watcher: Watcher) => boolean;
 }
 
+/** Polls of the leader are short, because the local replica is not read while a frozen leader fails to answer one. */
+const leaderPollMs = 500;
+
 export class Feed {
   readonly #options: FeedOptions;
   readonly #watchers = new Set<Watcher>();
@@ -27,7 +30,10 @@ export class Feed {
   #reached: (() => void)[] = [];
   /** The replica here does not come up to what its leader says it has. */
   #distrustLocal = false;
-  #running = false;
+  /** The watchers that need the changes from the leader. */
+  readonly #fromLeader = new Set<Watcher>();
+  /** Identifies the loop that polls. A loop ends when it is no longer this one. */
+  #loop: symbol | undefined;
 
   /** `position`: of the first who watches. */
   constructor(options: FeedOptions, position: ChangePoint) {
@@ -46,11 +52,14 @@ export class Feed {
   add(watcher: Watcher): void {
     this.#watchers.add(watcher);
     if (!this.#catchesUp(watcher)) void this.#follow(watcher);
-    if (!this.#running) void this.#run();
+    // The first watcher that needs the leader cannot wait for a poll of the local replica to end.
+    const changesSource = watcher.fromLeader && this.#fromLeader.add(watcher).size === 1;
+    if (this.#loop === undefined || changesSource) void this.#run();
   }
 
   remove(watcher: Watcher): void {
     this.#watchers.delete(watcher);
+    this.#fromLeader.delete(watcher);
     if (this.isIdle) this.#settle();
   }
 
@@ -78,12 +87,14 @@ export class Feed {
 
   async #run(): Promise<void> {
     const { source, partition, pollMs, retryMs, clock, isFull } = this.#options;
-    this.#running = true;
-    while (!this.isIdle) {
+    const loop = (this.#loop = Symbol());
+    while (!this.isIdle && this.#loop === loop) {
+      const fromLeader = this.#fromLeader.size > 0;
       const found = await source.poll(partition, this.#position, {
-        waitMs: pollMs,
-        distrustLocal: this.#distrustLocal,
+        waitMs: fromLeader ? Math.min(pollMs, leaderPollMs) : pollMs,
+        distrustLocal: fromLeader || this.#distrustLocal,
       });
+      if (this.#loop !== loop) return;
       if (found.type === 'changes') {
         const from = this.#position;
         this.#position = found.through;
@@ -98,7 +109,7 @@ export class Feed {
       if (found.type === 'too_old') this.#lost(found.detail);
       await new Promise<void>((resolve) => void clock.after(retryMs, resolve));
     }
-    this.#running = false;
+    if (this.#loop === loop) this.#loop = undefined;
   }
 
   /** No log reaches back to where this is: who is further on, or comes anew, is told from there. */

@@ -51,6 +51,8 @@ export interface WatchCall {
    * A resumed watch keeps the partitions of its cursor.
    */
   readonly byTag?: boolean;
+  /** Reads the changes from the leader. A follower learns of the last commit only with the next message. */
+  readonly fromLeader?: boolean;
 }
 
 export type WatchOutcome =
@@ -119,7 +121,8 @@ export class WatchHub {
     }
   }
 
-  async #begin({ target, from, deadlineAt, begin, cursorOnly, list, byTag }: WatchCall): Promise<WatchOutcome> {
+  async #begin(call: WatchCall): Promise<WatchOutcome> {
+    const { target, from, deadlineAt, begin, cursorOnly, list, byTag, fromLeader = false } = call;
     const { clock } = this.#options;
     const partitions = this.#partitionsOf(target, from === undefined ? byTag === true : from.positions.size === 1);
     const points = await Promise.all(partitions.map((id) => this.#points.ask(id, deadlineAt)));
@@ -149,7 +152,7 @@ export class WatchHub {
     if (this.#stopped) return { type: 'failed', outcome: { type: 'shutting_down' } };
     const unlistedSuffix = list && (from?.unlistedSuffix ?? Buffer.alloc(0));
     const nowMs = clock.monotonicMs();
-    const watcher = new Watcher({ target, positions, cluster, sink: begin(), nowMs, unlistedSuffix });
+    const watcher = new Watcher({ target, positions, cluster, sink: begin(), nowMs, unlistedSuffix, fromLeader });
     this.#keepHistory([watcher]);
     // Where it begins: it may go on from there even if nothing comes.
     watcher.sink.bookmark(watcher.cursor());

@@ -34,6 +34,8 @@ export interface WatchSink {
 export class Watcher {
   readonly target: WatchTarget;
   readonly sink: WatchSink;
+  /** As in `WatchCall`. */
+  readonly fromLeader: boolean;
   readonly #name: Uint8Array;
   readonly #cluster: number;
   readonly #positions: Map<PartitionId, WatchPosition>;
@@ -51,11 +53,13 @@ export class Watcher {
     readonly cluster: number;
     readonly sink: WatchSink;
     readonly nowMs: number;
+    readonly fromLeader?: boolean;
     /** As in `WatchCursor`. */
     readonly unlistedSuffix?: Uint8Array | undefined;
   }) {
     this.target = options.target;
     this.sink = options.sink;
+    this.fromLeader = options.fromLeader ?? false;
     this.#name = nameOf(options.target);
     this.#cluster = options.cluster;
     this.#positions = new Map(options.positions);

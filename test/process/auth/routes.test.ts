@@ -7,8 +7,8 @@ import { base64KeyPrefix, keyMethods, keyPrefix } from '../../../src/http/routes
 import { startCluster, type Response, type SecureTestCluster, type TestNode } from '../../../src/testing/cluster.ts';
 
 type Rule = 'public' | 'token' | 'monitor' | 'join' | 'admin';
-/** `read` and `write` are the rule `token` plus that grant on the key. */
-type Need = Rule | 'read' | 'write';
+/** `read` and `write` are the rule `token` plus that grant on the key. `contend` is both grants on a lock. */
+type Need = Rule | 'read' | 'write' | 'contend';
 type Sample = readonly [need: Need, request?: (key: string) => readonly [target: string, body?: unknown]];
 
 const key64 = (key: string): string => Buffer.from(key).toString('base64url');
@@ -66,6 +66,10 @@ const samples: Readonly<Record<string, Sample>> = {
   'POST /v1/leases/{id}/keepalive': ['token', () => ['/v1/leases/1-1/keepalive']],
   'GET /v1/leases/': ['token', () => ['/v1/leases/1-1']],
   'DELETE /v1/leases/': ['token', () => ['/v1/leases/1-1']],
+  'GET /v1/locks': ['read', (key) => [`/v1/locks?prefix=${key}`]],
+  'GET /v1/locks/': ['read', (key) => [`/v1/locks/${key}`]],
+  'POST /v1/locks/': ['contend', (key) => [`/v1/locks/${key}`, { ttl: 1, wait: 0 }]],
+  'DELETE /v1/locks/': ['write', (key) => [`/v1/locks/${key}?lease=1-1`]],
   'POST /v1/txn': ['read', (key) => ['/v1/txn', { then: [read(key)] }]],
   'GET /v1/watch': ['read', (key) => [`/v1/watch?key=${key}`]],
   'GET /v1/watch/cursor': ['read', (key) => [`/v1/watch/cursor?key=${key}`]],
@@ -86,7 +90,7 @@ const table = [...routes, ...keyRoutes].flatMap(({ path, access, methods }) =>
 );
 
 /** Each token has one of these roles. `other` may read and write a neighbouring prefix. */
-const roles = ['admin', 'monitor', 'join', 'read', 'write', 'other'] as const;
+const roles = ['admin', 'monitor', 'join', 'read', 'write', 'contend', 'other'] as const;
 const tokens = new Map<string, string>();
 const badTokens: Record<string, string | null> = { no: null, malformed: 'secret', wrong: newToken() };
 let cluster: SecureTestCluster;
@@ -101,7 +105,13 @@ async function createToken(role: string, ttl?: string): Promise<{ id: string; to
 beforeAll(async () => {
   const environment = (nodeId: string) => ({ FLOTILLA_LIMITS_FAST_PATH: String(nodeId === 'n1') });
   cluster = await startCluster({ secure: true, partitions: 6, environment });
-  const grants = { read: { read: ['in-'] }, write: { write: ['in-'] }, other: { read: ['in.'], write: ['in.'] } };
+  const locks = ['locks/{in-'];
+  const grants = {
+    read: { read: ['in-', ...locks] },
+    write: { write: ['in-', ...locks] },
+    contend: { read: locks, write: locks },
+    other: { read: ['in.'], write: ['in.'] },
+  };
   for (const [name, grant] of Object.entries(grants)) {
     await cluster.request('PUT', `/v1/auth/roles/${name}`, { body: JSON.stringify(grant) });
   }
@@ -138,7 +148,7 @@ it('has a sample for each route and method, whose rule the route and its OpenAPI
   );
   for (const { name, path, method, access } of table.filter((route) => route.method !== 'HEAD')) {
     const [need] = samples[name] ?? [];
-    expect(access, name).toBe(need === 'read' || need === 'write' ? 'token' : need);
+    expect(access, name).toBe(need === 'read' || need === 'write' || need === 'contend' ? 'token' : need);
     const isSame = (other: string): boolean =>
       other === path || other.replace(/(key=)?\{[^/]*(\/\{value)?\}$/, '') === path;
     const description = described.find((one) => one.method === method.toLowerCase() && isSame(one.path));
@@ -188,7 +198,12 @@ describe.each(ways)('with the fast path $fastPath, $way', ({ index, way }) => {
     for (const route of table) {
       const [need] = samples[route.name] ?? [];
       for (const role of roles) {
-        const isAllowed = need === 'public' || need === 'token' || role === 'admin' || role === need;
+        const isAllowed =
+          need === 'public' ||
+          need === 'token' ||
+          role === 'admin' ||
+          role === need ||
+          (role === 'contend' && route.path.startsWith('/v1/locks'));
         // An open watch has no end to wait for. /v1/watch/cursor starts one by the same call.
         if (isAllowed && route.path === '/v1/watch') continue;
         const status = statusOf(await send(route, tokens.get(role) ?? null));

@@ -1,0 +1,223 @@
+/**
+ * One request for a lock: it joins the queue, waits until it is first, and checks that it may still have the lock. If it
+ * does not get the lock, it cleans up. Failures of the cluster are retried for as long as the request may wait.
+ */
+import type { ServicePorts } from '../backend.ts';
+import { timeoutOf, type RequestContext } from '../context.ts';
+import { formatLeaseId, type Lease, type LeaseId, type Leases } from '../leases/leases.ts';
+import { isRefusal, refusal, type Refusal } from '../refusal.ts';
+import { Contender } from './contender.ts';
+import { contenderKey, lockPrefix } from './names.ts';
+import type { LockQueue, Place } from './queue.ts';
+import type { LockQueues } from './queues.ts';
+
+export interface Grant {
+  readonly type: 'granted';
+  readonly key: Buffer;
+  /** The revision of `key`. */
+  readonly token: number;
+  readonly lease: Lease;
+}
+
+export interface AcquisitionOptions {
+  readonly ports: ServicePorts;
+  readonly leases: Leases;
+  readonly queues: LockQueues;
+  readonly context: RequestContext;
+  readonly name: string;
+  readonly value: Uint8Array;
+  readonly lease: LeaseId;
+  /** Set if the lease was granted for this request, which then renews it, and revokes it unless it gets the lock. */
+  readonly ownTtlMs: number | undefined;
+  readonly stay: boolean;
+  /** On the monotonic clock. */
+  readonly waitUntil: number;
+}
+
+const retryMs = 100;
+const held = refusal('lock_held', 'Another contender holds the lock. Try again, or pass a longer wait.');
+const stillQueued = refusal('lock_held', 'Another contender holds the lock. Repeat the request to keep waiting.');
+const removed = refusal('lock_held', 'The contender was removed from the queue, by a release or a write to its key.');
+const lagging = refusal('no_leader', 'This node could not catch up with the lock in time. Try another node.');
+const overdue = refusal('no_leader', 'The lease is past its deadline. Renew it, then repeat the request.');
+
+export class Acquisition {
+  /** The time spent behind other contenders. */
+  waitedMs = 0;
+  readonly #options: AcquisitionOptions;
+  readonly #contender: Contender;
+  /** No step but the cleanup outlasts this. */
+  readonly #deadlineAt: number;
+  #waitUntil: number;
+  #denied: Refusal | undefined;
+  /** Set while the contender is known to have joined the queue and not to have left it. */
+  #queued: { readonly place: Place; readonly queue: LockQueue } | undefined;
+  #resume: (() => void) | undefined;
+  #cancelRenewal: (() => void) | undefined;
+
+  constructor(options: AcquisitionOptions) {
+    const { ports, context, name, lease, waitUntil } = options;
+    this.#options = options;
+    this.#waitUntil = waitUntil;
+    this.#deadlineAt = waitUntil + timeoutOf(ports, context);
+    const key = contenderKey(name, formatLeaseId(lease));
+    this.#contender = new Contender(ports, key, () => this.#now() + this.#stepContext().timeoutMs);
+  }
+
+  async run(): Promise<Grant | Refusal> {
+    this.#planRenewal();
+    try {
+      let outcome = await this.#attempt();
+      while (isRefusal(outcome) && isTransient(outcome) && this.#now() + retryMs < this.#waitUntil) {
+        await this.#sleepUntil(this.#now() + retryMs);
+        outcome = this.#denied ?? (await this.#attempt());
+      }
+      return isRefusal(outcome) ? await this.#cleanUp(outcome) : outcome;
+    } finally {
+      this.#cancelRenewal?.();
+    }
+  }
+
+  /** Ends the wait now, because the client has gone or, with `denied`, has lost access. */
+  stop(denied?: Refusal): void {
+    this.#denied ??= denied;
+    this.#waitUntil = -Infinity;
+    this.#resume?.();
+  }
+
+  async #attempt(): Promise<Grant | Refusal> {
+    const { leases, queues, name, lease, value } = this.#options;
+    const { queue, release } = queues.open(lockPrefix(name));
+    const unsubscribe = queue.subscribe(this.#contender.key, () => this.#resume?.());
+    try {
+      const refused = await leases.prepare([this.#contender.putOf(lease, value)], this.#stepContext());
+      if (refused !== undefined) return refused;
+      // The copy is synced first, so that it cannot miss both the creation of the key and its deletion.
+      while (!queue.synced && this.#obstacle(queue) === undefined) await this.#sleepUntil(this.#deadlineAt);
+      for (let outdated: number | undefined; ;) {
+        const place = this.#obstacle(queue) ?? (await this.#contender.enqueue(lease, value, outdated));
+        if (isRefusal(place)) return place;
+        this.#queued = { place, queue };
+        const outcome = (await this.#waitForTurn(place, queue)) ?? (await this.#confirm(place));
+        if (outcome !== 'outdated') return outcome;
+        outdated = place.revision;
+      }
+    } finally {
+      unsubscribe();
+      release();
+    }
+  }
+
+  /** Returns undefined once no other contender is ahead. */
+  async #waitForTurn(place: Place, queue: LockQueue): Promise<Refusal | undefined> {
+    for (;;) {
+      const standing = queue.standing(place);
+      if (standing === 'first' || standing === 'gone') return undefined;
+      const obstacle = this.#obstacle(queue);
+      if (obstacle !== undefined) return obstacle;
+      const now = this.#now();
+      if (standing === 'waiting' && now >= this.#waitUntil) return this.#giveUp(place, queue);
+      await this.#sleepUntil(standing === 'waiting' ? this.#waitUntil : this.#deadlineAt);
+      if (standing === 'waiting') this.waitedMs += this.#now() - now;
+    }
+  }
+
+  /** Returns undefined if the contender became first before it could leave. */
+  async #giveUp(place: Place, queue: LockQueue): Promise<Refusal | undefined> {
+    const { stay, ownTtlMs } = this.#options;
+    if (stay) return stillQueued;
+    if (ownTtlMs !== undefined) return held;
+    const outcome = await this.#contender.leave(place, queue.ahead(place));
+    if (outcome === 'first') return undefined;
+    if (outcome !== 'left') return outcome;
+    this.#queued = undefined;
+    return held;
+  }
+
+  /**
+   * Safety: the copy of the queue may lag, and a lease ends before its key is deleted. So the key and the lease are read
+   * after the wait. Neither comes back once it is gone, so both existed when the first of the reads took effect.
+   */
+  async #confirm(place: Place): Promise<Grant | Refusal | 'outdated'> {
+    for (;;) {
+      const [presence, lease] = await Promise.all([this.#contender.presence(place), this.#readLease()]);
+      if (presence === 'gone') this.#queued = undefined;
+      if (isRefusal(lease)) return lease;
+      if (presence === 'gone') return removed;
+      if (presence !== 'present') return presence;
+      if (this.#denied !== undefined) return this.#denied;
+      if (lease.remainingMs > 0) return { type: 'granted', key: place.key, token: place.revision, lease };
+      // The lease is about to be ended, unless a late renewal arrives first.
+      if (this.#now() + retryMs >= this.#deadlineAt) return overdue;
+      await this.#sleepUntil(this.#now() + retryMs);
+    }
+  }
+
+  /** A lease of this request is renewed, so that the holder has its whole TTL. */
+  async #readLease(): Promise<Lease | Refusal> {
+    const { leases, lease, ownTtlMs } = this.#options;
+    if (ownTtlMs === undefined) return leases.get(lease, this.#stepContext());
+    const renewed = await leases.keepAlive([lease], this.#stepContext());
+    const result = isRefusal(renewed) ? renewed : (renewed[0] as Lease | Refusal);
+    return isRefusal(result) && result.code === 'outcome_unknown' ? refusal('no_leader', result.detail) : result;
+  }
+
+  async #cleanUp(failure: Refusal): Promise<Refusal> {
+    const { ports, leases, context, lease, ownTtlMs, stay } = this.#options;
+    const deadlineAt = this.#now() + timeoutOf(ports, context);
+    const contender = new Contender(ports, this.#contender.key, () => deadlineAt);
+    const isDenied = failure.code === 'forbidden' || failure.code === 'unauthenticated';
+    if (ownTtlMs !== undefined) {
+      // If this fails, the lease expires. A caller who has lost its token cannot revoke it.
+      const mayRevoke = !isDenied && failure.code !== 'auth_unavailable';
+      await (mayRevoke ? leases.revoke(lease, context) : contender.release(undefined));
+      return failure;
+    }
+    if (this.#queued === undefined || failure.code === 'lease_not_found' || (stay && !isDenied)) return failure;
+    const { place, queue } = this.#queued;
+    if ((await contender.leave(place, queue.ahead(place))) === 'left' || isDenied) return failure;
+    const advice =
+      'The contender may still be in the queue, or hold the lock. Repeat the request, or release the lock.';
+    return refusal('outcome_unknown', `${advice} ${failure.detail}`);
+  }
+
+  #planRenewal(): void {
+    const { ports, leases, context, lease, ownTtlMs } = this.#options;
+    if (ownTtlMs === undefined) return;
+    this.#cancelRenewal = ports.clock.after(ownTtlMs / 3, () => {
+      this.#planRenewal();
+      // If the renewals fail, the lease ends, and the deletion of its key ends the wait.
+      void leases.keepAlive([lease], context);
+    });
+  }
+
+  #obstacle(queue: LockQueue): Refusal | undefined {
+    return this.#denied ?? queue.failure ?? (this.#now() >= this.#deadlineAt ? lagging : undefined);
+  }
+
+  /** Returns early if the queue changes or the request is stopped. */
+  #sleepUntil(at: number): Promise<void> {
+    return new Promise((resolve) => {
+      const cancel = this.#options.ports.clock.after(Math.max(1, Math.ceil(at - this.#now())), resolve);
+      this.#resume = () => {
+        cancel();
+        resolve();
+      };
+    });
+  }
+
+  #stepContext(): RequestContext & { readonly timeoutMs: number } {
+    const { ports, context } = this.#options;
+    const leftMs = Math.max(1, Math.floor(this.#deadlineAt - this.#now()));
+    return { ...context, timeoutMs: Math.min(timeoutOf(ports, context), leftMs) };
+  }
+
+  #now(): number {
+    return this.#options.ports.clock.monotonicMs();
+  }
+}
+
+/** A write with an unknown outcome is not retried: it could be applied after the lock was granted and released. */
+function isTransient({ code }: Refusal): boolean {
+  return code === 'no_leader' || code === 'overloaded';
+}

@@ -1,0 +1,154 @@
+/**
+ * A node's copy of a lock's queue. One watch keeps it current for all of the node's waiters, so a hand-off needs no scan,
+ * and a change wakes only the waiters of the changed key and of the first key.
+ *
+ * Safety: the copy may lag, but it is the exact state at some committed position. Revisions only rise, so once a key is
+ * first in the copy, no earlier key exists or will exist. Whether the key itself still exists needs a read.
+ */
+import { asBuffer } from '../../base/bytes.ts';
+import type { Change } from '../../kv/changes.ts';
+import { anonymous } from '../access.ts';
+import type { ServicePorts } from '../backend.ts';
+import { deadlineOf, type RequestContext } from '../context.ts';
+import { refusalOf } from '../leases/partitions.ts';
+import type { MemoryBudget } from '../memory-budget.ts';
+import { refusal, type Refusal } from '../refusal.ts';
+import type { WatchOutcome } from '../watch/hub.ts';
+import { listingReader } from '../watch/listing-page.ts';
+import type { WatchEnd, WatchSink } from '../watch/watcher.ts';
+
+/** A contender's key and the revision that created it, which is also its fencing token. */
+export interface Place {
+  readonly key: Buffer;
+  readonly revision: number;
+}
+
+/** `unseen`: the copy has not reached the place's revision. `gone`: its key was deleted or rewritten. */
+export type Standing = 'unseen' | 'waiting' | 'first' | 'gone';
+
+/** Each waiter is authorized by itself. */
+const context: RequestContext = { principal: anonymous, timeoutMs: undefined, idempotencyKey: undefined };
+
+export class LockQueue {
+  /** Whether the initial listing is complete. */
+  synced = false;
+  /** Why the copy is no longer updated. */
+  failure: Refusal | undefined;
+  /** Revisions by key in Latin-1. Once synced, in ascending order. */
+  #revisions = new Map<string, number>();
+  #newestRevision = 0;
+  readonly #waiters = new Map<string, Set<() => void>>();
+  readonly #onClose: () => void;
+  #closeWatch: (() => void) | undefined;
+
+  constructor(onClose: () => void) {
+    this.#onClose = onClose;
+  }
+
+  async start(ports: ServicePorts, memory: MemoryBudget, prefix: Buffer): Promise<void> {
+    const target = { type: 'prefix', bytes: prefix } as const;
+    const list = listingReader(ports, memory, target, context);
+    const call = {
+      target,
+      from: undefined,
+      list,
+      byTag: true,
+      fromLeader: true,
+      deadlineAt: deadlineOf(ports, context),
+    };
+    const outcome = await ports.backend.watch({ ...call, begin: () => this.#sink() });
+    if (outcome.type !== 'watching') return this.close(failureOf(outcome));
+    this.#closeWatch = outcome.close;
+    if (this.failure !== undefined) outcome.close();
+  }
+
+  close(failure: Refusal): void {
+    if (this.failure !== undefined) return;
+    this.failure = failure;
+    this.#closeWatch?.();
+    this.#onClose();
+    this.#wakeAll();
+  }
+
+  /** Calls `wake` when the standing of `key` or the state of the copy may have changed. Returns how to stop that. */
+  subscribe(key: Buffer, wake: () => void): () => void {
+    const name = key.toString('latin1');
+    const waiters = this.#waiters.get(name) ?? new Set();
+    this.#waiters.set(name, waiters.add(wake));
+    return () => {
+      if (waiters.delete(wake) && waiters.size === 0) this.#waiters.delete(name);
+    };
+  }
+
+  /** The key must have had this revision at some time after the copy was synced. */
+  standing({ key, revision }: Place): Standing {
+    const name = key.toString('latin1');
+    if (this.#revisions.get(name) === revision) return this.#first() === name ? 'first' : 'waiting';
+    return this.#newestRevision < revision ? 'unseen' : 'gone';
+  }
+
+  /** The places before `place`, in order. */
+  ahead(place: Place): Place[] {
+    const own = place.key.toString('latin1');
+    const places: Place[] = [];
+    for (const [name, revision] of this.#revisions) {
+      if (revision > place.revision || (revision === place.revision && name === own)) break;
+      places.push({ key: Buffer.from(name, 'latin1'), revision });
+    }
+    return places;
+  }
+
+  #sink(): WatchSink {
+    return {
+      event: (change) => this.#apply(change),
+      synced: () => {
+        this.#revisions = new Map([...this.#revisions].sort(([, one], [, other]) => one - other));
+        this.synced = true;
+        this.#wakeAll();
+      },
+      end: (end) => this.close(failureOf(end)),
+      bookmark: () => undefined,
+      queuedBytes: () => 0,
+      drained: () => Promise.resolve(),
+    };
+  }
+
+  #apply({ type, key, revision }: Change): void {
+    const name = asBuffer(key).toString('latin1');
+    const first = this.#first();
+    this.#revisions.delete(name);
+    if (type === 'put') this.#revisions.set(name, revision);
+    this.#newestRevision = Math.max(this.#newestRevision, revision);
+    this.#wake(name);
+    if (name === first) this.#wake(this.#first());
+  }
+
+  #first(): string | undefined {
+    return this.#revisions.keys().next().value;
+  }
+
+  #wake(name: string | undefined): void {
+    for (const wake of this.#waiters.get(name ?? '') ?? []) wake();
+  }
+
+  #wakeAll(): void {
+    for (const name of this.#waiters.keys()) this.#wake(name);
+  }
+}
+
+function failureOf(end: WatchEnd | Exclude<WatchOutcome, { type: 'watching' }>): Refusal {
+  switch (end.type) {
+    case 'refused':
+      return end;
+    case 'failed':
+      return refusalOf(end.outcome);
+    case 'shutting_down':
+      return refusalOf(end);
+    case 'too_many':
+      return refusal('overloaded', `A lock needs a watch, but ${end.detail}. Retry later, or try another node.`);
+    case 'no_contact':
+    case 'too_old':
+    case 'bad_cursor':
+      return refusal('no_leader', `This node lost track of the lock: ${end.detail}. Repeat the request.`);
+  }
+}

@@ -1,0 +1,65 @@
+/** Shares the copies of lock queues among a node's requests, and keeps an unused one briefly for the next request. */
+import type { ServicePorts } from '../backend.ts';
+import type { MemoryBudget } from '../memory-budget.ts';
+import { refusal } from '../refusal.ts';
+import { LockQueue } from './queue.ts';
+
+interface Shared {
+  readonly name: string;
+  readonly queue: LockQueue;
+  users: number;
+}
+
+const idleMs = 2000;
+/** Each copy is a watch, and so adds work to every write of its partition. */
+const idleQueuesMax = 64;
+const unused = refusal('no_leader', 'This node no longer follows the lock. Repeat the request.');
+
+export class LockQueues {
+  readonly #ports: ServicePorts;
+  readonly #memory: MemoryBudget;
+  readonly #shared = new Map<string, Shared>();
+  /** Oldest first, each with the function that cancels its timer. */
+  readonly #idle = new Map<Shared, () => void>();
+
+  constructor(ports: ServicePorts, memory: MemoryBudget) {
+    this.#ports = ports;
+    this.#memory = memory;
+  }
+
+  /** Call `release` once when the queue is no longer needed. */
+  open(prefix: Buffer): { readonly queue: LockQueue; readonly release: () => void } {
+    const name = prefix.toString('latin1');
+    const shared = this.#shared.get(name) ?? this.#start(name, prefix);
+    this.#stopIdling(shared);
+    shared.users += 1;
+    return { queue: shared.queue, release: () => this.#release(shared) };
+  }
+
+  #start(name: string, prefix: Buffer): Shared {
+    const shared: Shared = { name, queue: new LockQueue(() => this.#forget(shared)), users: 0 };
+    this.#shared.set(name, shared);
+    shared.queue.start(this.#ports, this.#memory, prefix).catch((error: unknown) => {
+      shared.queue.close(refusal('internal_error', `Failed to watch the lock: ${String(error)}`));
+    });
+    return shared;
+  }
+
+  #release(shared: Shared): void {
+    shared.users -= 1;
+    if (shared.users > 0 || shared.queue.failure !== undefined) return;
+    const cancelTimer = this.#ports.clock.after(idleMs, () => shared.queue.close(unused));
+    this.#idle.set(shared, cancelTimer);
+    if (this.#idle.size > idleQueuesMax) this.#idle.keys().next().value?.queue.close(unused);
+  }
+
+  #forget(shared: Shared): void {
+    this.#stopIdling(shared);
+    this.#shared.delete(shared.name);
+  }
+
+  #stopIdling(shared: Shared): void {
+    this.#idle.get(shared)?.();
+    this.#idle.delete(shared);
+  }
+}
