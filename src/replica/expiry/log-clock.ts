@@ -9,6 +9,9 @@
  * reading wins. Votes carry readings, so time is lost only if all voters of a candidate restarted. Lost time may be
  * recovered from a replica that kept it, as long as no command of the later term was written.
  *
+ * Since the higher reading wins, a follower with a fast clock would gain on its leader for a whole term, and then expire
+ * keys and leases early as the next leader. Followers therefore count time slightly slowly, and catch up with each reading.
+ *
  * Only the first leader of a new partition starts from wall time.
  */
 import { stampedTime } from '../../kv/command.ts';
@@ -18,6 +21,9 @@ import type { Clock } from '../../ports/clock.ts';
 
 /** What is read at once of a log. */
 const readBytesMax = 1024 * 1024;
+
+/** A follower skips 1 ms in this many. That is 500 ppm, ten times the error of an ordinary quartz clock. */
+const followerSkipEveryMs = 2000;
 
 /** A log time, ms, and the term of the leader that went by it; 0 where it is not known. */
 export interface TermTime {
@@ -41,6 +47,7 @@ export class LogClock {
   #latest = 0;
   /** Of the newest command that was applied here: never less than this. */
   #appliedTime = 0;
+  #leads = false;
 
   /** `applied`: of the newest applied entry; `logTime` 0 when no command was applied. */
   constructor(clock: Clock, { timeTerm, logTime }: TermTime) {
@@ -55,7 +62,8 @@ export class LogClock {
   /** Log time now, whole ms. On a leader it never goes back. */
   now(): number {
     if (this.#logTime === 0) this.#take(Math.floor(this.#clock.wallMs()));
-    this.#latest = this.#logTime + Math.floor(this.#clock.monotonicMs() - this.#receivedAt);
+    const elapsedMs = Math.floor(this.#clock.monotonicMs() - this.#receivedAt);
+    this.#latest = this.#logTime + elapsedMs - (this.#leads ? 0 : Math.floor(elapsedMs / followerSkipEveryMs));
     return this.#latest;
   }
 
@@ -75,12 +83,15 @@ export class LogClock {
     const known = this.#logTime !== 0;
     if (known && timeTerm < this.#timeTerm) return;
     if (known && timeTerm === this.#timeTerm && this.#hasCome(logTime)) return;
+    if (timeTerm > this.#timeTerm) this.#leads = false;
     this.#timeTerm = timeTerm;
     this.#take(Math.max(logTime, this.#appliedTime));
   }
 
   /** This replica leads: its time is that of the term. */
   lead(term: Term): void {
+    if (this.#logTime !== 0) this.#take(this.now());
+    this.#leads = true;
     this.#timeTerm = term;
   }
 

@@ -104,3 +104,16 @@ describe('what is heard', () => {
     expect(clock.reading()).toEqual(at(5, 1000));
   });
 });
+
+test('a follower whose clock is 400 ppm fast does not gain on its leader in a day', () => {
+  const [leaderTime, followerTime] = [{ now: 0 }, { now: 0 }];
+  const [leader, follower] = [clockWith(at(1, 1000), leaderTime), clockWith(at(1, 1000), followerTime)];
+  leader.lead(1 as Term);
+  for (; leaderTime.now < 86_400_000; followerTime.now = leaderTime.now * 1.0004) {
+    follower.follow(leader.reading());
+    leaderTime.now += 5000;
+  }
+  follower.lead(2 as Term);
+  expect(leader.now()).toBe(1000 + 86_400_000);
+  expect(Math.abs(follower.now() - leader.now())).toBeLessThanOrEqual(3);
+});
