@@ -14,6 +14,7 @@ import { simConfig } from './sim-config.ts';
 import { drawSwarm, type Swarm } from './swarm.ts';
 import { Trace } from './trace.ts';
 import { Violation } from './violation.ts';
+import { LeaseClients } from './workload/leases.ts';
 import { Watchers } from './workload/watchers.ts';
 import { Workload } from './workload/workload.ts';
 import { SimDisk } from './world/disk.ts';
@@ -38,6 +39,7 @@ export interface Simulation {
   readonly injector: FaultInjector;
   readonly workload: Workload;
   readonly watchers: Watchers;
+  readonly leases: LeaseClients;
   readonly transactions: TransactionJudge;
   /** The first violation, which ends the run. */
   readonly violation: () => Violation | undefined;
@@ -83,6 +85,7 @@ export function buildWorld({ seed, swarm: overrides = {}, print }: SimulationOpt
   world.judge.onElected = (partition) => injector.elected(partition);
 
   const watchers = new Watchers({ world, random: new Random(seed, 'watchers'), nodes });
+  const leases = new LeaseClients({ scheduler, trace, random: new Random(seed, 'leases'), nodes, swarm, violated });
   const transactions = new TransactionJudge();
   const logClock = buildLogClockJudge(world, swarm, nodes);
   const random = new Random(seed, 'clients');
@@ -97,6 +100,7 @@ export function buildWorld({ seed, swarm: overrides = {}, print }: SimulationOpt
     injector,
     workload,
     watchers,
+    leases,
     transactions,
     violation: () => violation,
     hasFailed,

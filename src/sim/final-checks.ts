@@ -15,6 +15,7 @@ import type { SimNode } from './world/sim-node.ts';
 export const finalChecks: readonly ((simulation: Simulation) => Promise<void> | void)[] = [
   checkLiveness,
   checkClusterSettles,
+  checkLeasesEnd,
   readEveryKey,
   checkReplicasAgree,
   checkWatchersCatchUp,
@@ -26,6 +27,8 @@ export const finalChecks: readonly ((simulation: Simulation) => Promise<void> | 
 const pollMs = 100;
 /** A removed replica that missed its removal has to ask for it, and then deletes its data in steps. */
 const deletedWithinMs = 30_000;
+/** A TTL, the grace period, and cleanups that time out. Shorter than the interval at which stubs check their lease. */
+const leasesEndWithinMs = 20_000;
 const restartEveryMs = 3000;
 /** In a scrub, nodes wait for each other, messages are late, and each state is read at a limited rate. */
 const foundWithinMs = 120_000;
@@ -112,6 +115,20 @@ async function readEveryKey(simulation: Simulation): Promise<void> {
       throw new Violation('liveness', 'reads do not end after all faults have ended');
     }
     await run(pollMs);
+  }
+}
+
+/** No key outlives its lease, and no key that was written without the lease is deleted with it. */
+async function checkLeasesEnd(simulation: Simulation): Promise<void> {
+  const { world, swarm, leases, hasFailed, run } = simulation;
+  const endsAt = world.scheduler.now() + availableWithinMs(simulation) + leasesEndWithinMs;
+  while (swarm.leased && !hasFailed()) {
+    const isLate = world.scheduler.now() > endsAt;
+    const found: (string | undefined)[] = [];
+    leases.leftover().then((key) => found.push(key), world.violated);
+    while (found.length === 0 && !hasFailed()) await run(pollMs);
+    if (found[0] === undefined) return;
+    if (isLate) throw new Violation('leases', `${found[0]} outlives its lease`);
   }
 }
 

@@ -44,6 +44,7 @@ export const counterLabels = {
   digests: 'state digests',
   rotten: 'corrupted values',
   changesTold: 'watch events',
+  leases: 'leases granted',
 } as const;
 
 export type Counter = keyof typeof counterLabels;
@@ -77,7 +78,12 @@ export function buildReport(simulation: Simulation, calm: SimulationReport['calm
     happened: sumCounters([
       judge.counts,
       injector.counters(),
-      { digests: digests.count, rotten: digests.damaged, changesTold: watchers.count },
+      {
+        digests: digests.count,
+        rotten: digests.damaged,
+        changesTold: watchers.count,
+        leases: simulation.leases.granted,
+      },
     ]),
     entries: judge.counts.committed,
     starts: nodes.reduce((sum, node) => sum + node.starts, 0),

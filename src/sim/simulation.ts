@@ -39,12 +39,14 @@ async function bootstrap({ world, swarm, nodes, run }: Simulation): Promise<void
   }
 }
 
-async function runUnderFaults({ swarm, injector, workload, watchers, run }: Simulation): Promise<void> {
+async function runUnderFaults({ swarm, injector, workload, watchers, leases, run }: Simulation): Promise<void> {
   const durationMs = swarm.seconds * 1000;
   workload.start();
   injector.start(durationMs);
   if (swarm.watched) watchers.start();
+  if (swarm.leased) leases.start();
   await run(durationMs);
+  leases.stop();
   workload.stop();
   watchers.settle();
   injector.heal();

@@ -63,6 +63,8 @@ export interface Swarm {
   readonly watched: boolean;
   /** Mostly too small for the workload's keys, so that headers are evicted and read from the database again. */
   readonly headerCacheBytes: number;
+  /** Whether there are clients that hold leases. */
+  readonly leased: boolean;
   /** Of the operations: how many of them are or have what. */
   readonly data: DataShares;
   readonly seconds: number;
@@ -146,6 +148,7 @@ export function drawSwarm(random: Random, overrides: Partial<Swarm> = {}): Swarm
     // A bucket holds 16 keys and has one byte of overhead.
     headerCacheBytes: random.pick([1, 1, 2, 3, 72]) * (bucketBytes + 1),
     factorChangeEveryMs: elastic && random.chance(0.3) ? random.magnitude(2000, 20_000) : 0,
+    leased: random.chance(0.3),
     ...overrides,
   };
   return {

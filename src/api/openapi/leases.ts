@@ -5,7 +5,13 @@ import type { AnswerDescription, RouteDescription } from './types.ts';
 
 const common = { tag: 'leases', parameters: ['timeoutMs', 'requestId'] } as const;
 const ofLease = { ...common, parameters: ['leaseId', ...common.parameters] } as const;
-const reading = ['feature_not_enabled', 'no_leader', 'overloaded', 'partition_stopped'] as const satisfies ErrorCode[];
+const reading = [
+  'feature_not_enabled',
+  'no_leader',
+  'overloaded',
+  'partition_stopped',
+  'restoring',
+] as const satisfies ErrorCode[];
 const changing = [...reading, 'outcome_unknown', 'cross_site_refused'] as const satisfies ErrorCode[];
 const withBody = [...changing, 'value_too_large', 'unsupported_media_type'] as const satisfies ErrorCode[];
 

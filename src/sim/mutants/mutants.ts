@@ -1,11 +1,19 @@
 /** Bugs that real stores have shipped. Each is applied to the simulated nodes to show that the simulator finds it. */
 import { clusterMutants } from './cluster.ts';
+import { leaseMutants } from './leases.ts';
 import { raftMutants } from './raft.ts';
 import { replicaMutants } from './replica.ts';
 import { storageMutants } from './storage.ts';
 import { watchMutants } from './watch.ts';
 
-export const mutants = { ...raftMutants, ...storageMutants, ...replicaMutants, ...clusterMutants, ...watchMutants };
+export const mutants = {
+  ...raftMutants,
+  ...storageMutants,
+  ...replicaMutants,
+  ...clusterMutants,
+  ...watchMutants,
+  ...leaseMutants,
+};
 
 export type SeededBug = keyof typeof mutants;
 

@@ -1,0 +1,40 @@
+/** Stories for the seeded bugs in leases. */
+import { Partition, put } from '../kv/partition.ts';
+import type { Story } from './story.ts';
+
+const id = { home: 1, revision: 1 };
+
+function withLease(): Partition {
+  const partition = new Partition();
+  partition.apply({ type: 'lease', step: 'grant', home: 1, ttlMs: 1000, owner: '' }, { logTime: 1000 });
+  return partition;
+}
+
+export const stories: readonly Story[] = [
+  {
+    bug: 'expiry-unchecked',
+    title: 'a renewal is applied just before the expiry that the leader proposed',
+    run() {
+      const partition = withLease();
+      partition.apply({ type: 'lease', step: 'renew', ids: [id], owner: undefined }, { logTime: 2000 });
+      partition.apply({ type: 'lease', step: 'expire', ids: [id] }, { logTime: 2000 });
+      return partition.leases.get('1-1')?.state;
+    },
+    without: 'active',
+    planted: 'ended',
+  },
+  {
+    bug: 'revoke-by-key',
+    title: 'a key is written again without its lease, which then ends',
+    run() {
+      const partition = withLease();
+      partition.apply(put('k', 'leased', { lease: id }));
+      partition.apply(put('k', 'detached'));
+      partition.apply({ type: 'lease', step: 'end', ids: [id], owner: undefined });
+      partition.apply({ type: 'lease', step: 'detach', keys: [Buffer.from('k')], forget: [id] });
+      return partition.value('k');
+    },
+    without: 'detached',
+    planted: undefined,
+  },
+];
