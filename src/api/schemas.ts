@@ -72,7 +72,7 @@ const scanned: JsonSchema = {
     [{}, { value: text }, { valueBase64: base64 }].map((valuePart) =>
       object(
         { [keyName]: keyName === 'key' ? name : base64, ...valuePart, revision: count, etag: name },
-        { expiresAt: time },
+        { expiresAt: time, contentType: name, ttlMs: count, leased: { const: true } },
       ),
     ),
   ),

@@ -161,6 +161,7 @@ export const optionCheckers = {
     limit: number('count', 'take', 'maxKeys'),
     reverse: flag('reversed', 'desc', 'descending', 'order', 'sortOrder'),
     keysOnly: flag('onlyKeys', 'values'),
+    metadata: flag(),
     pageSize: number('batchSize'),
     ...call,
   }),

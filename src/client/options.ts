@@ -219,6 +219,8 @@ export interface ScanOptions extends CallOptions {
   readonly limit?: number;
   /** Scans in descending key order. Default false. */
   readonly reverse?: boolean;
+  /** Sets `metadata` on each item. Default false. */
+  readonly metadata?: boolean;
   /** Items per request, at most 10,000. Default 100, or 1,000 with `keysOnly`. */
   readonly pageSize?: number;
 }
@@ -231,6 +233,16 @@ export interface ScanKey {
   readonly revision: number;
   readonly etag: string;
   readonly expiresAt: Date | undefined;
+  /** Only in a scan with `metadata: true`. */
+  readonly metadata?: ScanMetadata;
+}
+
+export interface ScanMetadata {
+  readonly contentType: string;
+  /** The TTL that remained when the key was read. Unlike `expiresAt`, it is independent of this machine's clock. */
+  readonly ttlMs: number | undefined;
+  /** The key is attached to a lease. */
+  readonly leased: boolean;
 }
 
 export interface ScanEntry extends ScanKey, Content {}

@@ -16,6 +16,9 @@ interface JsonItem {
   readonly revision: number;
   readonly etag: string;
   readonly expiresAt?: string;
+  readonly contentType?: string;
+  readonly ttlMs?: number;
+  readonly leased?: true;
 }
 
 interface JsonPage {
@@ -58,8 +61,12 @@ export async function* scanPages(
 
 /** A node of an earlier version names the query parameter that it does not know. */
 function explainOldNode(error: unknown): never {
-  if (!(error instanceof FlotillaError) || !error.message.includes('query parameter "delimiter')) throw error;
-  const detail = 'The node runs an older version that cannot list folders. Upgrade it, or scan without a delimiter.';
+  const unknown = error instanceof FlotillaError && /query parameter "(delimiter|metadata)/.exec(error.message)?.[1];
+  if (typeof unknown !== 'string') throw error;
+  const detail =
+    unknown === 'delimiter'
+      ? 'The node runs an older version that cannot list folders. Upgrade it, or scan without a delimiter.'
+      : 'The node runs an older version whose scans have no metadata. Upgrade it, or read the keys with getMany.';
   throw new FlotillaError({
     code: 'feature_not_enabled',
     detail,
@@ -69,7 +76,8 @@ function explainOldNode(error: unknown): never {
   });
 }
 
-function rangeQuery({ prefix, start, end, delimiter, reverse = false, keysOnly = false }: Options): URLSearchParams {
+function rangeQuery(options: Options): URLSearchParams {
+  const { prefix, start, end, delimiter, reverse = false, keysOnly = false, metadata = false } = options;
   const query = new URLSearchParams();
   for (const [name, key] of Object.entries({ prefix, start, end, delimiter })) {
     if (key === undefined) continue;
@@ -77,6 +85,7 @@ function rangeQuery({ prefix, start, end, delimiter, reverse = false, keysOnly =
   }
   if (reverse) query.set('reverse', 'true');
   if (keysOnly) query.set('keys_only', 'true');
+  if (metadata) query.set('metadata', 'true');
   return query;
 }
 
@@ -91,8 +100,9 @@ function checkedPageSize({ pageSize, limit = 1, keysOnly = false }: Options): nu
 }
 
 /** A page lists its keys and its folders apart. This puts them into one order. */
-function itemsOf({ items, prefixes = [] }: JsonPage, { keysOnly = false, reverse = false }: Options): Item[] {
-  const entries = items.map((item) => entryOf(item, keysOnly));
+function itemsOf({ items, prefixes = [] }: JsonPage, options: Options): Item[] {
+  const { reverse = false } = options;
+  const entries = items.map((item) => entryOf(item, options));
   if (prefixes.length === 0) return entries;
   const folders = prefixes.map(({ prefix, prefixBase64 = '' }): ScanFolder => {
     return { ...keyOf(prefix === undefined ? { keyBase64: prefixBase64 } : { key: prefix }), folder: true };
@@ -103,9 +113,10 @@ function itemsOf({ items, prefixes = [] }: JsonPage, { keysOnly = false, reverse
     .map(({ item }) => item);
 }
 
-function entryOf(item: JsonItem, keysOnly: boolean): ScanKey | ScanEntry {
-  const { revision, etag } = item;
+function entryOf(item: JsonItem, { keysOnly = false, metadata = false }: Options): ScanKey | ScanEntry {
+  const { revision, etag, contentType = 'application/octet-stream', ttlMs, leased = false } = item;
   const expiresAt = item.expiresAt === undefined ? undefined : new Date(item.expiresAt);
-  const found: ScanKey = { ...keyOf(item), revision, etag, expiresAt };
+  const plain: ScanKey = { ...keyOf(item), revision, etag, expiresAt };
+  const found = metadata ? { ...plain, metadata: { contentType, ttlMs, leased } } : plain;
   return keysOnly ? found : { ...found, ...valueOf(item) };
 }

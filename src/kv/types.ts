@@ -87,6 +87,8 @@ export interface KeyRange {
   readonly keysOnly: boolean;
   /** Only the first key of each folder is needed, without its value. A node of an earlier version returns them all. */
   readonly folding?: Folding | undefined;
+  /** Sets `leased` on the values. A node of an earlier version ignores it, and has no leases. */
+  readonly markLeased?: true;
 }
 
 /** How a scan groups keys into folders (`folders.ts`). */
@@ -100,6 +102,8 @@ export interface Folding {
 export interface KeyValue {
   readonly key: Uint8Array;
   readonly record: ValueRecord;
+  /** The key is attached to a lease. Set only for a range with `markLeased`. */
+  readonly leased?: true | undefined;
 }
 
 /** A part of a range, in the order of reading. */

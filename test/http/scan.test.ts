@@ -43,6 +43,16 @@ describe('a scan', () => {
     expect(answer.headers).toMatchObject({ 'flotilla-scan': 'per-partition', 'flotilla-consistency': 'linearizable' });
   });
 
+  it('adds the content type and the remaining TTL only with metadata=true', async () => {
+    const headers = { 'Content-Type': 'text/csv' };
+    await send(front.baseUrl, { method: 'PUT', path: '/v1/kv/typed?ttl=90s', headers, body: '1,2' });
+    const [[plain], [full]] = [pageOf(await get('?prefix=ty')).items, pageOf(await get('?prefix=ty&metadata=1')).items];
+    await send(front.baseUrl, { method: 'DELETE', path: '/v1/kv/typed' });
+    expect(Object.keys(plain!)).toEqual(['key', 'value', 'revision', 'etag', 'expiresAt']);
+    expect(full).toEqual({ ...plain, contentType: 'text/csv', ttlMs: 90_000 });
+    expect(pageOf(await get('?prefix=a&metadata=true'))).toEqual(pageOf(await get('?prefix=a')));
+  });
+
   it('takes a prefix, two ends, both, and the order turned', async () => {
     expect(await keys('?prefix=b/')).toBe('b/1 b/2 b/3');
     expect(await keys('?prefix=b%2F&reverse=true')).toBe('b/3 b/2 b/1');

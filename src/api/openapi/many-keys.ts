@@ -26,6 +26,7 @@ export const manyKeysRoutes: readonly RouteDescription[] = [
           'limit',
           'cursor',
           'keysOnly',
+          'scanMetadata',
           'reverse',
           'consistency',
           'route',

@@ -140,6 +140,14 @@ export const parameters = {
   delimiterBase64: inQuery('delimiterBase64', 'The delimiter in base64, for bytes that are not UTF-8.'),
   cursor: inQuery('cursor', 'The cursor from the previous page of the same scan.'),
   keysOnly: inQuery('keys_only', 'Omits values.', { type: 'boolean', default: false }),
+  scanMetadata: inQuery(
+    'metadata',
+    "Adds each key's `contentType` (unless it is the default), remaining `ttlMs`, and `leased` if it has a lease.",
+    {
+      type: 'boolean',
+      default: false,
+    },
+  ),
   reverse: inQuery('reverse', 'Scans in descending order. `start` is still the lower bound.', {
     type: 'boolean',
     default: false,

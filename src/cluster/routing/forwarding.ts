@@ -90,11 +90,12 @@ function decodeKeyless(payload: Fields, partitionOf: (key: Uint8Array) => Partit
 
 function decodeRange({ partition, range }: Fields): KvRequest | undefined {
   if (!isPartitionId(partition) || !isFields(range)) return undefined;
-  const { from, to, reverse, limit, bytesMax, keysOnly, folding } = range;
+  const { from, to, reverse, limit, bytesMax, keysOnly, folding, markLeased } = range;
   if (!isBytes(from) || (to !== null && !isBytes(to))) return undefined;
   if (typeof reverse !== 'boolean' || typeof keysOnly !== 'boolean') return undefined;
   if (!isCount(limit) || limit === 0 || !isCount(bytesMax)) return undefined;
-  const plain = { from, to: to ?? undefined, reverse, limit, bytesMax, keysOnly };
+  const marks = markLeased === true && ({ markLeased } as const);
+  const plain = { from, to: to ?? undefined, reverse, limit, bytesMax, keysOnly, ...marks };
   if (folding === undefined) return { type: 'range', partition, range: plain };
   if (!isFields(folding)) return undefined;
   const { delimiter, prefixBytes } = folding;
@@ -139,7 +140,9 @@ function encodePage({ values, moreAfter }: RangePage): Fields {
   // All records in one piece: each byte string by itself costs several times its copy.
   const results = values.map(({ record }) => ({ type: 'value', record }) as const);
   const records = encodeResult({ type: 'batch', results });
-  return { keys: values.map(({ key }) => key), records, moreAfter: moreAfter ?? null };
+  const page = { keys: values.map(({ key }) => key), records, moreAfter: moreAfter ?? null };
+  const isLeased = ({ leased }: KeyValue): boolean => leased === true;
+  return values.some(isLeased) ? { ...page, leased: values.map(isLeased) } : page;
 }
 
 function encodeRecord(record: ValueRecord): Buffer {
@@ -201,7 +204,7 @@ function decodeStale(payload: Fields): KvOutcome | undefined {
 function decodeValues({ origin, page, logTime }: Fields): KvOutcome | undefined {
   const from = decodeOrigin(origin);
   if (from === undefined || !isCount(logTime) || !isFields(page)) return undefined;
-  const { keys, records, moreAfter } = page;
+  const { keys, records, moreAfter, leased } = page;
   const decoded = decodeBytes(records);
   if (!Array.isArray(keys) || decoded?.type !== 'batch' || keys.length !== decoded.results.length) return undefined;
   if (moreAfter !== null && !isBytes(moreAfter)) return undefined;
@@ -209,7 +212,8 @@ function decodeValues({ origin, page, logTime }: Fields): KvOutcome | undefined 
   for (const [i, key] of keys.entries()) {
     const result = decoded.results[i];
     if (!isBytes(key) || result?.type !== 'value') return undefined;
-    values.push({ key, record: result.record });
+    const { record } = result;
+    values.push(Array.isArray(leased) && leased[i] === true ? { key, record, leased: true } : { key, record });
   }
   return { type: 'values', origin: from, page: { values, moreAfter: moreAfter ?? undefined }, logTime };
 }

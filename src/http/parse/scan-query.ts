@@ -32,6 +32,7 @@ const known = [
   'limit',
   'cursor',
   'keys_only',
+  'metadata',
   'reverse',
   'consistency',
   'route',
@@ -60,6 +61,8 @@ export function parseScan(
   if (typeof reverse !== 'boolean') return reverse;
   const keysOnly = parseSwitch(values, 'keys_only');
   if (typeof keysOnly !== 'boolean') return keysOnly;
+  const metadata = parseSwitch(values, 'metadata');
+  if (typeof metadata !== 'boolean') return metadata;
   const limit = parseLimit(values.get('limit'), limits.scanKeysMax);
   if (typeof limit === 'object') return limit;
   const delimiter = parseBytes(values, 'delimiter', limits.keyBytesMax);
@@ -68,7 +71,7 @@ export function parseScan(
   const { from, to, prefixBytes } = bounds;
   // As in S3, an empty delimiter is none.
   const folding = delimiter === undefined || delimiter.length === 0 ? undefined : { delimiter, prefixBytes };
-  const whole: ScanQuery = { from, to, reverse, keysOnly, folding };
+  const whole: ScanQuery = { from, to, reverse, keysOnly, folding, metadata };
   const cursor = values.get('cursor');
   const rest = cursor === undefined ? whole : resumeScan(whole, cursor);
   if ('type' in rest) return refusalFailure(rest);

@@ -94,12 +94,14 @@ function cursorAfter(call: ScanCall, last: ScanItem | undefined): string | undef
 }
 
 /** Every item has the same properties, so V8 uses one shape. JSON omits the undefined ones. */
-function itemInJson({ kv }: FrontContext, { query }: ScanCall, { key, record, logTime, folder }: ScanItem): object {
+function itemInJson({ kv }: FrontContext, { query }: ScanCall, item: ScanItem): object {
+  const { key, record, logTime, folder, leased } = item;
+  const { metadata = false } = query;
   if (folder !== undefined) {
     const { text, base64 } = asText(folder);
     return { prefix: text, prefixBase64: base64 };
   }
-  const { revision, incarnation, expiresAt } = record;
+  const { revision, incarnation, expiresAt, contentType } = record;
   const name = asText(key);
   const value = query.keysOnly ? undefined : asText(record.value);
   return {
@@ -110,5 +112,8 @@ function itemInJson({ kv }: FrontContext, { query }: ScanCall, { key, record, lo
     revision,
     etag: formatETag(incarnation, revision),
     expiresAt: expiresAt === 0 ? undefined : kv.expiryOf(expiresAt, logTime).toISOString(),
+    contentType: metadata && contentType !== '' ? contentType : undefined,
+    ttlMs: metadata && expiresAt !== 0 ? Math.max(1, Math.ceil(expiresAt - logTime)) : undefined,
+    leased,
   };
 }

@@ -16,6 +16,7 @@ import type { Clock } from '../../ports/clock.ts';
 import type { PartitionId } from '../../ports/ids.ts';
 import type { Storage } from '../../ports/storage.ts';
 import { readLeases } from './lease-reads.ts';
+import { markLeased } from './leased-marks.ts';
 
 type Answer = (outcome: ReplicaOutcome) => void;
 
@@ -107,10 +108,15 @@ export class ReadAnswers {
     while (clock.monotonicMs() < deadlineAt) {
       if (isRestoring(state.restoreRecord())) return restoring;
       const range = moreAfter === undefined ? requested : through(requested, moreAfter);
+      // Checked in the same turn in which the read takes its snapshot.
+      const marks = range.markLeased === true && state.leaseCount() > 0;
       const found = await storage.values(partition, { ...range, dueBy: logTime, dueMax: limits.sweepItemsMax });
       moreAfter = found.moreAfter ?? moreAfter;
       const { values, due } = found;
-      if (due.length === 0) return { type: 'values', term: term(), page: { values, moreAfter }, logTime };
+      if (due.length === 0) {
+        const page = marks ? markLeased(state, { values, moreAfter }, range) : { values, moreAfter };
+        return { type: 'values', term: term(), page, logTime };
+      }
       const expire = due.map((one) => ({ key: one.key, version: versionOf(one) }));
       const failure = await new Promise<ReplicaOutcome | undefined>((resolve) => {
         this.#removeExpired(expire, deadlineAt, resolve);

@@ -25,6 +25,8 @@ export interface ScanQuery {
   readonly to: Buffer | undefined;
   readonly reverse: boolean;
   readonly keysOnly: boolean;
+  /** Items will be shown with their content type, remaining TTL and whether they are leased. */
+  readonly metadata?: boolean;
   readonly folding?: Folding | undefined;
 }
 
@@ -167,11 +169,21 @@ class Stream {
   #ended = false;
   #itemsRead = 0;
 
-  constructor(partition: PartitionId, { from, to, reverse, keysOnly, folding }: ScanQuery, options: StreamOptions) {
+  constructor(partition: PartitionId, query: ScanQuery, options: StreamOptions) {
+    const { from, to, reverse, keysOnly, folding, metadata = false } = query;
     this.#partition = partition;
     this.#options = options;
     const { limit, bytesMax } = options;
-    this.#range = { from, to, reverse, keysOnly, limit, bytesMax, ...(folding && { folding }) };
+    this.#range = {
+      from,
+      to,
+      reverse,
+      keysOnly,
+      limit,
+      bytesMax,
+      ...(folding && { folding }),
+      ...(metadata && { markLeased: true }),
+    };
   }
 
   /** After a read, undefined only at the end. */
@@ -237,9 +249,10 @@ class Stream {
       if (outcome.type !== 'values') throw new ScanFailure(outcome);
       const { values, moreAfter } = outcome.page;
       const { logTime } = outcome;
-      const items = values.map(({ key, record }) => ({
+      const items = values.map(({ key, record, leased }) => ({
         key,
         record,
+        leased,
         logTime,
         folder: folderOf(key, this.#range.folding),
       }));
