@@ -76,6 +76,12 @@ export const rooms = {
   },
   /** The backup file format, shared by the server and the command line. */
   backup: { values: ['rpc/shapes', ...shared], packages: ['node:'] },
+  /** The file formats of export and import. Built on the client's public calls. */
+  transfer: {
+    values: ['backup', 'client/connect', 'api/ttl', ...shared],
+    types: ['rpc/shapes'],
+    packages: ['node:'],
+  },
   dashboard: { values: ['api'], packages: ['node:'] },
   history: { values: shared },
   /** Issues certificates. A running node never loads it. */
@@ -99,6 +105,7 @@ export const rooms = {
       'chaos',
       'recovery',
       'pki',
+      'transfer',
       ...shared,
     ],
     packages: ['node:', 'commander'],

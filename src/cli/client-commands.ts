@@ -4,7 +4,7 @@ import type { IncrementWords, PutWords, ScanWords } from './client-run.ts';
 import type { ClientWords } from './client-session.ts';
 import type { WatchWords } from './client-watch.ts';
 
-interface PrefixOption {
+export interface PrefixOption {
   /** True if `--prefix` has no value, as in etcdctl's `del user/ --prefix`. */
   readonly prefix?: string | true;
 }
@@ -185,13 +185,13 @@ export function commandFirst(program: Command, words: readonly string[]): readon
   return [...names, ...options, ...rest];
 }
 
-function prefixCommand(program: Command, name: string): Command {
+export function prefixCommand(program: Command, name: string): Command {
   return clientCommand(program, name)
     .argument('[prefix]', 'only keys with this prefix')
     .option('--prefix [prefix]', 'the same as the argument');
 }
 
-function argumentOrPrefix(
+export function argumentOrPrefix(
   program: Command,
   argument: string | undefined,
   { prefix }: PrefixOption,

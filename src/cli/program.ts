@@ -9,6 +9,7 @@ import { addInitCommands } from './init.ts';
 import { addRecover } from './recover.ts';
 import { loadConfiguration, type ConfigurationResult, type Flag } from '../config/configuration.ts';
 import { reportProblems, usageExitCode } from './report.ts';
+import { addTransferCommands } from './transfer-commands.ts';
 import { version } from './version.ts';
 
 /** What a node is started with. */
@@ -32,6 +33,7 @@ export async function runCommandLine(
   addConfig(program);
   addDev(program);
   addClientCommands(program);
+  addTransferCommands(program);
   addClusterCommands(program);
   addAuthCommands(program);
   addCheck(program);

@@ -25,18 +25,22 @@ export interface StartOptions {
   /** Default: the built program. */
   readonly script?: string;
   readonly cwd?: string;
+  /** Sent to standard input. */
+  readonly input?: string | Uint8Array;
 }
 
 export function start(words: readonly string[], options: StartOptions = {}): Running {
   const own = Object.entries(process.env).filter(([name]) => !name.startsWith('FLOTILLA_'));
   const child = spawn(process.execPath, [options.script ?? program, ...words], {
     env: { ...Object.fromEntries(own), ...options.environment },
-    stdio: ['ignore', 'pipe', 'pipe'],
+    stdio: ['pipe', 'pipe', 'pipe'],
     ...(options.cwd === undefined ? {} : { cwd: options.cwd }),
   });
+  // The program may end without reading it.
+  child.stdin.on('error', () => undefined).end(options.input);
   let stdout = '';
   let stderr = '';
-  child.stdout.on('data', (chunk: Buffer) => (stdout += chunk.toString()));
+  child.stdout.setEncoding('utf8').on('data', (chunk: string) => (stdout += chunk));
   child.stderr.on('data', (chunk: Buffer) => (stderr += chunk.toString()));
   const finished = new Promise<Finished>((resolve) => {
     child.on('close', (code) => resolve({ code, stdout, stderr }));

@@ -15,6 +15,7 @@ test.each([
   ['docs/adapters.md', 2],
   ['docs/errors.md', 1],
   ['docs/command-line.md', 12],
+  ['docs/migration.md', 4],
   ['docs/monitoring.md', 3],
   ['docs/client.md', 11],
 ])('the examples in %s work', async (page, examplesMin) => {

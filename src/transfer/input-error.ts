@@ -1,0 +1,31 @@
+/** Where an object begins in the input. */
+export interface Place {
+  readonly line: number;
+  /** Set unless the object is the first on its line. etcd writes all keys on one line. */
+  readonly column?: number | undefined;
+}
+
+/** Input that cannot be imported. The message is one or more sentences that do not name the file. */
+export class InputError extends Error {
+  override readonly name = 'InputError';
+  readonly place: Place | undefined;
+
+  constructor(message: string, place?: Place) {
+    super(message);
+    this.place = place;
+  }
+}
+
+export function unknownFormat(finding: string, place?: Place): InputError {
+  return new InputError(
+    `Unknown format: ${finding}. Import reads the JSON of "flotilla export", "flotilla scan --json", ` +
+      '"etcdctl get --prefix -w json" and "consul kv export", but no etcd or Consul snapshots.',
+    place,
+  );
+}
+
+/** Quotes the start of a user's text for a message. */
+export function quoted(text: string | Buffer): string {
+  const shownMax = 60;
+  return JSON.stringify(text.length > shownMax ? `${String(text).slice(0, shownMax)}…` : text.toString());
+}
