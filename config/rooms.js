@@ -37,7 +37,7 @@ export const rooms = {
   scrub: { values: core, types: ['cluster'], packages: ['node:'] },
   service: {
     values: ['api/limits', 'api/session-keys', 'cluster', ...core],
-    types: ['api/errors'],
+    types: ['api/errors', 'backup'],
     packages: ['node:'],
   },
   node: {

@@ -88,3 +88,12 @@ groups:
         annotations:
           summary: '{{ $labels.instance }} cannot load its TLS files.'
           description: It still uses the previous ones, but would not start again. Its log gives the reason.
+
+      # A node forgets the time when it restarts, hence the range. Remove this rule if you take no backups.
+      - alert: FlotillaBackupMissing
+        expr: time() - max by (job) (max_over_time(flotilla_backup_last_success_timestamp_seconds[26h])) > 26 * 3600
+        for: 1h
+        labels: { severity: warning }
+        annotations:
+          summary: 'No backup has succeeded in the last 26 hours.'
+          description: Check the backup job, and the audit log for failed backups.

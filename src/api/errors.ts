@@ -66,6 +66,8 @@ export const errorTable = {
   too_stale: kind(503, 'Replica too stale', 'not_applied', true),
   /** The transferee is shutting down, or did not catch up within an election timeout. */
   leader_not_moved: kind(503, 'Leadership transfer failed', 'not_applied', true),
+  /** No consistent cut could be taken before the deadline, or a node with a part of it was lost. */
+  backup_failed: kind(503, 'Backup failed', 'not_applied', true),
   partition_stopped: kind(503, 'Partition stopped', 'not_applied', true),
   /** The partition is closed to clients until a restore has finished or is aborted. */
   restoring: kind(503, 'Restore in progress', 'not_applied', true),

@@ -3,6 +3,15 @@
 /** The most operations in a batch or in one branch of a transaction, and the most comparisons in a transaction. */
 export const operationsMax = 1000;
 
+export const backupLimits = {
+  /** The time for which one attempt at a cut may pause writes. */
+  pauseMsDefault: 200,
+  pauseMsMin: 10,
+  pauseMsMax: 2000,
+  /** Backups that may read from one node at a time. Each reads from every node that leads a partition. */
+  concurrentMax: 4,
+} as const;
+
 export const authLimits = {
   tokensMax: 2000,
   rolesMax: 500,

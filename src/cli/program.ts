@@ -3,6 +3,7 @@ import { Command, CommanderError, InvalidArgumentError, Option } from 'commander
 import { redactTokens } from '../base/tokens.ts';
 import type { Config } from '../config/config.ts';
 import { addAuthCommands } from './auth-commands.ts';
+import { addBackupCommand } from './backup-command.ts';
 import { addClientCommands, commandFirst } from './client-commands.ts';
 import { addClusterCommands } from './cluster-commands.ts';
 import { addInitCommands } from './init.ts';
@@ -36,6 +37,7 @@ export async function runCommandLine(
   addTransferCommands(program);
   addClusterCommands(program);
   addAuthCommands(program);
+  addBackupCommand(program);
   addCheck(program);
   addSim(program);
   addChaos(program);

@@ -177,6 +177,12 @@ export const optionCheckers = {
   }),
   watchCursor: optionsOf<WatchCursorOptions>('watchCursor', watched),
   status: optionsOf<Options.CallOptions>('status', call),
+  backup: optionsOf<Options.BackupOptions>('backup', {
+    credentials: flag('includeCredentials', 'auth'),
+    maxPauseMs: number('maxPause', 'pause'),
+    prefix: unsupported(prefix, 'a backup has all keys'),
+    ...call,
+  }),
   addNode: optionsOf<ChangeOptions>('addNode', { dryRun, ...call }),
   removeNode: optionsOf<ChangeOptions>('removeNode', { dryRun, ...call }),
   rebalance: optionsOf<ChangeOptions>('rebalance', { dryRun, ...call }),

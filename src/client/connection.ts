@@ -1,5 +1,6 @@
 /** What a store shares with its namespaces: the connections, the watches and the default timeout. */
 import { AuthCalls } from './auth.ts';
+import { Backups } from './backup.ts';
 import { Caller, type CallerOptions, type CallLimits } from './caller.ts';
 import { ClusterCalls } from './cluster.ts';
 import { clientLimits } from './limits.ts';
@@ -17,6 +18,7 @@ export class Connection {
   readonly caller: Caller;
   readonly operations: Operations;
   readonly watches: Watches;
+  readonly backups: Backups;
   readonly cluster: ClusterCalls;
   readonly auth: AuthCalls;
   readonly #timeoutMs: number | undefined;
@@ -26,7 +28,9 @@ export class Connection {
     this.caller = caller;
     this.operations = new Operations(caller, options.autoBatch ?? true);
     const learnNodes = (node: string): void => caller.learnNodes(node);
-    this.watches = new Watches({ nodes: caller.nodes, pin: caller.pin, failFast: options.failFast, learnNodes });
+    const streams = { nodes: caller.nodes, pin: caller.pin, failFast: options.failFast, learnNodes };
+    this.watches = new Watches(streams);
+    this.backups = new Backups(streams);
     this.cluster = new ClusterCalls(caller, (own) => this.limits(own));
     this.auth = new AuthCalls(caller, (own) => this.limits(own));
     this.#timeoutMs = options.timeoutMs;
@@ -45,6 +49,7 @@ export class Connection {
 
   close(): void {
     this.watches.close();
+    this.backups.close();
     this.caller.close();
     this.operations.close();
   }

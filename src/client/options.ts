@@ -311,3 +311,10 @@ export interface StoreStatus {
   /** Absent if the responding node runs an older version. */
   readonly replication?: ReplicationStatus;
 }
+
+export interface BackupOptions extends CallOptions {
+  /** Includes the roles and the hashes of the tokens. Default: false. */
+  readonly credentials?: boolean;
+  /** The longest time for which one attempt may pause writes, from 10 to 2,000 ms. Default: 200. */
+  readonly maxPauseMs?: number;
+}

@@ -10,6 +10,7 @@ import { checkedOperations, deleteOf, incrementOf, putOf, touchOf } from './key-
 import { KeySpace } from './key-space.ts';
 import { Mirror } from './mirror.ts';
 import type {
+  BackupOptions,
   BatchOperation,
   BatchOptions,
   BatchResult,
@@ -272,6 +273,15 @@ export class Store {
   async status(options: CallOptions = {}): Promise<StoreStatus> {
     optionCheckers.status.check(options);
     return clusterStatus(this.#connection.caller, this.#connection.limits(options));
+  }
+
+  /**
+   * Yields the bytes of a backup file with all keys of the cluster, whatever the namespace, as of one instant. It starts
+   * on the first iteration, and `timeoutMs` applies until the first byte. If it throws, discard what it has yielded.
+   */
+  backup(options: BackupOptions = {}): AsyncIterable<Uint8Array> {
+    optionCheckers.backup.check(options);
+    return this.#connection.backups.download(options, this.#connection.limits(options));
   }
 
   /** Closes all connections. In-flight calls fail with `closed`; writes already sent have outcome `unknown`. */

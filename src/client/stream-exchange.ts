@@ -17,6 +17,8 @@ export interface LineStream {
   readonly headers: IncomingHttpHeaders;
   /** Without their ends; what comes behind the last end is no line. Once it is left, the connection is closed. */
   readonly lines: AsyncGenerator<string, void, undefined>;
+  /** The body as it arrives, in place of `lines`. It breaks off after `silenceMs` without data. */
+  readonly chunks: (silenceMs: number) => AsyncGenerator<Buffer, void, undefined>;
   /** Why it broke off, for a person, where it was not the node that ended it. */
   readonly broken: () => string | undefined;
   /** Closes the connection without reading `lines`. */
@@ -55,6 +57,7 @@ export function openLines(
           status,
           headers,
           lines: reader.lines(),
+          chunks: (silenceMs) => reader.chunks(silenceMs),
           broken: () => reader.broken,
           close: stop,
         });
@@ -99,7 +102,7 @@ class LineReader {
     let begunBytes = 0;
     try {
       while (begunBytes <= clientLimits.watchLineBytesMax) {
-        const chunk = await this.#next(chunks);
+        const chunk = await this.#next(chunks, clientLimits.watchSilenceMs);
         if (chunk === undefined) return;
         let from = 0;
         for (let end = chunk.indexOf(lineEnd); end !== -1; end = chunk.indexOf(lineEnd, from)) {
@@ -116,11 +119,19 @@ class LineReader {
     }
   }
 
+  async *chunks(silenceMs: number): AsyncGenerator<Buffer, void, undefined> {
+    const chunks = this.#incoming[Symbol.asyncIterator]() as AsyncIterator<Buffer, undefined>;
+    try {
+      for (let chunk; (chunk = await this.#next(chunks, silenceMs)) !== undefined;) yield chunk;
+    } finally {
+      this.#outgoing.destroy();
+    }
+  }
+
   /** Undefined at the end. The time runs only while somebody waits: whoever takes long over an event does not make the node silent. */
-  async #next(chunks: AsyncIterator<Buffer, undefined>): Promise<Buffer | undefined> {
-    const { watchSilenceMs } = clientLimits;
-    const silence = new Error(`no data received for ${watchSilenceMs} ms`);
-    const timer = setTimeout(() => this.#incoming.destroy(silence), watchSilenceMs);
+  async #next(chunks: AsyncIterator<Buffer, undefined>, silenceMs: number): Promise<Buffer | undefined> {
+    const silence = new Error(`no data received for ${silenceMs} ms`);
+    const timer = setTimeout(() => this.#incoming.destroy(silence), silenceMs);
     try {
       return (await chunks.next()).value;
     } catch (error) {

@@ -11,6 +11,7 @@ import {
 } from './declaration.ts';
 import { httpUrl, labels, name } from './formats.ts';
 import { auth } from './sections/auth.ts';
+import { backup } from './sections/backup.ts';
 import { bootstrap } from './sections/bootstrap.ts';
 import { http } from './sections/http.ts';
 import { limits } from './sections/limits.ts';
@@ -95,6 +96,7 @@ export const configSchema = section('The settings of a node.', {
   snapshots,
   placement,
   scrub,
+  backup,
   storage,
   transport,
   limits,

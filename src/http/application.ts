@@ -13,6 +13,7 @@ import { releaseWhenSent } from './response-memory.ts';
 import { routeNotFound, setSlashHint } from './route-hints.ts';
 import { assetsRoute } from './routes/assets.ts';
 import { authRoutes } from './routes/auth.ts';
+import { backupRoute } from './routes/backup.ts';
 import { batchRoute } from './routes/batch.ts';
 import { batchesRoute } from './routes/batches.ts';
 import { sessionsRoute } from './routes/sessions.ts';
@@ -42,6 +43,7 @@ export const routes: readonly Route[] = [
   assetsRoute,
   ...clusterRoutes,
   ...authRoutes,
+  backupRoute,
   keysRoute,
   batchRoute,
   batchesRoute,

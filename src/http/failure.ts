@@ -27,6 +27,7 @@ export function failure(code: ErrorCode, detail: string, details?: FailureDetail
 export function refusalFailure({ code, detail }: Refusal): Failure {
   if (code === 'unauthenticated')
     return failure(code, detail, { headers: ['WWW-Authenticate', 'Bearer realm="flotilla"'] });
-  const isTemporary = code === 'overloaded' || code === 'no_leader' || code === 'auth_unavailable';
+  const isTemporary =
+    code === 'backup_failed' || code === 'overloaded' || code === 'no_leader' || code === 'auth_unavailable';
   return failure(code, detail, isTemporary ? { headers: ['Retry-After', '1'] } : undefined);
 }

@@ -1,6 +1,7 @@
 /** What is true of the node as a whole, read at a scrape. Its totals are kept by whoever counts them, and copied here. */
 import { Counter, Gauge, type Registry } from 'prom-client';
 import { authGauges } from './auth-gauges.ts';
+import { backupGauges } from './backup-gauges.ts';
 import type { NodeReadings } from './ports.ts';
 
 export class NodeGauges {
@@ -99,6 +100,7 @@ export class NodeGauges {
       gauge('lock_waiters', 'requests: trying or waiting for a lock on this node.', ({ lockWaiters }) => lockWaiters),
       total('lock_grants', 'requests: granted a lock by this node.', ({ lockGrants }) => lockGrants),
       authGauges(registry),
+      backupGauges(registry),
       peers(registry),
     ];
   }

@@ -23,6 +23,7 @@ export type Operation =
   | 'cluster'
   | 'change_cluster'
   | 'auth'
+  | 'backup'
   | 'health'
   | 'metrics'
   | 'page'
@@ -107,6 +108,8 @@ export interface NodeReadings {
   readonly featureLevels: { readonly active: number; readonly supported: number };
   readonly replication: { readonly target: number; readonly achieved: number };
   readonly auth: AuthReadings;
+  /** `succeededAt` is wall time in ms, or 0. */
+  readonly backups: { readonly succeededAt: number; readonly open: number };
   readonly peers: readonly PeerReading[];
 }
 

@@ -25,6 +25,8 @@ import { Router } from '../cluster/routing/router.ts';
 import { collectStatus, replicationStatus, statusRpc, type StatusReports } from '../cluster/admin/status.ts';
 import type { AdminBackend } from '../service/admin-backend.ts';
 import type { ServicePorts } from '../service/backend.ts';
+import { BackupCoordinator } from '../service/backup/coordinator.ts';
+import { CutSource } from '../service/backup/source.ts';
 import { AuditLog } from '../service/auth/audit-log.ts';
 import { LeaseReaper } from '../service/leases/reaper.ts';
 import type { KvService } from '../service/kv-service.ts';
@@ -308,7 +310,15 @@ export async function composeNode(parts: NodeParts): Promise<ComposedNode> {
     limits: config.limits,
     onWaiting: (reason) => logger.info(`bootstrap: ${reason}`),
   });
+  const cuts = new CutSource({
+    replica: (partition) => hosted.replicas.replica(partition),
+    clock,
+    config,
+    onDamage: (error) => hosted.fail(error),
+  });
+  const backups = new BackupCoordinator({ ...ports, router, source: cuts, random, drawId: parts.drawClusterId });
   const server = new RpcServer();
+  backups.register(server);
   for (const subsystem of [router, transfers, host, formation, metadataHost, disks, merges, changes, history]) {
     subsystem?.register(server);
   }
@@ -352,7 +362,8 @@ export async function composeNode(parts: NodeParts): Promise<ComposedNode> {
     clock,
     disks,
   });
-  const services = createServices({ kv: servicePorts, admin, auth, policy: auth.cache, audit });
+  const backup = { backend: backups, limits: config.backup };
+  const services = createServices({ kv: servicePorts, admin, auth, backup, policy: auth.cache, audit });
   const { firstReady } = host.readiness;
   let halted = false;
   disks
@@ -384,6 +395,7 @@ export async function composeNode(parts: NodeParts): Promise<ComposedNode> {
       leasesExpired: reaper.expired,
       lockWaiters: services.kv.locks.waiters,
       lockGrants: services.kv.locks.grants,
+      backups: { succeededAt: backups.succeededAt, open: cuts.openCuts },
       featureLevels: levels.report(),
       replication: replicationStatus(map),
       auth: {
@@ -401,6 +413,8 @@ export async function composeNode(parts: NodeParts): Promise<ComposedNode> {
       halted = true;
       admin.shutDown();
       backend.shutDown();
+      services.backups.stop();
+      cuts.stop();
       // Whoever asks from now on hears that nothing is begun here; nobody waits for what is under way.
       void server.drain();
       hosted.halt();
@@ -408,6 +422,8 @@ export async function composeNode(parts: NodeParts): Promise<ComposedNode> {
     async close() {
       admin.shutDown();
       backend.shutDown();
+      services.backups.stop();
+      cuts.stop();
       formation.stop();
       metadataHost.stop();
       // Nobody is answered any more: who waits has to ask others.

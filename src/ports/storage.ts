@@ -1,6 +1,15 @@
 /** A node's durable storage. The real and the simulated implementations pass the same contract suite. */
 import type { Scratch } from '../base/bytes.ts';
-import type { DueKey, KeyRange, MachineState, RangePage, RememberedAt, StateReader, StateWrite } from '../kv/types.ts';
+import type {
+  DueKey,
+  KeyRange,
+  KeyValue,
+  MachineState,
+  RangePage,
+  RememberedAt,
+  StateReader,
+  StateWrite,
+} from '../kv/types.ts';
 import type { Entry, HardState, LogIndex, LogReader, ReplicaId, SnapshotPoint } from '../raft/types.ts';
 import type { PartitionId } from './ids.ts';
 
@@ -145,6 +154,15 @@ export interface StateDigest {
   readonly miscounted: string | undefined;
 }
 
+/** One partition's applied state as it was when the view was opened, durable or not. Holds resources until it is closed. */
+export interface StateView {
+  /** Includes expired keys. Rejects like `Storage.values`, and once the view is closed. */
+  values(range: KeyRange): Promise<RangePage>;
+  /** Returns those of `values`, which must be in key order, that are attached to a lease. Rejects like `values`. */
+  leased(values: readonly KeyValue[]): Promise<ReadonlySet<KeyValue>>;
+  close(): void;
+}
+
 /** Waits for the moment at which a partition's durable state is that of one index. */
 export interface StateTrap {
   /**
@@ -246,6 +264,8 @@ export interface Storage {
   /** The applied index up to which this partition's state is durable: the log may be compacted up to it and no further. */
   durableAppliedIndex(partition: PartitionId): LogIndex;
   openSnapshot(partition: PartitionId): StateSnapshot;
+  /** The view stays readable even if the replica is destroyed or installs a snapshot. */
+  openView(partition: PartitionId): StateView;
   /**
    * Opens the state as it is at exactly `index`, now or when it has come so far, for whoever sums it up. Undefined when it is beyond that
    * already. One at a time for each partition.

@@ -19,6 +19,7 @@ import { readStale } from './read/stale-read.ts';
 import { Ticks } from './ticks.ts';
 import { NamedRequests } from './write/named-requests.ts';
 import { Proposals } from './write/proposals.ts';
+import { WriteHold } from './write/write-hold.ts';
 
 export interface Components {
   readonly raft: Raft;
@@ -34,6 +35,7 @@ export interface Components {
   readonly freshness: Freshness;
   readonly readStale: (key: Uint8Array) => StaleRead;
   readonly changes: ChangeLog;
+  readonly writeHold: WriteHold;
   readonly ticks: Ticks;
   readonly stamps: MessageStamps;
 }
@@ -140,6 +142,18 @@ export function createComponents(options: ReplicaOptions, wake: () => void): Com
     now: point,
     storage,
   });
+  const writeHold = new WriteHold({
+    proposals,
+    leads: () => leadership.leads,
+    hasAppliedAll: () => applier.state.appliedIndex === raft.status().lastIndex,
+    capture: () => ({
+      point: point(),
+      machineState: applier.state,
+      logTime: logClock.now(),
+      view: storage.openView(partition),
+    }),
+    wake,
+  });
 
   return {
     raft,
@@ -155,6 +169,7 @@ export function createComponents(options: ReplicaOptions, wake: () => void): Com
     freshness,
     readStale: (key) => readStale(staleSources, key),
     changes,
+    writeHold,
     ticks: new Ticks({
       raft,
       leadership,

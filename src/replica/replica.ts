@@ -29,6 +29,7 @@ import type { ReplicaLeadership } from './leadership.ts';
 import type { LogByteLimits } from './log-compactor.ts';
 import type { Driven, ReplicaOptions, ReplicaOutcome, ReplicaQueues, StaleRead } from './options.ts';
 import type { ReadQuery } from './pending.ts';
+import type { WriteHold } from './write/write-hold.ts';
 
 export class Replica implements Driven {
   /** See `Driven`. */
@@ -38,6 +39,7 @@ export class Replica implements Driven {
   readonly leadership: Pick<ReplicaLeadership, 'transfer' | 'transferStanding' | 'successor'>;
   /** The changes made by applied entries, for watchers. */
   readonly changes: ChangeLog;
+  readonly writeHold: Pick<WriteHold, 'begin'>;
   readonly #options: ReplicaOptions;
   readonly #parts: Components;
   readonly #earlyCampaign: EarlyCampaign;
@@ -63,6 +65,7 @@ export class Replica implements Driven {
     this.#parts = createComponents(options, () => this.#wake());
     this.leadership = this.#parts.leadership;
     this.changes = this.#parts.changes;
+    this.writeHold = this.#parts.writeHold;
     this.#earlyCampaign = new EarlyCampaign({
       raft: this.#parts.raft,
       partition,
@@ -76,7 +79,7 @@ export class Replica implements Driven {
   /** Runs one turn. Throws on a broken invariant, a corrupt record or a command of an unknown version. */
   drive(): void {
     if (this.#stopped) return;
-    const { raft, applier, reads, changes } = this.#parts;
+    const { raft, applier, reads, changes, writeHold } = this.#parts;
     const appliedBefore = applier.state.appliedIndex;
     this.#takeMail();
     for (let round = 0; ; round += 1) {
@@ -90,6 +93,7 @@ export class Replica implements Driven {
     }
     if (reads.hasPending) reads.answerDue();
     if (applier.state.appliedIndex !== appliedBefore) changes.wake();
+    writeHold.advance();
     // A removed replica first sends its last messages, which transfer leadership and notify other removed members.
     if (raft.removed && !this.#removalReported && !raft.hasReady()) {
       this.#removalReported = true;

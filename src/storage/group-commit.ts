@@ -13,6 +13,7 @@ import type {
   RemovedReplica,
   StateSnapshot,
   StateTrap,
+  StateView,
   StoredConfiguration,
   LeaseTableName,
   TimePlace,
@@ -290,6 +291,10 @@ export class GroupCommit implements OfflineStorage {
 
   openSnapshot(partition: PartitionId): StateSnapshot {
     return this.#snapshots.open(partition);
+  }
+
+  openView(partition: PartitionId): StateView {
+    return this.#snapshots.openView(this.#group(partition).state.staged());
   }
 
   trapState(partition: PartitionId, index: LogIndex): StateTrap | undefined {

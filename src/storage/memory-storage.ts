@@ -101,6 +101,7 @@ async function open(options: MemoryStorageOptions, disk: Disk): Promise<MemorySt
     keptChanges: (partition, index) => storage.keptChanges(partition, index),
     durableAppliedIndex: (partition) => storage.durableAppliedIndex(partition),
     openSnapshot: (partition) => storage.openSnapshot(partition),
+    openView: (partition) => storage.openView(partition),
     trapState: (partition, index) => storage.trapState(partition, index),
     beginSnapshot: (partition) => storage.beginSnapshot(partition),
     stageSnapshotChunk: (partition, records) => storage.stageSnapshotChunk(partition, records),

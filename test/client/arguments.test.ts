@@ -56,6 +56,7 @@ const calls: Record<Exclude<keyof typeof optionCheckers, 'connect'>, (options: n
   mirror: (options) => store.mirror('k', options),
   watchCursor: (options) => store.watchCursor('k', options),
   status: (options) => store.status(options),
+  backup: (options) => first(store.backup(options)),
   addNode: (options) => store.cluster.addNode(newNode, options),
   removeNode: (options) => store.cluster.removeNode('n3', options),
   setReplicas: (options) => store.cluster.setReplicas(3, options),

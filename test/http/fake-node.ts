@@ -31,6 +31,7 @@ import { upgradeStatus } from '../../src/cluster/features/upgrade-status.ts';
 import { silentLogger, type Logger } from '../../src/base/logger.ts';
 import { AuditLog } from '../../src/service/auth/audit-log.ts';
 import { createServices, type Services } from '../../src/service/services.ts';
+import { FakeBackups } from './fake-backups.ts';
 import { FakePolicy } from './fake-policy.ts';
 
 export interface SeenRequest {
@@ -59,6 +60,7 @@ type Answer = (request: KvRequest, store: () => KvOutcome) => KvOutcome | Promis
 export class FakeNode implements KvBackend, AdminBackend {
   readonly nodeId = 'n1' as NodeId;
   readonly auth = new FakePolicy(() => this.wallMs());
+  readonly backups = new FakeBackups();
   readonly seen: SeenRequest[] = [];
   readonly seenTransfers: SeenTransfer[] = [];
   readonly seenChanges: SeenChange[] = [];
@@ -89,10 +91,11 @@ export class FakeNode implements KvBackend, AdminBackend {
   }
 
   /** Builds all services, which authorize by `auth`. */
-  services(config: Pick<Config, 'limits' | 'transport' | 'auth'>, logger: Logger = silentLogger): Services {
+  services(config: Pick<Config, 'limits' | 'transport' | 'auth' | 'backup'>, logger: Logger = silentLogger): Services {
     const kv = this.#ports(config);
     const audit = new AuditLog({ logger, clock: kv.clock, linesMax: config.auth.auditLinesMax });
-    return createServices({ kv, admin: this, auth: this.auth, policy: this.auth, audit });
+    const backup = { backend: this.backups, limits: config.backup };
+    return createServices({ kv, admin: this, auth: this.auth, backup, policy: this.auth, audit });
   }
 
   #ports({ limits, transport }: Pick<Config, 'limits' | 'transport'>): ServicePorts {

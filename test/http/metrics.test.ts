@@ -231,6 +231,7 @@ function nodeWith(partitions: readonly number[]): NodeReadings {
     leasesExpired: 0,
     auth: { required: true, policyAgeMs: 250, requests: { valid: 3 }, auditSuppressed: { forbidden: 0 } },
     replication: { target: 3, achieved: 1 },
+    backups: { succeededAt: 0, open: 0 },
     featureLevels: { active: 1, supported: 2 },
     peers: [{ nodeId: 'n2', connected: true, queuedBytes: 17, droppedMessages: 0 }],
   };

@@ -18,6 +18,7 @@ test.each([
   ['docs/migration.md', 4],
   ['docs/monitoring.md', 3],
   ['docs/client.md', 11],
+  ['docs/backup.md', 5],
 ])('the examples in %s work', async (page, examplesMin) => {
   const markdown = readFileSync(new URL(`../../${page}`, import.meta.url), 'utf8');
   expect(await terminal.runExamples(markdown)).toBeGreaterThanOrEqual(examplesMin);

@@ -9,6 +9,7 @@ import { authRouteDescriptions } from './auth.ts';
 import { leaseRouteDescriptions } from './leases.ts';
 import { lockRouteDescriptions } from './locks.ts';
 import { changeRouteDescriptions } from './changes.ts';
+import { backupRouteDescription } from './backup.ts';
 import { clusterRouteDescriptions, nodeRouteDescriptions } from './cluster.ts';
 import { requestExamples } from './examples.ts';
 import { keyRoutes } from './keys.ts';
@@ -33,6 +34,7 @@ export const routeDescriptions: readonly RouteDescription[] = [
   ...watchRoutes,
   ...simpleRouteDescriptions,
   ...clusterRouteDescriptions,
+  backupRouteDescription,
   ...changeRouteDescriptions,
   ...leaseRouteDescriptions,
   ...lockRouteDescriptions,
@@ -141,6 +143,8 @@ function contentOf(content: ContentDescription): Json {
   switch (content.type) {
     case 'bytes':
       return { '*/*': { schema: {} } };
+    case 'gzip':
+      return { 'application/gzip': { schema: {} } };
     case 'html':
       return { 'text/html; charset=utf-8': { schema: { type: 'string' } } };
     case 'metrics':

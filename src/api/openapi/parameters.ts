@@ -152,6 +152,14 @@ export const parameters = {
     type: 'boolean',
     default: false,
   }),
+  credentials: inQuery('credentials', 'Includes the roles and the hashes of the tokens.', {
+    type: 'boolean',
+    default: false,
+  }),
+  maxPause: {
+    ...inQuery('max_pause', 'The longest time for which one attempt may pause writes: 10ms to 2s. Default: 200ms.'),
+    example: '500ms',
+  },
   removedPrefix: {
     ...inQuery('prefix', 'The non-empty prefix to delete. Either this or `prefixBase64` is required.'),
     example: 'user/',

@@ -40,6 +40,7 @@ export interface AnswerDescription {
 
 export type ContentDescription =
   | { readonly type: 'bytes' }
+  | { readonly type: 'gzip' }
   | { readonly type: 'html' }
   /** Prometheus's text format. */
   | { readonly type: 'metrics' }

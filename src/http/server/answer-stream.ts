@@ -28,9 +28,9 @@ export class AnswerStream {
   }
 
   /** Resolves once there is room for more, or nobody reads on. */
-  async write(text: string): Promise<void> {
+  async write(data: string | Buffer): Promise<void> {
     const { response } = this.#options;
-    if (this.#ended || response.write(text)) return;
+    if (this.#ended || response.write(data)) return;
     await this.#drained();
   }
 

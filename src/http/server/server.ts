@@ -184,6 +184,7 @@ class Front implements ExchangeHost {
     this.#retiring = true;
     // They would last for as long as their clients like.
     this.#context.kv.endWatches();
+    this.#context.backups.stop();
     await this.#untilUnused();
     this.#draining = true;
     this.#acceptor?.closePending();

@@ -229,6 +229,11 @@ export class GroupHost {
     });
   }
 
+  /** Reports a corrupt record that was read outside a replica. It quarantines the replica or stops the node. */
+  fail(error: unknown): void {
+    this.#policy.fail(error);
+  }
+
   /** The stored data can no longer be trusted: no replica votes, acknowledges or responds again. `stop` must follow. */
   halt(): void {
     this.#halted = true;

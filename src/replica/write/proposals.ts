@@ -40,6 +40,8 @@ export interface ProposalsOptions {
 const notLeader: ReplicaOutcome = { type: 'not_leader' };
 
 export class Proposals {
+  /** While set, writes stay in the queue. See `WriteHold`. */
+  isHeld = false;
   readonly #options: ProposalsOptions;
   #queued: Proposed[] = emptyList();
   readonly #pending = new PendingProposals<ReplicaOutcome>();
@@ -76,7 +78,7 @@ export class Proposals {
 
   /** Appends the queued writes to the Raft log. Small writes share an entry. */
   proposeQueued(): void {
-    if (this.#queued.length === 0) return;
+    if (this.#queued.length === 0 || this.isHeld) return;
     const { raft, logClock, epoch, limits } = this.#options;
     const proposals = joinProposals(this.#queued, limits);
     this.#queued = emptyList();

@@ -117,6 +117,10 @@ export function observedStorage(
     keptChanges: (partition, index) => storage.keptChanges(partition, index),
     durableAppliedIndex: (partition) => storage.durableAppliedIndex(partition),
     openSnapshot: (partition) => storage.openSnapshot(partition),
+    openView: (partition) => {
+      scheduler.promisesMove();
+      return storage.openView(partition);
+    },
     trapState: (partition, index) => {
       const trap = storage.trapState(partition, index);
       if (trap === undefined) return undefined;

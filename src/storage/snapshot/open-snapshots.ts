@@ -1,8 +1,9 @@
 import type { PartitionId } from '../../ports/ids.ts';
-import type { StateReading, StateSnapshot } from '../../ports/storage.ts';
+import type { StateReading, StateSnapshot, StateView } from '../../ports/storage.ts';
 import type { StorageDamage } from '../damage.ts';
 import type { StateDatabase, DatabaseSnapshot } from '../database.ts';
 import { DurableReading } from '../state/state-reading.ts';
+import { OverlaidView, type StagedState } from '../state/state-view.ts';
 import { DurableSnapshot } from './state-snapshot.ts';
 
 /** What is made of one moment of the state's database. */
@@ -35,6 +36,10 @@ export class OpenSnapshots {
 
   openReading(partition: PartitionId): StateReading {
     return this.#opened(partition, (options) => new DurableReading(options));
+  }
+
+  openView(staged: StagedState): StateView {
+    return this.#opened(staged.place.partition, (options) => new OverlaidView(options, staged));
   }
 
   async close(): Promise<void> {

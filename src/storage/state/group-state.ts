@@ -39,6 +39,7 @@ import { rowWriteOf } from '../system-tables/table-list.ts';
 import { GroupValues, isValueWrite, valueWriteBytes, type StagedValues, type ValueCaches } from './group-values.ts';
 import { KeptChanges } from './kept-changes.ts';
 import type { StateHeads } from './state-heads.ts';
+import type { StagedState } from './state-view.ts';
 
 /** What an applied entry stores besides its writes. */
 export interface EntryExtras {
@@ -149,6 +150,14 @@ export class GroupState implements StateReader {
 
   values(range: ValueRange): Promise<ValuePage> {
     return this.#values.range(range);
+  }
+
+  staged(): StagedState {
+    return {
+      place: { partition: this.partition, area: this.#area },
+      values: this.#values.staged(),
+      rows: this.#tables.staged(),
+    };
   }
 
   dueKeys(range: TimeRange): Promise<readonly DueKey[]> {

@@ -87,7 +87,7 @@ export class GroupValues {
 
   async range(range: ValueRange): Promise<ValuePage> {
     const [partition, area] = [this.#partition, this.#area];
-    const staged = [...(this.#overlay ?? [])].map(([name, { record }]): StagedValue => [keyOfOverlay(name), record]);
+    const staged = this.staged();
     // Taken in the same turn as the overlay, so together they are the whole state of one moment.
     const database = this.#database.snapshot();
     try {
@@ -95,6 +95,11 @@ export class GroupValues {
     } finally {
       await database.close();
     }
+  }
+
+  /** A copy of the overlay. */
+  staged(): StagedValue[] {
+    return [...(this.#overlay ?? [])].map(([name, { record }]) => [keyOfOverlay(name), record]);
   }
 
   dueKeys(range: TimeRange): Promise<readonly DueKey[]> {

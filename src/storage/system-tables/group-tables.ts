@@ -70,6 +70,11 @@ export class GroupTables {
     return readTimeOrder(order, range);
   }
 
+  /** A copy of the overlays. */
+  staged(): ReadonlyMap<SystemTable, Overlay<unknown>> {
+    return new Map([...(this.#overlays ?? [])].map(([table, overlay]) => [table, new Map(overlay)]));
+  }
+
   /** `counts` are those after the change. */
   stage(ordinal: number, { table, name, put }: RowWrite, counts: AreaCounts): void {
     const overlays = (this.#overlays ??= new Map<SystemTable, Overlay<unknown>>());

@@ -37,6 +37,7 @@ const samples: Readonly<Record<string, Sample>> = {
   'POST /v1/cluster/rebalance': ['admin', () => ['/v1/cluster/rebalance?dry_run=true']],
   'PUT /v1/cluster/replicas': ['admin', () => ['/v1/cluster/replicas?dry_run=true', { factor: 3 }]],
   'POST /v1/cluster/upgrade/finalize': ['admin'],
+  'GET /v1/backup': ['admin'],
   'POST /v1/cluster/partitions/{id}/leader': ['admin', () => ['/v1/cluster/partitions/99/leader', { nodeId: 'n1' }]],
   'GET /v1/auth': ['monitor'],
   'GET /v1/auth/self': ['token'],

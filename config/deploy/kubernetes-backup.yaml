@@ -1,0 +1,64 @@
+# Backs up the cluster of kubernetes.yaml every night, and then deletes backups older than 14 days. Set `image`, then run:
+#   flotilla token create backup --role admin > token
+#   kubectl create secret generic flotilla-backup --from-file cluster/ca.pem --from-file token && rm token
+#   kubectl apply -f config/deploy/kubernetes-backup.yaml
+apiVersion: v1
+kind: PersistentVolumeClaim
+metadata:
+  name: flotilla-backup
+spec:
+  accessModes: [ReadWriteOnce]
+  resources:
+    requests: { storage: 100Gi }
+---
+apiVersion: batch/v1
+kind: CronJob
+metadata:
+  name: flotilla-backup
+spec:
+  schedule: '0 2 * * *'
+  timeZone: Etc/UTC
+  concurrencyPolicy: Forbid
+  jobTemplate:
+    spec:
+      backoffLimit: 3
+      template:
+        metadata:
+          # Not the nodes' label, or the services would send requests to this pod.
+          labels: { app.kubernetes.io/name: flotilla-backup }
+        spec:
+          restartPolicy: Never
+          automountServiceAccountToken: false
+          enableServiceLinks: false
+          securityContext:
+            runAsNonRoot: true
+            fsGroup: 1000
+            fsGroupChangePolicy: OnRootMismatch
+            seccompProfile: { type: RuntimeDefault }
+          containers:
+            - name: backup
+              image: flotilla:0.1.0
+              workingDir: /backups
+              command: [sh, -ec]
+              # The second command also deletes the partial files of killed runs.
+              args:
+                - |
+                  flotilla backup --timeout 30s "flotilla-`date -u +%Y%m%dT%H%M%SZ`.ndjson.gz"
+                  find . -maxdepth 1 -type f -name '*flotilla-*.ndjson.gz*' -mtime +13 -delete
+              env:
+                - { name: FLOTILLA_SERVER, value: 'flotilla:7001' }
+                - { name: FLOTILLA_CA, value: /etc/flotilla/ca.pem }
+                - { name: FLOTILLA_TOKEN_FILE, value: /etc/flotilla/token }
+              resources:
+                requests: { cpu: 250m, memory: 256Mi }
+                limits: { memory: 1Gi }
+              securityContext:
+                allowPrivilegeEscalation: false
+                readOnlyRootFilesystem: true
+                capabilities: { drop: [ALL] }
+              volumeMounts:
+                - { name: backups, mountPath: /backups }
+                - { name: credentials, mountPath: /etc/flotilla, readOnly: true }
+          volumes:
+            - { name: backups, persistentVolumeClaim: { claimName: flotilla-backup } }
+            - { name: credentials, secret: { secretName: flotilla-backup, defaultMode: 288 } } # 0440

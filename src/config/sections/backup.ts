@@ -1,0 +1,16 @@
+import { bytes, dayMs, GiB, hourMs, MiB, milliseconds, section } from '../declaration.ts';
+
+export const backup = section('Limits on the backups that this node serves.', {
+  bytesPerSecondMax: bytes({
+    default: 64 * MiB,
+    range: [MiB, 64 * GiB],
+    public: true,
+    description: 'Data that one backup reads per second, before compression. Each key counts 64 bytes extra.',
+  }),
+  timeoutMs: milliseconds({
+    default: 6 * hourMs,
+    range: [100, 7 * dayMs],
+    public: true,
+    description: 'Time limit for one backup, during which LevelDB retains overwritten data on every leader.',
+  }),
+});

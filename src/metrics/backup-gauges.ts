@@ -1,0 +1,21 @@
+/** Backups, read at a scrape. */
+import { Gauge, type Registry } from 'prom-client';
+import type { NodeReadings } from './ports.ts';
+
+export function backupGauges(registry: Registry): (readings: NodeReadings) => void {
+  const registers = [registry];
+  const succeededAt = new Gauge({
+    name: 'flotilla_backup_last_success_timestamp_seconds',
+    help: 'Gauge, seconds since 1970: when any node last sent a complete backup. 0 if none has since this node started.',
+    registers,
+  });
+  const open = new Gauge({
+    name: 'flotilla_backups_open',
+    help: 'Gauge, backups: for which this node keeps a snapshot of the partitions that it led.',
+    registers,
+  });
+  return ({ backups }) => {
+    succeededAt.set(backups.succeededAt / 1000);
+    open.set(backups.open);
+  };
+}

@@ -1,0 +1,69 @@
+/**
+ * Pauses a leader's writes so that its state stands still for a cut (`service/backup/cut.ts`). Writes are queued, not
+ * refused. A hold guarantees nothing: membership changes and a new leader still add entries, so the cut checks later
+ * whether the state has moved.
+ */
+import type { MachineState } from '../../kv/types.ts';
+import type { StateView } from '../../ports/storage.ts';
+import type { ChangePoint } from '../change-log.ts';
+import type { Proposals } from './proposals.ts';
+
+/** The applied state once every entry in the log was applied. The receiver must close `view`. */
+export interface HeldState {
+  readonly point: ChangePoint;
+  readonly machineState: MachineState;
+  /** Log time in ms at that moment, by which keys have expired or not. */
+  readonly logTime: number;
+  readonly view: StateView;
+}
+
+/** Receives undefined if the replica no longer leads. */
+export type OnHeld = (state: HeldState | undefined) => void;
+
+export interface WriteHoldOptions {
+  readonly proposals: Pick<Proposals, 'isHeld'>;
+  readonly leads: () => boolean;
+  readonly hasAppliedAll: () => boolean;
+  readonly capture: () => HeldState;
+  readonly wake: () => void;
+}
+
+export class WriteHold {
+  readonly #options: WriteHoldOptions;
+  /** `onHeld` is undefined once it was called. */
+  #hold: { onHeld: OnHeld | undefined } | undefined;
+
+  constructor(options: WriteHoldOptions) {
+    this.#options = options;
+  }
+
+  /**
+   * Returns the function that resumes writes, or undefined if they are held already. Holds never overlap, because
+   * together they could pause writes for longer than any of them allows. `onHeld` is not called after resuming.
+   */
+  begin(onHeld: OnHeld): (() => void) | undefined {
+    if (this.#hold !== undefined) return undefined;
+    const { proposals, wake } = this.#options;
+    const hold = { onHeld };
+    this.#hold = hold;
+    wake();
+    return () => {
+      if (this.#hold !== hold) return;
+      this.#hold = undefined;
+      proposals.isHeld = false;
+      wake();
+    };
+  }
+
+  /** Called at the end of every turn. A hold starts only here, so writes queued by the previous one have been proposed. */
+  advance(): void {
+    const hold = this.#hold;
+    if (hold?.onHeld === undefined) return;
+    const { proposals, leads, hasAppliedAll, capture } = this.#options;
+    proposals.isHeld = true;
+    if (leads() && !hasAppliedAll()) return;
+    const { onHeld } = hold;
+    hold.onHeld = undefined;
+    onHeld(leads() ? capture() : undefined);
+  }
+}

@@ -1,0 +1,98 @@
+import type { KeyRange, KeyValue, RangePage } from '../../kv/types.ts';
+import type { StateView } from '../../ports/storage.ts';
+import { StorageDamage } from '../damage.ts';
+import { namedKey, type Place } from '../format/keys.ts';
+import type { MomentOptions } from '../snapshot/open-snapshots.ts';
+import { attachmentTable } from '../system-tables/leases.ts';
+import { decodeRow, type SystemTable } from '../system-tables/system-table.ts';
+import { overlayKey, type Overlay } from './overlay.ts';
+import { readRange, type StagedValue } from './range-read.ts';
+
+/** The part of a group's applied state that is not durable yet. Later changes do not affect it. */
+export interface StagedState {
+  readonly place: Place;
+  readonly values: readonly StagedValue[];
+  readonly rows: ReadonlyMap<SystemTable, Overlay<unknown>>;
+}
+
+/**
+ * One group's applied state at one moment: a database snapshot, overlaid with what was staged in the same turn. Unlike a
+ * trap, it waits for no disk write, and any number can be open at once.
+ */
+export class OverlaidView implements StateView {
+  readonly #options: MomentOptions;
+  readonly #staged: StagedState;
+  readonly #reads = new Set<Promise<unknown>>();
+  #closed = false;
+
+  constructor(options: MomentOptions, staged: StagedState) {
+    this.#options = options;
+    this.#staged = staged;
+  }
+
+  values(range: KeyRange): Promise<RangePage> {
+    const { place, values } = this.#staged;
+    const source = { database: this.#options.snapshot, ...place, staged: values };
+    return this.#read(() => readRange(source, { ...range, dueBy: 0, dueMax: 1 }));
+  }
+
+  leased(values: readonly KeyValue[]): Promise<ReadonlySet<KeyValue>> {
+    return this.#read(async () => {
+      const leased = new Set<KeyValue>();
+      const [first, last] = [values[0], values.at(-1)];
+      if (first === undefined || last === undefined) return leased;
+      let byName: ReadonlyMap<string, KeyValue> | undefined;
+      await this.#forEachRow(attachmentTable, { first: first.key, last: last.key }, (name, { revision }) => {
+        byName ??= new Map(values.map((one) => [overlayKey(one.key), one]));
+        const value = byName.get(name);
+        // A row of another revision is left over from a value that has been replaced since.
+        if (value?.record.revision === revision) leased.add(value);
+      });
+      return leased;
+    });
+  }
+
+  close(): void {
+    if (this.#closed) return;
+    this.#closed = true;
+    const { snapshot, onClose } = this.#options;
+    onClose(Promise.allSettled(this.#reads).then(() => snapshot.close()));
+  }
+
+  /** Visits a system table's rows with names from `first` through `last`, in no order. `name` is an overlay key. */
+  async #forEachRow<Row>(
+    table: SystemTable<Row>,
+    { first, last }: { readonly first: Uint8Array; readonly last: Uint8Array },
+    visit: (name: string, row: Row) => void,
+  ): Promise<void> {
+    const { place, rows } = this.#staged;
+    const staged = rows.get(table) as Overlay<Row> | undefined;
+    const [firstName, lastName] = [overlayKey(first), overlayKey(last)];
+    for (const [name, { record }] of staged ?? []) {
+      if (record !== undefined && name >= firstName && name <= lastName) visit(name, record);
+    }
+    const range = { from: namedKey(place, table.prefix, first), to: namedKey(place, table.prefix, last) };
+    const nameAt = range.from.length - first.length;
+    for await (const piece of this.#options.snapshot.scanPieces(range)) {
+      for (const [key, value] of piece) {
+        const name = overlayKey(key.subarray(nameAt));
+        if (staged?.has(name) !== true) visit(name, decodeRow(table, key, value));
+      }
+    }
+  }
+
+  /** Keeps the snapshot open until the read has ended. */
+  async #read<Result>(start: () => Promise<Result>): Promise<Result> {
+    if (this.#closed) throw new Error('the view of the state is closed');
+    const read = start();
+    this.#reads.add(read);
+    try {
+      return await read;
+    } catch (error) {
+      if (error instanceof StorageDamage) this.#options.onDamage(error);
+      throw error;
+    } finally {
+      this.#reads.delete(read);
+    }
+  }
+}
