@@ -2,6 +2,7 @@
 import type { EnableAuthOptions, NewToken, RevokeOptions, Role } from './auth-options.ts';
 import type { ChangeOptions, EventsOptions, NewNode } from './cluster-options.ts';
 import { invalidArgument } from './flotilla-error.ts';
+import type * as Leases from './leases/options.ts';
 import { clientLimits } from './limits.ts';
 import { OptionChecker, isRecord, type Rule, type Rules } from './option-checker.ts';
 import type * as Options from './options.ts';
@@ -46,8 +47,17 @@ const ttl = rule(
   'a number of seconds or a duration such as "60s"',
   (value) => typeof value === 'number' || typeof value === 'string',
   ...['EX', 'PX', 'EXAT', 'PXAT', 'expire', 'expires', 'expiry', 'expiresIn', 'expireIn', 'expiresAt', 'expireAt'],
-  ...['expiration', 'expirationTtl', 'ttlMs', 'ttlSeconds', 'timeToLive', 'maxAge', 'lifetime', 'lease'],
+  ...['expiration', 'expirationTtl', 'ttlMs', 'ttlSeconds', 'timeToLive', 'maxAge', 'lifetime'],
 );
+export function isLeaseId(value: unknown): value is string {
+  return typeof value === 'string' && /^[!-~]+$/.test(value);
+}
+const lease = rule(
+  'a lease from store.lease(), or its id',
+  (value) => isLeaseId(isRecord(value) ? value.id : value),
+  ...['leaseId', 'session', 'ephemeral'],
+);
+const noLease = unsupported(lease, 'only a put can attach a key to a lease');
 const etag = (...aliases: string[]) =>
   rule('an ETag, or null for an absent key', (value) => value === null || typeof value === 'string', ...aliases);
 const ifMatch = etag(
@@ -81,7 +91,12 @@ const call = { timeoutMs, signal } satisfies Rules<Options.CallOptions>;
 const change = { ...call, dryRun: unsupported(dryRun, 'this call always takes effect') };
 const write = { ...change, idempotencyKey };
 const conditions = { ifMatch, ifNoneMatch } satisfies Rules<Options.Conditions>;
-const stored = { ttl, keepTtl: flag('preserveTtl', 'preserveExpiry', 'ignoreLease'), contentType: text('mimeType') };
+const stored = {
+  ttl,
+  keepTtl: flag('preserveTtl', 'preserveExpiry', 'ignoreLease'),
+  lease,
+  contentType: text('mimeType'),
+};
 const read = {
   ...call,
   consistency: oneOf(['linearizable', 'stale'], 'stale', 'serializable', 'consistent', 'consistentRead'),
@@ -89,6 +104,17 @@ const read = {
   fallback: oneOf(['stale']),
 } satisfies Rules<Options.GetOptions>;
 const watched = { ...call, prefix, key: bytes() } satisfies Rules<WatchCursorOptions>;
+
+const waiting = {
+  timeoutMs: rule(
+    'a number of milliseconds, 0 or more',
+    (value) => typeof value === 'number' && value >= 0,
+    ...['timeout', 'wait', 'waitMs', 'maxWait', 'acquireTimeout', 'deadline', 'try', 'ifAvailable', 'blocking'],
+  ),
+  signal,
+} satisfies Rules<Leases.WaitOptions>;
+const lockTtl = { ttl, lease: unsupported(lease, 'each lock has a lease of its own, so pass ttl') };
+const held = { ...lockTtl, value: text(), shared: unsupported(flag('mode', 'readOnly'), 'locks are exclusive') };
 
 function noConditions(advice: string): Rules<Options.Conditions> {
   return { ifMatch: unsupported(ifMatch, advice), ifNoneMatch: unsupported(ifNoneMatch, advice) };
@@ -134,7 +160,7 @@ export const optionCheckers = {
     // Any other value comes from an options object that is shared with a scan.
     prefix: { ...unsupported(text('recursive', 'recurse'), 'call deletePrefix'), accepts: (value) => value !== true },
   }),
-  increment: optionsOf<Options.IncrementOptions>('increment', { by, ttl, ...conditions, ...write }),
+  increment: optionsOf<Options.IncrementOptions>('increment', { by, ttl, lease: noLease, ...conditions, ...write }),
   touch: optionsOf<Options.WriteOptions>('touch', { ...conditions, ...write }),
   update: optionsOf<Options.UpdateOptions>('update', {
     ...stored,
@@ -150,9 +176,14 @@ export const optionCheckers = {
   batch: optionsOf<Options.BatchOptions>('batch', {
     ...write,
     ...noConditions('set it on an operation'),
+    lease: unsupported(lease, 'set it on each put'),
     atomic: unsupported(flag('transaction'), 'call txn'),
   }),
-  txn: optionsOf<Options.BatchOptions>('txn', { ...write, ...noConditions('use compare') }),
+  txn: optionsOf<Options.BatchOptions>('txn', {
+    ...write,
+    ...noConditions('use compare'),
+    lease: unsupported(lease, 'set it on each put'),
+  }),
   scan: optionsOf<Options.FolderScanOptions & { keysOnly: boolean }>('scan', {
     prefix,
     delimiter: bytes('separator'),
@@ -176,6 +207,22 @@ export const optionCheckers = {
     onChange: unsupported(flag('onError'), 'call on("change", listener) or on("error", listener) on the mirror'),
   }),
   watchCursor: optionsOf<WatchCursorOptions>('watchCursor', watched),
+  lease: optionsOf<Leases.LeaseOptions>('lease', { ttl, near: bytes(), ...change }),
+  keepAlive: optionsOf<Options.CallOptions>('keepAlive', change),
+  resume: optionsOf<Options.CallOptions>('resume', change),
+  getLease: optionsOf<Leases.GetLeaseOptions>('leases.get', { keys: flag('withKeys'), ...call }),
+  listLeases: optionsOf<Options.CallOptions>('leases.list', call),
+  revokeLease: optionsOf<Options.CallOptions>('revoke', change),
+  lock: optionsOf<Leases.LockOptions>('lock', { ...held, ...waiting }),
+  tryLock: optionsOf<Leases.TryLockOptions>('tryLock', { ...held, ...call }),
+  release: optionsOf<Options.CallOptions>('release', change),
+  fencedSet: optionsOf<Leases.FencedSetOptions>('lock.set', { ...stored, ...write, ...noConditions('call lock.txn') }),
+  getLock: optionsOf<Options.CallOptions>('locks.get', call),
+  listLocks: optionsOf<Leases.ListLocksOptions>('locks.list', { prefix: text(), ...call }),
+  election: optionsOf<Leases.ElectionOptions>('election', lockTtl),
+  campaign: optionsOf<Leases.WaitOptions>('campaign', { ...waiting, ttl: unsupported(ttl, 'pass it to election()') }),
+  resign: optionsOf<Options.CallOptions>('resign', change),
+  observe: optionsOf<Options.CallOptions>('observe', call),
   status: optionsOf<Options.CallOptions>('status', call),
   backup: optionsOf<Options.BackupOptions>('backup', {
     credentials: flag('includeCredentials', 'auth'),
@@ -214,8 +261,8 @@ function operationsOf(method: string, conditionRules: Rules<Options.Conditions>)
     get: { op, key },
     put: { op, key, value: required(bytes()), ...stored, ...conditionRules },
     delete: { op, key, ...conditionRules },
-    increment: { op, key, by, ttl, ...conditionRules },
-    touch: { op, key, ttl: required(ttl), ...conditionRules },
+    increment: { op, key, by, ttl, lease: noLease, ...conditionRules },
+    touch: { op, key, ttl: required(ttl), lease: noLease, ...conditionRules },
   };
   return new Map(
     Object.entries(tables).map(([name, rules]) => [name, new OptionChecker(`a ${method} operation "${name}"`, rules)]),

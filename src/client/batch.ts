@@ -88,6 +88,7 @@ export function operationInJson(operation: KeyOperation): object {
     valueBase64: typeof value === 'string' ? undefined : value?.toString('base64'),
     // Older nodes reject the field, even if it is false.
     keepTtl: put?.keepTtl === true ? true : undefined,
+    lease: put?.lease,
     contentType: put?.contentType,
   };
 }

@@ -54,6 +54,14 @@ export interface Call extends CallPolicy {
   readonly newRoute?: true;
   /** Finds an error inside a successful response, to be retried like an error response. */
   readonly problemIn?: (answer: HttpAnswer) => Problem | undefined;
+  /** How long a node may hold the request on purpose. It is added to the timeout of the call and of each attempt. */
+  readonly waitMs?: number;
+  /** Neither waits for one of the `connectionsPerNode` nor uses one up. */
+  readonly unqueued?: true;
+  /** A node to try last. */
+  readonly avoid?: string | undefined;
+  /** Called before each attempt is sent. */
+  readonly onAttempt?: (node: string) => void;
 }
 
 export interface CallResult extends HttpAnswer {
@@ -154,18 +162,18 @@ export class Caller {
   }
 
   async #run(journey: Journey): Promise<CallResult> {
-    const { signal, defaultTimeout, deadlineAtMs, timeoutMs } = journey.call;
+    const { signal, defaultTimeout, deadlineAtMs, timeoutMs, waitMs = 0, unqueued } = journey.call;
     if (defaultTimeout === true && deadlineAtMs === undefined) {
       // This may be the first call of a burst, and nothing is sent until the application has made the last one.
       await Promise.resolve();
-      journey.deadlineAtMs = performance.now() + timeoutMs;
+      journey.deadlineAtMs = performance.now() + timeoutMs + waitMs;
     }
     for (;;) {
       if (this.#closed) throw this.#error(journey, closedRefusal);
       if (signal?.aborted === true) throw this.#error(journey, abortedRefusal(signal));
       let leftMs = leftMsOf(journey);
       if (leftMs <= 0) throw this.#giveUp(journey);
-      const isFree = this.#exchanger.connections.maybeTake(journey.target.node);
+      const isFree = unqueued === true || this.#exchanger.connections.maybeTake(journey.target.node);
       if (!isFree) leftMs = await this.#waitForConnection(journey);
       const { node } = journey.target;
       if (!isFree && journey.call.signal?.aborted === true) {
@@ -232,7 +240,7 @@ export class Caller {
   #begin(call: Call): Journey {
     const journey: Journey = {
       call,
-      deadlineAtMs: call.deadlineAtMs ?? performance.now() + call.timeoutMs,
+      deadlineAtMs: call.deadlineAtMs ?? performance.now() + call.timeoutMs + (call.waitMs ?? 0),
       target: { node: '', forward: false },
       redirects: 0,
       attempts: 0,
@@ -242,6 +250,7 @@ export class Caller {
       refusedBy: new Set(),
       last: undefined,
     };
+    if (call.avoid !== undefined) journey.refusedBy.add(call.avoid);
     journey.target = this.#choose(journey);
     return journey;
   }
@@ -277,18 +286,18 @@ export class Caller {
   }
 
   #send({ call, target }: Journey, leftMs: number): Promise<HttpAnswer | HttpFailure> {
-    const { attemptShare, connectTimeoutMs } = clientLimits;
+    const { connectTimeoutMs } = clientLimits;
     // With nobody else to ask, or no second asking, there is nothing to keep time for.
-    const timeoutMs =
-      this.#nodes.count === 1 || call.once === true ? leftMs : Math.min(leftMs, call.timeoutMs * attemptShare);
+    const timeoutMs = this.#nodes.count === 1 || call.once === true ? leftMs : Math.min(leftMs, attemptMsOf(call));
     const headers: Record<string, string> = {
       ...call.headers,
       'Flotilla-Timeout-Ms': nodeTimeout(timeoutMs),
     };
     if (target.forward) headers['Flotilla-Route'] = 'forward';
     if (call.idempotencyKey !== undefined) headers['Idempotency-Key'] = call.idempotencyKey;
-    const { method, path, body } = call;
-    return this.pin.send({ method, node: target.node, path, headers, body, timeoutMs, connectTimeoutMs });
+    const { method, path, body, unqueued } = call;
+    call.onAttempt?.(target.node);
+    return this.pin.send({ method, node: target.node, path, headers, body, timeoutMs, connectTimeoutMs, unqueued });
   }
 
   /** `leftMs`: of the call's time, as the attempt began. */
@@ -296,7 +305,7 @@ export class Caller {
     const { node } = journey.target;
     const { reason, neverSent, timedOut, onOldConnection, cause } = failure;
     // Who had less time than others get has not failed.
-    const cutShort = timedOut && leftMs < journey.call.timeoutMs * clientLimits.attemptShare;
+    const cutShort = timedOut && leftMs < attemptMsOf(journey.call);
     if (changesState(journey.call) && !neverSent && failure.noEffect !== true) journey.mayApply = true;
     if (journey.call.once === true && journey.mayApply) {
       if (!cutShort) this.#nodes.failed(node, reason);
@@ -338,7 +347,8 @@ export class Caller {
     const isOldNode = journey.call.newRoute === true && refusal.code === 'route_not_found';
     if (isOldNode && this.#nodes.hasRested(new Set([...journey.refusedBy, node]))) return { type: 'look', waitMs: 0 };
     // What may pass after minutes, or never, is not waited for here.
-    if (!again || refusal.code === 'change_refused') throw this.#error(journey, refusal);
+    if (!again || refusal.code === 'change_refused' || refusal.code === 'lock_held')
+      throw this.#error(journey, refusal);
     if (changesState(journey.call) && refusal.outcome === 'unknown') journey.mayApply = true;
     if (journey.call.once === true && journey.mayApply) throw this.#error(journey, refusal);
     journey.last = refusal;
@@ -407,6 +417,11 @@ export class Caller {
 /** The timeout for the node, which gives up a little earlier so that its reason still arrives. */
 function nodeTimeout(timeoutMs: number): string {
   return String(Math.max(1, Math.floor(timeoutMs * clientLimits.answerReturnShare)));
+}
+
+/** The time that one node gets while others could be tried. */
+function attemptMsOf({ timeoutMs, waitMs = 0 }: Call): number {
+  return timeoutMs * clientLimits.attemptShare + waitMs;
 }
 
 function leftMsOf({ deadlineAtMs }: Journey): number {

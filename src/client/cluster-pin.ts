@@ -53,7 +53,7 @@ export class ClusterPin {
     const admitted = isVerified ? request : await this.#admit(request);
     if ('type' in admitted) {
       // Deferred, so that the caller records the failure before a queued call chooses its node.
-      setImmediate(() => this.#exchanger.connections.giveBack(node));
+      if (request.unqueued !== true) setImmediate(() => this.#exchanger.connections.giveBack(node));
       return admitted;
     }
     const response = await this.#exchanger.send(this.#pinned(admitted));

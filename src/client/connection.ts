@@ -1,8 +1,11 @@
-/** What a store shares with its namespaces: the connections, the watches and the default timeout. */
+/** What a store shares with its namespaces: the connections, the watches, the leases and the default timeout. */
 import { AuthCalls } from './auth.ts';
 import { Backups } from './backup.ts';
 import { Caller, type CallerOptions, type CallLimits } from './caller.ts';
 import { ClusterCalls } from './cluster.ts';
+import { LeaseKeeper } from './leases/keeper.ts';
+import type { LeaseState } from './leases/lease-state.ts';
+import { SpareLeases } from './leases/spare-leases.ts';
 import { clientLimits } from './limits.ts';
 import { Operations, type WriteSettings } from './operations.ts';
 import type { BatchOptions, CallOptions } from './options.ts';
@@ -21,7 +24,10 @@ export class Connection {
   readonly backups: Backups;
   readonly cluster: ClusterCalls;
   readonly auth: AuthCalls;
+  readonly keeper: LeaseKeeper;
+  readonly spareLeases = new SpareLeases((lease) => this.discardLease(lease));
   readonly #timeoutMs: number | undefined;
+  #closing = Promise.resolve();
 
   constructor(options: StoreOptions) {
     const caller = new Caller(options);
@@ -33,6 +39,7 @@ export class Connection {
     this.backups = new Backups(streams);
     this.cluster = new ClusterCalls(caller, (own) => this.limits(own));
     this.auth = new AuthCalls(caller, (own) => this.limits(own));
+    this.keeper = new LeaseKeeper(caller);
     this.#timeoutMs = options.timeoutMs;
   }
 
@@ -47,9 +54,27 @@ export class Connection {
     return { timeoutMs, defaultTimeout, signal, idempotencyKey: options.idempotencyKey };
   }
 
-  close(): void {
+  /** Revokes a lease in the background. If that fails, the lease expires. */
+  discardLease(lease: LeaseState): void {
+    this.keeper.drop(lease);
+    if (!this.keeper.isClosed) this.keeper.revoke(lease.id, this.limits({})).catch(() => undefined);
+  }
+
+  close(): Promise<void> {
+    // A listener on a lease's signal may call this again before `#close` has returned.
+    if (!this.keeper.isClosed) this.#closing = this.#close();
+    return this.#closing;
+  }
+
+  /** Without leases, everything is closed before this returns. */
+  async #close(): Promise<void> {
+    const ids = new Set([...this.keeper.close(), ...this.spareLeases.close()]);
     this.watches.close();
     this.backups.close();
+    if (ids.size > 0) {
+      const limits = { timeoutMs: Math.min(this.limits({}).timeoutMs, clientLimits.revokeOnCloseMs) };
+      await Promise.allSettled([...ids].map((id) => this.keeper.revoke(id, limits)));
+    }
     this.caller.close();
     this.operations.close();
   }

@@ -17,7 +17,11 @@ export type ClientErrorCode =
   | 'invalid_json'
   /** The call's `signal` was aborted. The error's `cause` is the signal's reason. */
   | 'aborted'
-  /** The store was closed before the call or during it. */
+  /** A lease was not renewed in time, or was revoked by another client. */
+  | 'lease_lost'
+  /** A lock's lease was lost, or its key was deleted. */
+  | 'lock_lost'
+  /** The store was closed before the call or during it, or the application has ended the lease or lock. */
   | 'closed';
 
 export interface FlotillaErrorDetails {

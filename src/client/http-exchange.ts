@@ -25,6 +25,8 @@ export interface HttpRequest {
   readonly body: Uint8Array | undefined;
   readonly timeoutMs: number;
   readonly connectTimeoutMs: number;
+  /** The sender has taken no connection from `FreeConnections`, so none is given back. */
+  readonly unqueued?: true | undefined;
   /** Receives each line of a successful response as it arrives, instead of the response's body. */
   readonly onLine?: ((line: string) => void) | undefined;
 }
@@ -79,7 +81,7 @@ export class HttpExchanger {
 
   /** On a connection that was taken for it, and is given back behind it. Never rejects. */
   send(request: HttpRequest): Promise<HttpAnswer | HttpFailure> {
-    return this.#exchange(request, true);
+    return this.#exchange(request, request.unqueued !== true);
   }
 
   /** Sends without taking a connection: the calls that wait for the response may hold all of them. Never rejects. */

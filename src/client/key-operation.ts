@@ -2,7 +2,7 @@
 import { checkOperation } from './arguments.ts';
 import { invalidArgument } from './flotilla-error.ts';
 import type { KeySpace } from './key-space.ts';
-import type { BatchOperation, Conditions, IncrementOptions, Key, SetOptions, Value } from './options.ts';
+import type { BatchOperation, Conditions, IncrementOptions, Key, LeaseRef, SetOptions, Value } from './options.ts';
 
 interface Write {
   readonly key: Key;
@@ -17,6 +17,7 @@ interface Put extends Write {
   readonly value: Value;
   readonly ttl?: Ttl | undefined;
   readonly keepTtl?: boolean | undefined;
+  readonly lease?: string | undefined;
   readonly contentType?: string | undefined;
 }
 
@@ -70,7 +71,18 @@ function keyOperationOf(operation: BatchOperation, keys: KeySpace): KeyOperation
 export function putOf(key: Key, value: Value, options: SetOptions, contentType = options.contentType): Put {
   const { ttl, keepTtl } = options;
   if (keepTtl === true && ttl !== undefined) throw invalidArgument('Pass either ttl or keepTtl, not both.');
-  return { op: 'put', key, value, ttl, keepTtl, contentType, ifMatch: match(options), ifNoneMatch: noneMatch(options) };
+  const lease = leaseIdOf(options.lease);
+  return {
+    op: 'put',
+    key,
+    value,
+    ttl,
+    keepTtl,
+    lease,
+    contentType,
+    ifMatch: match(options),
+    ifNoneMatch: noneMatch(options),
+  };
 }
 
 export function deleteOf(key: Key, options: Conditions): Delete {
@@ -84,6 +96,10 @@ export function incrementOf(key: Key, options: IncrementOptions): Increment {
 
 export function touchOf(key: Key, ttl: Ttl, options: Conditions): Touch {
   return { op: 'touch', key, ttl, ifMatch: match(options), ifNoneMatch: noneMatch(options) };
+}
+
+export function leaseIdOf(lease: LeaseRef | undefined): string | undefined {
+  return typeof lease === 'object' ? lease.id : lease;
 }
 
 function match({ ifMatch }: Conditions): string | undefined {

@@ -28,6 +28,14 @@ export class KeySpace {
     return key.length === 0 ? key : stored;
   }
 
+  /** The inverse of `key`. Undefined for a stored key outside the namespace. */
+  nameOf(stored: Key): Key | undefined {
+    const bytes = bytesOf(stored, 'key');
+    const name = bytes.subarray(this.#prefix.length);
+    if (name.length === 0 || !this.#prefix.equals(bytes.subarray(0, this.#prefix.length))) return undefined;
+    return isUtf8(name) ? name.toString() : name;
+  }
+
   /** The stored range. It excludes the key that equals the prefix, whose name here would be empty. */
   range<Options extends ScanOptions>(options: Options): Options {
     if (this === KeySpace.root) return options;

@@ -63,6 +63,11 @@ export class Mirror implements ReadonlyMap<MirrorKey, MirrorEntry>, AsyncDisposa
     return this.#stop.signal.aborted;
   }
 
+  /** Resolves once the mirror has stopped updating, for whatever reason. */
+  get finished(): Promise<void> {
+    return this.#finished;
+  }
+
   /** The error that stopped the mirror, if any. */
   get error(): Error | undefined {
     return this.#error;

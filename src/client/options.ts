@@ -9,6 +9,9 @@ export type Key = string | Uint8Array;
 /** Up to 1 MiB. Strings are encoded as UTF-8. */
 export type Value = string | Uint8Array;
 
+/** A lease, or its id. */
+export type LeaseRef = string | { readonly id: string };
+
 export interface ConnectOptions extends TokenOptions {
   /** Uses TLS for every node; an address without a scheme then means `https://`. */
   readonly tls?: TlsOptions | undefined;
@@ -66,6 +69,8 @@ export interface SetOptions extends WriteOptions {
   readonly ttl?: number | string;
   /** An existing key keeps its expiry time. Cannot be combined with `ttl`. Default false. */
   readonly keepTtl?: boolean;
+  /** Deletes the key when this lease ends. A later write without it detaches the key. */
+  readonly lease?: LeaseRef;
   /** Stored with the value and returned on reads. Default `application/octet-stream`. */
   readonly contentType?: string;
 }
@@ -145,6 +150,8 @@ export interface UpdateOptions extends CallOptions {
   readonly ttl?: number | string;
   /** An existing key keeps its expiry time. Default: true unless `ttl` is set. */
   readonly keepTtl?: boolean;
+  /** Attaches the key to this lease, as in `set`. Without it, an update detaches the key. */
+  readonly lease?: LeaseRef;
   /** Default: the content type of the current value. */
   readonly contentType?: string;
 }
@@ -161,6 +168,7 @@ type OperationWith<Extra> =
       /** Time to live, as in `set`. */
       readonly ttl?: number | string;
       readonly keepTtl?: boolean;
+      readonly lease?: LeaseRef;
       readonly contentType?: string;
     } & Extra);
 

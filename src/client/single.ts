@@ -27,7 +27,8 @@ export async function sendSingle(caller: Caller, operation: KeyOperation, policy
   }
   const headers = headersOf({ ...conditions, 'Content-Type': operation.contentType });
   const ttlQuery = operation.ttl === undefined ? '' : `?ttl=${encodeURIComponent(ttlText(operation.ttl))}`;
-  const query = operation.keepTtl === true ? '?keep_ttl=true' : ttlQuery;
+  let query = operation.keepTtl === true ? '?keep_ttl=true' : ttlQuery;
+  if (operation.lease !== undefined) query += `${query === '' ? '?' : '&'}lease=${encodeURIComponent(operation.lease)}`;
   const body = bytesOf(operation.value, 'value');
   const answer = await caller.call({ method: 'PUT', path: path + query, key, headers, body, ...policy });
   const { revision, created, expiresAt } = jsonOf(answer, 'unknown') as PutResponse;

@@ -8,6 +8,13 @@ import { invalidArgument } from './flotilla-error.ts';
 import { getMany } from './get-many.ts';
 import { checkedOperations, deleteOf, incrementOf, putOf, touchOf } from './key-operation.ts';
 import { KeySpace } from './key-space.ts';
+import { Election } from './leases/election.ts';
+import { grantLease, LeaseCalls } from './leases/lease-calls.ts';
+import { Lease } from './leases/lease.ts';
+import { LockCalls, takeLock, waitForLock, whileHolding } from './leases/lock-calls.ts';
+import { lockNameOf } from './leases/lock-names.ts';
+import type { Lock } from './leases/lock.ts';
+import type { ElectionOptions, LeaseOptions, LockOptions, LockWork, TryLockOptions } from './leases/options.ts';
 import { Mirror } from './mirror.ts';
 import type {
   BackupOptions,
@@ -40,7 +47,7 @@ import type {
 } from './options.ts';
 import { bytesOf } from './request-parts.ts';
 import { scanPages } from './scan.ts';
-import { prepareTransaction, sendTransaction } from './txn.ts';
+import { prepareTransaction, runTransaction } from './txn.ts';
 import { Update } from './update.ts';
 import { jsonText } from './values.ts';
 import type {
@@ -65,6 +72,10 @@ export class Store {
   readonly cluster: ClusterCalls;
   /** Roles and tokens. Not limited by a namespace. */
   readonly auth: AuthCalls;
+  /** Calls on leases by id. */
+  readonly leases: LeaseCalls;
+  /** Shows who holds locks. */
+  readonly locks: LockCalls;
   readonly #connection: Connection;
   readonly #keys: KeySpace;
 
@@ -74,6 +85,8 @@ export class Store {
     this.#keys = keys;
     this.cluster = this.#connection.cluster;
     this.auth = this.#connection.auth;
+    this.leases = new LeaseCalls(this.#connection, keys);
+    this.locks = new LockCalls(this.#connection, keys);
   }
 
   /** Reads a key. Returns undefined if it does not exist. */
@@ -185,11 +198,7 @@ export class Store {
    */
   async txn(transaction: Transaction, options: BatchOptions = {}): Promise<TxnResult> {
     optionCheckers.txn.check(options);
-    const prepared = prepareTransaction(transaction, this.#keys);
-    const { caller, operations } = this.#connection;
-    // One that only reads needs no idempotency record.
-    if (!prepared.writes) return sendTransaction(caller, prepared, this.#connection.limits(options));
-    return operations.once(this.#connection.writing(options), (policy) => sendTransaction(caller, prepared, policy));
+    return runTransaction(this.#connection, prepareTransaction(transaction, this.#keys), options);
   }
 
   /**
@@ -262,6 +271,50 @@ export class Store {
   }
 
   /**
+   * Grants a lease and renews it in the background. Pass it as the `lease` option of a write: the key is then deleted
+   * when the lease is revoked, or `ttl` after this process has stopped renewing it.
+   */
+  async lease(options: LeaseOptions = {}): Promise<Lease> {
+    return new Lease(this.#connection, await grantLease(this.#connection, this.#keys, options));
+  }
+
+  /**
+   * Waits for a lock, first come, first served. Locks are not reentrant. Fails with `lock_held` after `timeoutMs`, and
+   * with `lease_lost` if the cluster cannot be reached for about `ttl`.
+   */
+  async lock(name: string, options: LockOptions = {}): Promise<Lock> {
+    optionCheckers.lock.check(options);
+    return waitForLock(this.#connection, this.#keys, name, options);
+  }
+
+  /** Takes a lock if it is free, and otherwise returns undefined. */
+  async tryLock(name: string, options: TryLockOptions = {}): Promise<Lock | undefined> {
+    optionCheckers.tryLock.check(options);
+    return takeLock(this.#connection, this.#keys, name, options, 0);
+  }
+
+  /** Runs `work` while holding a lock, and returns its result. Fails with `lock_lost` if the lock was lost meanwhile. */
+  withLock<Result>(name: string, work: LockWork<Result>, options?: LockOptions): Promise<Result>;
+  withLock<Result>(name: string, options: LockOptions, work: LockWork<Result>): Promise<Result>;
+  async withLock<Result>(name: string, first: unknown, second: unknown = {}): Promise<Result> {
+    const [work, options] = typeof first === 'function' ? [first, second] : [second, first];
+    if (typeof work !== 'function') throw invalidArgument('Pass a function, as in withLock(name, async (lock) => {}).');
+    return whileHolding(await this.lock(name, options as LockOptions), work as LockWork<Result>);
+  }
+
+  /** Returns a handle for campaigning in an election or observing it. An election is the lock of the same name. */
+  election(name: string, options: ElectionOptions = {}): Election {
+    optionCheckers.election.check(options);
+    const { prefix } = lockNameOf(name, this.#keys);
+    const ttl = options.ttl === undefined ? {} : { ttl: options.ttl };
+    return new Election(name, {
+      lock: (own) => waitForLock(this.#connection, this.#keys, name, { ...own, ...ttl }),
+      inspect: (own) => this.locks.get(name, own),
+      mirror: (own) => new Store(this.#connection).mirror(prefix, own),
+    });
+  }
+
+  /**
    * Returns a view of the keys that begin with `prefix`. Its calls add the prefix to keys and remove it from results. It
    * shares this store's connections, so closing either closes both. `cluster`, `auth` and `status` ignore the prefix.
    */
@@ -284,10 +337,12 @@ export class Store {
     return this.#connection.backups.download(options, this.#connection.limits(options));
   }
 
-  /** Closes all connections. In-flight calls fail with `closed`; writes already sent have outcome `unknown`. */
+  /**
+   * Revokes the leases that the store renews, which releases its locks, and closes all connections. In-flight calls fail
+   * with `closed`; writes already sent have outcome `unknown`. Never rejects: a lease that cannot be revoked expires.
+   */
   close(): Promise<void> {
-    this.#connection.close();
-    return Promise.resolve();
+    return this.#connection.close();
   }
 
   /** Closes the store at the end of an `await using` scope. */

@@ -3,10 +3,11 @@ import { jsonOf } from './answers.ts';
 import { partCheckers } from './arguments.ts';
 import { operationInJson, resultOf, type JsonResult } from './batch.ts';
 import type { Caller, CallPolicy } from './caller.ts';
+import type { Connection } from './connection.ts';
 import { invalidArgument } from './flotilla-error.ts';
 import { checkedOperations, type KeyOperation } from './key-operation.ts';
-import type { KeySpace } from './key-space.ts';
-import type { Comparison, Transaction, TxnResult } from './options.ts';
+import { KeySpace } from './key-space.ts';
+import type { BatchOptions, Comparison, Transaction, TxnResult } from './options.ts';
 import { bytesOf, jsonBytes, keyBytes } from './request-parts.ts';
 
 export interface PreparedTransaction {
@@ -25,14 +26,24 @@ interface TxnResponse {
 
 const headers = { 'Content-Type': 'application/json' };
 
-/** Checks and encodes a transaction. Throws a FlotillaError (`invalid_argument`). */
-export function prepareTransaction(transaction: Transaction, keys: KeySpace): PreparedTransaction {
+/**
+ * Checks and encodes a transaction. Throws a FlotillaError (`invalid_argument`).
+ *
+ * `fence` is a further comparison, on a stored key. The `else` branch then ends with a read of that key, which shows
+ * whether it was the fence that failed.
+ */
+export function prepareTransaction(transaction: Transaction, keys: KeySpace, fence?: Comparison): PreparedTransaction {
   partCheckers.transaction.check(transaction);
   const { compare = [] } = transaction;
   const onSuccess = checkedOperations('txn', transaction.then ?? [], keys);
   const onFailure = checkedOperations('txn', transaction.else ?? [], keys);
+  const comparisons = Array.from(compare, (comparison) => comparisonInJson(comparison, keys));
+  if (fence !== undefined) {
+    comparisons.push(comparisonInJson(fence, KeySpace.root));
+    onFailure.push({ op: 'get', key: fence.key });
+  }
   const json = {
-    compare: Array.from(compare, (comparison) => comparisonInJson(comparison, keys)),
+    compare: comparisons,
     then: onSuccess.map(operationInJson),
     else: onFailure.map(operationInJson),
   };
@@ -43,7 +54,18 @@ export function prepareTransaction(transaction: Transaction, keys: KeySpace): Pr
   return { key: key === undefined ? undefined : keyBytes(key), body, onSuccess, onFailure, writes };
 }
 
-export async function sendTransaction(
+export function runTransaction(
+  connection: Connection,
+  prepared: PreparedTransaction,
+  options: BatchOptions,
+): Promise<TxnResult> {
+  const { caller, operations } = connection;
+  // One that only reads needs no idempotency record.
+  if (!prepared.writes) return sendTransaction(caller, prepared, connection.limits(options));
+  return operations.once(connection.writing(options), (policy) => sendTransaction(caller, prepared, policy));
+}
+
+async function sendTransaction(
   caller: Caller,
   { key, body, onSuccess, onFailure, writes }: PreparedTransaction,
   policy: CallPolicy,

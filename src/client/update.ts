@@ -10,6 +10,7 @@ import { isBytes } from './arguments.ts';
 import type { CallLimits } from './caller.ts';
 import { FlotillaError, invalidArgument } from './flotilla-error.ts';
 import { clientLimits } from './limits.ts';
+import { leaseIdOf } from './key-operation.ts';
 import type { Operations } from './operations.ts';
 import type { Entry, Key, UpdateOptions, Updater, Value } from './options.ts';
 import { bytesOf } from './request-parts.ts';
@@ -73,7 +74,8 @@ export class Update {
     const { ttl, keepTtl = ttl === undefined, contentType = entry?.contentType ?? defaultType } = this.#options;
     const bytes = bytesOf(value, 'value');
     const condition = entry === undefined ? { ifNoneMatch: '*' } : { ifMatch: entry.etag };
-    const put = { op: 'put', key: this.#key, value: bytes, contentType, ...condition } as const;
+    const lease = leaseIdOf(this.#options.lease);
+    const put = { op: 'put', key: this.#key, value: bytes, contentType, lease, ...condition } as const;
     // Also for an entry without a TTL: a touch since the read may have set one, without changing the ETag.
     const keeps = keepTtl && entry !== undefined;
     const written = this.#operations.write(keeps ? { ...put, keepTtl } : { ...put, ttl }, limits);

@@ -39,7 +39,10 @@ async function expectInvalid(call: () => unknown, detail: string): Promise<void>
   expect(error.detail).toContain(detail);
 }
 
-const calls: Record<Exclude<keyof typeof optionCheckers, 'connect'>, (options: never) => unknown> = {
+/** These take no call options, or need a held lock; `locks.test.ts` covers them. */
+type Untested = 'connect' | 'election' | 'resign' | 'release' | 'fencedSet';
+
+const calls: Record<Exclude<keyof typeof optionCheckers, Untested>, (options: never) => unknown> = {
   get: (options) => store.get('k', options),
   getMany: (options) => store.getMany(['k'], options),
   set: (options) => store.set('k', 'v', options),
@@ -55,6 +58,18 @@ const calls: Record<Exclude<keyof typeof optionCheckers, 'connect'>, (options: n
   watch: (options) => first(store.watch('k', options)),
   mirror: (options) => store.mirror('k', options),
   watchCursor: (options) => store.watchCursor('k', options),
+  lease: (options) => store.lease(options),
+  keepAlive: (options) => store.leases.keepAlive('id', options),
+  resume: (options) => store.leases.resume('id', options),
+  getLease: (options) => store.leases.get('id', options),
+  listLeases: (options) => store.leases.list(options),
+  revokeLease: (options) => store.leases.revoke('id', options),
+  lock: (options) => store.lock('l', options),
+  tryLock: (options) => store.tryLock('l', options),
+  getLock: (options) => store.locks.get('l', options),
+  listLocks: (options) => store.locks.list(options),
+  campaign: (options) => store.election('l').campaign('me', options),
+  observe: (options) => first(store.election('l').observe(options)),
   status: (options) => store.status(options),
   backup: (options) => first(store.backup(options)),
   addNode: (options) => store.cluster.addNode(newNode, options),
@@ -79,10 +94,21 @@ const calls: Record<Exclude<keyof typeof optionCheckers, 'connect'>, (options: n
   enable: (options) => store.auth.enable(options),
 };
 
+const shownAs: Readonly<Record<string, string>> = {
+  getLease: 'leases.get',
+  listLeases: 'leases.list',
+  revokeLease: 'revoke',
+  getLock: 'locks.get',
+  listLocks: 'locks.list',
+};
+
 describe.each(Object.entries(calls))('%s', (method, call) => {
   it('rejects wrong options', async () => {
     for (const options of [null, 5, 'EX', [], new Map(), AbortSignal.abort()]) {
-      await expectInvalid(() => call(any(options)), `Expected an object as the options of ${method}`);
+      await expectInvalid(
+        () => call(any(options)),
+        `Expected an object as the options of ${shownAs[method] ?? method}`,
+      );
     }
     await expectInvalid(() => call(any({ timeout: 5 })), 'Use timeoutMs.');
     await expectInvalid(() => call(any({ timeoutMs: '5' })), 'timeoutMs must be a number');
@@ -91,7 +117,7 @@ describe.each(Object.entries(calls))('%s', (method, call) => {
 
   it('obeys an aborted signal', async () => {
     const aborted = () => call(any({ signal: AbortSignal.abort('why') }));
-    if (method === 'watch') expect(await aborted()).toMatchObject({ done: true });
+    if (method === 'watch' || method === 'observe') expect(await aborted()).toMatchObject({ done: true });
     else expect(await errorOf(aborted)).toMatchObject({ code: 'aborted', outcome: 'not_applied', cause: 'why' });
   });
 });
@@ -125,6 +151,15 @@ it.each<[keyof typeof calls, object, string]>([
   ['watch', { cursor: 'c' }, 'Use from.'],
   ['watch', { key: 'k' }, 'not both'],
   ['watch', { inital: true }, 'Use initial.'],
+  ['set', { leaseId: 'id' }, 'Use lease.'],
+  ['set', { lease: Promise.resolve() }, 'lease must be a lease from store.lease()'],
+  ['set', { lease: '' }, 'lease must be'],
+  ['increment', { lease: 'id' }, 'only a put'],
+  ['batch', { lease: 'id' }, 'set it on each put'],
+  ['lock', { wait: '5s' }, 'Use timeoutMs.'],
+  ['lock', { lease: 'id' }, 'a lease of its own'],
+  ['lock', { shared: true }, 'locks are exclusive'],
+  ['campaign', { ttl: 5 }, 'pass it to election()'],
   ['mirror', { onError: () => undefined }, 'call on('],
 ])('%s rejects %o', (method, options, detail) => expectInvalid(() => calls[method](any(options)), detail));
 
@@ -134,6 +169,14 @@ it.each<[() => unknown, string]>([
   [() => connect(node.url, any(null)), 'Expected an object'],
   [() => connect(node.url, any({ ssl: true })), 'Use tls.'],
   [() => connect(node.url, any({ keyPrefix: 'a' })), 'call namespace(prefix)'],
+  [() => store.lock(''), 'non-empty string'],
+  [() => store.lock('a{b}'), 'remove the braces'],
+  [() => store.lock('\ud800'), 'unpaired surrogate'],
+  [() => store.namespace('{tag}/').lock('a'), 'Use the parent store.'],
+  [() => store.withLock('a', any({}), any(undefined)), 'Pass a function'],
+  [() => store.election('a', any({ TTL: 5 })), 'Use ttl.'],
+  [() => store.election('a').campaign(any({ timeoutMs: 5 })), 'as a string'],
+  [() => store.leases.revoke(any({ id: 'id' })), 'the id of a lease'],
   [() => store.batch(any(put)), 'takes an array'],
   [() => store.batch([put, any({ op: 'incr', key: 'k' })]), 'increment, touch, not "incr"'],
   [() => store.batch([any({ type: 'del', key: 'k' })]), 'needs an op'],

@@ -23,3 +23,10 @@ test.each([
   const markdown = readFileSync(new URL(`../../${page}`, import.meta.url), 'utf8');
   expect(await terminal.runExamples(markdown)).toBeGreaterThanOrEqual(examplesMin);
 });
+
+test('each recipe is a complete program', async () => {
+  const recipes = readFileSync(new URL('../../docs/recipes.md', import.meta.url), 'utf8').split(/^## /m);
+  let examples = 0;
+  for (const recipe of recipes) examples += await terminal.runExamples(recipe);
+  expect(examples).toBeGreaterThanOrEqual(6);
+});

@@ -1,0 +1,147 @@
+/**
+ * One place in a lock's queue, from joining it to leaving it. Each contender has a lease to itself, so revoking that
+ * lease removes the contender whatever became of its requests.
+ */
+import { performance } from 'node:perf_hooks';
+import { abortedRefusal, onAbort } from '../abort.ts';
+import { jsonOf } from '../answers.ts';
+import type { CallLimits } from '../caller.ts';
+import type { Connection } from '../connection.ts';
+import { FlotillaError } from '../flotilla-error.ts';
+import { clientLimits } from '../limits.ts';
+import type { LeaseState } from './lease-state.ts';
+import type { LockName } from './lock-names.ts';
+import type { LockOptions } from './options.ts';
+import { change, hasCode } from './requests.ts';
+
+export interface Grant {
+  readonly token: number;
+  readonly key: string;
+}
+
+export class Contender {
+  readonly name: LockName;
+  readonly lease: LeaseState;
+  /** The lease was spare, and no response has shown since that it still exists. */
+  hasUnconfirmedLease = false;
+  readonly #connection: Connection;
+  readonly #leaseKind: string;
+  /** An attempt to join has no known outcome. It may still arrive, even after the release, and join the queue again. */
+  #hasStrayRequest = false;
+
+  /** Takes a spare lease, or grants one in the lock's partition. */
+  static async create(
+    connection: Connection,
+    name: LockName,
+    ttl: LockOptions['ttl'],
+    limits: CallLimits,
+  ): Promise<Contender> {
+    const { caller, keeper, spareLeases } = connection;
+    const kind = `${ttl} ${caller.routing.leaders.partitionOf(name.prefix) ?? name.tag}`;
+    const spare = spareLeases.take(kind);
+    const lease = spare ?? (await keeper.grant(ttl, name.prefix, limits));
+    keeper.keep(lease);
+    const contender = new Contender(connection, name, lease, kind);
+    contender.hasUnconfirmedLease = spare !== undefined;
+    return contender;
+  }
+
+  private constructor(connection: Connection, name: LockName, lease: LeaseState, leaseKind: string) {
+    this.#connection = connection;
+    this.name = name;
+    this.lease = lease;
+    this.#leaseKind = leaseKind;
+  }
+
+  /** Waits for the lock. Returns undefined if another contender holds it at `untilMs`. Unless granted, it leaves. */
+  async acquire(value: string | undefined, untilMs: number, limits: CallLimits): Promise<Grant | undefined> {
+    const { signal } = limits;
+    const stop = new AbortController();
+    this.lease.onEnd = () => stop.abort();
+    const stopListening = signal && onAbort(signal, () => stop.abort());
+    if (signal?.aborted === true) stop.abort();
+    try {
+      const grant = await this.#wait(value, untilMs, { ...limits, signal: stop.signal });
+      if (grant === undefined) await this.#finish(this.#connection.limits({})).catch(() => undefined);
+      return grant;
+    } catch (error) {
+      if (hasCode(error, 'lease_not_found')) this.lease.lose('expired or was revoked during the wait.', error);
+      const reason = signal?.aborted === true ? new FlotillaError(abortedRefusal(signal)) : this.lease.check();
+      // The caller does not wait for this, because the cluster may be down.
+      this.#connection.discardLease(this.lease);
+      throw reason ?? error;
+    } finally {
+      stopListening?.();
+    }
+  }
+
+  /** If this fails, the lease is no longer renewed, so the lock is free within its TTL. */
+  async release({ token }: Grant, limits: CallLimits): Promise<void> {
+    const { caller, keeper } = this.#connection;
+    if (keeper.isClosed) return;
+    if (this.#canKeepLease()) {
+      // With the token, a delayed copy of this request cannot release the next lock that uses the lease.
+      const path = `${this.name.path}?lease=${encodeURIComponent(this.lease.id)}&token=${token}`;
+      await caller.call({ ...change('DELETE', path), key: this.name.prefix, ...limits }).catch((error: unknown) => {
+        keeper.drop(this.lease);
+        this.lease.lose('was given up after a failed release.');
+        if (!hasCode(error, 'lease_not_found') && !keeper.isClosed) throw error;
+      });
+    }
+    await this.#finish(limits);
+  }
+
+  /** Repeats bounded requests, so that a frozen node is noticed. The contender keeps its place between them. */
+  async #wait(value: string | undefined, untilMs: number, limits: CallLimits): Promise<Grant | undefined> {
+    for (;;) {
+      const leftMs = Math.max(0, Math.ceil(untilMs - performance.now()));
+      const stay = leftMs > clientLimits.lockWaitMs;
+      try {
+        const grant = await this.#request({ value, stay, waitMs: Math.min(leftMs, clientLimits.lockWaitMs) }, limits);
+        // The response may have been delayed, or this process paused, for longer than the lease lasts.
+        const ended = this.lease.check();
+        if (ended !== undefined) throw ended;
+        return grant;
+      } catch (error) {
+        if (!(error instanceof FlotillaError)) throw error;
+        if (error.outcome === 'unknown') this.#hasStrayRequest = true;
+        if (error.code === 'lock_held') {
+          this.hasUnconfirmedLease = false;
+          if (!stay) return undefined;
+        } else if (isTransient(error) && performance.now() < untilMs) {
+          // The lease bounds these retries: it is lost if the outage lasts.
+          await new Promise((resolve) => setTimeout(resolve, clientLimits.lockRetryMs));
+        } else throw error;
+      }
+    }
+  }
+
+  async #request(
+    { value, stay, waitMs }: { readonly value: string | undefined; readonly stay: boolean; readonly waitMs: number },
+    limits: CallLimits,
+  ): Promise<Grant> {
+    const json = { lease: this.lease.id, value, wait: waitMs === 0 ? 0 : `${waitMs}ms`, stay };
+    const call = { ...change('POST', this.name.path, json), key: this.name.prefix, ...limits };
+    // Waiters must not use up the connections that the holder needs to finish.
+    const answer = await this.#connection.caller.call(waitMs === 0 ? call : { ...call, waitMs, unqueued: true });
+    if (answer.resent === true) this.#hasStrayRequest = true;
+    const { token, key } = jsonOf(answer, 'unknown') as Grant;
+    return { token, key };
+  }
+
+  #canKeepLease(): boolean {
+    return !this.#hasStrayRequest && this.lease.check() === undefined;
+  }
+
+  async #finish(limits: CallLimits): Promise<void> {
+    const { keeper, spareLeases } = this.#connection;
+    this.lease.onEnd = undefined;
+    keeper.drop(this.lease);
+    if (this.#canKeepLease()) spareLeases.put(this.#leaseKind, this.lease);
+    else if (!keeper.isClosed) await keeper.revoke(this.lease.id, limits);
+  }
+}
+
+function isTransient({ retryable, code }: FlotillaError): boolean {
+  return retryable || code === 'outcome_unknown';
+}

@@ -1,0 +1,150 @@
+/** Leader election: a lock whose holder publishes a value. */
+import { abortedRefusal, onAbort } from '../abort.ts';
+import { closedRefusal } from '../answers.ts';
+import { optionCheckers } from '../arguments.ts';
+import { FlotillaError, invalidArgument } from '../flotilla-error.ts';
+import type { Mirror } from '../mirror.ts';
+import type { CallOptions } from '../options.ts';
+import type { MirrorEntry, MirrorOptions } from '../watch-options.ts';
+import type { Lock } from './lock.ts';
+import type { LockHolder, LockInfo, LockOptions, WaitOptions } from './options.ts';
+
+/** The store's calls, bound to the election's name and TTL. */
+export interface ElectionSource {
+  readonly lock: (options: LockOptions) => Promise<Lock>;
+  readonly inspect: (options: CallOptions) => Promise<LockInfo>;
+  /** Mirrors the keys of the candidates. */
+  readonly mirror: (options: MirrorOptions) => Promise<Mirror>;
+}
+
+interface Campaign {
+  readonly stop: AbortController;
+  readonly won: Promise<Lock>;
+  /** Set once the campaign is won. */
+  lock?: Lock;
+}
+
+/** Created by `store.election`. It is at most one candidate at a time. */
+export class Election implements AsyncDisposable {
+  readonly name: string;
+  readonly #source: ElectionSource;
+  readonly #observers = new Set<AbortController>();
+  #campaign: Campaign | undefined;
+
+  /** Use `store.election`. */
+  constructor(name: string, source: ElectionSource) {
+    this.name = name;
+    this.#source = source;
+  }
+
+  /**
+   * Waits until this candidate is the leader, and returns the lock that it holds. Candidates lead in the order in which
+   * they campaigned. Once the lock's `signal` has aborted, the candidate may campaign again.
+   */
+  async campaign(value = '', options: WaitOptions = {}): Promise<Lock> {
+    optionCheckers.campaign.check(options);
+    if (typeof value !== 'string') throw invalidArgument("Pass the candidate's value as a string, before the options.");
+    const previous = this.#campaign;
+    if (previous !== undefined && previous.lock?.signal.aborted !== true) {
+      throw invalidArgument('This election is already campaigning or leading. Call resign() first.');
+    }
+    // The previous lock may be lost only by this process's clock, and would then block the queue until it expires.
+    void previous?.lock?.[Symbol.asyncDispose]();
+    const { stop, stopListening } = following(options.signal);
+    const campaign: Campaign = { stop, won: this.#source.lock({ ...options, value, signal: stop.signal }) };
+    this.#campaign = campaign;
+    try {
+      campaign.lock = await campaign.won;
+      // It resigned just as it won, and `resign` releases the lock.
+      if (this.#campaign !== campaign) throw new FlotillaError(abortedRefusal(stop.signal));
+      return campaign.lock;
+    } catch (error) {
+      if (this.#campaign === campaign) this.#campaign = undefined;
+      throw error;
+    } finally {
+      stopListening?.();
+    }
+  }
+
+  /** Gives up the leadership, or ends a waiting campaign with the error `aborted`. Otherwise it does nothing. */
+  async resign(options: CallOptions = {}): Promise<void> {
+    optionCheckers.resign.check(options);
+    const campaign = this.#campaign;
+    if (campaign === undefined) return;
+    this.#campaign = undefined;
+    campaign.stop.abort();
+    const lock = campaign.lock ?? (await campaign.won.catch(() => undefined));
+    await lock?.release(options);
+  }
+
+  /** Returns the current leader, or undefined if there is no candidate. */
+  async leader(options: CallOptions = {}): Promise<LockHolder | undefined> {
+    return (await this.#source.inspect(options)).holder;
+  }
+
+  /**
+   * Yields the current leader and then each new one, with undefined while there is no candidate. A slow consumer skips
+   * to the latest. Ends when the loop exits or `signal` aborts.
+   */
+  observe(options: CallOptions = {}): AsyncIterable<LockHolder | undefined> {
+    optionCheckers.observe.check(options);
+    const left = new AbortController();
+    const leaders = this.#leaders(options, left);
+    const iterator: AsyncIterableIterator<LockHolder | undefined> = {
+      [Symbol.asyncIterator]: () => iterator,
+      next: () => leaders.next(),
+      return: () => {
+        // A generator's own `return` would wait for the next leader.
+        left.abort();
+        return leaders.return();
+      },
+    };
+    return iterator;
+  }
+
+  /** Resigns and ends the observers at the end of an `await using` scope. Never rejects. */
+  [Symbol.asyncDispose](): Promise<void> {
+    for (const observer of this.#observers) observer.abort();
+    return this.resign().catch(() => undefined);
+  }
+
+  async *#leaders(options: CallOptions, stop: AbortController): AsyncGenerator<LockHolder | undefined, void> {
+    const { stopListening } = following(options.signal, stop);
+    this.#observers.add(stop);
+    try {
+      const mirror = await this.#source.mirror({ ...options, signal: stop.signal });
+      let wake = (): void => undefined;
+      mirror.on('change', () => wake()).on('error', () => wake());
+      void mirror.finished.then(() => wake());
+      for (let token: number | undefined = -1; !mirror.closed;) {
+        const leader = leaderIn(mirror);
+        if (leader?.token === token) await new Promise<void>((resolve) => (wake = resolve));
+        else yield leader;
+        token = leader?.token;
+      }
+      throw mirror.error ?? new FlotillaError(closedRefusal);
+    } catch (error) {
+      if (!stop.signal.aborted) throw error;
+    } finally {
+      stop.abort();
+      stopListening?.();
+      this.#observers.delete(stop);
+    }
+  }
+}
+
+/** The candidate whose key has the lowest revision leads. Its key ends with its lease. */
+function leaderIn(candidates: Mirror): LockHolder | undefined {
+  let first: MirrorEntry | undefined;
+  for (const entry of candidates.values()) if (first === undefined || entry.revision < first.revision) first = entry;
+  return first && { token: first.revision, value: first.text(), lease: first.keyText.replace(/^[^}]*\}\//, '') };
+}
+
+/** Makes `stop` abort when `signal` does. */
+function following(
+  signal: AbortSignal | null | undefined,
+  stop = new AbortController(),
+): { readonly stop: AbortController; readonly stopListening: (() => void) | undefined } {
+  if (signal?.aborted === true) stop.abort(signal.reason);
+  return { stop, stopListening: signal ? onAbort(signal, () => stop.abort(signal.reason)) : undefined };
+}

@@ -1,0 +1,175 @@
+/** Grants, renews and revokes the leases of a store. All of them share one timer and batched keepalives. */
+import { isUtf8 } from 'node:buffer';
+import { performance } from 'node:perf_hooks';
+import type { Problem } from '../../api/errors.ts';
+import { closedRefusal, jsonOf } from '../answers.ts';
+import type { Call, Caller, CallLimits } from '../caller.ts';
+import { FlotillaError } from '../flotilla-error.ts';
+import { clientLimits } from '../limits.ts';
+import { ttlText } from '../request-parts.ts';
+import { LeaseState } from './lease-state.ts';
+import type { LeaseTerm } from './options.ts';
+import { change, hasCode } from './requests.ts';
+
+interface KeepAliveResult {
+  readonly status: number;
+  readonly code?: Problem['code'];
+}
+
+export class LeaseKeeper {
+  readonly #caller: Caller;
+  readonly #kept = new Set<LeaseState>();
+  readonly #revoking = new Set<string>();
+  /** Keeps the process alive while there is a lease to renew. */
+  #timer: NodeJS.Timeout | undefined;
+  #wakeAtMs = Infinity;
+  #closed = false;
+
+  constructor(caller: Caller) {
+    this.#caller = caller;
+  }
+
+  get isClosed(): boolean {
+    return this.#closed;
+  }
+
+  /** A grant whose response is lost leaves an empty lease behind, which expires. */
+  grant(ttl: number | string | undefined, near: Buffer | undefined, limits: CallLimits): Promise<LeaseState> {
+    // The route takes only text. `near` is a hint, so other bytes go without it.
+    const hint = near !== undefined && isUtf8(near) ? near.toString() : undefined;
+    const json = { ttl: ttlText(ttl ?? clientLimits.leaseTtlDefault), near: hint };
+    return this.#start({ ...change('POST', '/v1/leases', json), ...(near && { key: near }), ...limits });
+  }
+
+  renewOnce(id: string, limits: CallLimits): Promise<LeaseState> {
+    return this.#start({ ...change('POST', `${leasePath(id)}/keepalive`), ...limits });
+  }
+
+  /** Returns false if the lease does not exist, which may be the work of an earlier attempt. */
+  async revoke(id: string, limits: CallLimits): Promise<boolean> {
+    this.#revoking.add(id);
+    try {
+      await this.#caller.call({ ...change('DELETE', leasePath(id)), ...limits });
+      return true;
+    } catch (error) {
+      if (hasCode(error, 'lease_not_found')) return false;
+      throw error;
+    } finally {
+      this.#revoking.delete(id);
+    }
+  }
+
+  /** Renews the lease until it ends or is dropped. Throws if it has ended already, or the store is closed. */
+  keep(lease: LeaseState): void {
+    const error = this.#closed ? new FlotillaError(closedRefusal) : lease.check();
+    if (error !== undefined) throw error;
+    this.#kept.add(lease);
+    this.#wakeBy(lease.renewAtMs);
+    // Renewals must find another node when the only known one fails.
+    if (!this.#caller.routing.leaders.hasMap) this.#learnNodes();
+  }
+
+  drop(lease: LeaseState): void {
+    this.#kept.delete(lease);
+    if (this.#kept.size === 0) this.#cancelTimer();
+  }
+
+  /** Ends every lease locally, and returns the ids that remain to be revoked. */
+  close(): string[] {
+    this.#closed = true;
+    const leases = [...this.#kept];
+    for (const lease of leases) {
+      this.drop(lease);
+      lease.end(new FlotillaError(closedRefusal));
+    }
+    return [...leases.map(({ id }) => id), ...this.#revoking];
+  }
+
+  async #start(call: Call): Promise<LeaseState> {
+    let sentAtMs = -Infinity;
+    const answer = await this.#caller.call({ ...call, onAttempt: () => (sentAtMs = performance.now()) });
+    return new LeaseState(jsonOf(answer, 'unknown') as LeaseTerm, sentAtMs);
+  }
+
+  #wakeBy(atMs: number): void {
+    if (atMs >= this.#wakeAtMs) return;
+    clearTimeout(this.#timer);
+    this.#wakeAtMs = atMs;
+    this.#timer = setTimeout(() => this.#tick(), Math.max(1, atMs - performance.now()));
+  }
+
+  #cancelTimer(): void {
+    clearTimeout(this.#timer);
+    this.#wakeAtMs = Infinity;
+  }
+
+  #tick(): void {
+    this.#cancelTimer();
+    const nowMs = performance.now();
+    for (const lease of this.#kept) if (lease.check(nowMs) !== undefined) this.#kept.delete(lease);
+    const leases = [...this.#kept];
+    if (leases.some(({ renewAtMs }) => renewAtMs <= nowMs)) {
+      // Leases that are nearly due go along, so that leases granted at different times come to share requests. Sorting
+      // keeps those with a short TTL out of requests that may take long.
+      const due = leases.filter((lease) => isNearlyDue(lease, nowMs)).sort((one, other) => one.ttlMs - other.ttlMs);
+      while (due.length > 0) void this.#renew(due.splice(0, clientLimits.keepAliveIdsMax), nowMs);
+    }
+    this.#wakeBy(leases.reduce((atMs, lease) => Math.min(atMs, lease.renewAtMs, lease.lostAtMs), Infinity));
+  }
+
+  /**
+   * Never rejects. A request that is stuck on a frozen node is not waited for: the next tick sends another one to a
+   * different node, and whichever succeeds counts. A slow request therefore still renews the leases.
+   */
+  async #renew(leases: readonly LeaseState[], nowMs: number): Promise<void> {
+    const [{ ttlMs, attemptedAtMs, renewedAtMs, attemptedOn }] = leases as [LeaseState];
+    const isRetry = attemptedAtMs > renewedAtMs;
+    if (isRetry) this.#learnNodes(attemptedOn);
+    for (const lease of leases) lease.attemptedAtMs = nowMs;
+    let sentAtMs = nowMs;
+    try {
+      const answer = await this.#caller.call({
+        // Without `repeatable`, because nobody reads advice on repeating it.
+        method: 'POST',
+        path: '/v1/leases/keepalive',
+        headers: { 'Content-Type': 'application/json' },
+        body: Buffer.from(JSON.stringify({ ids: leases.map(({ id }) => id) })),
+        // A node reports the partitions that succeeded only when the slowest one has timed out.
+        timeoutMs: Math.min(ttlMs * clientLimits.keepAliveTimeoutShare, clientLimits.keepAliveTimeoutMsMax),
+        unqueued: true,
+        avoid: isRetry ? attemptedOn : undefined,
+        onAttempt: (node) => {
+          sentAtMs = performance.now();
+          for (const lease of leases) lease.attemptedOn = node;
+        },
+      });
+      const { results } = jsonOf(answer, 'unknown') as { readonly results: readonly KeepAliveResult[] };
+      leases.forEach((lease, i) => this.#settle(lease, results[i], sentAtMs));
+    } catch (error) {
+      if (error instanceof FlotillaError) for (const lease of leases) lease.obstacle = error;
+    }
+  }
+
+  #settle(lease: LeaseState, result: KeepAliveResult | undefined, sentAtMs: number): void {
+    if (result?.status === 200) return lease.renewed(sentAtMs);
+    const code = result?.code ?? 'unexpected_answer';
+    if (code === 'lease_not_found') {
+      this.drop(lease);
+      return lease.lose('has expired or was revoked.');
+    }
+    const detail = `The last keepalive failed with ${code}.`;
+    lease.obstacle = new FlotillaError({ code, detail, outcome: 'not_applied', retryable: false });
+  }
+
+  #learnNodes(except?: string): void {
+    this.#caller.learnNodes(this.#caller.nodes.any(new Set(except === undefined ? [] : [except])));
+  }
+}
+
+function isNearlyDue({ renewAtMs, renewedAtMs, attemptedAtMs }: LeaseState, nowMs: number): boolean {
+  return nowMs >= (Math.max(renewedAtMs, attemptedAtMs) + renewAtMs) / 2;
+}
+
+export function leasePath(id: string): string {
+  return `/v1/leases/${encodeURIComponent(id)}`;
+}

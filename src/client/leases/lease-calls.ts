@@ -1,0 +1,90 @@
+/** Calls on leases by id. */
+import { isLeaseId, optionCheckers } from '../arguments.ts';
+import type { Connection } from '../connection.ts';
+import { invalidArgument } from '../flotilla-error.ts';
+import type { KeySpace } from '../key-space.ts';
+import type { CallOptions } from '../options.ts';
+import { keyBytes } from '../request-parts.ts';
+import { keyOf } from '../values.ts';
+import { leasePath } from './keeper.ts';
+import type { LeaseState } from './lease-state.ts';
+import { Lease } from './lease.ts';
+import type { GetLeaseOptions, LeaseInfo, LeaseOptions, LeaseTerm } from './options.ts';
+import { hasCode, list, read } from './requests.ts';
+
+interface LeaseBody extends Omit<LeaseInfo, 'keys'> {
+  readonly keys?: readonly Parameters<typeof keyOf>[0][];
+}
+
+/** Available as `store.leases`. Only `resume` renews a lease in the background. */
+export class LeaseCalls {
+  readonly #connection: Connection;
+  readonly #keys: KeySpace;
+
+  /** Use `connect`. */
+  constructor(connection: Connection, keys: KeySpace) {
+    this.#connection = connection;
+    this.#keys = keys;
+  }
+
+  /** Grants a lease that expires unless it is renewed. */
+  async grant(options: LeaseOptions = {}): Promise<LeaseTerm> {
+    const { id, ttlMs } = await grantLease(this.#connection, this.#keys, options);
+    return { id, ttlMs };
+  }
+
+  /** Renews a lease once. Fails with `lease_not_found` if it has ended. */
+  async keepAlive(id: string, options: CallOptions = {}): Promise<LeaseTerm> {
+    optionCheckers.keepAlive.check(options);
+    const { ttlMs } = await this.#connection.keeper.renewOnce(checkedId(id), this.#connection.limits(options));
+    return { id, ttlMs };
+  }
+
+  /** Takes over the renewal of an existing lease. Fails with `lease_not_found` if it has ended. */
+  async resume(id: string, options: CallOptions = {}): Promise<Lease> {
+    optionCheckers.resume.check(options);
+    const connection = this.#connection;
+    return new Lease(connection, await connection.keeper.renewOnce(checkedId(id), connection.limits(options)));
+  }
+
+  /** Returns undefined if the lease has ended. In a namespace, `keys` has only the keys of that namespace. */
+  async get(id: string, options: GetLeaseOptions = {}): Promise<LeaseInfo | undefined> {
+    optionCheckers.getLease.check(options);
+    const path = leasePath(checkedId(id)) + (options.keys === true ? '?keys=true' : '');
+    try {
+      const body = await read<LeaseBody>(this.#connection.caller, path, this.#connection.limits(options));
+      const keys = body.keys?.flatMap((key) => this.#keys.nameOf(keyOf(key).key) ?? []);
+      return { ...infoOf(body), ...(keys && { keys, moreKeys: body.moreKeys === true }) };
+    } catch (error) {
+      if (hasCode(error, 'lease_not_found')) return undefined;
+      throw error;
+    }
+  }
+
+  /** Lists the leases of this store's token, or all leases for an administrator. `timeoutMs` applies to each page. */
+  async list(options: CallOptions = {}): Promise<LeaseInfo[]> {
+    optionCheckers.listLeases.check(options);
+    return (await list<LeaseBody>(this.#connection.caller, 'leases', this.#connection.limits(options))).map(infoOf);
+  }
+
+  /** Ends a lease and deletes its keys. `revoked` is false if it had ended already. */
+  async revoke(id: string, options: CallOptions = {}): Promise<{ readonly revoked: boolean }> {
+    optionCheckers.revokeLease.check(options);
+    return { revoked: await this.#connection.keeper.revoke(checkedId(id), this.#connection.limits(options)) };
+  }
+}
+
+export function grantLease(connection: Connection, keys: KeySpace, options: LeaseOptions): Promise<LeaseState> {
+  optionCheckers.lease.check(options);
+  const near = options.near === undefined ? undefined : keyBytes(keys.key(options.near));
+  return connection.keeper.grant(options.ttl, near, connection.limits(options));
+}
+
+function infoOf({ id, ttlMs, remainingMs, owner }: LeaseBody): LeaseInfo {
+  return { id, ttlMs, remainingMs, owner };
+}
+
+function checkedId(id: unknown): string {
+  if (isLeaseId(id)) return id;
+  throw invalidArgument('Pass the id of a lease, as a string without spaces.');
+}

@@ -1,0 +1,57 @@
+/** A lease that renews itself. */
+import { optionCheckers } from '../arguments.ts';
+import type { Connection } from '../connection.ts';
+import type { CallOptions } from '../options.ts';
+import { clockedController } from './lease-signal.ts';
+import { closedError, type LeaseState } from './lease-state.ts';
+
+/** Created by `store.lease`. Keeps the process alive until it is lost, revoked or abandoned, or the store is closed. */
+export class Lease implements AsyncDisposable {
+  readonly id: string;
+  readonly ttlMs: number;
+  /**
+   * Aborts with `lease_lost` before the cluster can expire the lease, or when a renewal finds that it was revoked. Aborts
+   * with `closed` when the application ends the lease.
+   */
+  readonly signal: AbortSignal;
+  readonly #connection: Connection;
+  readonly #state: LeaseState;
+  #needsRevoking = true;
+
+  /** Use `store.lease`. */
+  constructor(connection: Connection, state: LeaseState) {
+    connection.keeper.keep(state);
+    const controller = clockedController(() => state.check());
+    state.onEnd = (reason) => controller.abort(reason);
+    this.id = state.id;
+    this.ttlMs = state.ttlMs;
+    this.signal = controller.signal;
+    this.#connection = connection;
+    this.#state = state;
+  }
+
+  /** Ends the lease and deletes its keys. If this fails, the lease is no longer renewed, and expires. */
+  async revoke(options: CallOptions = {}): Promise<void> {
+    optionCheckers.revokeLease.check(options);
+    this.#stop('revoked');
+    const { keeper } = this.#connection;
+    if (!keeper.isClosed) await keeper.revoke(this.id, this.#connection.limits(options));
+    this.#needsRevoking = false;
+  }
+
+  /** Stops renewing without revoking. The lease expires unless something else renews it, such as `leases.resume`. */
+  abandon(): void {
+    this.#stop('abandoned');
+    this.#needsRevoking = false;
+  }
+
+  /** Revokes the lease at the end of an `await using` scope. Never rejects. */
+  async [Symbol.asyncDispose](): Promise<void> {
+    if (this.#needsRevoking) await this.revoke().catch(() => undefined);
+  }
+
+  #stop(how: string): void {
+    this.#connection.keeper.drop(this.#state);
+    this.#state.end(closedError(`Lease ${this.id} was ${how} by this client.`));
+  }
+}

@@ -1,0 +1,99 @@
+/** Taking and inspecting locks. */
+import { performance } from 'node:perf_hooks';
+import { optionCheckers } from '../arguments.ts';
+import type { Connection } from '../connection.ts';
+import { FlotillaError } from '../flotilla-error.ts';
+import type { KeySpace } from '../key-space.ts';
+import type { CallOptions } from '../options.ts';
+import { Contender } from './contender.ts';
+import { lockNameOf } from './lock-names.ts';
+import { Lock } from './lock.ts';
+import type { ListLocksOptions, LockHolder, LockInfo, LockOptions, LockWork, TryLockOptions } from './options.ts';
+import { hasCode, list, read } from './requests.ts';
+
+interface LockBody extends Omit<LockInfo, 'holder'> {
+  readonly holder: LockHolder | null;
+}
+
+/** Available as `store.locks`. */
+export class LockCalls {
+  readonly #connection: Connection;
+  readonly #keys: KeySpace;
+
+  /** Use `connect`. */
+  constructor(connection: Connection, keys: KeySpace) {
+    this.#connection = connection;
+    this.#keys = keys;
+  }
+
+  /** Returns the holder, if any, and the number of waiters. */
+  async get(name: string, options: CallOptions = {}): Promise<LockInfo> {
+    optionCheckers.getLock.check(options);
+    const { path } = lockNameOf(name, this.#keys);
+    return infoOf(name, await read<LockBody>(this.#connection.caller, path, this.#connection.limits(options)));
+  }
+
+  /** Lists the locks that are held. `timeoutMs` applies to each page. */
+  async list(options: ListLocksOptions = {}): Promise<LockInfo[]> {
+    optionCheckers.listLocks.check(options);
+    const { prefix } = this.#keys.target({ prefix: options.prefix ?? '' });
+    const query = new URLSearchParams(prefix === '' ? {} : { prefix });
+    const locks = await list<LockBody>(this.#connection.caller, 'locks', this.#connection.limits(options), query);
+    return locks.flatMap((lock) => {
+      const name = this.#keys.nameOf(lock.name);
+      return typeof name === 'string' ? infoOf(name, lock) : [];
+    });
+  }
+}
+
+function infoOf(name: string, { holder, waiters }: LockBody): LockInfo {
+  if (holder === null) return { name, holder: undefined, waiters };
+  return { name, holder: { token: holder.token, value: holder.value, lease: holder.lease }, waiters };
+}
+
+/** Waits for a lock. Each request has the store's timeout. */
+export async function waitForLock(
+  connection: Connection,
+  keys: KeySpace,
+  name: string,
+  { timeoutMs: waitMs = Infinity, ...options }: LockOptions,
+): Promise<Lock> {
+  const lock = await takeLock(connection, keys, name, options, waitMs);
+  if (lock !== undefined) return lock;
+  const detail = `Lock ${JSON.stringify(name)} is ${waitMs === 0 ? 'held' : `still held after ${waitMs} ms`}.`;
+  throw new FlotillaError({ code: 'lock_held', detail, outcome: 'not_applied', retryable: true, status: 409 });
+}
+
+export async function takeLock(
+  connection: Connection,
+  keys: KeySpace,
+  name: string,
+  options: TryLockOptions,
+  waitMs: number,
+): Promise<Lock | undefined> {
+  const untilMs = performance.now() + waitMs;
+  const limits = connection.limits(options);
+  for (;;) {
+    const contender = await Contender.create(connection, lockNameOf(name, keys), options.ttl, limits);
+    try {
+      const grant = await contender.acquire(options.value, untilMs, limits);
+      return grant && new Lock(connection, keys, contender, grant);
+    } catch (error) {
+      // A spare lease may have been revoked to break the lock that used it before. That is no reason to fail this one.
+      if (!contender.hasUnconfirmedLease || !hasCode(error, 'lease_lost')) throw error;
+    }
+  }
+}
+
+/** Runs `work` and releases the lock. */
+export async function whileHolding<Result>(lock: Lock, work: LockWork<Result>): Promise<Result> {
+  try {
+    const result = await work(lock);
+    const reason: unknown = lock.signal.reason;
+    if (!hasCode(reason, 'lock_lost')) return result;
+    const detail = `The function finished, but may have overlapped with another holder. ${reason.detail}`;
+    throw new FlotillaError({ code: 'lock_lost', detail, outcome: 'unknown', retryable: false, cause: reason });
+  } finally {
+    await lock[Symbol.asyncDispose]();
+  }
+}

@@ -1,0 +1,136 @@
+/** A held lock. */
+import { optionCheckers, partCheckers } from '../arguments.ts';
+import type { Connection } from '../connection.ts';
+import { FlotillaError, invalidArgument } from '../flotilla-error.ts';
+import type { KeySpace } from '../key-space.ts';
+import { clientLimits } from '../limits.ts';
+import type { BatchOptions, CallOptions, Key, SetResult, Transaction, TxnResult, Value } from '../options.ts';
+import { prepareTransaction, runTransaction } from '../txn.ts';
+import type { Contender, Grant } from './contender.ts';
+import { clockedController } from './lease-signal.ts';
+import { closedError } from './lease-state.ts';
+import type { FencedSetOptions } from './options.ts';
+
+/**
+ * Created by `store.lock` or `election.campaign`. Keeps the process alive until it is released or lost.
+ *
+ * A process can be paused after it has checked `signal`, and continue when the lock has a new holder. Only fencing makes
+ * that harmless: write with `set` or `txn`, and have other systems reject a `token` below the highest they have seen.
+ */
+export class Lock implements AsyncDisposable {
+  readonly name: string;
+  /** The fencing token. Every later holder of this lock has a higher one. */
+  readonly token: number;
+  /** Keys that contain this hash tag are in the lock's partition, as `set` and `txn` require. */
+  readonly tag: string;
+  /** The key that exists, with revision `token`, while the lock is held. It is not in the store's namespace. */
+  readonly key: string;
+  /** Aborts with `lock_lost` before the lock can expire, or soon after it is broken. After a release, with `closed`. */
+  readonly signal: AbortSignal;
+  readonly #connection: Connection;
+  readonly #keys: KeySpace;
+  readonly #contender: Contender;
+  readonly #controller: AbortController;
+  readonly #keyCheck: NodeJS.Timeout;
+  #released: Promise<void> | undefined;
+
+  /** Use `store.lock`. */
+  constructor(connection: Connection, keys: KeySpace, contender: Contender, { token, key }: Grant) {
+    const { name, lease } = contender;
+    this.name = name.given;
+    this.token = token;
+    this.tag = name.tag;
+    this.key = key;
+    this.#connection = connection;
+    this.#keys = keys;
+    this.#contender = contender;
+    this.#controller = clockedController(() => lease.check());
+    this.signal = this.#controller.signal;
+    this.#keyCheck = setInterval(() => void this.#checkKey(), lease.ttlMs * clientLimits.leaseRenewShare).unref();
+    lease.onEnd = (reason) => this.#leaseEnded(reason);
+    const ended = lease.check();
+    if (ended !== undefined) this.#leaseEnded(ended);
+  }
+
+  /** Like `store.set`, but fails with `lock_lost` unless the lock is held when the write is applied. */
+  async set(key: Key, value: Value, options: FencedSetOptions = {}): Promise<SetResult> {
+    optionCheckers.fencedSet.check(options);
+    const { ttl, keepTtl, contentType, lease } = options;
+    const put = { op: 'put', key, value, ttl, keepTtl, contentType, lease };
+    const { results } = await this.#fenced({ then: [put] } as Transaction, options);
+    const { revision, etag, created, expiresAt } = results[0] as SetResult;
+    return { revision, etag, created, expiresAt };
+  }
+
+  /** Like `store.txn`, but fails with `lock_lost` unless the lock is held when it is applied. `else` may only read. */
+  async txn(transaction: Transaction, options: BatchOptions = {}): Promise<TxnResult> {
+    optionCheckers.txn.check(options);
+    partCheckers.transaction.check(transaction);
+    return this.#fenced(transaction, options);
+  }
+
+  /**
+   * Passes the lock to the next waiter. Does nothing more when called again, and succeeds if the lock was lost. If it
+   * fails, the lock is free within its TTL.
+   */
+  async release(options: CallOptions = {}): Promise<void> {
+    optionCheckers.release.check(options);
+    if (this.#released !== undefined) return this.#released.catch(() => undefined);
+    this.#released = this.#contender.release(this, this.#connection.limits(options));
+    // Nothing is sent before this turn of the event loop ends, so the signal aborts first.
+    this.#end(closedError(`Lock ${JSON.stringify(this.name)} was released.`));
+    return this.#released;
+  }
+
+  /** Releases the lock at the end of an `await using` scope. Never rejects. */
+  [Symbol.asyncDispose](): Promise<void> {
+    return this.release().catch(() => undefined);
+  }
+
+  async #fenced(transaction: Transaction, options: BatchOptions): Promise<TxnResult> {
+    const prepared = prepareTransaction(transaction, this.#keys, { key: this.key, revision: this.token });
+    if (prepared.onFailure.some(({ op }) => op !== 'get')) {
+      throw invalidArgument('In a fenced transaction, else may only read, because it also runs without the lock.');
+    }
+    // A retry with an idempotency key asks what became of an earlier write, which only the cluster knows.
+    if (options.idempotencyKey === undefined) this.signal.throwIfAborted();
+    const { succeeded, results } = await runTransaction(this.#connection, prepared, options).catch((error: unknown) => {
+      if (!(error instanceof FlotillaError) || error.code !== 'cross_partition') throw error;
+      const detail = `A fenced write needs keys in the lock's partition. Start each key with ${this.tag}.`;
+      throw new FlotillaError({ ...error, detail });
+    });
+    if (succeeded) return { succeeded, results };
+    const own = results.at(-1);
+    if (own?.type === 'get' && own.entry?.revision === this.token) return { succeeded, results: results.slice(0, -1) };
+    this.#keyDeleted();
+    throw this.#lost('Nothing was written.');
+  }
+
+  /** Renewals show that the lease lives, but an operator may have deleted the key. Failures are left to the renewals. */
+  async #checkKey(): Promise<void> {
+    const { operations } = this.#connection;
+    const entry = await operations.get(this.key, {}, this.#connection.limits({})).catch(() => null);
+    if (entry !== null && entry?.revision !== this.token) this.#keyDeleted();
+  }
+
+  #keyDeleted(): void {
+    // After a release, the lease may belong to another lock.
+    if (this.#released !== undefined) return;
+    this.#connection.keeper.drop(this.#contender.lease);
+    this.#contender.lease.lose('no longer holds it: the lease ended, or its key was deleted.');
+  }
+
+  #leaseEnded(reason: FlotillaError): void {
+    this.#end(reason.code === 'lease_lost' ? this.#lost(reason.detail, reason) : reason);
+  }
+
+  #lost(why: string, cause?: unknown): FlotillaError {
+    const detail = `Lock ${JSON.stringify(this.name)} was lost. ${why}`;
+    return new FlotillaError({ code: 'lock_lost', detail, outcome: 'not_applied', retryable: false, cause });
+  }
+
+  #end(reason: FlotillaError): void {
+    clearInterval(this.#keyCheck);
+    this.#controller.abort(reason);
+  }
+}
