@@ -29,6 +29,7 @@ function addPut(program: Command): void {
     .argument('<value>', 'the value, or - to read it from standard input')
     .option('--ttl <time>', 'time to live: 1500ms, 60s, 1h30m, 1d, or seconds')
     .addOption(new Option('--keep-ttl', 'keep the expiry time of an existing key').conflicts('ttl'))
+    .option('--lease <id>', 'delete the key when this lease ends')
     .option('--if-match <etag>', 'write only if the key has this ETag; * if it exists', quotedETags)
     .option('--if-none-match <etag>', '* to write only if the key does not exist', quotedETags)
     .option('--content-type <type>', 'media type of the value (default: application/octet-stream)')

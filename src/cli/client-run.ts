@@ -8,6 +8,7 @@ import { escapeField } from './terminal-text.ts';
 export interface PutWords extends ClientWords {
   readonly ttl?: string;
   readonly keepTtl?: boolean;
+  readonly lease?: string;
   readonly ifMatch?: string;
   readonly ifNoneMatch?: string;
   readonly contentType?: string;
@@ -28,8 +29,8 @@ export interface ScanWords extends ClientWords {
 
 export async function runPut(key: string, value: string, words: PutWords): Promise<void> {
   await withStore(words, async (store) => {
-    const { ttl, keepTtl, ifMatch, ifNoneMatch, contentType } = words;
-    const options = definedOnly({ ttl, keepTtl, ifMatch, ifNoneMatch, contentType });
+    const { ttl, keepTtl, lease, ifMatch, ifNoneMatch, contentType } = words;
+    const options = definedOnly({ ttl, keepTtl, lease, ifMatch, ifNoneMatch, contentType });
     const bytes = value === '-' ? await readAll(process.stdin) : Buffer.from(value);
     const { revision, etag, created, expiresAt } = await store.set(key, bytes, options);
     if (words.json === true) return print(line({ key, revision, etag, created, expiresAt }));

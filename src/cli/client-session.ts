@@ -16,7 +16,7 @@ export interface ClientWords extends CredentialWords {
   readonly json?: boolean;
 }
 
-export const exitCodes = { other: 1, notFound: 3, conflict: 4, unavailable: 5, denied: 6 } as const;
+export const exitCodes = { other: 1, notFound: 3, conflict: 4, unavailable: 5, denied: 6, lost: 75 } as const;
 
 /** Fails at once, without waiting for the timeout, if no node is reachable. */
 export async function withStore(words: ClientWords, work: (store: Store) => Promise<unknown>): Promise<void> {
@@ -66,13 +66,18 @@ function exitCodeOf({ code, status = 0 }: FlotillaError): number {
   switch (code) {
     case 'key_not_found':
     case 'not_found':
+    case 'lease_not_found':
       return exitCodes.notFound;
     case 'precondition_failed':
     case 'not_an_integer':
     case 'integer_overflow':
     case 'change_refused':
     case 'feature_not_enabled':
+    case 'lock_held':
       return exitCodes.conflict;
+    case 'lease_lost':
+    case 'lock_lost':
+      return exitCodes.lost;
     case 'invalid_argument':
     case 'invalid_request':
     case 'invalid_key':

@@ -7,6 +7,7 @@ import { addBackupCommand } from './backup-command.ts';
 import { addClientCommands, commandFirst } from './client-commands.ts';
 import { addClusterCommands } from './cluster-commands.ts';
 import { addInitCommands } from './init.ts';
+import { addLeaseCommands } from './lease-commands.ts';
 import { addRecover } from './recover.ts';
 import { loadConfiguration, type ConfigurationResult, type Flag } from '../config/configuration.ts';
 import { reportProblems, usageExitCode } from './report.ts';
@@ -35,6 +36,7 @@ export async function runCommandLine(
   addDev(program);
   addClientCommands(program);
   addTransferCommands(program);
+  addLeaseCommands(program);
   addClusterCommands(program);
   addAuthCommands(program);
   addBackupCommand(program);

@@ -12,13 +12,16 @@ export interface EnvironmentSettings {
   readonly notices: readonly string[];
 }
 
-/** Read by the client commands, not by a node. */
+/** Read or set by the client commands, not by a node. */
 const clientVariables = new Set([
   'FLOTILLA_SERVER',
   'FLOTILLA_CA',
   'FLOTILLA_TOKEN',
   'FLOTILLA_TOKEN_FILE',
   'FLOTILLA_ALLOW_TOKEN_OVER_HTTP',
+  'FLOTILLA_LOCK_NAME',
+  'FLOTILLA_LOCK_TOKEN',
+  'FLOTILLA_LOCK_KEY',
 ]);
 const pathsByVariable = new Map([...configKeys.keys()].map((path) => [environmentName(path), path]));
 
