@@ -23,6 +23,7 @@ const benches = {
   'log-growth': async () => (await import('./log-growth.js')).logGrowth(args),
   restart: async () => (await import('./restart.js')).restart(args),
   expiry: async () => (await import('./expiry.js')).expiry(args),
+  leases: async () => (await import('./leases.js')).leases(args),
   scan: async () => (await import('./scan.js')).scan(args),
   folders: async () => (await import('./folders.js')).folders(args),
   increments: async () => (await import('./increments.js')).increments(args),
