@@ -1,8 +1,10 @@
 /** Writes the static files of the web pages to `assets/`, from where `src/http/assets.ts` serves them. */
+import { createHash } from 'node:crypto';
 import { mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { createRequire } from 'node:module';
 import { dirname } from 'node:path';
 import { gzipSync } from 'node:zlib';
+import { build } from 'rolldown';
 
 /**
  * @param {string} directory the compiled program
@@ -18,8 +20,37 @@ export function writeAssets(directory, files) {
 
 export const swaggerUiRoot = dirname(createRequire(import.meta.url).resolve('swagger-ui-dist/package.json'));
 
-/** The files of the API reference at `/docs`. */
-export function docsAssets() {
+/**
+ * The files of the API reference at `/docs`.
+ * @param {string} directory the compiled program
+ */
+export async function docsAssets(directory) {
   const copied = ['swagger-ui-bundle.js', 'swagger-ui-bundle.js.LICENSE.txt', 'swagger-ui.css'];
-  return Object.fromEntries(copied.map((name) => [name, readFileSync(`${swaggerUiRoot}/${name}`)]));
+  const { output } = await build({
+    input: `${directory}/api-viewer/main.js`,
+    output: { format: 'iife' },
+    write: false,
+  });
+  const files = {
+    ...Object.fromEntries(copied.map((name) => [name, readFileSync(`${swaggerUiRoot}/${name}`, 'utf8')])),
+    'docs.js': output[0].code,
+    'swagger-ui.LICENSE.txt': ['NOTICE', 'LICENSE'].map((name) => readFileSync(`${swaggerUiRoot}/${name}`)).join('\n'),
+  };
+  const page = readFileSync(new URL('../src/api-viewer/index.html', import.meta.url), 'utf8');
+  return { ...files, 'docs.html': pinScripts(page, files) };
+}
+
+/**
+ * Lets a page run only its own scripts, by their hashes. `script-src 'self'` alone would also allow any value that a user
+ * has stored with a script's content type.
+ */
+export function pinScripts(html, files) {
+  const sources = [];
+  const pinned = html.replaceAll(/(?<=<script [^>]*)src="\/assets\/([^"]+)"/g, (attribute, name) => {
+    const hash = `sha256-${createHash('sha256').update(files[name]).digest('base64')}`;
+    sources.push(`'${hash}'`);
+    return `${attribute} integrity="${hash}"`;
+  });
+  const policy = `<meta http-equiv="Content-Security-Policy" content="script-src ${sources.join(' ')}" />`;
+  return pinned.replace('<title>', `${policy}<title>`);
 }

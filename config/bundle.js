@@ -33,7 +33,7 @@ const { output } = await build({
   output: { dir: directory, format: 'esm', entryFileNames: 'flotilla.js', chunkFileNames: 'bundle/[name].js' },
   logLevel: 'warn',
 });
-writeAssets(directory, docsAssets());
+writeAssets(directory, await docsAssets(directory));
 const modules = [...output.flatMap((chunk) => chunk.moduleIds ?? []), swaggerUiRoot];
 writeFileSync(`${directory}/bundle/LICENSES.txt`, licenses(modules));
 

@@ -83,6 +83,8 @@ export const rooms = {
     packages: ['node:'],
   },
   dashboard: { values: ['api'], packages: ['node:'] },
+  /** Runs in the browser. */
+  'api-viewer': { values: [] },
   history: { values: shared },
   /** Issues certificates. A running node never loads it. */
   pki: {

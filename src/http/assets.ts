@@ -5,7 +5,7 @@
 import { createHash } from 'node:crypto';
 import { readdirSync, readFileSync } from 'node:fs';
 import { extname } from 'node:path';
-import { gunzipSync } from 'node:zlib';
+import { gunzipSync, gzipSync } from 'node:zlib';
 import { failure } from './failure.ts';
 import type { Exchange } from './server/exchange.ts';
 
@@ -43,6 +43,15 @@ export function answerHtml(exchange: Exchange, name: string, allowed: readonly s
   answer(exchange, load(name), 'text/html; charset=utf-8', headers);
 }
 
+/** Returns a handler that serves a constant JSON document like a file. `make` runs at the first request. */
+export function jsonAsset(make: () => object): (exchange: Exchange) => void {
+  let asset: Asset | undefined;
+  return (exchange) => {
+    asset ??= assetOf(gzipSync(`${JSON.stringify(make())}\n`));
+    answer(exchange, asset, 'application/json', []);
+  };
+}
+
 function answer(exchange: Exchange, asset: Asset | undefined, contentType: string, headers: string[]): void {
   if (asset === undefined) return exchange.problem(failure('not_found', 'This build has no such file.'));
   const { 'accept-encoding': encodings = '', 'if-none-match': cached = '' } = exchange.request.headers;
@@ -58,11 +67,13 @@ function load(name: string): Asset | undefined {
   // Safety: only a name from the directory's listing becomes a path.
   files ??= new Set(readdirSync(directory));
   if (!loaded.has(name) && files.has(`${name}.gz`)) {
-    const compressed = readFileSync(new URL(`${name}.gz`, directory));
-    const etag = `"${createHash('sha256').update(compressed).digest('base64url').slice(0, 22)}"`;
-    loaded.set(name, { etag, compressed });
+    loaded.set(name, assetOf(readFileSync(new URL(`${name}.gz`, directory))));
   }
   return loaded.get(name);
+}
+
+function assetOf(compressed: Buffer): Asset {
+  return { compressed, etag: `"${createHash('sha256').update(compressed).digest('base64url').slice(0, 22)}"` };
 }
 
 function acceptsGzip(encodings: string): boolean {

@@ -36,6 +36,12 @@ it('confirms a cached copy only if it is current', async () => {
   expect((await send(front.baseUrl, { path: '/assets/swagger-ui.css', headers: conditional })).status).toBe(200);
 });
 
+it('compresses the OpenAPI document too', async () => {
+  const plain = await send(front.baseUrl, { path: '/openapi.json' });
+  const { body } = await send(front.baseUrl, { path: '/openapi.json', headers: { 'Accept-Encoding': 'gzip' } });
+  expect(gunzipSync(body).equals(plain.body)).toBe(true);
+});
+
 it.each(['', 'missing.js', '../flotilla.js', '..%2Fflotilla.js', './swagger-ui.css', 'swagger-ui.css.gz', 'docs.html'])(
   'has no file "%s"',
   async (name) => void expectProblem(await send(front.baseUrl, { path: `/assets/${name}` }), 'not_found'),

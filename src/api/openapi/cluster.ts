@@ -121,7 +121,7 @@ export const nodeRouteDescriptions: readonly RouteDescription[] = [
 
 /** One document that needs nothing else. */
 function shown(operationId: string, summary: string): OperationDescription {
-  const description = 'A self-contained HTML page.';
+  const description = 'An HTML page that loads nothing from other hosts.';
   const answers = [{ status: 200, description, content: { type: 'html' } }] as const;
   return { operationId, tag: 'node', access: 'public', summary, parameters: ['requestId'], answers };
 }

@@ -1,27 +1,18 @@
-/** The description of all routes, for people. */
-import { openApiDocument } from '../../api/openapi/document.ts';
-import { docsPage } from '../../dashboard/docs-page.ts';
-import type { Page } from '../../dashboard/page.ts';
-import { answerPage } from './html-answer.ts';
+/** The API reference: Swagger UI, which `src/api-viewer/` configures. */
+import { answerHtml } from '../assets.ts';
 import { maybeRefuseQuery } from './no-query.ts';
 import { reading, type Route } from './route.ts';
 
-/** Made when first asked for: few nodes are asked. */
-let made: { readonly page: Page; readonly body: Buffer } | undefined;
+/** Swagger UI needs neither inline code nor `eval`. Its style sheet embeds its icons. */
+const allowed = ["script-src 'self'", "style-src 'self'", "connect-src 'self'", 'img-src data:'];
 
 export const docsRoute: Route = {
   path: '/docs',
   access: 'public',
   operation: 'page',
   methods: reading,
+  isStatic: true,
   answer: (_context, exchange) => {
-    if (maybeRefuseQuery(exchange)) return;
-    made ??= make();
-    answerPage(exchange, made.page, made.body);
+    if (!maybeRefuseQuery(exchange)) answerHtml(exchange, 'docs.html', allowed);
   },
 };
-
-function make(): { readonly page: Page; readonly body: Buffer } {
-  const page = docsPage(openApiDocument());
-  return { page, body: Buffer.from(page.html) };
-}

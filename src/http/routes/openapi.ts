@@ -1,10 +1,10 @@
-/** The description of all routes, for programs. */
+/** The OpenAPI document. It is half a megabyte, and a twenty-fifth of that compressed. */
 import { openApiDocument } from '../../api/openapi/document.ts';
+import { jsonAsset } from '../assets.ts';
 import { maybeRefuseQuery } from './no-query.ts';
 import { reading, type Route } from './route.ts';
 
-/** Made when first asked for: it would delay each start, and few nodes are asked. */
-let document: ReturnType<typeof openApiDocument> | undefined;
+const answerDocument = jsonAsset(openApiDocument);
 
 export const openApiRoute: Route = {
   path: '/openapi.json',
@@ -12,8 +12,6 @@ export const openApiRoute: Route = {
   operation: 'page',
   methods: reading,
   answer: (_context, exchange) => {
-    if (maybeRefuseQuery(exchange)) return;
-    document ??= openApiDocument();
-    exchange.json(200, document);
+    if (!maybeRefuseQuery(exchange)) answerDocument(exchange);
   },
 };

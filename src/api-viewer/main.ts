@@ -1,0 +1,53 @@
+/** Starts Swagger UI on `/docs`. It runs in the browser; `config/assets.js` bundles it. */
+import { canTry, deepLink, forViewer, type ViewedDocument } from './document.ts';
+
+// The server is compiled without the DOM's types.
+declare const SwaggerUIBundle: (options: object) => unknown;
+declare const document: { readonly documentElement: { readonly classList: { add(name: string): void } } };
+declare const location: { readonly hash: string };
+declare const matchMedia: (query: string) => { readonly matches: boolean };
+
+interface SwaggerSystem {
+  readonly layoutActions: { parseDeepLinkHash(fragment: string): void };
+}
+
+/** Swagger UI rewrites the fragment as it starts. */
+const fragment = location.hash;
+let viewed: ViewedDocument | undefined;
+
+const plugin = {
+  statePlugins: {
+    spec: {
+      wrapActions: {
+        updateSpec: (update: (text: string) => unknown, system: SwaggerSystem) => (text: string) => {
+          if (text === '') return update(text);
+          viewed = forViewer(JSON.parse(text) as ViewedDocument);
+          system.layoutActions.parseDeepLinkHash(deepLink(viewed, fragment));
+          return update(JSON.stringify(viewed));
+        },
+      },
+      wrapSelectors: {
+        allowTryItOutFor: () => (_state: unknown, path: string, method: string) =>
+          canTry(viewed?.paths[path]?.[method]),
+      },
+    },
+  },
+};
+
+if (matchMedia('(prefers-color-scheme: dark)').matches) document.documentElement.classList.add('dark-mode');
+
+SwaggerUIBundle({
+  url: '/openapi.json',
+  dom_id: '#reference',
+  plugins: [plugin],
+  deepLinking: true,
+  // The default sends the document's address to swagger.io.
+  validatorUrl: null,
+  displayRequestDuration: true,
+  defaultModelsExpandDepth: 0,
+  requestInterceptor(request: { readonly headers: Record<string, string> }) {
+    // A page cannot follow a redirect to the leader, which is another origin.
+    request.headers['Flotilla-Route'] ??= 'forward';
+    return request;
+  },
+});
