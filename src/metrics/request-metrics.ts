@@ -8,7 +8,7 @@ import { TalliedHistogram, type Tally } from './tallies.ts';
 /** Seconds. A put of a quiet node takes a few ms, most of it for the disk; a deadline is 5 s unless a client says otherwise. */
 const durationBounds = [0.0005, 0.001, 0.0025, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1, 2.5, 5, 10];
 
-/** Monitoring would swamp the figures of a quiet cluster, and requests that wait by design would be its p99. */
+/** What the statistics count. Monitoring would swamp the figures of a quiet cluster. */
 const dataOperations: readonly Operation[] = [
   'get',
   'put',
@@ -18,6 +18,8 @@ const dataOperations: readonly Operation[] = [
   'batch',
   'batches',
   'txn',
+  'lease',
+  'lock',
 ];
 const errorOutcomes: readonly RequestOutcome[] = ['overloaded', 'unavailable', 'unknown', 'error'];
 
@@ -86,7 +88,8 @@ export class RequestMetrics implements RequestMeter {
       const count = tally.counts.reduce((sum, one) => sum + one);
       total += count;
       if (isError) errors += count;
-      if (isData) counts = counts.map((sum, at) => sum + (tally.counts[at] ?? 0));
+      // Waiting for a lock says nothing about the node's speed.
+      if (isData && operation !== 'lock') counts = counts.map((sum, at) => sum + (tally.counts[at] ?? 0));
     }
     return { total, errors, seconds: { bounds: durationBounds, counts } };
   }

@@ -36,8 +36,10 @@ it('counts requests for data and shed requests, but no monitoring, watches or re
   requests.answered('none', 'overloaded', 1);
   requests.answered('get', 'not_found', 0.5);
   requests.answered('put', 'ok', 0.1);
+  requests.answered('lease', 'ok', 0.1);
+  requests.answered('lock', 'ok', 30_000);
   requests.answered('txn', 'unknown', 20_000);
   const { total, errors, seconds } = front.metrics.counters().requests;
-  expect({ total, errors }).toEqual({ total: 4, errors: 2 });
-  expect(seconds.counts).toEqual([2, ...Array<number>(seconds.bounds.length - 1).fill(0), 1]);
+  expect({ total, errors }).toEqual({ total: 6, errors: 2 });
+  expect(seconds.counts).toEqual([3, ...Array<number>(seconds.bounds.length - 1).fill(0), 1]);
 });
