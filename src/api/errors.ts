@@ -39,6 +39,8 @@ export const errorTable = {
   feature_not_enabled: kind(409, 'Feature not enabled', 'not_applied', false),
   /** The lock was not acquired within the wait. */
   lock_held: kind(409, 'Lock is held', 'not_applied', true),
+  /** A transaction kept a key locked until the request's deadline. */
+  txn_conflict: kind(409, 'Transaction conflict', 'not_applied', true),
   not_an_integer: kind(409, 'Value is not an integer', 'not_applied', false),
   integer_overflow: kind(409, 'Integer overflow', 'not_applied', false),
   /** An earlier request with this idempotency key did not complete before the deadline. */

@@ -25,6 +25,7 @@ export const featureLevels = {
   auth: 2,
   taggedWatch: 2,
   leases: 2,
+  crossPartition: 2,
   replicas: 2,
   locks: 2,
 } as const satisfies Record<string, number>;

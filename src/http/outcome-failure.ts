@@ -2,6 +2,7 @@
 import { assert, unreachable } from '../base/assert.ts';
 import type { KvOutcome } from '../cluster/routing/requests.ts';
 import type { KeyOutcome } from '../service/kv-service.ts';
+import { lockedDetail } from '../service/refusal.ts';
 import { failure, refusalFailure, type Failure } from './failure.ts';
 
 const retryAfter = ['Retry-After', '1'] as const;
@@ -20,6 +21,9 @@ export function outcomeFailure(outcome: KeyOutcome, kind: 'read' | 'write', targ
     case 'partition_stopped':
     case 'disk_full':
       return unavailable(outcome.type, outcome.detail, outcome.partition);
+    case 'conflict':
+      // Clients of the first release retry reads only on the codes that they know.
+      return unavailable(kind === 'read' ? 'no_leader' : 'txn_conflict', lockedDetail, outcome.partition);
     case 'restoring':
       return unavailable(outcome.type, restoringDetail, outcome.partition);
     case 'overloaded':
@@ -94,7 +98,8 @@ export function overloaded({ partition, detail, retryAfterMs }: Extract<KvOutcom
 }
 
 export function unavailable(
-  code: 'no_leader' | 'too_stale' | 'leader_not_moved' | 'partition_stopped' | 'disk_full' | 'restoring',
+  code:
+    'no_leader' | 'too_stale' | 'leader_not_moved' | 'partition_stopped' | 'disk_full' | 'restoring' | 'txn_conflict',
   detail: string,
   partition: number,
 ): Failure {

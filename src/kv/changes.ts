@@ -14,6 +14,9 @@
  * 4 computed  u16 content type length | content type | u32 value length | value          (version 2)
  * ```
  *
+ * In version 3, `u32 generation | u64 revision` follows the version byte. The changes then have that version, which is of
+ * the entry that prepared their transaction.
+ *
  * Version 2 is written only for a computed value, so a node without such commands in its log can still be downgraded.
  */
 import { asBuffer, writeBytes, writeU16, writeU32 } from '../base/bytes.ts';
@@ -22,9 +25,9 @@ import { decodeCommand } from './command.ts';
 import type { BatchCommand } from './commands/batch.ts';
 import type { ImpliedChange } from './commands/spec.ts';
 import { anyCommand, type Command, type Operation } from './commands/table.ts';
-import { writeKey } from './operation-head.ts';
+import { readVersion, versionBytes, writeKey, writeVersion } from './operation-head.ts';
 import { revisionOf } from './revision.ts';
-import type { StateEvent } from './types.ts';
+import type { StateEvent, Version } from './types.ts';
 
 /** A change to a key, as watchers receive it. */
 export type Change =
@@ -49,15 +52,19 @@ type RecordedChange =
   | (ImpliedChange & { readonly type: Change['type'] })
   | { readonly type: 'computed'; readonly key: Uint8Array; readonly value: Uint8Array; readonly contentType: string };
 
-const versionMax = 2;
+const versionMax = 3;
 const codes = { put: 1, delete: 2, expire: 3, computed: 4 } as const;
 const types: readonly (RecordedChange['type'] | undefined)[] = [undefined, 'put', 'delete', 'expire', 'computed'];
 
 /** The change record for a command that produced these events. Undefined if the entry alone shows them. */
-export function changesToKeep(command: Command, events: readonly StateEvent[]): Uint8Array | undefined {
+export function changesToKeep(
+  command: Command,
+  events: readonly StateEvent[],
+  prepared?: Version,
+): Uint8Array | undefined {
   if (isPlainWrite(command, events)) return undefined;
   const actual = actualChanges(command, events);
-  return areSame(actual, impliedChanges(command)) ? undefined : encode(actual);
+  return areSame(actual, impliedChanges(command)) ? undefined : encode(actual, prepared);
 }
 
 /** Keys and values are views of `body` and `kept`. Throws a CommandFormatError if either is malformed. */
@@ -66,10 +73,10 @@ export function changesOf(
   kept: Uint8Array | undefined,
 ): readonly Change[] {
   const { command, stamp } = decodeCommand(asBuffer(body));
-  const { incarnation } = stamp;
-  const revision = revisionOf(incarnation, index);
+  const { changes, prepared } = kept === undefined ? { changes: impliedChanges(command) } : decode(asBuffer(kept));
+  const { incarnation } = prepared ?? stamp;
+  const revision = prepared?.revision ?? revisionOf(incarnation, index);
   const operations = operationsOf(command);
-  const changes = kept === undefined ? impliedChanges(command) : decode(asBuffer(kept));
   return changes.map((change): Change => {
     const { type, key } = change;
     if (type === 'delete' || type === 'expire') return { type, key, revision, incarnation };
@@ -145,9 +152,12 @@ function areSame(actual: readonly RecordedChange[], implied: readonly RecordedCh
   );
 }
 
-function encode(changes: readonly RecordedChange[]): Uint8Array {
-  const kept = Buffer.allocUnsafe(changes.reduce((bytes, change) => bytes + encodedBytes(change), 1));
-  let at = kept.writeUInt8(changes.some(({ type }) => type === 'computed') ? 2 : 1, 0);
+function encode(changes: readonly RecordedChange[], prepared: Version | undefined): Uint8Array {
+  const kept = Buffer.allocUnsafe(
+    changes.reduce((bytes, change) => bytes + encodedBytes(change), prepared ? 1 + versionBytes : 1),
+  );
+  let at = kept.writeUInt8(prepared ? 3 : changes.some(({ type }) => type === 'computed') ? 2 : 1, 0);
+  if (prepared !== undefined) at = writeVersion(kept, at, prepared);
   for (const change of changes) {
     at = writeKey(kept, kept.writeUInt8(codes[change.type], at), change.key);
     if (change.type === 'put') at = writeU16(kept, change.operation, at);
@@ -166,12 +176,16 @@ function encodedBytes(change: RecordedChange): number {
   return head + (change.type === 'put' ? 2 : 0);
 }
 
-function decode(kept: Buffer): readonly RecordedChange[] {
+function decode(kept: Buffer): {
+  readonly changes: readonly RecordedChange[];
+  readonly prepared?: Version | undefined;
+} {
   const reader = new ByteReader(kept);
   const version = reader.u8();
   if (version < 1 || version > versionMax) {
     throw new CommandFormatError(`unsupported change record version ${version}: this node supports 1 to ${versionMax}`);
   }
+  const prepared = version === 3 ? readVersion(reader) : undefined;
   const changes: RecordedChange[] = [];
   while (!reader.isAtEnd()) {
     const type = types[reader.u8()];
@@ -182,7 +196,7 @@ function decode(kept: Buffer): readonly RecordedChange[] {
     if (type !== 'computed') changes.push({ type, key, operation: type === 'put' ? reader.u16() : 0 });
     else changes.push({ type, key, contentType: reader.text(reader.u16()), value: reader.bytes(reader.u32()) });
   }
-  return changes;
+  return { changes, prepared };
 }
 
 function nameOf(key: Uint8Array): string {

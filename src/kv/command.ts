@@ -19,7 +19,8 @@ import { batchCode } from './commands/batch.ts';
 import { compoundHeadBytes } from './commands/compound.ts';
 import { isRenewal } from './commands/lease.ts';
 import { anyCommand, type Command } from './commands/table.ts';
-import { dedupBytes, readDedup, writeDedup } from './idempotency.ts';
+import { dedupBytes, dedupDigestBytes, readDedup, writeDedup } from './idempotency.ts';
+import { isSettlement } from './commands/two-phase-codec.ts';
 import type { Dedup, RequestName } from './types.ts';
 
 export { CommandFormatError } from './byte-reader.ts';
@@ -85,6 +86,12 @@ export function decodeCommand(body: Buffer): DecodedCommand {
 /** Whether an encoded command renews leases. */
 export function isLeaseRenewal(body: Buffer): boolean {
   return body[1] === 0 && isRenewal(body, commandHeaderBytes);
+}
+
+/** Whether an encoded command is a step that ends a transaction. Refusing one would keep keys locked. */
+export function settlesTransaction(body: Buffer): boolean {
+  const nameLength = body[1] === dedupFlag ? body.readUInt8(commandHeaderBytes) : undefined;
+  return isSettlement(body, commandHeaderBytes + (nameLength === undefined ? 0 : 1 + nameLength + dedupDigestBytes));
 }
 
 /** The names of the idempotency records that an encoded command will use. Does not decode its operations. */

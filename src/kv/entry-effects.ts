@@ -2,6 +2,8 @@
 import { asBuffer } from '../base/bytes.ts';
 import { appended, emptyList } from '../base/lists.ts';
 import type { RestoreRecord } from './restore-record.ts';
+import type { Intent, TransactionRecord } from './intents.ts';
+import type { ReadonlyTransactionTable } from './transaction-table.ts';
 import { LeaseEffects } from './lease-effects.ts';
 import type { LeaseRecord } from './leases.ts';
 import {
@@ -36,10 +38,12 @@ const linearSearchMax = 16;
 
 export class EntryEffects {
   /** With `incarnation`, the version of every value that the entry writes. */
-  readonly revision: number;
-  readonly incarnation: number;
+  revision: number;
+  incarnation: number;
   /** Keys that expire by this time are absent. */
-  readonly logTime: number;
+  logTime: number;
+  /** Set if the entry's writes have the version of an earlier entry. */
+  preparedVersion: Version | undefined;
   /** The number of keys in the partition before this entry. */
   readonly keysBefore: number;
   readonly #reader: StateReader;
@@ -117,6 +121,32 @@ export class EntryEffects {
   expire(key: Uint8Array, version: Version): boolean {
     const { expired, original } = this.#touch(key);
     return expired && original?.revision === version.revision && original.incarnation === version.incarnation;
+  }
+
+  /** As before this entry. */
+  get transactions(): ReadonlyTransactionTable {
+    return this.#reader.transactions();
+  }
+
+  /** An entry uses at most one new slot. */
+  setTransaction(slot: number, record: TransactionRecord | undefined): void {
+    const writes = (this.#tableWrites ??= []);
+    if (slot >= this.transactions.slotCount) writes.push({ type: 'slot_count', count: slot + 1 });
+    writes.push({ type: 'transaction', slot, record });
+  }
+
+  /** A copy for a trial run, whose changes are discarded. Call it before accessing any key. */
+  fork(): EntryEffects {
+    return new EntryEffects(this.#reader, this, this.keysBefore);
+  }
+
+  /** Runs `write` with the version and log time of an intent. The entry must access no key outside it. */
+  asOf({ revision, incarnation, at }: Intent, write: () => void): void {
+    const { logTime } = this;
+    this.preparedVersion = { revision, incarnation };
+    Object.assign(this, { revision, incarnation, logTime: at });
+    write();
+    this.logTime = logTime;
   }
 
   get leases(): LeaseEffects {

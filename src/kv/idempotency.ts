@@ -26,7 +26,7 @@ export function runOnce<Result extends CommandResult>(
   const earlier = earlierResult(entry, dedup) as Result | Rejection | undefined;
   if (earlier !== undefined) return { result: earlier, replayed: isReplay(earlier) };
   const result = effect();
-  if (result.type !== 'wrong_epoch' && result.type !== 'result_too_large') {
+  if (result.type !== 'wrong_epoch' && result.type !== 'result_too_large' && result.type !== 'settled') {
     const { name, digest } = dedup;
     if (isSessionName(name)) recordInSession(entry, name, { digest, result });
     else entry.remember(name, { digest, at: entry.logTime, result });

@@ -3,9 +3,9 @@
  * reaches the same state and results. Nothing here may depend on clocks, randomness, locale or configuration. Time
  * comes from the entries.
  *
- * The order of checks is: a partition that is closed for a restore refuses the command, a retry gets the recorded
- * result, a command for another range epoch changes nothing, expired keys that the command accesses are removed,
- * conditions are checked, and then the command takes effect.
+ * The order of checks is: a partition that is closed for a restore refuses the command, a command on locked keys changes
+ * nothing, a retry gets the recorded result, a command for another range epoch changes nothing, expired keys that the
+ * command accesses are removed, conditions are checked, and then the command takes effect.
  */
 import { asBuffer } from '../base/bytes.ts';
 import { changesToKeep } from './changes.ts';
@@ -85,13 +85,28 @@ export function applyCommand(
     // No watcher may see unverified data. A restore expires all cursors instead (`commands/restore.ts`).
     return { ...effects.outcome(state, entry), result, replayed: false, events: [], kept: changesToKeep(command, []) };
   }
+  if (isLocked(reader, command)) {
+    // The leader proposes it again, so this result is never recorded for retries.
+    return {
+      ...effects.outcome(state, entry),
+      result: { type: 'locked' },
+      replayed: false,
+      kept: changesToKeep(command, []),
+    };
+  }
   // The range may have changed since the command was routed.
   const newEpoch = stamp.rangeEpoch === range.epoch ? undefined : range.epoch;
   const named = dedup === undefined ? undefined : runNamed(effects, command, newEpoch, dedup);
   const result = named === undefined ? run(effects, command, newEpoch) : named.result;
   const { writes, events, state: after } = effects.outcome(state, entry);
-  const kept = changesToKeep(command, events);
+  const kept = changesToKeep(command, events, effects.preparedVersion);
   return { result, replayed: named?.replayed ?? false, kept, writes, events, state: after };
+}
+
+/** Safety: locks are checked here and not when proposing, because a prepare may be just ahead in the log. */
+function isLocked(reader: StateReader, command: Command): boolean {
+  const table = reader.transactions();
+  return table.hasLocks && command.type !== 'sweep' && anyCommand.keys(command).some((key) => table.isLocked(key));
 }
 
 /** Sweeps go on, so that imported keys expire. A refusal is not recorded for retries, which may succeed later. */

@@ -5,6 +5,7 @@
 import { writeU64 } from '../base/bytes.ts';
 import { ByteReader, CommandFormatError } from './byte-reader.ts';
 import { ByteWriter } from './byte-writer.ts';
+import { readDecision, writeDecision } from './intents.ts';
 import { readLeaseRecord, writeLeaseRecord } from './leases.ts';
 import { readVersion, versionBytes, writeVersion } from './operation-head.ts';
 import { readRestoreRecord, restoreRecordBytes, writeRestoreRecord } from './restore-record.ts';
@@ -13,6 +14,7 @@ import {
   type CommandResult,
   type OperationResult,
   type RejectionReason,
+  type Trial,
   type ValueRecord,
 } from './types.ts';
 
@@ -48,7 +50,14 @@ const Code = {
   leases: 22,
   /** u8 more, u16 count, each: u16 length, key */
   keys: 23,
+  /** u64 revision, u8 holds, the results of `then` and of `otherwise`, each as here */
+  prepared: 40,
+  /** u8 position in `settledStates`, the decision of a commit (`intents.ts`) */
+  settled: 41,
+  locked: 42,
 } as const;
+
+const settledStates = ['committed', 'released', 'absent'] as const;
 
 export function encodeResult(result: CommandResult): Buffer {
   const bytes = Buffer.allocUnsafe(resultBytes(result));
@@ -64,6 +73,15 @@ export function decodeResult(bytes: Buffer): CommandResult {
   return result;
 }
 
+export function decodeTrial(bytes: Buffer): Trial {
+  return asTrial(decodeResult(bytes));
+}
+
+function asTrial(result: CommandResult): Trial {
+  if (result.type === 'transaction' || result.type === 'aborted') return result;
+  throw new CommandFormatError(`expected the result of a transaction, found ${result.type}`);
+}
+
 export function resultBytes(result: CommandResult): number {
   switch (result.type) {
     case 'put':
@@ -74,8 +92,11 @@ export function resultBytes(result: CommandResult): number {
     case 'key_reused':
     case 'session_expired':
     case 'restoring':
+    case 'locked':
     case 'result_too_large':
       return 1;
+    case 'prepared':
+      return 1 + 8 + 1 + resultBytes(result.then) + resultBytes(result.otherwise);
     case 'restore':
       return 2 + versionBytes + 8 + restoreRecordBytes(result.record);
     case 'value': {
@@ -98,14 +119,19 @@ export function resultBytes(result: CommandResult): number {
       return 1 + 4;
     case 'leases':
     case 'keys':
-      return 1 + leaseFields(result).length;
+    case 'settled':
+      return 1 + writtenFields(result).length;
   }
 }
 
-function leaseFields(result: Extract<CommandResult, { type: 'leases' | 'keys' }>): Buffer {
+function writtenFields(result: Extract<CommandResult, { type: 'leases' | 'keys' | 'settled' }>): Buffer {
   const writer = new ByteWriter();
   if (result.type === 'leases') writer.list(result.records, (record) => writeLeaseRecord(writer, record));
-  else writer.flag(result.more).list(result.keys, (key) => writer.key(key));
+  else if (result.type === 'keys') writer.flag(result.more).list(result.keys, (key) => writer.key(key));
+  else {
+    writer.u8(settledStates.indexOf(result.state));
+    if (result.state === 'committed') writeDecision(writer, result.decision);
+  }
   return writer.finish();
 }
 
@@ -130,8 +156,13 @@ export function writeResult(bytes: Buffer, from: number, result: CommandResult):
     case 'key_reused':
     case 'session_expired':
     case 'restoring':
+    case 'locked':
     case 'result_too_large':
       return at;
+    case 'prepared':
+      writeU64(bytes, result.revision, at);
+      bytes[at + 8] = result.holds ? 1 : 0;
+      return writeResult(bytes, writeResult(bytes, at + 9, result.then), result.otherwise);
     case 'restore': {
       const keysAt = writeVersion(bytes, bytes.writeUInt8(result.accepted ? 1 : 0, at), result);
       writeU64(bytes, result.keys, keysAt);
@@ -158,7 +189,8 @@ export function writeResult(bytes: Buffer, from: number, result: CommandResult):
       return bytes.writeUInt32BE(result.epoch, at);
     case 'leases':
     case 'keys':
-      return at + leaseFields(result).copy(bytes, at);
+    case 'settled':
+      return at + writtenFields(result).copy(bytes, at);
   }
 }
 
@@ -196,6 +228,25 @@ function readResult(reader: ByteReader): CommandResult {
       return { type: 'swept', expired: reader.u32(), forgotten: reader.u32() };
     case Code.wrong_epoch:
       return { type: 'wrong_epoch', epoch: reader.u32() };
+    case Code.locked:
+      return { type: 'locked' };
+    case Code.prepared: {
+      const [revision, holds] = [reader.u64(), reader.flag()];
+      return {
+        type: 'prepared',
+        revision,
+        holds,
+        then: asTrial(readResult(reader)),
+        otherwise: asTrial(readResult(reader)),
+      };
+    }
+    case Code.settled: {
+      const state = settledStates[reader.u8()];
+      if (state === undefined) throw new CommandFormatError('unknown transaction state');
+      return state === 'committed'
+        ? { type: 'settled', state, decision: readDecision(reader) }
+        : { type: 'settled', state };
+    }
     case Code.leases:
       return { type: 'leases', records: reader.list(() => readLeaseRecord(reader)) };
     case Code.keys:

@@ -1,6 +1,8 @@
 /** The words of the state machine: values, commands, results, and what it reads and writes. */
 import type { RestoreResult } from './commands/restore.ts';
 import type { RestoreRecord } from './restore-record.ts';
+import type { Decision, TransactionRecord } from './intents.ts';
+import type { ReadonlyTransactionTable } from './transaction-table.ts';
 import type { Attachment, LeaseId, LeaseRecord } from './leases.ts';
 
 /** A key's value as stored. */
@@ -127,6 +129,7 @@ export interface StateReader {
   remembered(name: RequestName, expectedAt?: number): IdempotencyRecord | undefined;
   /** The latest issue time of any session whose record was removed, or -1. */
   sessionHorizon(): number;
+  transactions(): ReadonlyTransactionTable;
   lease(id: LeaseId): LeaseRecord | undefined;
   /** The number of leases and stubs. */
   leaseCount(): number;
@@ -158,6 +161,8 @@ export type StateWrite =
       readonly attachment: Attachment | undefined;
       readonly previous: number | undefined;
     }
+  | { readonly type: 'transaction'; readonly slot: number; readonly record: TransactionRecord | undefined }
+  | { readonly type: 'slot_count'; readonly count: number }
   | { readonly type: 'lease_count'; readonly count: number }
   | { readonly type: 'horizon'; readonly issuedAt: number }
   | { readonly type: 'forget'; readonly name: RequestName; readonly at: number };
@@ -203,6 +208,7 @@ export const rejectionReasons = [
   'touches_too_large',
   'lease_not_found',
   'too_many_leases',
+  'too_many_transactions',
 ] as const;
 
 export type RejectionReason = (typeof rejectionReasons)[number];
@@ -229,18 +235,35 @@ export type OperationResult =
   /** The request's session no longer has its result. This attempt changed nothing, but an earlier one may have. */
   | { readonly type: 'session_expired' };
 
-/** What one command came to. */
-export type CommandResult =
-  | OperationResult
-  | { readonly type: 'batch'; readonly results: readonly OperationResult[] }
+/** The result of a transaction, or of one branch of a share. */
+export type Trial =
   | { readonly type: 'transaction'; readonly succeeded: boolean; readonly results: readonly OperationResult[] }
-  /** The operation at `position` of a transaction's chosen branch was rejected, so nothing was changed. */
+  /** The operation at `position` of the chosen branch was rejected, so nothing was changed. */
   | {
       readonly type: 'aborted';
       readonly succeeded: boolean;
       readonly position: number;
       readonly reason: RejectionReason;
+    };
+
+/** What one command came to. */
+export type CommandResult =
+  | OperationResult
+  | { readonly type: 'batch'; readonly results: readonly OperationResult[] }
+  | Trial
+  /** The share is locked. `holds`: its comparisons hold. If they do not, `then` was not tried and has no results. */
+  | {
+      readonly type: 'prepared';
+      readonly revision: number;
+      readonly holds: boolean;
+      readonly then: Trial;
+      readonly otherwise: Trial;
     }
+  /** The transaction's record in this partition: a commit, an intent that this step has removed, or none. */
+  | { readonly type: 'settled'; readonly state: 'committed'; readonly decision: Decision }
+  | { readonly type: 'settled'; readonly state: 'released' | 'absent' }
+  /** A transaction has locked one of the command's keys: nothing was changed. */
+  | { readonly type: 'locked' }
   /** Records that do not exist are omitted. */
   | { readonly type: 'leases'; readonly records: readonly LeaseRecord[] }
   /** A page of attached keys. It is the result of a read, and never stored. */

@@ -20,6 +20,7 @@ import { buildPartitionMap, memberNodes } from '../cluster/map/partition-map.ts'
 import { ChangeSource } from '../service/watch/change-source.ts';
 import { clusterTag } from '../service/watch/cursor.ts';
 import { HistoryLeases } from '../service/watch/history-leases.ts';
+import { Resolver } from '../service/transactions/resolver.ts';
 import { WatchHub } from '../service/watch/hub.ts';
 import { Router } from '../cluster/routing/router.ts';
 import { collectStatus, replicationStatus, statusRpc, type StatusReports } from '../cluster/admin/status.ts';
@@ -223,6 +224,7 @@ export async function composeNode(parts: NodeParts): Promise<ComposedNode> {
     disks,
     admission: parts.admission,
     onLeasesDue: (partition, due) => reaper.reap(partition, due),
+    onTransactionOverdue: (partition, record) => resolver.resolve(partition, record),
   });
   const hosted = host;
   // Safety: a wiped initial member does not know yet whether its cluster requires tokens, so it forwards nothing.
@@ -343,6 +345,7 @@ export async function composeNode(parts: NodeParts): Promise<ComposedNode> {
     refusal: (partition) => hosted.replicas.refusal(partition),
   });
   const servicePorts = { backend, clock, limits: config.limits, frameBytesMax: config.transport.frameBytesMax };
+  const resolver: Resolver = new Resolver(servicePorts);
   const reaper: LeaseReaper = new LeaseReaper(servicePorts);
   const { auth } = metadataHost;
   const admin = new NodeAdmin({

@@ -14,6 +14,7 @@ import type { LeaseTimers } from './expiry/lease-timers.ts';
 import { type LogClock, timeOf } from './expiry/log-clock.ts';
 import type { Sweeper } from './expiry/sweeper.ts';
 import type { ReplicaLimits, StateObserver } from './options.ts';
+import type { LockQueue } from './write/lock-queue.ts';
 import type { Proposals } from './write/proposals.ts';
 
 export interface ApplierOptions {
@@ -28,6 +29,7 @@ export interface ApplierOptions {
   readonly proposals: Pick<Proposals, 'settle' | 'snapshotInstalled'>;
   readonly sweeper: Pick<Sweeper, 'applied' | 'installed'>;
   readonly leases: Pick<LeaseTimers, 'applied'>;
+  readonly locks: Pick<LockQueue, 'applied'>;
   readonly observer: StateObserver | undefined;
   readonly limits: Pick<ReplicaLimits, 'pendingBytesMax'>;
 }
@@ -131,11 +133,12 @@ export class Applier {
   }
 
   #applyCommand(entry: Entry): void {
-    const { epoch, reader, logClock, proposals } = this.#options;
+    const { epoch, reader, logClock, proposals, locks } = this.#options;
     const applied = applyCommand({ epoch }, reader, this.#state, entry);
     logClock.applied(timeOf(applied.state));
     this.#stage(applied.writes, applied.state, undefined, applied.kept);
     proposals.settle(entry, applied);
+    locks.applied(applied.writes);
   }
 
   /** A no-op or a configuration. The state keeps the configuration, which must outlive the compacted entry. */

@@ -51,7 +51,7 @@ export class ChangeLog {
 
   /** What came behind `after`, about `bytesMax` of it. Throws a StorageDamage. */
   read(after: ChangePoint, bytesMax: number): ChangesOutcome {
-    const { partition, firstIndex, now, entries } = this.#options;
+    const { partition, firstIndex, now, entries, storage } = this.#options;
     const { incarnation, index: applied } = now();
     if (after.incarnation !== incarnation) {
       const detail = `partition ${partition} was force-recovered or restored and is now at incarnation ${incarnation}`;
@@ -64,13 +64,18 @@ export class ChangeLog {
     // Here it is behind where others have been.
     if (from > applied) return { type: 'changes', entries: [], through: after };
     const found = entries(from, applied as LogIndex, bytesMax);
-    const last = found.at(-1);
-    const through = last?.index ?? after.index;
-    return {
-      type: 'changes',
-      entries: found.flatMap((entry) => this.#changesOf(entry)),
-      through: { incarnation, index: through },
-    };
+    const changed: EntryChanges[] = [];
+    let [through, bytes] = [after.index, 0];
+    for (const entry of found) {
+      // The values of a transaction that spans partitions are in the change record, so a small entry can be large.
+      const kept = entry.kind === EntryKind.command ? storage.keptChanges(partition, entry.index) : undefined;
+      bytes += kept?.length ?? 0;
+      if (bytes > bytesMax && through > after.index) break;
+      const changes = entry.kind === EntryKind.command ? changesOf(entry, kept) : [];
+      if (changes.length > 0) changed.push({ index: entry.index, changes });
+      through = entry.index;
+    }
+    return { type: 'changes', entries: changed, through: { incarnation, index: through } };
   }
 
   /** Calls back once, when more is applied or will never be. Returns how to take that back. */
@@ -87,13 +92,5 @@ export class ChangeLog {
     if (waiting.length === 0) return;
     this.#waiting = emptyList();
     for (const callback of waiting) callback();
-  }
-
-  #changesOf(entry: Entry): readonly EntryChanges[] {
-    if (entry.kind !== EntryKind.command) return [];
-    const { partition, storage } = this.#options;
-    const kept = storage.keptChanges(partition, entry.index);
-    const changes = changesOf(entry, kept);
-    return changes.length === 0 ? [] : [{ index: entry.index, changes }];
   }
 }

@@ -6,6 +6,7 @@ import { ChangeLog, type ChangePoint } from './change-log.ts';
 import { LeaseTimers } from './expiry/lease-timers.ts';
 import { LogClock, timeOf } from './expiry/log-clock.ts';
 import { Sweeper } from './expiry/sweeper.ts';
+import { TransactionTimers } from './expiry/transaction-timers.ts';
 import { configurationOf } from './founding.ts';
 import { ReplicaLeadership } from './leadership.ts';
 import { LogCompactor } from './log-compactor.ts';
@@ -17,6 +18,7 @@ import { LinearizableReads } from './read/linearizable-reads.ts';
 import { ReadAnswers } from './read/read-answers.ts';
 import { readStale } from './read/stale-read.ts';
 import { Ticks } from './ticks.ts';
+import { LockQueue } from './write/lock-queue.ts';
 import { NamedRequests } from './write/named-requests.ts';
 import { Proposals } from './write/proposals.ts';
 import { WriteHold } from './write/write-hold.ts';
@@ -30,6 +32,8 @@ export interface Components {
   readonly proposals: Proposals;
   readonly sweeper: Sweeper;
   readonly leases: LeaseTimers;
+  readonly locks: LockQueue;
+  readonly transactions: TransactionTimers;
   readonly applier: Applier;
   readonly reads: LinearizableReads;
   readonly freshness: Freshness;
@@ -74,13 +78,24 @@ export function createComponents(options: ReplicaOptions, wake: () => void): Com
     limits,
     wake,
   });
+  const now = (): number => logClock.now();
+  const locks = new LockQueue({
+    state: reader,
+    clock,
+    now,
+    leads: () => leadership.leads,
+    limits,
+    propose: (body, deadlineAt, answer) => proposals.admit(body, deadlineAt, answer),
+  });
+  const { onTransactionOverdue } = options;
+  const transactions = new TransactionTimers({ partition, state: reader, now, onTransactionOverdue, onFailure });
   const propose = (body: Buffer, answer: (outcome: ReplicaOutcome) => void): void =>
     proposals.admit(body, clock.monotonicMs() + limits.sweepTimeoutMs, answer);
   const leases = new LeaseTimers({
     partition,
     state: reader,
     storage,
-    now: () => logClock.now(),
+    now,
     propose,
     onLeasesDue: options.onLeasesDue,
     onFailure,
@@ -105,6 +120,7 @@ export function createComponents(options: ReplicaOptions, wake: () => void): Com
     proposals,
     sweeper,
     leases,
+    locks,
     observer,
     limits,
   });
@@ -120,6 +136,7 @@ export function createComponents(options: ReplicaOptions, wake: () => void): Com
     limits,
     term: () => leadership.term,
     point,
+    locks,
     propose: (body, deadlineAt, answer) => proposals.admit(body, deadlineAt, answer),
     onFailure,
   });
@@ -164,6 +181,8 @@ export function createComponents(options: ReplicaOptions, wake: () => void): Com
     proposals,
     sweeper,
     leases,
+    locks,
+    transactions,
     applier,
     reads,
     freshness,

@@ -1,4 +1,5 @@
 /** What a replica is made of, and what comes of what it is asked. */
+import type { TransactionRecord } from '../kv/intents.ts';
 import type { LeaseRecord } from '../kv/leases.ts';
 import type { CommandResult, RangePage, StateWrite, ValueRecord } from '../kv/types.ts';
 import type { LogIndex, Message, RaftLimits, ReplicaId, RoleName, Term } from '../raft/types.ts';
@@ -57,6 +58,8 @@ export interface ReplicaOptions {
   readonly onSnapshotDue: (due: SnapshotDue) => void;
   /** Asks the node to expire, clean up or check these records of a partition that is led here. Called again if needed. */
   readonly onLeasesDue: (partition: PartitionId, records: readonly LeaseRecord[]) => Promise<void>;
+  /** Asks the node to finish or abort a transaction whose coordinator is overdue. Called again if needed. */
+  readonly onTransactionOverdue: (partition: PartitionId, record: TransactionRecord) => Promise<void>;
   /** Where the oldest snapshot of the partition that is being sent ends: the log is kept from there on. */
   readonly pinnedIndex: (partition: PartitionId) => LogIndex | undefined;
   /** Something broke below that is no answer to anybody: the node has to stop. */
@@ -131,6 +134,8 @@ export type ReplicaOutcome =
   | { readonly type: 'not_leader' }
   /** A read found the partition closed for a restore, after confirming leadership. */
   | { readonly type: 'restoring' }
+  /** A transaction kept the keys locked until the deadline. */
+  | { readonly type: 'conflict' }
   | { readonly type: 'overloaded'; readonly detail: string }
   | { readonly type: 'disk_full'; readonly detail: string }
   | { readonly type: 'unknown'; readonly detail: string }

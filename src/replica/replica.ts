@@ -6,6 +6,7 @@
  */
 import { appended, emptyList } from '../base/lists.ts';
 import type { RestoreRecord } from '../kv/restore-record.ts';
+import type { TransactionId } from '../kv/intents.ts';
 import type { MachineState } from '../kv/types.ts';
 import type { LeaderHint, NodeId, PartitionId, ReplicaDescriptor } from '../ports/ids.ts';
 import type { InstallOutcome, SnapshotId, SnapshotWanted, StagedSnapshot } from '../ports/snapshot.ts';
@@ -103,7 +104,7 @@ export class Replica implements Driven {
 
   /** Stops for good and responds to every waiting request. `detail` explains the writes whose outcome is unknown. */
   stop(detail = 'The node stopped before the write was known to be committed.'): void {
-    const { changes, sweeper, leases, proposals, reads } = this.#parts;
+    const { changes, sweeper, leases, locks, proposals, reads } = this.#parts;
     this.#stopped = true;
     this.#options.stamps?.termEntered();
     changes.wake();
@@ -111,6 +112,7 @@ export class Replica implements Driven {
     this.#earlyCampaign.cancel();
     sweeper.stop();
     leases.stop();
+    locks.clear();
     proposals.stop(detail);
     reads.stop();
   }
@@ -119,7 +121,7 @@ export class Replica implements Driven {
 
   /** Proposes an encoded command. The log takes ownership of `body`. */
   propose(body: Buffer, deadlineAt: number, answer: (outcome: ReplicaOutcome) => void): void {
-    this.#parts.proposals.admit(body, deadlineAt, answer);
+    this.#parts.locks.write(body, deadlineAt, answer);
   }
 
   /** A linearizable read. */
@@ -155,8 +157,12 @@ export class Replica implements Driven {
   /** Runs the tick at once if the mailbox is empty, and otherwise in the next turn, after the mail. */
   tick(): void {
     if (this.#stopped) return;
-    const { raft, applier, proposals, leases, ticks, stamps } = this.#parts;
-    leases.tick();
+    const { raft, applier, proposals, leases, locks, transactions, ticks, stamps } = this.#parts;
+    if (this.leads) {
+      leases.tick();
+      locks.tick();
+      transactions.tick();
+    }
     // Storage does not signal when it has caught up, so a paused applier polls.
     if (applier.isPaused) this.#wake();
     if (!ticks.areNeeded()) return;
@@ -280,6 +286,17 @@ export class Replica implements Driven {
     return this.#options.storage.state(this.partition).restoreRecord();
   }
 
+  /** The ages count from the prepare or the decision. Empty on a follower. Throws a StorageDamage. */
+  unresolvedTransactions(): { readonly id: TransactionId; readonly ageMs: number }[] {
+    const records = this.leads ? this.#options.storage.state(this.partition).transactions().records() : [];
+    return records.map(({ id, at }) => ({ id, ageMs: Math.max(0, this.#parts.logClock.now() - at) }));
+  }
+
+  /** Requests that have had to wait for a locked key. */
+  get lockWaits(): number {
+    return this.#parts.locks.waits;
+  }
+
   /** 0 on a follower. */
   activeLeases(): number {
     return this.#parts.leases.countActive();
@@ -372,13 +389,14 @@ export class Replica implements Driven {
   }
 
   #changeLeadership(changed: Leadership): void {
-    const { leadership, reads, freshness, logClock, leases } = this.#parts;
+    const { leadership, reads, freshness, logClock, leases, locks } = this.#parts;
     leadership.update(changed);
     reads.leadershipChanged();
     freshness.leadershipChanged();
     if (changed.role === 'leader') logClock.lead(changed.term);
     if (changed.role === 'leader') leases.lead();
     else leases.stop();
+    locks.clear();
     this.#options.onRole?.(changed.role);
     this.#options.onLeader(leadership.leader());
   }

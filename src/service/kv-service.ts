@@ -28,7 +28,7 @@ import { readPage, streamScan, type PageOutcome, type ScanEvent, type ScanReques
 import { prefixBounds } from './scan/merge.ts';
 import { checkSession, issueSession, type IssuedSession } from './sessions.ts';
 import { readOrFallBack, readStale, type Consistency } from './stale-reads.ts';
-import { runTransaction, type TransactionOutcome } from './transaction.ts';
+import { Transactions, type TransactionOutcome } from './transactions/transactions.ts';
 import type { WatchCall, WatchOutcome } from './watch/hub.ts';
 import { listingReader } from './watch/listing-page.ts';
 
@@ -53,6 +53,8 @@ export class KvService {
   /** The memory that all requests share. A protocol also counts its request bodies and unsent responses against it. */
   readonly memory: MemoryBudget;
   readonly leases: Leases;
+  /** For the node's metrics and leaders. Requests go through `transaction`, which authorizes them. */
+  readonly transactions: Transactions;
   readonly locks: Locks;
   readonly #ports: ServicePorts;
   readonly #access: KeyAccess;
@@ -60,6 +62,7 @@ export class KvService {
 
   constructor(ports: ServicePorts, access: KeyAccess) {
     this.memory = new MemoryBudget(ports.limits);
+    this.transactions = new Transactions(ports);
     this.leases = new Leases(ports, access);
     this.locks = new Locks(ports, access, this.leases, this.memory);
     this.#ports = ports;
@@ -125,7 +128,7 @@ export class KvService {
       this.#admitOperations(context, then) ??
       this.#admitOperations(context, otherwise) ??
       checkSession(this.#ports, context.idempotencyKey) ??
-      this.#withLeases([...then, ...otherwise], context, (rest) => runTransaction(this.#ports, transaction, rest))
+      this.#withLeases([...then, ...otherwise], context, (rest) => this.transactions.run(transaction, rest))
     );
   }
 

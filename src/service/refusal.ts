@@ -18,6 +18,9 @@ export function refusal(code: Refusal['code'], detail: string): Refusal {
   return { type: 'refused', code, detail };
 }
 
+export const lockedDetail =
+  'Another transaction kept a key of this request locked until the deadline. Retry the request.';
+
 export const sessionExpired = refusal(
   'session_expired',
   'The session of this Idempotency-Key has expired or moved on, so the result of an earlier attempt is lost. Read the ' +
@@ -41,6 +44,7 @@ export const rejections: Readonly<Record<RejectionReason, Refusal>> = {
     `This request has already touched ${touchedBytesMax} bytes of values in the partition. Touch fewer keys at once.`,
   ),
   lease_not_found: refusal('lease_not_found', 'The lease is unknown, revoked or expired. Grant a new one.'),
+  too_many_transactions: refusal('overloaded', 'A partition has too many unfinished transactions. Retry shortly.'),
   too_many_leases: refusal(
     'overloaded',
     `The partition already holds ${leaseRecordsMax} leases. Revoke some, or attach more keys to each.`,

@@ -51,10 +51,10 @@ export class SnapshotHost {
 
   constructor(options: SnapshotHostOptions) {
     const { config, map, storage, transport, clock } = options;
-    const { keyBytesMax, valueBytesMax, contentTypeBytesMax } = config.limits;
+    const { keyBytesMax, valueBytesMax, contentTypeBytesMax, commandBytesMax } = config.limits;
     const nameBytesMax = Math.max(keyBytesMax, requestNameBytesMax) + timedPrefixBytes;
-    // A value, or the result of a transaction.
-    const contentBytesMax = Math.max(valueBytesMax + contentTypeBytesMax, resultBytesMax);
+    // A value, the result of a transaction, or an intent.
+    const contentBytesMax = Math.max(valueBytesMax + contentTypeBytesMax, resultBytesMax, commandBytesMax);
     const recordBytesMax = nameBytesMax + contentBytesMax + overheadBytes;
     this.#options = options;
     this.#sender = new SnapshotSender({

@@ -67,8 +67,9 @@ describe('txn', () => {
       outcome: 'not_applied',
     });
     const spread = Array.from({ length: 30 }, (_, i) => ({ op: 'delete', key: `spread${i}` }) as const);
-    await expect(store.txn({ then: [count, ...spread] })).rejects.toMatchObject({ code: 'cross_partition' });
     expect(await textOf('{u}n')).toBe('1');
+    expect((await store.txn({ then: [count, ...spread] })).results).toHaveLength(31);
+    expect(await textOf('{u}n')).toBe('2');
   });
 });
 

@@ -286,13 +286,17 @@ describe('transaction', () => {
     expect(answer.headers.location).toBe('http://h:1/v1/txn');
   });
 
-  it('over keys of several partitions is refused, with the way out', async () => {
+  it('over keys of several partitions is refused below feature level 2, with the ways out', async () => {
+    const { activeLevel } = front.node;
+    front.node.activeLevel = () => 1;
     front.node.placement = (key) => (key.toString().startsWith('far') ? 2 : 1);
     const problem = expectProblem(
       await run({ compare: [{ key: 'far', exists: true }], then: [put('a')] }),
       'cross_partition',
     );
     expect(problem.detail).toContain('{tag}');
+    expect(problem.detail).toContain('upgrade finalize');
+    front.node.activeLevel = activeLevel;
     front.node.placement = () => 1;
   });
 

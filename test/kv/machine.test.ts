@@ -3,6 +3,7 @@ import { beforeEach, describe, expect, test } from 'vitest';
 import { CommandFormatError } from '../../src/kv/command.ts';
 import { transactionReadBytesMax, type Comparison } from '../../src/kv/commands/transaction.ts';
 import { applyCommand, applyNoop, emptyMachineState } from '../../src/kv/machine.ts';
+import { TransactionTable } from '../../src/kv/transaction-table.ts';
 import { neverRestored } from '../../src/kv/restore-record.ts';
 import type { Operation } from '../../src/kv/commands/table.ts';
 import { del, get, incarnation, match, named, Partition, put } from './partition.ts';
@@ -430,6 +431,7 @@ test('a command of unknown version stops the replica', () => {
     sessionHorizon: () => -1,
     restoreRecord: () => neverRestored,
     lease: () => undefined,
+    transactions: () => new TransactionTable(),
     leaseCount: () => 0,
     attachment: () => undefined,
   };

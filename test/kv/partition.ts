@@ -3,6 +3,8 @@ import { encodeCommand, stampCommand } from '../../src/kv/command.ts';
 import { applyCommand, emptyMachineState, type Applied } from '../../src/kv/machine.ts';
 import { neverRestored } from '../../src/kv/restore-record.ts';
 import { formatLeaseId, type Attachment, type LeaseRecord } from '../../src/kv/leases.ts';
+import { encodeTransactionRecord, readTransactionRecord } from '../../src/kv/intents.ts';
+import { TransactionTable } from '../../src/kv/transaction-table.ts';
 import { ByteReader } from '../../src/kv/byte-reader.ts';
 import { idempotencyTable } from '../../src/storage/system-tables/idempotency.ts';
 import type { DeleteOperation } from '../../src/kv/commands/delete.ts';
@@ -37,6 +39,7 @@ export class Partition {
   readonly leases = new Map<string, LeaseRecord>();
   readonly attachments = new Map<string, Attachment>();
   leaseCount = 0;
+  readonly transactions = new TransactionTable();
   #sessionHorizon = -1;
   restoreRecord = neverRestored;
   state: MachineState = emptyMachineState;
@@ -50,6 +53,7 @@ export class Partition {
     remembered: (name) => this.remembered.get(text(name)),
     sessionHorizon: () => this.#sessionHorizon,
     lease: (id) => this.leases.get(formatLeaseId(id)),
+    transactions: () => this.transactions,
     leaseCount: () => this.leaseCount,
     attachment: (key) => this.attachments.get(text(key)),
   };
@@ -95,6 +99,13 @@ export class Partition {
       case 'attachment':
         if (write.attachment === undefined) this.attachments.delete(text(write.key));
         else this.attachments.set(text(write.key), write.attachment);
+        break;
+      case 'transaction': {
+        const { slot, record } = write;
+        this.transactions.set(slot, record && readTransactionRecord(new ByteReader(encodeTransactionRecord(record))));
+        break;
+      }
+      case 'slot_count':
         break;
       case 'lease_count':
         this.leaseCount = write.count;

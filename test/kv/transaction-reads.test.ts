@@ -2,6 +2,7 @@ import { expect, test } from 'vitest';
 import { encodeCommand } from '../../src/kv/command.ts';
 import { transactionReadBytesMax } from '../../src/kv/commands/transaction.ts';
 import { applyCommand, emptyMachineState } from '../../src/kv/machine.ts';
+import { TransactionTable } from '../../src/kv/transaction-table.ts';
 import { neverRestored } from '../../src/kv/restore-record.ts';
 import type { StateReader } from '../../src/kv/types.ts';
 
@@ -17,6 +18,7 @@ test('a transaction stops reading once it is over its limit, and still removes t
     sessionHorizon: () => -1,
     restoreRecord: () => neverRestored,
     lease: () => undefined,
+    transactions: () => new TransactionTable(),
     leaseCount: () => 0,
     attachment: () => undefined,
   };

@@ -130,6 +130,7 @@ export class World {
       lowDisks: this.lowDisks,
       observer: undefined,
       stamps: this.stamps.get(nodeId),
+      onTransactionOverdue: () => Promise.resolve(),
       onLeasesDue: () => Promise.resolve(),
       onFailure: (error) => {
         throw error;

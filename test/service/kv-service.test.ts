@@ -146,7 +146,7 @@ test.each<[string, string, Call]>([
   ['a batch of too many operations', 'invalid_request', batch(tooMany)],
   ['a comparison of a long key', 'invalid_key', transaction({ compare: [exists('12345')] })],
   ['a branch of too many operations', 'invalid_request', transaction({ otherwise: tooMany })],
-  ['a transaction across partitions', 'cross_partition', transaction({ then: [put('a')], otherwise: [get('far')] })],
+  ['a long key in a transaction across partitions', 'invalid_key', transaction({ then: [put('far'), put('12345')] })],
   ['a scan page above the limit', 'invalid_request', scan('scanPage', 11)],
   ['a scan stream of no keys', 'invalid_request', scan('scanStream', 0)],
   ['a delete of the empty prefix', 'invalid_key', deletePrefix('')],

@@ -206,6 +206,7 @@ function headersOf(code: ErrorCode): HeaderName[] {
     case 'leader_not_moved':
     case 'partition_stopped':
     case 'restoring':
+    case 'txn_conflict':
     case 'shutting_down':
     case 'request_in_progress':
       return ['Retry-After'];

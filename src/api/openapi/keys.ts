@@ -16,6 +16,7 @@ export const writeProblems = [
   'no_leader',
   'partition_stopped',
   'restoring',
+  'txn_conflict',
   'outcome_unknown',
 ] as const satisfies ErrorCode[];
 export const readProblems = ['no_leader', 'partition_stopped', 'restoring'] as const satisfies ErrorCode[];

@@ -73,6 +73,7 @@ export const manyKeysRoutes: readonly RouteDescription[] = [
           'no_leader',
           'partition_stopped',
           'restoring',
+          'txn_conflict',
           'outcome_unknown',
         ],
       },
@@ -165,8 +166,8 @@ export const manyKeysRoutes: readonly RouteDescription[] = [
         summary: 'Run a transaction',
         description:
           'Runs `then` if every condition in `compare` holds, and `else` otherwise. Atomic and strictly ' +
-          'serializable. All keys must be in one partition; keys with the same `{tag}` always are. All writes ' +
-          'share one revision. A value that the transaction itself overwrites has an ETag that never matches. ' +
+          'serializable. Keys of one partition, such as those with the same `{tag}`, take one log entry, and ' +
+          'others a two-phase commit. The writes in one partition share a revision. A value that the transaction itself overwrites has an ETag that never matches. ' +
           'If an `increment` or `touch` is rejected, nothing is changed.',
         parameters: ['route', 'routeHeader', 'timeoutMs', 'idempotencyKey', 'requestId'],
         body: { type: 'json', schema: 'transaction' },

@@ -167,6 +167,7 @@ export function decodeOutcome(payload: unknown, asked: KvRequest['type']): KvOut
     case 'not_leader':
       return decodeNotLeader(payload);
     case 'restoring':
+    case 'conflict':
       return isPartitionId(partition) ? { type, partition } : undefined;
     case 'shutting_down':
       return { type };

@@ -83,6 +83,8 @@ export type KvOutcome =
   | { readonly type: 'disk_full'; readonly partition: PartitionId; readonly detail: string }
   | { readonly type: 'partition_stopped'; readonly partition: PartitionId; readonly detail: string }
   | Restoring
+  /** A transaction kept the keys locked until the deadline. */
+  | { readonly type: 'conflict'; readonly partition: PartitionId }
   | { readonly type: 'shutting_down' }
   /** The write may be applied once, now or later, or never. */
   | { readonly type: 'unknown'; readonly partition: PartitionId; readonly detail: string }

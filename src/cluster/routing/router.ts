@@ -225,6 +225,7 @@ export class Router {
       case 'overloaded':
       case 'disk_full':
       case 'restoring':
+      case 'conflict':
       case 'stale_value':
       case 'too_stale':
         return outcome;

@@ -98,7 +98,7 @@ function close(entry: EntryEffects, attempt: number): boolean {
   const record = entry.restoreRecord();
   if (attempt <= record.attempt) return attempt === record.attempt && record.phase === 'closed';
   if (record.phase === 'committed') return false;
-  if (record.phase === 'open' && entry.keysBefore > 0) {
+  if (record.phase === 'open' && (entry.keysBefore > 0 || entry.transactions.size > 0)) {
     // Recorded all the same, so that a late `close` of this or an earlier attempt is refused once the keys are gone.
     entry.setRestoreRecord({ ...record, attempt });
     return false;

@@ -55,7 +55,10 @@ export const sweep: CommandSpec<SweepCommand> = {
   grows: () => false,
   implies: ({ expire }) => expire.map(({ key }) => ({ type: 'expire', key, operation: 0 })),
   apply(entry, { expire, forget }) {
-    const expired = expire.filter(({ key, version }) => entry.expire(key, version)).length;
+    // Safety: a locked key does not expire, because its transaction has already seen it.
+    const expired = expire.filter(
+      ({ key, version }) => !entry.transactions.isLocked(key) && entry.expire(key, version),
+    ).length;
     const forgotten = forget.filter(({ name, at }) => entry.forget(name, at));
     for (const { name } of forgotten) if (isSessionName(name)) entry.raiseSessionHorizon(issueTimeOf(name));
     return { type: 'swept', expired, forgotten: forgotten.length };

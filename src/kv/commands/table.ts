@@ -11,6 +11,7 @@ import type { CommandSpec, NestedOperations } from './spec.ts';
 import { sweep } from './sweep.ts';
 import { touch } from './touch.ts';
 import { transactionOf } from './transaction.ts';
+import { twoPhaseOf } from './two-phase.ts';
 
 /** What a batch or a transaction can contain. */
 const operations = {
@@ -23,13 +24,16 @@ const operations = {
 
 export const anyOperation: NestedOperations<Operation> = dispatch(operations);
 
+export const transaction = transactionOf(anyOperation);
+
 /** What a log entry can be. */
 const commands = {
   put,
   delete: remove,
   restore,
   batch: batchOf(anyOperation),
-  transaction: transactionOf(anyOperation),
+  transaction,
+  two_phase: twoPhaseOf(transaction),
   sweep,
   lease,
 };

@@ -48,6 +48,7 @@ export interface GroupHostOptions {
   readonly schedule: (turn: () => void) => void;
   readonly logger: Logger;
   readonly onLeasesDue: ReplicaOptions['onLeasesDue'];
+  readonly onTransactionOverdue: ReplicaOptions['onTransactionOverdue'];
   /** Stops the node. */
   readonly onFailure: (error: unknown) => void;
   /** The durable record of quarantined replicas. */
@@ -89,7 +90,7 @@ export class GroupHost {
 
   constructor(options: GroupHostOptions) {
     const { config, map, nodeId, incarnation, storage, transport, clock, random, schedule } = options;
-    const { admission, disks, history, metadata, logger, onLeasesDue } = options;
+    const { admission, disks, history, metadata, logger, onLeasesDue, onTransactionOverdue } = options;
     const replica = (partition: PartitionId): Replica | undefined => this.replicas.replica(partition);
     const replicas = (): readonly Replica[] => this.replicas.all();
     const wake = (driven: Driven): void => this.#loop.wake(driven);
@@ -166,6 +167,7 @@ export class GroupHost {
         stamps: termStamps,
         lowDisks: disks.low,
         onLeasesDue,
+        onTransactionOverdue,
         onFailure,
       },
       snapshots: this.#snapshots,

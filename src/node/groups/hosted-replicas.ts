@@ -2,7 +2,7 @@
 import { unreachable } from '../../base/assert.ts';
 import { Numbered } from '../../base/lists.ts';
 import { isRestoring } from '../../kv/restore-record.ts';
-import { isLeaseRenewal } from '../../kv/command.ts';
+import { isLeaseRenewal, settlesTransaction } from '../../kv/command.ts';
 import type { RaftStatus, Term } from '../../raft/types.ts';
 import type { LeaderHint, NodeId, PartitionId } from '../../ports/ids.ts';
 import type { ChangePoint, ChangesOutcome } from '../../replica/change-log.ts';
@@ -174,8 +174,9 @@ export class HostedReplicas implements RoutedReplicas, LocalLeaderships, LocalCh
   #write(replica: Replica, write: Write): void {
     const { admission, stalled } = this.#options;
     const { body, deadlineAt, answer } = write;
-    // Client load must not block metadata writes or expire leases. A follower redirects instead of reporting its load.
-    if (replica.partition === metadataPartition || !replica.leads || isLeaseRenewal(body)) {
+    // Client load must not block metadata writes, expire leases or keep keys locked. A follower redirects instead
+    // of reporting its load.
+    if (replica.partition === metadataPartition || !replica.leads || isLeaseRenewal(body) || settlesTransaction(body)) {
       return replica.propose(body, deadlineAt, answer);
     }
     if (stalled.size === 0 && admission.begin() === undefined) return this.#propose(replica, write);
@@ -219,6 +220,7 @@ export class HostedReplicas implements RoutedReplicas, LocalLeaderships, LocalCh
       case 'not_leader':
         return { type: 'not_leader', partition, hint: replica.leader() };
       case 'restoring':
+      case 'conflict':
         return { type, partition };
       case 'overloaded':
         return this.#overloaded(partition, outcome.detail);

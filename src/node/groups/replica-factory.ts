@@ -11,7 +11,16 @@ import type { SnapshotHost } from '../../snapshot/snapshot-host.ts';
 
 type SharedOptions = Pick<
   ReplicaOptions,
-  'storage' | 'transport' | 'clock' | 'random' | 'wake' | 'stamps' | 'lowDisks' | 'onLeasesDue' | 'onFailure'
+  | 'storage'
+  | 'transport'
+  | 'clock'
+  | 'random'
+  | 'wake'
+  | 'stamps'
+  | 'lowDisks'
+  | 'onLeasesDue'
+  | 'onTransactionOverdue'
+  | 'onFailure'
 >;
 
 export interface ReplicaFactoryOptions {
@@ -79,6 +88,7 @@ export class ReplicaFactory {
         else if (role === 'leader') this.elections.won += 1;
       },
       onLeasesDue,
+      onTransactionOverdue: shared.onTransactionOverdue,
       onLeader,
       onRemoved,
       onFailure,

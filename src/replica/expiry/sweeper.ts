@@ -139,7 +139,8 @@ export class Sweeper {
       this.#restsUntil = now + (now - startedAt) * (100 / sweepPercent - 1);
       // Whatever else became of it: what is left is found again by the next look.
       if (outcome.type !== 'result') return;
-      this.#due.gone(due.map(placeOfDue));
+      // A locked key was skipped, and must be found again.
+      if (outcome.result.type === 'swept' && outcome.result.expired === due.length) this.#due.gone(due.map(placeOfDue));
       this.#remembered.gone(old.map(placeOfRemembered));
     });
   }

@@ -3,6 +3,9 @@
  *
  * Safety: a read reports an expired key as absent only after a log entry has removed it. Otherwise a later leader with a
  * slower clock could return the key again, or a write that was stamped earlier could still find it.
+ *
+ * Safety: a read waits for the locks on its keys, and a log position for all existing intents. Their transactions may
+ * already be acknowledged, and visible in other partitions.
  */
 import { encodeCommand } from '../../kv/command.ts';
 import type { SweepCommand } from '../../kv/commands/sweep.ts';
@@ -15,6 +18,7 @@ import type { WaitingRead } from '../pending.ts';
 import type { Clock } from '../../ports/clock.ts';
 import type { PartitionId } from '../../ports/ids.ts';
 import type { Storage } from '../../ports/storage.ts';
+import type { LockQueue } from '../write/lock-queue.ts';
 import { readLeases } from './lease-reads.ts';
 import { markLeased } from './leased-marks.ts';
 
@@ -32,6 +36,7 @@ export interface ReadAnswersOptions {
   readonly term: () => number;
   /** Up to where everything is applied here. */
   readonly point: () => ChangePoint;
+  readonly locks: Pick<LockQueue, 'whenUnlocked' | 'whenRangeUnlocked' | 'afterIntents'>;
   readonly propose: (body: Buffer, deadlineAt: number, answer: Answer) => void;
   /** Hears of a damaged record: nobody else does. */
   readonly onFailure: (error: unknown) => void;
@@ -52,8 +57,9 @@ export class ReadAnswers {
     const { query } = read;
     if (query.type === 'key') return this.#answerKey(query.key, read);
     if (query.type === 'point') {
-      const { state, term, point } = this.#options;
-      return read.answer(isRestoring(state.restoreRecord()) ? restoring : { type: 'point', term: term(), ...point() });
+      const { state, term, point, locks } = this.#options;
+      if (isRestoring(state.restoreRecord())) return read.answer(restoring);
+      return locks.afterIntents(read, () => read.answer({ type: 'point', term: term(), ...point() }));
     }
     const { rangeReadsMax } = this.#options.limits;
     const scans = query.type === 'range' || query.query.type !== 'records';
@@ -81,8 +87,9 @@ export class ReadAnswers {
    * committed after the read began, so the state is recent enough.
    */
   #answerKey(key: Uint8Array, read: Pick<WaitingRead<ReplicaOutcome>, 'deadlineAt' | 'answer'>): void {
-    const { state, now, term } = this.#options;
+    const { state, now, term, locks } = this.#options;
     if (isRestoring(state.restoreRecord())) return read.answer(restoring);
+    if (state.transactions().isLocked(key)) return locks.whenUnlocked(key, read, () => this.#answerKey(key, read));
     const logTime = now();
     const record = state.get(key);
     if (record === undefined || !isDue(record, logTime)) {
@@ -110,7 +117,10 @@ export class ReadAnswers {
       const range = moreAfter === undefined ? requested : through(requested, moreAfter);
       // Checked in the same turn in which the read takes its snapshot.
       const marks = range.markLeased === true && state.leaseCount() > 0;
-      const found = await storage.values(partition, { ...range, dueBy: logTime, dueMax: limits.sweepItemsMax });
+      const found = await this.#whenUnlocked(range, deadlineAt, () =>
+        storage.values(partition, { ...range, dueBy: logTime, dueMax: limits.sweepItemsMax }),
+      );
+      if ('type' in found) return found;
       moreAfter = found.moreAfter ?? moreAfter;
       const { values, due } = found;
       if (due.length === 0) {
@@ -124,6 +134,13 @@ export class ReadAnswers {
       if (failure !== undefined) return failure;
     }
     return notLeader;
+  }
+
+  /** Starts `read`, which sees the state as of its call, at a moment when no key in the range is locked. */
+  #whenUnlocked<Page>(range: KeyRange, deadlineAt: number, read: () => Promise<Page>): Promise<Page | ReplicaOutcome> {
+    const { state, locks } = this.#options;
+    if (!state.transactions().hasLocks) return read();
+    return new Promise((answer) => locks.whenRangeUnlocked(range, { deadlineAt, answer }, () => answer(read())));
   }
 
   /** Safety: a replica that was deposed meanwhile may have replaced the state that it was reading, and missed rows. */

@@ -7,7 +7,7 @@
  */
 import { unreachable } from '../../base/assert.ts';
 import { appended, emptyList } from '../../base/lists.ts';
-import { decodeCommand, stampCommand } from '../../kv/command.ts';
+import { decodeCommand, settlesTransaction, stampCommand } from '../../kv/command.ts';
 import { anyCommand } from '../../kv/commands/table.ts';
 import type { Applied } from '../../kv/machine.ts';
 import type { NodeId } from '../../ports/ids.ts';
@@ -143,10 +143,10 @@ export class Proposals {
     const { pendingRequestsMax, pendingBytesMax } = limits;
     const lowDisk = this.#lowDisk(body);
     if (lowDisk !== undefined) return { type: 'disk_full', detail: lowDisk };
-    if (this.size >= pendingRequestsMax) {
+    if (this.size >= pendingRequestsMax && !settlesTransaction(body)) {
       return { type: 'overloaded', detail: `${pendingRequestsMax} writes are already waiting for this partition` };
     }
-    if (storage.pendingBytes() <= pendingBytesMax) return undefined;
+    if (storage.pendingBytes() <= pendingBytesMax || settlesTransaction(body)) return undefined;
     return { type: 'overloaded', detail: `more than ${pendingBytesMax} bytes are waiting for the disk` };
   }
 

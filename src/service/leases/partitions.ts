@@ -7,7 +7,7 @@ import type { LeaseId, LeaseQuery, LeaseRecord } from '../../kv/leases.ts';
 import type { CommandResult } from '../../kv/types.ts';
 import type { PartitionId } from '../../ports/ids.ts';
 import type { ServicePorts } from '../backend.ts';
-import { refusal, rejections, type Refusal } from '../refusal.ts';
+import { lockedDetail, refusal, rejections, type Refusal } from '../refusal.ts';
 
 export interface Records {
   readonly type: 'leases';
@@ -91,6 +91,7 @@ export function byPartition<Item>(
 export function refusalOf(outcome: KvOutcome): Refusal {
   if (outcome.type === 'shutting_down')
     return refusal('shutting_down', 'This node is shutting down. Try another node.');
+  if (outcome.type === 'conflict') return refusal('txn_conflict', lockedDetail);
   if (outcome.type === 'restoring')
     return refusal('restoring', 'A backup is being restored. Retry when it has finished.');
   assert(outcome.type === 'not_leader' || 'detail' in outcome, 'the outcome is a failure');

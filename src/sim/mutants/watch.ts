@@ -7,8 +7,8 @@ export const watchMutants = {
     edits: [
       {
         file: 'replica/change-log',
-        find: 'found.flatMap(',
-        replace: 'found.filter(({ term }) => term === last.term).flatMap(',
+        find: 'for (const entry of found)',
+        replace: 'for (const entry of found.filter(({ term }) => term === found.at(-1).term))',
       },
     ],
   },

@@ -65,6 +65,9 @@ function resultsOf(result: Exclude<CommandResult, { type: 'wrong_epoch' }>): rea
     case 'transaction':
       return result.results;
     case 'swept':
+    case 'prepared':
+    case 'settled':
+    case 'locked':
     case 'restore':
     case 'restoring':
     case 'leases':

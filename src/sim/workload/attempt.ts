@@ -6,7 +6,7 @@ import type { NodeId } from '../../ports/ids.ts';
 import type { RequestContext } from '../../service/context.ts';
 import type { KvService } from '../../service/kv-service.ts';
 import { linearizable } from '../../service/stale-reads.ts';
-import type { TransactionOutcome } from '../../service/transaction.ts';
+import type { TransactionOutcome } from '../../service/transactions/transactions.ts';
 import { clientContext } from './context.ts';
 import type { Answered } from './answers.ts';
 import type { Random } from '../random.ts';

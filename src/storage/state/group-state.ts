@@ -14,6 +14,7 @@ import type {
   ValueRecord,
 } from '../../kv/types.ts';
 import { encodeLeaseId, type Attachment, type LeaseId, type LeaseRecord } from '../../kv/leases.ts';
+import { TransactionTable } from '../../kv/transaction-table.ts';
 import type { PartitionId } from '../../ports/ids.ts';
 import type {
   LeaseTableName,
@@ -36,6 +37,7 @@ import { restoreRowName, restoreTable } from '../system-tables/restore.ts';
 import { attachmentTable, leaseCountName, leaseCountTable, leaseTable } from '../system-tables/leases.ts';
 import { rowWriteBytes, type RowWrite } from '../system-tables/system-table.ts';
 import { rowWriteOf } from '../system-tables/table-list.ts';
+import { loadTransactions } from '../system-tables/transactions.ts';
 import { GroupValues, isValueWrite, valueWriteBytes, type StagedValues, type ValueCaches } from './group-values.ts';
 import { KeptChanges } from './kept-changes.ts';
 import type { StateHeads } from './state-heads.ts';
@@ -80,6 +82,8 @@ export class GroupState implements StateReader {
   #kept: KeptChanges | undefined;
   /** Undefined until its first use after a start or a snapshot. */
   #restoreRecord: RestoreRecord | undefined;
+  /** Likewise. Safety: every entry is checked against the locks, so none is applied before they are loaded. */
+  #transactions: TransactionTable | undefined;
   #area: Area;
   #configurationIndex: LogIndex | undefined;
   #newestOrdinal = 0;
@@ -99,6 +103,7 @@ export class GroupState implements StateReader {
     this.#values = new GroupValues(database, { partition, area }, shared, isEmpty);
     this.#tables = new GroupTables(database, { partition, area }, machineState);
     if (isEmpty) this.#restoreRecord = neverRestored;
+    if (isEmpty) this.#transactions = new TransactionTable();
     this.#heads = shared.heads;
     if (recovered.kept.length > 0) this.#kept = new KeptChanges(database, partition, recovered.kept);
     this.#area = area;
@@ -180,6 +185,10 @@ export class GroupState implements StateReader {
     return this.#tables.byTime(idempotencyTable, range);
   }
 
+  transactions(): TransactionTable {
+    return (this.#transactions ??= loadTransactions(this.#tables));
+  }
+
   lease(id: LeaseId): LeaseRecord | undefined {
     return this.#tables.get(leaseTable, encodeLeaseId(id));
   }
@@ -216,6 +225,7 @@ export class GroupState implements StateReader {
         bytes += valueWriteBytes(write);
       } else {
         if (write.type === 'restore') this.#restoreRecord = write.record;
+        if (write.type === 'transaction') this.#transactions?.set(write.slot, write.record);
         const rowWrite = rowWriteOf(write);
         this.#tables.stage(ordinal, rowWrite, machineState);
         rowWrites = appended(rowWrites, rowWrite);
@@ -287,6 +297,7 @@ export class GroupState implements StateReader {
   install({ machineState, area, configuration }: StagedSnapshot): void {
     this.#values.install(area);
     this.#restoreRecord = undefined;
+    this.#transactions = undefined;
     this.#tables.install({ partition: this.partition, area }, machineState);
     this.#area = area;
     this.#pendingOrdinal = undefined;

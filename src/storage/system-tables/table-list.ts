@@ -5,6 +5,7 @@ import { idempotencyTable, sessionHorizonName, sessionHorizonTable } from './ide
 import { attachmentTable, leaseCountName, leaseCountTable, leaseTable } from './leases.ts';
 import { restoreRowName, restoreTable } from './restore.ts';
 import { deleteRow, putRow, type RowWrite, type SystemTable } from './system-table.ts';
+import { slotCountName, slotCountTable, slotName, transactionRecordTable } from './transactions.ts';
 
 export const systemTables: readonly SystemTable[] = [
   idempotencyTable,
@@ -13,6 +14,8 @@ export const systemTables: readonly SystemTable[] = [
   attachmentTable,
   leaseCountTable,
   restoreTable,
+  transactionRecordTable,
+  slotCountTable,
 ];
 
 export function rowWriteOf(write: Exclude<StateWrite, { type: 'put' | 'delete' }>): RowWrite {
@@ -29,6 +32,10 @@ export function rowWriteOf(write: Exclude<StateWrite, { type: 'put' | 'delete' }
       return putOrDelete(leaseTable, encodeLeaseId(write.id), write.record, write.previous);
     case 'attachment':
       return putOrDelete(attachmentTable, write.key, write.attachment, write.previous);
+    case 'transaction':
+      return putOrDelete(transactionRecordTable, slotName(write.slot), write.record);
+    case 'slot_count':
+      return putRow(slotCountTable, slotCountName, write.count);
     case 'lease_count':
       return putRow(leaseCountTable, leaseCountName, write.count);
   }

@@ -80,6 +80,7 @@ class World {
       random: () => 0.5,
       schedule: (turn) => void setImmediate(turn),
       logger: silentLogger,
+      onTransactionOverdue: () => Promise.resolve(),
       onLeasesDue: () => Promise.resolve(),
       onFailure: (error) => {
         throw error;

@@ -1,0 +1,103 @@
+/**
+ * The encoding of `two-phase.ts`: the code, u8 position in `steps`, and then (`../intents.ts` has the parts)
+ *
+ * ```
+ * prepare  id | u32 timeout | u32 read limit | u8 waits | idempotency block, or a single 0 | transaction, to the end
+ * decide   id | decision | result, to the end
+ * abort    id
+ * finish   id | u64 revision | u8 branch
+ * forget   u16 count | ids
+ * ```
+ */
+import { CommandFormatError, type ByteReader } from '../byte-reader.ts';
+import { ByteWriter } from '../byte-writer.ts';
+import { readDedup } from '../idempotency.ts';
+import {
+  readBranch,
+  readDecision,
+  readTransactionId,
+  writeBranch,
+  writeDecision,
+  writeTransactionId,
+} from '../intents.ts';
+import { decodeTrial, resultBytes, writeResult } from '../result-codec.ts';
+import type { CommandSpec } from './spec.ts';
+import type { TransactionCommand } from './transaction.ts';
+import type { TwoPhaseCommand, TwoPhaseStep } from './two-phase.ts';
+
+type Shares = CommandSpec<TransactionCommand>;
+
+const code = 40;
+const steps = ['prepare', 'decide', 'abort', 'finish', 'forget'] as const;
+
+export function twoPhaseCodec(shares: Shares): Pick<CommandSpec<TwoPhaseCommand>, 'code' | 'bytes' | 'write' | 'read'> {
+  return {
+    code,
+    bytes(command) {
+      const bytes = 1 + encodeHead(command).length;
+      if (command.step === 'prepare') return bytes + shares.bytes(command.share);
+      return command.step === 'decide' ? bytes + resultBytes(command.result) : bytes;
+    },
+    write(body, from, command) {
+      const at = from + 1 + encodeHead(command).copy(body, from + 1);
+      if (command.step === 'prepare') return writeShare(shares, body, at, command.share);
+      return command.step === 'decide' ? writeResult(body, at, command.result) : at;
+    },
+    read(reader) {
+      const step = readStep(shares, reader);
+      reader.end('a transaction step');
+      return { type: 'two_phase', ...step };
+    },
+  };
+}
+
+/** Whether the encoded command at `at` is a step after the prepare. */
+export function isSettlement(body: Buffer, at: number): boolean {
+  return body[at] === code && steps[body.readUInt8(at + 1)] !== 'prepare';
+}
+
+export function encodeShare(shares: Shares, share: TransactionCommand): Buffer {
+  const bytes = Buffer.allocUnsafe(shares.bytes(share));
+  writeShare(shares, bytes, 0, share);
+  return bytes;
+}
+
+function writeShare(shares: Shares, body: Buffer, at: number, share: TransactionCommand): number {
+  body[at] = shares.code;
+  return shares.write(body, at, share);
+}
+
+function encodeHead(command: TwoPhaseStep): Buffer {
+  const writer = new ByteWriter().u8(steps.indexOf(command.step));
+  if (command.step === 'forget') return writer.list(command.ids, (id) => writeTransactionId(writer, id)).finish();
+  writeTransactionId(writer, command.id);
+  if (command.step === 'decide') writeDecision(writer, command.decision);
+  if (command.step === 'finish') writeBranch(writer.u64(command.revision), command.branch);
+  if (command.step === 'prepare') {
+    const { timeoutMs, readBytesMax, waits, request } = command;
+    writer.u32(timeoutMs).u32(readBytesMax).flag(waits);
+    if (request === undefined) writer.u8(0);
+    else writer.u8(request.name.length).bytes(request.name).bytes(request.digest);
+  }
+  return writer.finish();
+}
+
+function readStep(shares: Shares, reader: ByteReader): TwoPhaseStep {
+  const step = steps[reader.u8()];
+  if (step === undefined) throw new CommandFormatError('unknown transaction step');
+  if (step === 'forget') return { step, ids: reader.list(() => readTransactionId(reader)) };
+  const id = readTransactionId(reader);
+  switch (step) {
+    case 'prepare': {
+      const [timeoutMs, readBytesMax, waits, request] = [reader.u32(), reader.u32(), reader.flag(), readDedup(reader)];
+      if (reader.u8() !== shares.code) throw new CommandFormatError('a prepare without a transaction');
+      return { step, id, timeoutMs, readBytesMax, waits, request, share: shares.read(reader) };
+    }
+    case 'decide':
+      return { step, id, decision: readDecision(reader), result: decodeTrial(reader.rest()) };
+    case 'abort':
+      return { step, id };
+    case 'finish':
+      return { step, id, revision: reader.u64(), branch: readBranch(reader) };
+  }
+}

@@ -1,0 +1,178 @@
+/**
+ * Runs a transaction that spans partitions by two-phase commit. The node that received it coordinates, and keeps no
+ * durable state. The lowest partition is the transaction's home. Each step is a log entry (`kv/commands/two-phase.ts`):
+ *
+ * 1. The home prepares its share, which gives the transaction its id. Preparing locks the share's keys, stores an intent,
+ *    and reports whether the comparisons hold and what each branch would return.
+ * 2. The other partitions prepare.
+ * 3. The home decides: it replaces its intent by a commit record, writes its share, and records the response for retries.
+ *    The client gets the response now.
+ * 4. The other partitions write their shares and unlock, and the home then forgets the transaction (`resolver.ts`).
+ *
+ * Safety: a participant releases an intent only if the home's intent is gone without a commit, or will never be decided.
+ * So if the decision finds the home's intent, every lock is still held. That entry is the serialization point. It lies
+ * between the request and its response, and reads wait for locks, which makes transactions strictly serializable.
+ *
+ * An attempt waits for locks only in ascending order of partitions, so no cycle forms. With several other partitions, the
+ * first attempt prepares them in parallel and does not wait.
+ */
+import type { KvOutcome } from '../../cluster/routing/requests.ts';
+import { transactionReadBytesMax } from '../../kv/commands/transaction.ts';
+import { readBytesOf, type Prepare } from '../../kv/commands/two-phase.ts';
+import { isReplay } from '../../kv/idempotency.ts';
+import type { Decision, TransactionId } from '../../kv/intents.ts';
+import type { Dedup } from '../../kv/types.ts';
+import type { PartitionId } from '../../ports/ids.ts';
+import type { ServicePorts } from '../backend.ts';
+import { Resolver } from './resolver.ts';
+import { combineShares, type PreparedShare, type Share } from './shares.ts';
+
+export interface SpanningTransaction {
+  /** At least two. */
+  readonly shares: readonly Share[];
+  readonly dedup: Dedup | undefined;
+  readonly deadlineAt: number;
+}
+
+interface Attempt extends SpanningTransaction {
+  readonly isParallel: boolean;
+  /** How long its partitions wait for this coordinator. */
+  readonly timeoutMs: number;
+}
+
+/** The attempt has not committed and never will. `outcome` is the response if no time is left for another. */
+interface Retry {
+  readonly type: 'retry';
+  readonly outcome: KvOutcome;
+}
+
+/** It bounds how long a dead coordinator keeps keys locked. An attempt that outlives it is followed by a longer one. */
+const firstTimeoutMs = 2000;
+const retryDelayMs = 10;
+/** An attempt needs at least this long. */
+const attemptMsMin = 150;
+
+export class Coordinator {
+  readonly counts = { committed: 0, retried: 0, failed: 0, unknown: 0 };
+  readonly resolver: Resolver;
+  readonly #ports: ServicePorts;
+
+  constructor(ports: ServicePorts) {
+    this.#ports = ports;
+    this.resolver = new Resolver(ports);
+  }
+
+  /** Has the outcomes of a transaction in one partition. */
+  async run(transaction: SpanningTransaction): Promise<KvOutcome> {
+    const { clock } = this.#ports;
+    let timeoutMs = firstTimeoutMs;
+    for (let isParallel = transaction.shares.length > 2; ; isParallel = false) {
+      const startedAt = clock.monotonicMs();
+      const ended = await this.#attempt({ ...transaction, isParallel, timeoutMs });
+      if (ended.type !== 'retry' || clock.monotonicMs() + attemptMsMin >= transaction.deadlineAt) {
+        const outcome = ended.type === 'retry' ? ended.outcome : ended;
+        this.counts[kindOf(outcome)] += 1;
+        return outcome;
+      }
+      this.counts.retried += 1;
+      if (clock.monotonicMs() - startedAt > timeoutMs / 2) timeoutMs *= 2;
+      if (!isParallel) await new Promise<void>((resolve) => void clock.after(retryDelayMs, resolve));
+    }
+  }
+
+  async #attempt(attempt: Attempt): Promise<KvOutcome | Retry> {
+    const [home, ...others] = attempt.shares as [Share, ...Share[]];
+    // The response is part of the deciding command.
+    const readBytesMax = Math.min(transactionReadBytesMax, Math.floor(this.#ports.limits.commandBytesMax / 2));
+    const opening = { id: { home: home.partition, revision: 0 }, readBytesMax, waits: true, request: attempt.dedup };
+    const first = await this.#prepare(attempt, home, opening);
+    if (first.type !== 'share') return first;
+
+    const id = { home: home.partition, revision: first.share.result.revision };
+    const prepared = [first.share];
+    const waits = !attempt.isParallel;
+    let unreadBytes = readBytesMax - bytesOf(first.share);
+    for (const round of waits ? others.map((share) => [share]) : [others]) {
+      const step = { id, readBytesMax: Math.floor(unreadBytes / round.length), waits, request: undefined };
+      let failure: KvOutcome | Retry | undefined;
+      const ends = await Promise.all(round.map((share) => this.#prepare(attempt, share, step)));
+      for (const end of ends) {
+        if (end.type === 'share') {
+          unreadBytes -= bytesOf(end.share);
+          prepared.push(end.share);
+        } else if (failure === undefined || failure.type === 'retry') failure = end;
+      }
+      if (failure === undefined) continue;
+      // A prepare with an unknown outcome may have locked its keys.
+      const uncertain = round.filter((_, at) => ends[at]?.type === 'retry');
+      void this.resolver.release(
+        id,
+        [...prepared, ...uncertain].map(({ partition }) => partition),
+      );
+      return failure;
+    }
+    return this.#decide(attempt, id, prepared);
+  }
+
+  async #prepare(
+    { timeoutMs, deadlineAt }: Attempt,
+    share: Share,
+    step: Pick<Prepare, 'id' | 'readBytesMax' | 'waits' | 'request'>,
+  ): Promise<{ readonly type: 'share'; readonly share: PreparedShare } | KvOutcome | Retry> {
+    const { partition, transaction } = share;
+    const prepare = { step: 'prepare', ...step, timeoutMs, share: transaction } as const;
+    const outcome = await this.resolver.send(partition, prepare, deadlineAt);
+    if (outcome.type === 'conflict') return { type: 'retry', outcome };
+    if (outcome.type === 'unknown' || outcome.type === 'in_progress') {
+      // Nothing commits without a decision.
+      return { type: 'retry', outcome: { type: 'no_leader', partition, detail: outcome.detail } };
+    }
+    if (outcome.type !== 'done') return outcome;
+    const { result, logTime } = outcome;
+    if (result.type === 'prepared') {
+      return { type: 'share', share: { ...share, result, clockOffsetMs: logTime - this.#ports.clock.monotonicMs() } };
+    }
+    // Parallel prepares divide the read limit evenly, which may leave one of them too little.
+    if (result.type === 'result_too_large')
+      return step.waits ? outcome : { type: 'retry', outcome: { type: 'conflict', partition } };
+    return result.type === 'rejected' ? outcome : { ...outcome, replayed: isReplay(result) };
+  }
+
+  async #decide(attempt: Attempt, id: TransactionId, prepared: readonly PreparedShare[]): Promise<KvOutcome | Retry> {
+    const { resolver } = this;
+    const { dedup, deadlineAt } = attempt;
+    const result = combineShares(prepared);
+    const decision: Decision = {
+      branch: result.type === 'aborted' ? 'neither' : result.succeeded ? 'then' : 'otherwise',
+      participants: prepared.slice(1).map(({ partition, result: { revision } }) => ({ partition, revision })),
+    };
+    // Without an idempotency key the home need not know the results.
+    const recorded = dedup === undefined && result.type === 'transaction' ? { ...result, results: [] } : result;
+    const outcome = await resolver.send(id.home, { step: 'decide', id, decision, result: recorded }, deadlineAt, dedup);
+    const done = outcome.type === 'done' ? outcome : undefined;
+    if (done?.replayed === false && done.result.type === result.type) {
+      void resolver.finish(id, decision);
+      return { ...done, result };
+    }
+    const aborted: Retry = { type: 'retry', outcome: { type: 'conflict', partition: id.home as PartitionId } };
+    if (outcome.type !== 'unknown' && outcome.type !== 'in_progress') {
+      // The decision was refused, came after an abort, or found the result of another request with its idempotency key.
+      void resolver.conclude(id, decision);
+      if (done?.result.type !== 'settled') return outcome;
+      return done.result.state === 'committed' ? { ...done, result } : aborted;
+    }
+    const concluded = await resolver.conclude(id, decision, deadlineAt);
+    if (concluded?.result.state === 'committed') return { ...concluded, result };
+    // Safety: without a record, the transaction may have been committed, finished and forgotten.
+    return concluded?.result.state === 'released' ? aborted : outcome;
+  }
+}
+
+function bytesOf({ result }: PreparedShare): number {
+  return readBytesOf(result.then) + readBytesOf(result.otherwise);
+}
+
+function kindOf(outcome: KvOutcome): 'committed' | 'failed' | 'unknown' {
+  if (outcome.type === 'unknown' || outcome.type === 'in_progress') return 'unknown';
+  return outcome.type === 'done' && outcome.result.type === 'transaction' ? 'committed' : 'failed';
+}
