@@ -22,7 +22,11 @@ const outsideGlobals = [
 const throughNet = 'A node listens and dials only through src/net/.';
 const socketModules = ['net', 'tls', 'http', 'https', 'http2', 'dgram'].map((name) => `node:${name}`);
 /** `net/` itself, and the code that does not run in a node. `cli/join.ts` does. */
-const mayOpenSockets = ['src/{net,client,adapters,transfer,testing,chaos}/**', 'src/cli/!(join.ts)'];
+const mayOpenSockets = [
+  'src/{net,client,adapters,transfer,testing,chaos}/**',
+  'src/cli/!(join.ts)',
+  'src/cli/doctor/**',
+];
 
 const soleTests = [
   {

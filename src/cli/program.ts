@@ -11,6 +11,7 @@ import { addLeaseCommands } from './lease-commands.ts';
 import { addRecover } from './recover.ts';
 import { loadConfiguration, type ConfigurationResult, type Flag } from '../config/configuration.ts';
 import { reportProblems, usageExitCode } from './report.ts';
+import { addToolCommands } from './tool-commands.ts';
 import { addTransferCommands } from './transfer-commands.ts';
 import { version } from './version.ts';
 
@@ -25,6 +26,20 @@ export async function runCommandLine(
   words: readonly string[],
   runNode: (start: NodeStart) => Promise<void>,
 ): Promise<void> {
+  const program = buildProgram(runNode);
+  if (words[0] === '__complete') {
+    const { complete } = await import('./completion.ts');
+    return void process.stdout.write(`${complete(program, words.slice(1)).join('\n')}\n`);
+  }
+  try {
+    await program.parseAsync(commandFirst(program, words), { from: 'user' });
+  } catch (error) {
+    if (!(error instanceof CommanderError)) throw error;
+    process.exitCode = error.exitCode === 0 ? 0 : usageExitCode;
+  }
+}
+
+export function buildProgram(runNode: (start: NodeStart) => Promise<void>): Command {
   const program = new Command('flotilla')
     .description('A strongly consistent, partitioned key-value store')
     .version(version(), '-v, --version', 'print the version')
@@ -44,12 +59,8 @@ export async function runCommandLine(
   addSim(program);
   addChaos(program);
   addRecover(program);
-  try {
-    await program.parseAsync(commandFirst(program, words), { from: 'user' });
-  } catch (error) {
-    if (!(error instanceof CommanderError)) throw error;
-    process.exitCode = error.exitCode === 0 ? 0 : usageExitCode;
-  }
+  addToolCommands(program);
+  return program;
 }
 
 /** No flag takes a token, because other users of a machine can read the arguments of its processes. */

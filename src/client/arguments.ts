@@ -235,6 +235,7 @@ export const optionCheckers = {
   rebalance: optionsOf<ChangeOptions>('rebalance', { dryRun, ...call }),
   setReplicas: optionsOf<ChangeOptions>('setReplicas', { dryRun, ...call }),
   moveLeader: optionsOf<Options.CallOptions>('moveLeader', change),
+  locate: optionsOf<Options.CallOptions>('locate', call),
   operations: optionsOf<Options.CallOptions>('operations', call),
   stats: optionsOf<Options.CallOptions>('stats', call),
   events: optionsOf<EventsOptions>('events', { limit: number('count', 'take'), ...call }),

@@ -83,6 +83,15 @@ export interface NodeUpgradeStatus {
   readonly activeLevel: number | null;
 }
 
+export interface KeyLocation {
+  /** The hash of the key, or of its `{tag}`. */
+  readonly hash: number;
+  readonly partition: number;
+  /** Null if the responding node knows of no leader. */
+  readonly leader: string | null;
+  readonly replicas: readonly string[];
+}
+
 /** `counts[i]` values were above `bounds[i - 1]` and at most `bounds[i]`. One more count holds those above all bounds. */
 export interface Histogram {
   readonly bounds: readonly number[];

@@ -7,6 +7,7 @@ import type {
   ChangeOptions,
   ClusterEvent,
   EventsOptions,
+  KeyLocation,
   LeaderMoved,
   NewNode,
   NodeStats,
@@ -16,6 +17,7 @@ import type {
 } from './cluster-options.ts';
 import { invalidArgument } from './flotilla-error.ts';
 import type { CallOptions, PartitionStatus, StoreStatus } from './options.ts';
+import { keyBytes } from './request-parts.ts';
 
 /**
  * Cluster administration, available as `store.cluster`. A call returns once the change is committed. Replicas then move
@@ -75,6 +77,15 @@ export class ClusterCalls {
     const call = { method: 'POST', path, ...jsonBody({ nodeId }), ...this.#limitsOf(options) } as const;
     const { leader, term } = jsonOf(await this.#caller.call({ ...call, repeatable: true }), 'unknown') as LeaderMoved;
     return { leader, term };
+  }
+
+  /** Reports which partition and nodes a key belongs to, whether or not it exists. The key must be text. */
+  async locate(key: string, options: CallOptions = {}): Promise<KeyLocation> {
+    optionCheckers.locate.check(options);
+    const path = `/v1/locate/${keyBytes(key).toString('hex').replaceAll(/../g, '%$&')}`;
+    const answer = await this.#caller.call({ method: 'GET', path, ...this.#limitsOf(options) });
+    const { hash, partition, leader, replicas } = jsonOf(answer, 'not_applied') as KeyLocation;
+    return { hash, partition, leader, replicas };
   }
 
   /** Lists running and queued replica moves. */

@@ -77,6 +77,7 @@ const calls: Record<Exclude<keyof typeof optionCheckers, Untested>, (options: ne
   setReplicas: (options) => store.cluster.setReplicas(3, options),
   rebalance: (options) => store.cluster.rebalance(options),
   moveLeader: (options) => store.cluster.moveLeader(1, 'n2', options),
+  locate: (options) => store.cluster.locate('k', options),
   operations: (options) => store.cluster.operations(options),
   stats: (options) => store.cluster.stats(options),
   events: (options) => store.cluster.events(options),

@@ -1,0 +1,111 @@
+/** The checks on the cluster as a whole. Except for versions, they work with every release and any token. */
+import { FlotillaError, type NodeStatus, type PartitionStatus } from '../../client/connect.ts';
+import { countOf } from '../report.ts';
+import { fail, orOk, skip, warn, type Check, type Finding } from './finding.ts';
+import type { Probe } from './observe.ts';
+
+/** As in `config/deploy/prometheus-alerts.yaml`. */
+const lagEntriesMax = 10_000;
+
+export const reachability: Check = ({ status: { nodes }, probes }) =>
+  orOk(
+    nodes.map((node) => nodeProblem(node, probes.get(node.nodeId) ?? { error: 'not tried' })),
+    `${nodes.length} of ${countOf(nodes.length, 'node')} ready and reachable from here`,
+  );
+
+function nodeProblem({ nodeId, http, peer, state }: NodeStatus, probe: Probe): Finding | undefined {
+  if ('error' in probe) {
+    if (state === 'down') {
+      const advice = `Start it and read its log. If it is lost, add a node and run: flotilla node drain ${nodeId}`;
+      return fail(`${nodeId} is down (${probe.error})`, advice);
+    }
+    return warn(
+      `${nodeId} cannot be reached from here at ${http} (${probe.error})`,
+      "Clients are redirected to that address. Check the node's http.advertise, its certificate and the firewall.",
+    );
+  }
+  if (probe.nodeId !== nodeId) {
+    return fail(
+      `${nodeId} advertises ${http}, but ${probe.nodeId} responds there`,
+      'Give each node its own http.advertise.',
+    );
+  }
+  if (state === 'down') {
+    const advice = `Check that the other nodes can connect to ${peer}, and accept its certificate.`;
+    return fail(`${nodeId} is running, but its peers cannot reach it`, advice);
+  }
+  if (probe.reasons.length === 0) return undefined;
+  const more = probe.reasons.length > 1 ? ` (and ${probe.reasons.length - 1} more)` : '';
+  return warn(
+    `${nodeId} is not ready: ${probe.reasons[0] ?? ''}${more}`,
+    "This is normal for a moment after a start. If it lasts, read the node's log.",
+  );
+}
+
+export const redundancy: Check = ({ status: { nodes, partitions, replication } }) => {
+  const voters = ({ replicas }: PartitionStatus) => replicas.filter(({ role }) => role !== 'learner');
+  const healthy = (partition: PartitionStatus): number =>
+    voters(partition).filter(({ state }) => state === 'ok').length;
+  const copies = Math.min(...partitions.map((partition) => voters(partition).length));
+  const tolerated = Math.min(...partitions.map((one) => healthy(one) - Math.floor(voters(one).length / 2) - 1));
+  const count = (test: (partition: PartitionStatus) => boolean): string | undefined => {
+    const matching = partitions.filter(test).length;
+    return matching === 0 ? undefined : `${matching} of ${countOf(partitions.length, 'partition')}`;
+  };
+  const leaderless = count(({ leader }) => leader === null);
+  const degraded = count((partition) => partition.leader !== null && healthy(partition) < voters(partition).length);
+  const lagging = count(({ replicas }) => replicas.some(({ state, lag }) => state === 'ok' && lag > lagEntriesMax));
+  const restoring = count((partition) => 'restoring' in partition);
+  const listReplicas = 'List the replicas with: flotilla partition ls';
+  const grow = `${nodes.length < 3 ? 'Grow to three nodes, then run' : 'Run'}: flotilla replicas 3`;
+  return orOk(
+    [
+      leaderless !== undefined &&
+        fail(`no leader in ${leaderless}`, `Bring back a majority of their nodes. ${listReplicas}`),
+      restoring !== undefined &&
+        fail(`an unfinished restore has closed ${restoring}`, 'Let it finish, or run "flotilla restore" again.'),
+      degraded !== undefined &&
+        warn(
+          `a replica is unavailable in ${degraded}${tolerated > 0 ? '' : '; one more failure stops service'}`,
+          `Stop no other node until it is back. ${listReplicas}`,
+        ),
+      lagging !== undefined &&
+        warn(`a follower lags far behind in ${lagging}`, `Check the disk and network of its node. ${listReplicas}`),
+      copies === 1 && warn('data has one copy, so losing a disk loses data', grow),
+      replication !== undefined &&
+        replication.pending > 0 &&
+        warn(
+          `the replication factor ${replication.target} is not reached in ${countOf(replication.pending, 'partition')}`,
+          'See what is moving or blocked with: flotilla ops',
+        ),
+    ],
+    `${copies} copies of each partition; ${countOf(tolerated, 'node')} may fail`,
+  );
+};
+
+export const versions: Check = ({ stats, upgrade }) => {
+  if (stats instanceof FlotillaError) return [statsMissing(stats)];
+  const byVersion = new Map<string, string[]>();
+  for (const { id, reachable, version = 'an earlier release' } of stats) {
+    if (reachable) byVersion.set(version, [...(byVersion.get(version) ?? []), id]);
+  }
+  const summary = Array.from(byVersion, ([version, ids]) => `${version} on ${ids.join(', ')}`).join('; ');
+  if (byVersion.size > 1) return [warn(summary, 'Upgrade the remaining nodes, one at a time.')];
+  return orOk(
+    [
+      !(upgrade instanceof FlotillaError) &&
+        upgrade.state !== 'finalized' &&
+        warn(
+          `${summary}, but the upgrade is not finalized, so new features are off`,
+          'Once you no longer need to roll back, run: flotilla upgrade finalize',
+        ),
+    ],
+    summary,
+  );
+};
+
+export function statsMissing({ code, detail }: FlotillaError): Finding {
+  if (code === 'route_not_found') return skip('the nodes run a release without statistics', 'Upgrade them.');
+  if (code === 'forbidden') return skip('the token may not read statistics', 'Use a token with the monitor role.');
+  return skip(`no statistics: ${detail}`, 'Run doctor again, or pass another node with --server.');
+}

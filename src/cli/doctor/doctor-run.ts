@@ -1,0 +1,57 @@
+/** `flotilla doctor`. */
+import { FlotillaError } from '../../client/connect.ts';
+import { trustedCas } from '../../client/tls.ts';
+import { credentialsOf } from '../client-credentials.ts';
+import { exitCodes, line, print, printLines, withStore, type ClientWords } from '../client-session.ts';
+import { escapeField } from '../terminal-text.ts';
+import { reachability, redundancy, versions } from './cluster-checks.ts';
+import { fail, type Finding } from './finding.ts';
+import { certificates, clocks, descriptors, disk, fsync } from './node-checks.ts';
+import { observe, type Observation } from './observe.ts';
+
+export interface DoctorWords extends ClientWords {
+  readonly strict?: boolean;
+}
+
+type NamedFinding = Finding & { readonly check: string };
+
+const checks = { reachability, redundancy, versions, certificates, disk, fsync, descriptors, clocks };
+
+export function diagnose(observed: Observation): NamedFinding[] {
+  return Object.entries(checks).flatMap(([check, run]) => run(observed).map((finding) => ({ check, ...finding })));
+}
+
+export async function runDoctor(words: DoctorWords): Promise<void> {
+  await withStore(words, async (store) => {
+    const { tls } = await credentialsOf(words, process.env);
+    const observed = await observe(store, { ca: tls && trustedCas(tls), timeoutMs: words.timeout }).catch(
+      async (error: unknown) => {
+        // `withStore` explains the error and sets the exit code. A script still expects JSON.
+        if (error instanceof FlotillaError && words.json === true) await print(line(noStatus(error)));
+        throw error;
+      },
+    );
+    const findings = diagnose(observed);
+    const count = (level: Finding['level']): number => findings.filter((finding) => finding.level === level).length;
+    const level = (['fail', 'warn', 'skip'] as const).find((one) => count(one) > 0) ?? 'ok';
+    if (level === 'fail' || (level !== 'ok' && words.strict === true)) process.exitCode = exitCodes.other;
+    const summary =
+      level === 'ok'
+        ? 'No problems found.'
+        : `Failed: ${count('fail')}. Warnings: ${count('warn')}. Skipped: ${count('skip')}.`;
+    await printLines(words, { level, findings }, [...findings.flatMap(findingLines), summary]);
+  });
+}
+
+function noStatus({ detail }: FlotillaError): object {
+  const finding = fail(detail, 'Check that the nodes are running, and check --server, --ca and the token.');
+  return { level: 'fail', findings: [{ check: 'reachability', ...finding }] };
+}
+
+function findingLines(finding: NamedFinding, at: number, all: readonly NamedFinding[]): string[] {
+  const { level, check, message } = finding;
+  const head = `${(level === 'ok' || level === 'skip' ? level : level.toUpperCase()).padEnd(6)}${check.padEnd(14)}`;
+  const isRepeated = level === 'skip' && all.findIndex((other) => other.message === message) < at;
+  if (finding.level === 'ok' || isRepeated) return [head + escapeField(message)];
+  return [head + escapeField(message), ' '.repeat(head.length) + escapeField(finding.advice)];
+}

@@ -1,0 +1,19 @@
+import type { Observation } from './observe.ts';
+
+export type Finding =
+  | { readonly level: 'ok'; readonly message: string }
+  | { readonly level: 'warn' | 'fail' | 'skip'; readonly message: string; readonly advice: string };
+
+/** Returns at least one finding. */
+export type Check = (observed: Observation) => Finding[];
+
+export const ok = (message: string): Finding => ({ level: 'ok', message });
+export const warn = (message: string, advice: string): Finding => ({ level: 'warn', message, advice });
+export const fail = (message: string, advice: string): Finding => ({ level: 'fail', message, advice });
+export const skip = (message: string, advice: string): Finding => ({ level: 'skip', message, advice });
+
+/** The findings that apply, or else an `ok` with this message. */
+export function orOk(findings: readonly (Finding | false | undefined)[], message: string): Finding[] {
+  const found = findings.filter((finding) => finding !== false && finding !== undefined);
+  return found.length > 0 ? found : [ok(message)];
+}

@@ -1,0 +1,93 @@
+/** Collects what `flotilla doctor` judges. It only reads. */
+import { request as httpRequest, type Agent, type IncomingMessage } from 'node:http';
+import { request as httpsRequest } from 'node:https';
+import {
+  FlotillaError,
+  type NodeStats,
+  type Store,
+  type StoreStatus,
+  type UpgradeStatus,
+} from '../../client/connect.ts';
+import { isRecord } from '../../client/option-checker.ts';
+import { createHttpAgent, createHttpsAgent } from '../../net/dial.ts';
+
+/** A node's response to `/readyz` at its advertised address, or why there was none. */
+export type Probe =
+  | { readonly nodeId: string; readonly reasons: readonly string[]; readonly warnings: readonly string[] }
+  | { readonly error: string };
+
+export interface Observation {
+  readonly status: StoreStatus;
+  /** By node id. */
+  readonly probes: ReadonlyMap<string, Probe>;
+  /** An error if the nodes are of the first release, or the token lacks the `monitor` role. */
+  readonly stats: readonly NodeStats[] | FlotillaError;
+  readonly upgrade: UpgradeStatus | FlotillaError;
+  /** The nodes read their clocks at some time within this duration. */
+  readonly statsTookMs: number;
+  readonly nowMs: number;
+}
+
+export interface ProbeOptions {
+  readonly ca: string[] | undefined;
+  readonly timeoutMs: number;
+}
+
+const probeCharactersMax = 1024 * 1024;
+
+/** Throws a FlotillaError if no node reports the cluster's status. */
+export async function observe(store: Store, options: ProbeOptions): Promise<Observation> {
+  const status = await store.status();
+  const members = status.nodes.filter(({ state }) => state !== 'removed');
+  const startedAtMs = performance.now();
+  const [probes, [stats, statsTookMs], upgrade] = await Promise.all([
+    Promise.all(members.map(async ({ nodeId, http }) => [nodeId, await probe(http, options)] as const)),
+    orError(store.cluster.stats()).then((result) => [result, performance.now() - startedAtMs] as const),
+    orError(store.cluster.upgradeStatus()),
+  ]);
+  const nowMs = Date.now();
+  return { status: { ...status, nodes: members }, probes: new Map(probes), stats, upgrade, statsTookMs, nowMs };
+}
+
+function orError<Result>(call: Promise<Result>): Promise<Result | FlotillaError> {
+  return call.catch((error: unknown) => {
+    if (error instanceof FlotillaError) return error;
+    throw error;
+  });
+}
+
+/** Bypasses the client, which would fail over to another node. The route is public, so no token is sent. */
+async function probe(address: string, { ca, timeoutMs }: ProbeOptions): Promise<Probe> {
+  const isTls = address.startsWith('https:');
+  const agent: Agent = isTls ? createHttpsAgent(ca) : createHttpAgent();
+  const signal = AbortSignal.timeout(Math.ceil(timeoutMs));
+  try {
+    const response = await new Promise<IncomingMessage>((resolve, reject) => {
+      const request = isTls ? httpsRequest : httpRequest;
+      request(new URL('/readyz', address), { agent, signal }, resolve).on('error', reject).end();
+    });
+    let body = '';
+    for await (const text of response.setEncoding('utf8') as AsyncIterable<string>) {
+      body += text;
+      if (body.length > probeCharactersMax) break;
+    }
+    return parseReadiness(body) ?? { error: `HTTP ${response.statusCode ?? 0}, not from Flotilla` };
+  } catch (error) {
+    const { message, code } = error as NodeJS.ErrnoException;
+    return { error: signal.aborted ? `no response in ${timeoutMs} ms` : message || (code ?? 'connection failed') };
+  } finally {
+    agent.destroy();
+  }
+}
+
+function parseReadiness(body: string): Probe | undefined {
+  try {
+    const fields: unknown = JSON.parse(body);
+    if (!isRecord(fields)) return undefined;
+    const { nodeId, reasons, warnings = [] } = fields;
+    if (typeof nodeId !== 'string' || !Array.isArray(reasons) || !Array.isArray(warnings)) return undefined;
+    return { nodeId, reasons: reasons.map(String), warnings: warnings.map(String) };
+  } catch {
+    return undefined;
+  }
+}

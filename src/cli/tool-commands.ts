@@ -1,0 +1,37 @@
+/** `txn`, `locate`, `doctor` and `completion`. */
+import { Argument, type Command } from 'commander';
+import { clientCommand } from './client-commands.ts';
+import type { ClientWords } from './client-session.ts';
+import type { DoctorWords } from './doctor/doctor-run.ts';
+
+export function addToolCommands(program: Command): void {
+  clientCommand(program, 'txn')
+    .description('run a transaction; exits with code 4 if a comparison fails')
+    .argument('[file]', 'JSON with compare, then and else: a file, the text itself, or - for standard input', '-')
+    .action(async (source: string, words: ClientWords) => {
+      const { runTxn } = await import('./txn-run.ts');
+      await runTxn(source, words);
+    });
+  clientCommand(program, 'locate')
+    .description('show the partition, leader and replicas of keys')
+    .argument('<keys...>')
+    .action(async (keys: readonly string[], words: ClientWords) => {
+      const { runLocate } = await import('./locate-run.ts');
+      await runLocate(keys, words);
+    });
+  clientCommand(program, 'doctor')
+    .description('check the health of the cluster and suggest fixes; exits with code 1 if a check fails')
+    .option('--strict', 'also exit with code 1 for a warning or a skipped check')
+    .action(async (words: DoctorWords) => {
+      const { runDoctor } = await import('./doctor/doctor-run.ts');
+      await runDoctor(words);
+    });
+  program
+    .command('completion')
+    .description('print a script that completes commands and flags in your shell')
+    .addArgument(new Argument('<shell>').choices(['bash', 'zsh', 'fish']))
+    .action(async (shell: 'bash' | 'zsh' | 'fish') => {
+      const { completionScript } = await import('./completion.ts');
+      process.stdout.write(completionScript(shell));
+    });
+}

@@ -1,0 +1,116 @@
+/** What `flotilla doctor` concludes from what it observes. `tools.test.ts` runs it against real nodes. */
+import { expect, it } from 'vitest';
+import { diagnose } from '../../src/cli/doctor/doctor-run.ts';
+import type { Observation, Probe } from '../../src/cli/doctor/observe.ts';
+import type { NodeStats, NodeStatus, ReplicaStatus, UpgradeStatus } from '../../src/client/connect.ts';
+import { FlotillaError } from '../../src/client/flotilla-error.ts';
+
+const [GiB, dayMs, nowMs] = [1024 ** 3, 86_400_000, 1_900_000_000_000];
+const ids = ['n1', 'n2', 'n3'];
+const fsyncs = (...counts: number[]) => ({ seconds: { bounds: [0.005, 0.05, 0.25, 1], counts } });
+const expiring = (days: number) => ({ expiresAt: new Date(nowMs + days * dayMs) });
+const failure = (code: FlotillaError['code']) =>
+  new FlotillaError({ code, detail: 'No.', outcome: 'not_applied', retryable: false });
+
+/** How n2 and the one partition differ from a healthy cluster. */
+interface Changes {
+  readonly node?: Partial<NodeStatus>;
+  readonly probe?: Probe;
+  readonly stats?: Partial<Record<keyof NodeStats, unknown>>;
+  readonly replica?: Partial<ReplicaStatus>;
+  readonly partition?: object;
+  readonly pending?: number;
+  readonly all?: Partial<Observation>;
+}
+
+function observation(changes: Changes): Observation {
+  const each = <Item>(make: (id: string) => Item, change: object | undefined): Item[] =>
+    ids.map((id) => ({ ...make(id), ...(id === 'n2' && change) }));
+  const node = { peer: 'peer:1', labels: {}, state: 'up', leads: 1, replicas: 1 } as const;
+  const replica = { role: 'follower', matchIndex: 1, lag: 0, state: 'ok' } as const;
+  const replicas = each((nodeId) => ({ nodeId, ...replica }), changes.replica);
+  const partition = { id: 1, range: [0, 1], leader: 'n1', term: 1, commitIndex: 1, appliedIndex: 1 } as const;
+  const figures = {
+    reachable: true,
+    version: '0.2.0',
+    timeMs: nowMs,
+    disk: { freeBytes: 50 * GiB, totalBytes: 100 * GiB },
+    descriptors: { open: 100, limit: 65_536 },
+    certificate: expiring(100),
+    fsync: fsyncs(990, 5, 4, 1, 0),
+  };
+  return {
+    status: {
+      clusterId: 'c',
+      name: 'test',
+      nodes: each((nodeId) => ({ nodeId, http: `https://${nodeId}.test`, ...node }), changes.node),
+      partitions: [{ ...partition, replicas, ...changes.partition }],
+      replication: { target: 3, achieved: 3, pending: changes.pending ?? 0 },
+    },
+    probes: new Map(ids.map((id) => [id, (id === 'n2' && changes.probe) || { nodeId: id, reasons: [], warnings: [] }])),
+    stats: each((id) => ({ id, ...figures }), changes.stats),
+    upgrade: { state: 'finalized' } as UpgradeStatus,
+    statsTookMs: 10,
+    nowMs,
+    ...changes.all,
+  };
+}
+
+function problems(changes: Changes): string[] {
+  return diagnose(observation(changes)).flatMap((finding) =>
+    finding.level === 'ok' ? [] : `${finding.level} ${finding.check}: ${finding.message} | ${finding.advice}`,
+  );
+}
+
+const refused = { error: 'refused' };
+const ready = { nodeId: 'n2', reasons: [], warnings: [] };
+const alone = [{ nodeId: 'n1', role: 'leader', state: 'ok', lag: 0 }];
+
+it.each<[Changes, RegExp]>([
+  [{ node: { state: 'down' }, probe: refused }, /^fail reachability: n2 is down .*node drain n2/],
+  [{ node: { state: 'down' } }, /^fail reachability: n2 is running, but its peers .*peer:1/],
+  [{ probe: refused }, /^warn reachability: n2 cannot be reached from here .*http\.advertise/],
+  [{ probe: { ...ready, nodeId: 'n3' } }, /^fail reachability: .*but n3 responds there/],
+  [{ probe: { ...ready, reasons: ['a', 'b'] } }, /^warn reachability: n2 is not ready: a \(and 1 more\)/],
+  [{ partition: { leader: null } }, /^fail redundancy: no leader in 1 of 1 partition/],
+  [{ partition: { restoring: true } }, /^fail redundancy: an unfinished restore/],
+  [{ partition: { replicas: alone } }, /^warn redundancy: data has one copy.*\| Run: flotilla replicas 3/],
+  [{ replica: { state: 'in_doubt' } }, /^warn redundancy: .*one more failure stops service/],
+  [{ replica: { lag: 10_001 } }, /^warn redundancy: a follower lags/],
+  [{ pending: 2 }, /^warn redundancy: .*not reached in 2 partitions.*flotilla ops/],
+  [{ stats: { version: undefined } }, /^warn versions: 0\.2\.0 on n1, n3; an earlier release on n2/],
+  [{ all: { upgrade: { state: 'pending' } as UpgradeStatus } }, /^warn versions: .*upgrade finalize/],
+  [{ stats: { certificate: expiring(13.5) } }, /^warn certificates: n2: expires in 13 days.*cert renew/],
+  [{ stats: { certificate: expiring(-1) } }, /^fail certificates: n2: expired/],
+  [{ node: { http: 'http://n2.test' } }, /^warn certificates: no TLS on n2/],
+  [{ stats: { disk: { freeBytes: 9 * GiB, totalBytes: 100 * GiB } } }, /^warn disk: n2: 9\.0 GiB of 100\.0 GiB/],
+  [{ stats: { disk: { freeBytes: GiB, totalBytes: 2 * GiB } } }, /^warn disk: n2: 1\.0 GiB/],
+  [{ probe: { ...ready, warnings: ['n2 is full'] } }, /^fail disk: n2 is full/],
+  [{ stats: { fsync: fsyncs(980, 0, 0, 20, 0) } }, /^warn fsync: n2: median up to 5 ms, p99 up to 1,000 ms/],
+  [{ stats: { fsync: fsyncs(0, 1000, 0, 0, 0) } }, /^warn fsync: n2: median up to 50 ms/],
+  [{ stats: { fsync: fsyncs(900, 0, 0, 0, 100) } }, /^warn fsync: .*p99 off the scale/],
+  [{ stats: { descriptors: { open: 50, limit: 1024 } } }, /^warn descriptors: n2: 50 of 1,024 .*65536/],
+  [{ stats: { descriptors: { open: 40_000, limit: 65_536 } } }, /^warn descriptors: .*131072/],
+  [{ stats: { timeMs: nowMs + 5000 } }, /^warn clocks: n2 is 5 s ahead of n1.*NTP/],
+])('%j gives one finding, with advice', (changes, expected) => {
+  expect(problems(changes)).toEqual([expect.stringMatching(expected)]);
+});
+
+it.each<[string, Changes]>([
+  ['a healthy cluster', {}],
+  ['a slow fsync among very few', { stats: { fsync: fsyncs(10, 0, 0, 1, 0) } }],
+  ['clocks that were read at different times', { stats: { timeMs: nowMs + 5000 }, all: { statsTookMs: 4500 } }],
+  ['a system that reports no descriptors', { stats: { descriptors: undefined } }],
+])('%s gives none', (_, changes) => {
+  expect(problems(changes)).toEqual([]);
+});
+
+it.each([
+  ['route_not_found', 'Upgrade'],
+  ['forbidden', 'monitor role'],
+] as const)('skips what needs statistics after %s, and still checks the rest', (code, advice) => {
+  const all = { stats: failure(code), upgrade: failure(code) };
+  const [first, ...skipped] = problems({ all, partition: { leader: null } });
+  expect(first).toMatch(/^fail redundancy/);
+  expect(skipped).toEqual(Array(6).fill(expect.stringMatching(`^skip .*${advice}`)));
+});
