@@ -113,6 +113,7 @@ export const rooms = {
     packages: ['node:', 'commander'],
   },
   sim: {
+    types: ['backup/format'],
     values: [
       'api/session-keys',
       'storage',

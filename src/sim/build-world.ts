@@ -14,6 +14,7 @@ import { simConfig } from './sim-config.ts';
 import { drawSwarm, type Swarm } from './swarm.ts';
 import { Trace } from './trace.ts';
 import { Violation } from './violation.ts';
+import { BackupClients } from './workload/backups.ts';
 import { LeaseClients } from './workload/leases.ts';
 import { Watchers } from './workload/watchers.ts';
 import { Workload } from './workload/workload.ts';
@@ -40,6 +41,7 @@ export interface Simulation {
   readonly workload: Workload;
   readonly watchers: Watchers;
   readonly leases: LeaseClients;
+  readonly backups: BackupClients;
   readonly transactions: TransactionJudge;
   /** The first violation, which ends the run. */
   readonly violation: () => Violation | undefined;
@@ -86,6 +88,15 @@ export function buildWorld({ seed, swarm: overrides = {}, print }: SimulationOpt
 
   const watchers = new Watchers({ world, random: new Random(seed, 'watchers'), nodes });
   const leases = new LeaseClients({ scheduler, trace, random: new Random(seed, 'leases'), nodes, swarm, violated });
+  const timeoutMs = swarm.requestTimeoutMs;
+  const backups = new BackupClients({
+    scheduler,
+    trace,
+    random: new Random(seed, 'backups'),
+    nodes,
+    timeoutMs,
+    violated,
+  });
   const transactions = new TransactionJudge();
   const logClock = buildLogClockJudge(world, swarm, nodes);
   const random = new Random(seed, 'clients');
@@ -101,6 +112,7 @@ export function buildWorld({ seed, swarm: overrides = {}, print }: SimulationOpt
     workload,
     watchers,
     leases,
+    backups,
     transactions,
     violation: () => violation,
     hasFailed,

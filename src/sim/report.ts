@@ -45,6 +45,7 @@ export const counterLabels = {
   rotten: 'corrupted values',
   changesTold: 'watch events',
   leases: 'leases granted',
+  backups: 'backups',
 } as const;
 
 export type Counter = keyof typeof counterLabels;
@@ -83,6 +84,7 @@ export function buildReport(simulation: Simulation, calm: SimulationReport['calm
         rotten: digests.damaged,
         changesTold: watchers.count,
         leases: simulation.leases.granted,
+        backups: simulation.backups.count,
       },
     ]),
     entries: judge.counts.committed,

@@ -39,13 +39,23 @@ async function bootstrap({ world, swarm, nodes, run }: Simulation): Promise<void
   }
 }
 
-async function runUnderFaults({ swarm, injector, workload, watchers, leases, run }: Simulation): Promise<void> {
+async function runUnderFaults({
+  swarm,
+  injector,
+  workload,
+  watchers,
+  leases,
+  backups,
+  run,
+}: Simulation): Promise<void> {
   const durationMs = swarm.seconds * 1000;
   workload.start();
   injector.start(durationMs);
   if (swarm.watched) watchers.start();
   if (swarm.leased) leases.start();
+  if (swarm.backedUp) backups.start();
   await run(durationMs);
+  backups.stop();
   leases.stop();
   workload.stop();
   watchers.settle();

@@ -65,6 +65,8 @@ export interface Swarm {
   readonly headerCacheBytes: number;
   /** Whether there are clients that hold leases. */
   readonly leased: boolean;
+  /** Whether a client takes backups while another writes a sequence. */
+  readonly backedUp: boolean;
   /** Of the operations: how many of them are or have what. */
   readonly data: DataShares;
   readonly seconds: number;
@@ -149,6 +151,7 @@ export function drawSwarm(random: Random, overrides: Partial<Swarm> = {}): Swarm
     headerCacheBytes: random.pick([1, 1, 2, 3, 72]) * (bucketBytes + 1),
     factorChangeEveryMs: elastic && random.chance(0.3) ? random.magnitude(2000, 20_000) : 0,
     leased: random.chance(0.3),
+    backedUp: random.chance(0.3),
     ...overrides,
   };
   return {

@@ -1,4 +1,5 @@
 /** Bugs that real stores have shipped. Each is applied to the simulated nodes to show that the simulator finds it. */
+import { backupMutants } from './backup.ts';
 import { clusterMutants } from './cluster.ts';
 import { leaseMutants } from './leases.ts';
 import { raftMutants } from './raft.ts';
@@ -12,6 +13,7 @@ export const mutants = {
   ...replicaMutants,
   ...clusterMutants,
   ...watchMutants,
+  ...backupMutants,
   ...leaseMutants,
 };
 

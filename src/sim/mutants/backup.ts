@@ -1,0 +1,34 @@
+/** Seeded bugs in the cut of a backup. */
+import type { Mutant } from './patch.ts';
+
+export const backupMutants = {
+  'cut-one-round': {
+    description: 'Each leader confirms its part of a cut and resumes writes without waiting for the other leaders.',
+    edits: [
+      {
+        file: 'service/backup/cut',
+        find: 'this.#ask(node, holdRpc, { cut, partitions, pauseMs }, timeoutMs)',
+        replace:
+          '$&.then(async (hold) => { const confirm = await this.#ask(node, confirmRpc, { cut }, timeoutMs); ' +
+          "return confirm.type === 'refused' ? confirm : hold; })",
+      },
+      { file: 'service/backup/cut', find: '[...leaders.keys()].map(', replace: '[].map(' },
+    ],
+  },
+  'cut-unconfirmed': {
+    description: 'A cut trusts a replica that believes it leads, without asking a quorum.',
+    edits: [
+      {
+        file: 'service/backup/held-partition',
+        find: "this.#replica.read({ type: 'point' }, deadlineAt,",
+        replace: "((answer) => answer({ type: 'point', ...held, index: this.#replica.machineState().appliedIndex }))(",
+      },
+      {
+        file: 'service/backup/coordinator',
+        find: "router.execute({ type: 'point', partition: id }, options)",
+        replace:
+          "((hint) => hint && { type: 'point', origin: { ...hint, partition: id } })(this.#ports.replicas.leader(id)) ?? $&",
+      },
+    ],
+  },
+} satisfies Record<string, Mutant>;

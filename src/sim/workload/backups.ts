@@ -1,0 +1,137 @@
+/**
+ * A client that writes a sequence across the partitions, and one that takes backups meanwhile. Write n stores n under key
+ * n mod `keyCount`, and starts only after write n - 1 was acknowledged. `findGap` judges each complete backup.
+ */
+import type { BackupRecord } from '../../backup/format.ts';
+import type { TransactionCommand } from '../../kv/commands/transaction.ts';
+import { unconditional } from '../../kv/types.ts';
+import { anonymous } from '../../service/access.ts';
+import type { BackupService } from '../../service/backup/backup-service.ts';
+import { isRefusal } from '../../service/refusal.ts';
+import { findGap } from '../checkers/backup-check.ts';
+import type { Trace } from '../trace.ts';
+import { Violation } from '../violation.ts';
+import type { SimNode } from '../world/sim-node.ts';
+import { Attempt, retryPauseMs, type AttemptOptions } from './attempt.ts';
+
+export interface BackupClientsOptions extends AttemptOptions {
+  readonly trace: Trace;
+  readonly violated: (error: unknown) => void;
+}
+
+const keyCount = 8;
+const keyPrefix = 'sequence-';
+/** Between rounds, so that groups can quiesce. */
+const restMs = 1200;
+/** A round writes for this long on average before its backup starts, and on until it ends, up to `writesMax`. */
+const leadMs = 100;
+const writesMax = 40;
+
+export class BackupClients {
+  /** Backups that were complete. */
+  count = 0;
+  readonly #options: BackupClientsOptions;
+  #acknowledged = 0;
+  /** The writer rests once it has acknowledged this many. */
+  #target = 0;
+  #isWriting = false;
+  #stopped = false;
+
+  constructor(options: BackupClientsOptions) {
+    this.#options = options;
+  }
+
+  start(): void {
+    const { scheduler, random } = this.#options;
+    scheduler.after(random.exponential(restMs), () => {
+      this.#target = this.#acknowledged + writesMax;
+      if (!this.#isWriting) this.#write();
+      scheduler.after(random.exponential(leadMs), () => {
+        if (this.#stopped) return;
+        this.#backUp(() => {
+          this.#target = 0;
+          this.start();
+        });
+      });
+    });
+  }
+
+  stop(): void {
+    this.#stopped = true;
+  }
+
+  /** Takes and judges one backup through any node. */
+  #backUp(done: () => void): void {
+    const { scheduler, random, nodes, trace, timeoutMs, violated } = this.#options;
+    const node = random.pick(nodes);
+    const backups = node.services()?.backups;
+    if (backups === undefined) return done();
+    const least = this.#acknowledged;
+    // Short pauses often end before the confirmation.
+    const pauseMs = Math.round(random.magnitude(10, 500));
+    let isOver = false;
+    const end = (result: readonly BackupRecord[] | string): void => {
+      if (isOver) return;
+      isOver = true;
+      forget();
+      trace.text(`backup ${typeof result === 'string' ? 'failed' : result.length}`);
+      trace.note(() => `backup by ${node.nodeId}: ${typeof result === 'string' ? result : `${result.length} keys`}`);
+      if (typeof result === 'string') return done();
+      this.count += 1;
+      const gap = findGap(sequenceIn(result), { keyCount, least, most: this.#acknowledged + 1 });
+      if (gap !== undefined) violated(new Violation('backups', `the backup by ${node.nodeId} ${gap}`));
+      done();
+    };
+    const forget = node.onEnd(() => end(`${node.nodeId} stopped`));
+    node.run(() => {
+      scheduler.promisesMove();
+      node.counted(readBackupAt(node, backups, { pauseMs, timeoutMs })).then(end, violated);
+    });
+  }
+
+  /** Compares the key's previous value, so that a repeated or late write changes nothing. */
+  #write(): void {
+    const { scheduler, nodes } = this.#options;
+    const number = this.#acknowledged;
+    this.#isWriting = !this.#stopped && number < this.#target;
+    if (!this.#isWriting) return;
+    const key = Buffer.from(`${keyPrefix}${number % keyCount}`);
+    const previous = number < keyCount ? undefined : Buffer.from(String(number - keyCount));
+    const value = Buffer.from(String(number));
+    const request: TransactionCommand = {
+      type: 'transaction',
+      compare: [{ key, exists: previous !== undefined, value: previous, revision: undefined, version: undefined }],
+      then: [{ type: 'put', key, value, contentType: '', ttlMs: 0, conditions: unconditional }],
+      otherwise: [],
+    };
+    new Attempt(this.#options, { request, idempotencyKey: undefined }, nodes, ({ type }) => {
+      if (type === 'answered') this.#acknowledged += 1;
+      scheduler.after(type === 'answered' ? 0 : retryPauseMs, () => this.#write());
+    }).go(undefined, 0);
+  }
+}
+
+/** Resolves with all records of a backup, or with the reason why it failed. */
+export async function readBackupAt(
+  node: SimNode,
+  backups: BackupService,
+  { pauseMs, timeoutMs }: { readonly pauseMs: number; readonly timeoutMs: number },
+): Promise<readonly BackupRecord[] | string> {
+  const deadlineAt = (node.admin()?.nowMs() ?? 0) + timeoutMs;
+  const backup = await backups.start(anonymous, { credentials: false, pauseMs, deadlineAt, isWanted: () => true });
+  if (isRefusal(backup)) return `${backup.code}: ${backup.detail}`;
+  const records: BackupRecord[] = [];
+  try {
+    for await (const batch of backup.batches) records.push(...batch);
+    backup.succeed();
+  } catch (error) {
+    // Any other error is a bug.
+    if (!(error instanceof Error && error.message.startsWith('the backup failed'))) throw error;
+  }
+  return (await backup.ended) ?? records;
+}
+
+function sequenceIn(records: readonly BackupRecord[]): number[] {
+  const text = (bytes: Uint8Array): string => Buffer.from(bytes).toString();
+  return records.filter(({ key }) => text(key).startsWith(keyPrefix)).map(({ value }) => Number(text(value)));
+}
