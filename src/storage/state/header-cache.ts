@@ -11,6 +11,7 @@
  * **Safety**: a key may be taken for another only if their whole hashes are the same. Among 5 million keys one lookup in 10^22 errs, if nobody chooses
  * keys for it, and for that one would have to know the secret.
  */
+import { revisionOf } from '../../kv/revision.ts';
 import type { RecordHeader } from '../../kv/types.ts';
 import { KeyedHash, type HashSecret } from './keyed-hash.ts';
 
@@ -86,10 +87,11 @@ export class HeaderCache {
     const high = this.#word(at + Word.high);
     const revision = this.#word(at + Word.revision) + (high >>> 16) * 2 ** 32;
     if (revision === 0) return 'absent';
+    const incarnation = this.#incarnations[size >>> 24] as number;
     return {
       valueBytes: size % sizeEnd,
-      revision,
-      incarnation: this.#incarnations[size >>> 24] as number,
+      revision: incarnation < 0 ? revisionOf(-incarnation, revision) : revision,
+      incarnation: Math.abs(incarnation),
       expiresAt: this.#word(at + Word.expiresAt) + (high & 0xffff) * 2 ** 32,
     };
   }
@@ -130,8 +132,11 @@ export class HeaderCache {
       words.fill(0, at + Word.revision, at + restWords);
       return;
     }
-    const { valueBytes, revision, incarnation, expiresAt } = known;
-    const number = this.#numberOf(incarnation);
+    const { valueBytes, incarnation, expiresAt } = known;
+    // From generation 17 on, revisions are too large. The log index is kept instead, marked by a negative generation.
+    const index = known.revision < numberEnd ? 0 : known.revision - revisionOf(incarnation, 0);
+    const revision = index > 0 ? index : known.revision;
+    const number = this.#numberOf(index > 0 ? -incarnation : incarnation);
     if (revision >= numberEnd || expiresAt >= numberEnd || valueBytes >= sizeEnd || number === unknown) {
       words[at + Word.size] = unknown * sizeEnd;
       return;

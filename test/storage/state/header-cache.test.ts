@@ -1,6 +1,7 @@
 /** Headers of records in memory: always what a read of the database would find, and never more than allowed. */
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
+import { revisionOf as revisionAt } from '../../../src/kv/revision.ts';
 import { bucketBytes, HeaderCache, type Known } from '../../../src/storage/state/header-cache.ts';
 import { KeyedHash } from '../../../src/storage/state/keyed-hash.ts';
 
@@ -51,6 +52,16 @@ test.each([
   expect(cache.get(group, bytes('a'))).toBeUndefined();
   cache.put(group, bytes('a'), header(3));
   expect(cache.get(group, bytes('a'))).toEqual(header(3));
+});
+
+test.each([16, 17, 512])('keys of generation %i, which a restore can choose, are found', (incarnation) => {
+  const cache = cacheOf(64);
+  const group = cache.newGroup(false);
+  for (const index of [1, 2 ** 44 - 1]) {
+    const known = { ...header(revisionAt(incarnation, index)), incarnation };
+    cache.put(group, bytes('a'), known);
+    expect(cache.get(group, bytes('a'))).toEqual(known);
+  }
 });
 
 test('so are the keys of one incarnation too many', () => {
