@@ -36,12 +36,12 @@ export const rooms = {
   snapshot: { values: core, types: ['metrics/ports', 'cluster/map', 'node/admission/disk-watch'], packages: ['node:'] },
   scrub: { values: core, types: ['cluster'], packages: ['node:'] },
   service: {
-    values: ['api/limits', 'api/session-keys', 'cluster', ...core],
+    values: ['api/limits', 'api/session-keys', 'api/ttl', 'cluster', ...core],
     types: ['api/errors', 'backup'],
     packages: ['node:'],
   },
   node: {
-    values: ['storage', 'transport', 'net', 'cluster', 'snapshot', 'scrub', 'service', ...core],
+    values: ['api/limits', 'storage', 'transport', 'net', 'cluster', 'snapshot', 'scrub', 'service', ...core],
     types: ['metrics/ports'],
     packages: ['node:'],
   },

@@ -5,6 +5,7 @@ import { importWithBug, outcomeOf } from './seeded/story.ts';
 const storyFiles = [
   () => import('./seeded/consensus.ts'),
   () => import('./seeded/data.ts'),
+  () => import('./seeded/restore.ts'),
   () => import('./seeded/cluster.ts'),
   () => import('./seeded/watch.ts'),
   () => import('./seeded/backup.ts'),

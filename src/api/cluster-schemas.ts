@@ -83,6 +83,20 @@ const operation: JsonSchema = object(
 
 export const operations: JsonSchema = object({ operations: list(operation) });
 
+export const restoreSchemas = {
+  restored: object({
+    backupId: text,
+    clusterId: { ...text, description: 'The cluster that the backup was taken from.' },
+    createdAt: time,
+    keys: count,
+    bytes: count,
+    leasedKeys: { ...count, description: 'The keys that the backup omits because they were attached to leases.' },
+    generation: count,
+    credentials: { enum: ['restored', 'skipped', 'absent'] },
+  }),
+  restoreAborted: object({ aborted: { type: 'boolean' } }),
+};
+
 const level: JsonSchema = { type: 'integer', minimum: 1 };
 const levelOrNull: JsonSchema = { type: ['integer', 'null'], minimum: 1 };
 

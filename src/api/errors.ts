@@ -19,6 +19,8 @@ export const errorTable = {
   invalid_request: kind(400, 'Invalid request', 'not_applied', false),
   invalid_key: kind(400, 'Invalid key', 'not_applied', false),
   cross_partition: kind(400, 'Keys span multiple partitions', 'not_applied', false),
+  /** The file is truncated, corrupt, of a newer format, or not a backup. None of it was served. */
+  invalid_backup: kind(400, 'Invalid backup', 'not_applied', false),
   invalid_ttl: kind(400, 'Invalid TTL', 'not_applied', false),
   /** The request has no token, or one that is unknown, revoked or expired. */
   unauthenticated: kind(401, 'Authentication required', 'not_applied', false),
@@ -73,6 +75,8 @@ export const errorTable = {
   partition_stopped: kind(503, 'Partition stopped', 'not_applied', true),
   /** The partition is closed to clients until a restore has finished or is aborted. */
   restoring: kind(503, 'Restore in progress', 'not_applied', true),
+  /** The restore was interrupted. The cluster may stay closed until it is repeated or aborted. */
+  restore_failed: kind(503, 'Restore failed', 'unknown', true),
   shutting_down: kind(503, 'Node shutting down', 'not_applied', true),
   /** A node that must store the write is low on disk space. Reads and deletes still work. */
   disk_full: kind(507, 'Insufficient disk space', 'not_applied', true),

@@ -38,3 +38,10 @@ export const lockLimits = {
   /** The requests in flight that try or wait for a lock, on one node. */
   waitersMax: 2048,
 } as const;
+/** The last generation of a partition. Each has 2^44 revisions, and a revision must be below 2^53. */
+export const generationMax = 512;
+
+/** Whether a header can carry the text, as it must for a content type. */
+export function isHeaderText(text: string): boolean {
+  return /^[\t\x20-\x7e\x80-\xff]*$/.test(text);
+}

@@ -71,7 +71,7 @@ function download(store: Store, { credentials, maxPause }: BackupWords, write: W
   return readWithProgress(copied(), 'Backing up');
 }
 
-async function readWithProgress(source: AsyncIterable<Uint8Array>, label: string): Promise<BackupSummary> {
+export async function readWithProgress(source: AsyncIterable<Uint8Array>, label: string): Promise<BackupSummary> {
   const progress = new Progress({ label, unit: 'keys' });
   try {
     return await readBackup(source, {
@@ -123,12 +123,12 @@ function report(summary: BackupSummary, { json }: ClientWords, { file, verb }: {
   return lines.map((text) => `${escapeField(text)}\n`).join('');
 }
 
-function counted(count: number, noun: string): string {
+export function counted(count: number, noun: string): string {
   return `${formatCount(count)} ${noun}${count === 1 ? '' : 's'}`;
 }
 
 /** Reports a bad backup or a failure of the file system. Throws any other error. */
-function fail(error: unknown, action: string, subject: string): void {
+export function fail(error: unknown, action: string, subject: string): void {
   const { errno, syscall } = error as NodeJS.ErrnoException;
   if (error instanceof BackupError) printNotice(`${subject}: ${error.message}`);
   else if (syscall === undefined || errno === undefined) throw error;
@@ -136,7 +136,7 @@ function fail(error: unknown, action: string, subject: string): void {
   process.exitCode = exitCodes.other;
 }
 
-function misused(message: string): void {
+export function misused(message: string): void {
   printNotice(message);
   process.exitCode = usageExitCode;
 }

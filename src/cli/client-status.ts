@@ -8,6 +8,7 @@ export function statusLines(status: StoreStatus): string[] {
   // Removed nodes are listed but not counted.
   const members = nodes.filter(({ state }) => state !== 'removed').length;
   const leaderless = partitions.filter(({ leader }) => leader === null).map(({ id }) => id);
+  const restoring = partitions.filter((partition) => partition.restoring === true);
   const rows = nodes.map(({ nodeId, state, http, leads, replicas }) => [
     nodeId,
     state,
@@ -21,6 +22,16 @@ export function statusLines(status: StoreStatus): string[] {
     ...(leaderless.length === 0 ? [] : [`without a leader: partitions ${leaderless.join(', ')}`]),
     ...(replication === undefined || replication.pending === 0 ? [] : [replicationLine(replication)]),
     ...singleCopyWarning(status),
+    ...(restoring.length === 0 ? [] : restoreLines(restoring)),
+  ];
+}
+
+function restoreLines(closed: StoreStatus['partitions']): string[] {
+  const isCounted = closed.every(({ keys }) => keys !== undefined);
+  const imported = isCounted ? `, ${closed.reduce((sum, { keys = 0 }) => sum + keys, 0)} keys imported` : '';
+  return [
+    `restore in progress: ${closed.length} partitions closed to clients${imported}`,
+    '  If it was interrupted, run "flotilla restore" again, or "flotilla restore --abort".',
   ];
 }
 

@@ -8,6 +8,7 @@ import { addClientCommands, commandFirst } from './client-commands.ts';
 import { addClusterCommands } from './cluster-commands.ts';
 import { addInitCommands } from './init.ts';
 import { addLeaseCommands } from './lease-commands.ts';
+import { addRestoreCommand } from './restore-command.ts';
 import { addRecover } from './recover.ts';
 import { loadConfiguration, type ConfigurationResult, type Flag } from '../config/configuration.ts';
 import { reportProblems, usageExitCode } from './report.ts';
@@ -52,6 +53,7 @@ export function buildProgram(runNode: (start: NodeStart) => Promise<void>): Comm
   addClientCommands(program);
   addTransferCommands(program);
   addLeaseCommands(program);
+  addRestoreCommand(program);
   addClusterCommands(program);
   addAuthCommands(program);
   addBackupCommand(program);

@@ -4,7 +4,7 @@ import { pairsInAll, runCampaign, type Campaign, type CampaignOptions, type Fail
 import { faultKinds, type FaultKind } from '../sim/faults/faults.ts';
 import { minimize } from '../sim/minimize.ts';
 import { loadSimulate } from '../sim/mutants/load.ts';
-import { seededBugs, type SeededBug } from '../sim/mutants/mutants.ts';
+import { seededBugs, simulatedBugs, type SeededBug } from '../sim/mutants/mutants.ts';
 import { BrokenMutantError, isCrash } from '../sim/mutants/patch.ts';
 import { counterLabels, counters, type Happened, type SimulationReport } from '../sim/report.ts';
 import type { Swarm } from '../sim/swarm.ts';
@@ -121,7 +121,7 @@ export async function runMutants(words: {
   readonly from?: number;
   readonly workers?: number;
 }): Promise<void> {
-  const bugs = words.only === undefined ? seededBugs : [words.only];
+  const bugs = words.only === undefined ? simulatedBugs : [words.only];
   const firstSeed = words.from ?? defaultFirstSeed();
   say(
     `starting at seed ${firstSeed}, ${buildName()}, at most ${mutantSeedsMax} seeds and ${mutantMsMax / 1000} s per bug`,

@@ -239,6 +239,12 @@ export const optionCheckers = {
   operations: optionsOf<Options.CallOptions>('operations', call),
   stats: optionsOf<Options.CallOptions>('stats', call),
   events: optionsOf<EventsOptions>('events', { limit: number('count', 'take'), ...call }),
+  restore: optionsOf<Options.RestoreOptions>('restore', {
+    generation: number('incarnation'),
+    credentials: flag('includeCredentials', 'auth'),
+    ...change,
+  }),
+  abortRestore: optionsOf<Options.CallOptions>('abortRestore', change),
   upgradeStatus: optionsOf<Options.CallOptions>('upgradeStatus', call),
   finalizeUpgrade: optionsOf<Options.CallOptions>('finalizeUpgrade', change),
   putRole: optionsOf<Options.CallOptions>('putRole', change),

@@ -48,6 +48,8 @@ export interface Call extends CallPolicy {
   readonly path: string;
   readonly headers?: Readonly<Record<string, string>>;
   readonly body?: Uint8Array;
+  /** A streamed body, for a call with `once`. The timeout applies until the node asks for it. */
+  readonly upload?: AsyncIterable<Uint8Array>;
   /** Leads to its partition's leader. Without it any node will do. */
   readonly key?: Uint8Array;
   /** Older nodes lack the route, so `route_not_found` is final only when no other node is left to try. */
@@ -295,9 +297,19 @@ export class Caller {
     };
     if (target.forward) headers['Flotilla-Route'] = 'forward';
     if (call.idempotencyKey !== undefined) headers['Idempotency-Key'] = call.idempotencyKey;
-    const { method, path, body, unqueued } = call;
+    const { method, path, body, upload, unqueued } = call;
     call.onAttempt?.(target.node);
-    return this.pin.send({ method, node: target.node, path, headers, body, timeoutMs, connectTimeoutMs, unqueued });
+    return this.pin.send({
+      method,
+      node: target.node,
+      path,
+      headers,
+      body,
+      upload,
+      timeoutMs,
+      connectTimeoutMs,
+      unqueued,
+    });
   }
 
   /** `leftMs`: of the call's time, as the attempt began. */

@@ -14,6 +14,7 @@ import type { TLSSocket } from 'node:tls';
 import { portOf } from './addresses.ts';
 import { FreeConnections } from './free-connections.ts';
 import { handshakeFailure, type Agents } from './tls.ts';
+import { Upload } from './upload.ts';
 
 export interface HttpRequest {
   readonly method: string;
@@ -23,6 +24,8 @@ export interface HttpRequest {
   readonly path: string;
   readonly headers: Readonly<Record<string, string>>;
   readonly body: Uint8Array | undefined;
+  /** Sent in place of `body`. It needs the header `Expect: 100-continue`. */
+  readonly upload?: AsyncIterable<Uint8Array> | undefined;
   readonly timeoutMs: number;
   readonly connectTimeoutMs: number;
   /** The sender has taken no connection from `FreeConnections`, so none is given back. */
@@ -45,7 +48,7 @@ export interface HttpFailure {
   readonly reason: string;
   /** Nothing of the request has left: it certainly has no effect. */
   readonly neverSent: boolean;
-  /** The cluster check stopped the request, so it had no effect even if the address was reached. */
+  /** The cluster check stopped the request, or its upload had not started, so it had no effect. */
   readonly noEffect?: boolean;
   readonly timedOut: boolean;
   /** The TLS handshake failed in a way that a retry does not fix, such as an untrusted certificate. */
@@ -129,8 +132,9 @@ export class HttpExchanger {
           resolve({ type: 'answer', status: statusCode, headers: answered, body: Buffer.concat(chunks) });
         });
       });
-      outgoing.on('error', (error) => resolve(attempt.failure(error)));
-      outgoing.end(body);
+      const upload = request.upload && new Upload(outgoing, request.upload, () => attempt.end());
+      outgoing.on('error', (error) => resolve({ ...attempt.failure(error), noEffect: upload?.started === false }));
+      if (upload === undefined) outgoing.end(body);
     });
   }
 

@@ -289,6 +289,8 @@ export interface PartitionStatus {
   readonly replicas: readonly ReplicaStatus[];
   readonly keys?: number;
   readonly bytes?: number;
+  /** Closed to clients by a restore that is running or was interrupted. */
+  readonly restoring?: boolean;
 }
 
 export interface ReplicaStatus {
@@ -325,4 +327,28 @@ export interface BackupOptions extends CallOptions {
   readonly credentials?: boolean;
   /** The longest time for which one attempt may pause writes, from 10 to 2,000 ms. Default: 200. */
   readonly maxPauseMs?: number;
+}
+
+/** The bytes of a backup file: all at once, or a stream such as `createReadStream(path)` or `other.backup()`. */
+export type BackupSource = Uint8Array | AsyncIterable<Uint8Array> | Iterable<Uint8Array>;
+
+export interface RestoreOptions extends CallOptions {
+  /** The lowest generation in which revisions continue, up to 512. Default: the backup's plus one. */
+  readonly generation?: number;
+  /** Also restores the backup's roles and tokens, even tokens that were revoked since. Default: false. */
+  readonly credentials?: boolean;
+}
+
+export interface Restored {
+  readonly backupId: string;
+  /** The cluster that the backup was taken from. */
+  readonly clusterId: string;
+  readonly createdAt: Date;
+  readonly keys: number;
+  /** Keys and values together. */
+  readonly bytes: number;
+  /** The keys that the backup omits because they were attached to leases. */
+  readonly leasedKeys: number;
+  readonly generation: number;
+  readonly credentials: 'restored' | 'skipped' | 'absent';
 }

@@ -21,6 +21,8 @@ export interface RetryPolicy {
   readonly once?: true;
   /** A change without an idempotency key that is harmless to apply twice. */
   readonly repeatable?: true;
+  /** Replaces the usual advice after an error whose outcome is unknown. */
+  readonly advice?: (code: string) => string;
 }
 
 const decidedByLog: ReadonlySet<string> = new Set([
@@ -51,7 +53,7 @@ export function labelledError(refusal: Refusal, policy: RetryPolicy, mayApply: b
   const undecided = changesState(policy) && !decidedByLog.has(refusal.code);
   if (undecided && (mayApply || refusal.outcome === 'unknown')) {
     const retryable = refusal.retryable && policy.repeatable === true;
-    const detail = `${asSentence(refusal.detail)} ${adviceFor(policy)}`;
+    const detail = `${asSentence(refusal.detail)} ${policy.advice?.(refusal.code) ?? adviceFor(policy)}`.trimEnd();
     return new FlotillaError({ ...details, detail, outcome: 'unknown', retryable });
   }
   if (undecided && policy.keySupplied === true) {

@@ -18,6 +18,7 @@ import type { ElectionOptions, LeaseOptions, LockOptions, LockWork, TryLockOptio
 import { Mirror } from './mirror.ts';
 import type {
   BackupOptions,
+  BackupSource,
   BatchOperation,
   BatchOptions,
   BatchResult,
@@ -30,6 +31,8 @@ import type {
   IncrementOptions,
   IncrementResult,
   Key,
+  Restored,
+  RestoreOptions,
   ScanEntry,
   ScanFolder,
   ScanKey,
@@ -45,6 +48,7 @@ import type {
   Value,
   WriteOptions,
 } from './options.ts';
+import { abortRestore, abortTimeoutMsDefault, restore } from './restore.ts';
 import { bytesOf } from './request-parts.ts';
 import { scanPages } from './scan.ts';
 import { prepareTransaction, runTransaction } from './txn.ts';
@@ -335,6 +339,26 @@ export class Store {
   backup(options: BackupOptions = {}): AsyncIterable<Uint8Array> {
     optionCheckers.backup.check(options);
     return this.#connection.backups.download(options, this.#connection.limits(options));
+  }
+
+  /**
+   * Restores a backup into an empty cluster, whatever the namespace. Clients get `restoring` until all of it has been
+   * verified and stored. If it fails midway, they keep getting it until the restore is repeated or aborted. Fails with
+   * `change_refused` if the cluster holds a key. `timeoutMs` applies until the upload starts.
+   */
+  async restore(source: BackupSource, options: RestoreOptions = {}): Promise<Restored> {
+    optionCheckers.restore.check(options);
+    return restore(this.#connection.caller, source, options, this.#connection.limits(options));
+  }
+
+  /**
+   * Deletes what an unfinished restore has imported, and opens the cluster. Returns false if there was none. The default
+   * timeout is 30 minutes.
+   */
+  async abortRestore(options: CallOptions = {}): Promise<boolean> {
+    optionCheckers.abortRestore.check(options);
+    const { timeoutMs = abortTimeoutMsDefault } = options;
+    return abortRestore(this.#connection.caller, this.#connection.limits({ ...options, timeoutMs }));
   }
 
   /**

@@ -16,6 +16,7 @@ import { authRoutes } from './routes/auth.ts';
 import { backupRoute } from './routes/backup.ts';
 import { batchRoute } from './routes/batch.ts';
 import { batchesRoute } from './routes/batches.ts';
+import { restoreRoute } from './routes/restore.ts';
 import { sessionsRoute } from './routes/sessions.ts';
 import { clusterRoutes } from './routes/cluster.ts';
 import { dashboardRoute } from './routes/dashboard.ts';
@@ -42,6 +43,7 @@ export const routes: readonly Route[] = [
   docsRoute,
   assetsRoute,
   ...clusterRoutes,
+  restoreRoute,
   ...authRoutes,
   backupRoute,
   keysRoute,

@@ -23,11 +23,18 @@ export function failure(code: ErrorCode, detail: string, details?: FailureDetail
   return { type: 'failure', code, detail, ...details };
 }
 
+const temporaryCodes: readonly ErrorCode[] = [
+  'backup_failed',
+  'overloaded',
+  'no_leader',
+  'auth_unavailable',
+  'restoring',
+];
+
 /** Renders a refusal of the service. */
 export function refusalFailure({ code, detail }: Refusal): Failure {
   if (code === 'unauthenticated')
     return failure(code, detail, { headers: ['WWW-Authenticate', 'Bearer realm="flotilla"'] });
-  const isTemporary =
-    code === 'backup_failed' || code === 'overloaded' || code === 'no_leader' || code === 'auth_unavailable';
+  const isTemporary = temporaryCodes.includes(code);
   return failure(code, detail, isTemporary ? { headers: ['Retry-After', '1'] } : undefined);
 }

@@ -7,8 +7,6 @@
  */
 const revisionsApart = 2 ** 44;
 
-export const generationMax = 2 ** 53 / revisionsApart;
-
 /** `incarnation`: of the partition, 1 as it was founded. */
 export function revisionOf(incarnation: number, index: number): number {
   return (incarnation - 1) * revisionsApart + index;

@@ -3,6 +3,7 @@ import { Counter, Gauge, type Registry } from 'prom-client';
 import { authGauges } from './auth-gauges.ts';
 import { backupGauges } from './backup-gauges.ts';
 import type { NodeReadings } from './ports.ts';
+import { restoreMetrics } from './restore-metrics.ts';
 
 export class NodeGauges {
   readonly #takes: readonly ((readings: NodeReadings) => void)[];
@@ -99,6 +100,7 @@ export class NodeGauges {
       ),
       gauge('lock_waiters', 'requests: trying or waiting for a lock on this node.', ({ lockWaiters }) => lockWaiters),
       total('lock_grants', 'requests: granted a lock by this node.', ({ lockGrants }) => lockGrants),
+      restoreMetrics(registry),
       authGauges(registry),
       backupGauges(registry),
       peers(registry),

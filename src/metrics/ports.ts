@@ -22,6 +22,7 @@ export type Operation =
   | 'watch'
   | 'cluster'
   | 'change_cluster'
+  | 'restore'
   | 'auth'
   | 'backup'
   | 'health'
@@ -107,6 +108,7 @@ export interface NodeReadings {
   readonly lockGrants: number;
   readonly featureLevels: { readonly active: number; readonly supported: number };
   readonly replication: { readonly target: number; readonly achieved: number };
+  readonly restoredKeys: number;
   readonly auth: AuthReadings;
   /** `succeededAt` is wall time in ms, or 0. */
   readonly backups: { readonly succeededAt: number; readonly open: number };

@@ -46,6 +46,7 @@ import { NodeKvBackend } from './kv-backend.ts';
 import { GroupHost } from './groups/group-host.ts';
 import { MergeSpacing } from './merge-spacing.ts';
 import { MetadataHost } from './metadata-host.ts';
+import { RestoreHost } from './restore-host.ts';
 import { verifyIncarnation } from './lifecycle/incarnations.ts';
 import { registerLeaving } from './lifecycle/leaving.ts';
 import { RpcServer } from '../rpc/server.ts';
@@ -366,9 +367,18 @@ export async function composeNode(parts: NodeParts): Promise<ComposedNode> {
     disks,
   });
   const backup = { backend: backups, limits: config.backup };
-  const services = createServices({ kv: servicePorts, admin, auth, backup, policy: auth.cache, audit });
-  const { firstReady } = host.readiness;
   let halted = false;
+  let isClosing = false;
+  const restore = new RestoreHost({
+    ...ports,
+    metadata: records,
+    storage,
+    isStopped: () => halted || isClosing,
+    onDamage: (error) => hosted.fail(error),
+  });
+  restore.register(server);
+  const services = createServices({ kv: servicePorts, admin, auth, backup, restore, policy: auth.cache, audit });
+  const { firstReady } = host.readiness;
   disks
     .start()
     .then(() => formation.start())
@@ -401,6 +411,7 @@ export async function composeNode(parts: NodeParts): Promise<ComposedNode> {
       backups: { succeededAt: backups.succeededAt, open: cuts.openCuts },
       featureLevels: levels.report(),
       replication: replicationStatus(map),
+      restoredKeys: services.restores.importedKeys,
       auth: {
         required: auth.cache.required,
         policyAgeMs: auth.cache.ageMs(),
@@ -423,6 +434,7 @@ export async function composeNode(parts: NodeParts): Promise<ComposedNode> {
       hosted.halt();
     },
     async close() {
+      isClosing = true;
       admin.shutDown();
       backend.shutDown();
       services.backups.stop();

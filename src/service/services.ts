@@ -7,12 +7,15 @@ import { AuthService, type AuthBackend } from './auth/auth-service.ts';
 import type { ServicePorts } from './backend.ts';
 import { BackupService, type BackupBackend } from './backup/backup-service.ts';
 import { KvService } from './kv-service.ts';
+import type { RestoreBackend } from './restore/backend.ts';
+import { RestoreService } from './restore/restore-service.ts';
 
 export interface Services {
   readonly kv: KvService;
   readonly admin: AdminService;
   readonly auth: AuthService;
   readonly backups: BackupService;
+  readonly restores: RestoreService;
   /** Lets a protocol refuse a request before it reads the body, and protect what no service serves. */
   readonly access: AccessControl;
 }
@@ -22,16 +25,19 @@ export interface ServiceBackends extends Pick<AccessControlPorts, 'policy' | 'au
   readonly admin: AdminBackend;
   readonly auth: AuthBackend;
   readonly backup: { readonly backend: BackupBackend; readonly limits: Config['backup'] };
+  readonly restore: RestoreBackend;
 }
 
-export function createServices({ kv, admin, auth, backup, policy, audit }: ServiceBackends): Services {
+export function createServices({ kv, admin, auth, backup, restore, policy, audit }: ServiceBackends): Services {
   const { clock, limits } = kv;
   const access = new AccessControl({ policy, audit, clock });
+  const authService = new AuthService({ backend: auth, access, audit, clock, limits });
   return {
     kv: new KvService(kv, access),
     admin: new AdminService({ backend: admin, access, audit }),
-    auth: new AuthService({ backend: auth, access, audit, clock, limits }),
+    auth: authService,
     backups: new BackupService({ ...backup, auth, clusterId: () => admin.clusterId(), access, audit, clock }),
+    restores: new RestoreService({ backend: restore, kv, auth: authService, access, audit }),
     access,
   };
 }

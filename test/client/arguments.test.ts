@@ -72,6 +72,8 @@ const calls: Record<Exclude<keyof typeof optionCheckers, Untested>, (options: ne
   observe: (options) => first(store.election('l').observe(options)),
   status: (options) => store.status(options),
   backup: (options) => first(store.backup(options)),
+  restore: (options) => store.restore(Buffer.alloc(0), options),
+  abortRestore: (options) => store.abortRestore(options),
   addNode: (options) => store.cluster.addNode(newNode, options),
   removeNode: (options) => store.cluster.removeNode('n3', options),
   setReplicas: (options) => store.cluster.setReplicas(3, options),

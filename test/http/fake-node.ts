@@ -32,6 +32,7 @@ import { silentLogger, type Logger } from '../../src/base/logger.ts';
 import { AuditLog } from '../../src/service/auth/audit-log.ts';
 import { createServices, type Services } from '../../src/service/services.ts';
 import { FakeBackups } from './fake-backups.ts';
+import { noRestores } from './fake-restores.ts';
 import { FakePolicy } from './fake-policy.ts';
 
 export interface SeenRequest {
@@ -95,7 +96,7 @@ export class FakeNode implements KvBackend, AdminBackend {
     const kv = this.#ports(config);
     const audit = new AuditLog({ logger, clock: kv.clock, linesMax: config.auth.auditLinesMax });
     const backup = { backend: this.backups, limits: config.backup };
-    return createServices({ kv, admin: this, auth: this.auth, backup, policy: this.auth, audit });
+    return createServices({ kv, admin: this, auth: this.auth, backup, restore: noRestores, policy: this.auth, audit });
   }
 
   #ports({ limits, transport }: Pick<Config, 'limits' | 'transport'>): ServicePorts {

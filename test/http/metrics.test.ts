@@ -223,6 +223,7 @@ function nodeWith(partitions: readonly number[]): NodeReadings {
     writesUnderWayMax: Infinity,
     writesStalled: 3,
     snapshots: { sending: 0, receiving: 0, sentBytes: 6, ended: { installed: 1 }, installed: 1 },
+    restoredKeys: 0,
     watchers: 0,
     watchQueuedBytes: 0,
     lockWaiters: 0,

@@ -13,6 +13,7 @@ import { backupRouteDescription } from './backup.ts';
 import { clusterRouteDescriptions, nodeRouteDescriptions } from './cluster.ts';
 import { requestExamples } from './examples.ts';
 import { keyRoutes } from './keys.ts';
+import { restoreRouteDescription } from './restore.ts';
 import { manyKeysRoutes } from './many-keys.ts';
 import { headers, parameters, type HeaderName } from './parameters.ts';
 import { simpleRouteDescriptions } from './simple.ts';
@@ -35,6 +36,7 @@ export const routeDescriptions: readonly RouteDescription[] = [
   ...simpleRouteDescriptions,
   ...clusterRouteDescriptions,
   backupRouteDescription,
+  restoreRouteDescription,
   ...changeRouteDescriptions,
   ...leaseRouteDescriptions,
   ...lockRouteDescriptions,

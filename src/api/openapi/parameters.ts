@@ -77,6 +77,15 @@ export const parameters = {
     maximum: eventsMax,
     default: eventsDefault,
   }),
+  restoreGeneration: inQuery(
+    'generation',
+    'The lowest generation in which revisions continue. It must exceed the backup’s. Default: the backup’s plus one.',
+    { type: 'integer', minimum: 2, maximum: 512 },
+  ),
+  restoreCredentials: inQuery('credentials', 'Also restores the backup’s roles and tokens, even revoked ones.', {
+    type: 'boolean',
+    default: false,
+  }),
   dryRun: inQuery('dry_run', 'Returns the planned moves and their risks without changing anything.', {
     type: 'boolean',
     default: false,

@@ -130,7 +130,8 @@ export class Moves {
     const record: PartitionRecord = {
       id,
       epoch: (known?.record.epoch ?? map.partition(id)?.epoch ?? 0) + 1,
-      incarnation,
+      // A restore may have recorded a generation that the view does not show yet.
+      incarnation: Math.max(incarnation, known?.record.incarnation ?? 1),
       replicas,
       preferredLeader: (hosts.get(view.leader) ?? replicas[0]?.nodeId ?? '') as NodeId,
     };

@@ -16,6 +16,8 @@ export class Connection {
   direct: DirectConnection | undefined;
   /** The last request has come: what still arrives is dropped unserved. */
   closing = false;
+  /** The latest request whose body is streamed. It has a timeout of its own (`parse/upload.ts`). */
+  upload: Exchange | undefined;
   #latest: Exchange | undefined;
   #running = 0;
   #changing = false;

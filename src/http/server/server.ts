@@ -297,6 +297,8 @@ class Front implements ExchangeHost {
     });
     server.on('clientError', (error: NodeJS.ErrnoException, socket) => {
       const connection = this.#connections.get(socket as Socket);
+      // Node reports its timeout for the whole request once, and goes on reading if nothing is done about it.
+      if (error.code === neverSpoke.code && connection?.upload?.answered === false) return;
       if (connection === undefined) socket.destroy();
       else answerBrokenRequest({ error, connection, host: this });
     });

@@ -11,6 +11,7 @@ import {
   emptyPolicy,
   findToken,
   isBuiltIn,
+  isExpired,
   type AuthState,
   type Policy,
   type TokenRecord,
@@ -205,6 +206,34 @@ export class AuthService {
       (/^[0-9a-f]{16}$/.test(id) ? undefined : noSuchToken) ??
       this.#change({ type: 'revoke_token', id, force }, call, { action: 'token.revoke', target: id })
     );
+  }
+
+  /**
+   * Adds a backup's roles and tokens, replacing roles of the same name. It may be repeated. `timeoutMs` applies to each
+   * of them.
+   */
+  async restoreCredentials(
+    { roles, tokens }: Pick<Policy, 'roles' | 'tokens'>,
+    principal: Principal,
+    timeoutMs: number,
+  ): Promise<Refusal | undefined> {
+    const { clock } = this.#ports;
+    const call = (): AuthCall => ({ principal, deadlineAt: clock.monotonicMs() + timeoutMs });
+    const decoded = (prefixes: readonly string[]): Buffer[] => prefixes.map((prefix) => Buffer.from(prefix, 'base64'));
+    for (const { name, read, write } of roles) {
+      const put = await this.putRole(name, { read: decoded(read), write: decoded(write) }, call());
+      if (isRefusal(put)) return put;
+    }
+    for (const token of tokens.filter((one) => !isExpired(one, clock.wallMs()))) {
+      const { name } = token;
+      const audited = { action: 'token.restore', target: tokenIdOf(token.hash), name, roles: token.roles };
+      const changed =
+        this.#check(call(), audited.action) ??
+        checkTokenName(name) ??
+        (await this.#change({ type: 'create_token', token }, call(), audited));
+      if (isRefusal(changed)) return changed;
+    }
+    return undefined;
   }
 
   #check({ principal }: AuthCall, action: string): Refusal | undefined {

@@ -4,12 +4,14 @@ import { clusterMutants } from './cluster.ts';
 import { leaseMutants } from './leases.ts';
 import { raftMutants } from './raft.ts';
 import { replicaMutants } from './replica.ts';
+import { restoreMutants } from './restore.ts';
 import { storageMutants } from './storage.ts';
 import { watchMutants } from './watch.ts';
 
 export const mutants = {
   ...raftMutants,
   ...storageMutants,
+  ...restoreMutants,
   ...replicaMutants,
   ...clusterMutants,
   ...watchMutants,
@@ -20,3 +22,6 @@ export const mutants = {
 export type SeededBug = keyof typeof mutants;
 
 export const seededBugs = Object.keys(mutants) as readonly SeededBug[];
+
+/** The bugs that random runs of the simulator are expected to catch. */
+export const simulatedBugs = seededBugs.filter((bug) => !('storyOnly' in mutants[bug]));

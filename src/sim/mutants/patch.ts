@@ -6,6 +6,8 @@ export interface Mutant {
   /** The bug, in one sentence. */
   readonly description: string;
   readonly edits: readonly Edit[];
+  /** Random runs never reach the patched code, so only the bug's story in `test/seeded/` catches it. */
+  readonly storyOnly?: true;
 }
 
 export interface Edit {

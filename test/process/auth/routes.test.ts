@@ -39,6 +39,8 @@ const samples: Readonly<Record<string, Sample>> = {
   'POST /v1/cluster/upgrade/finalize': ['admin'],
   'GET /v1/backup': ['admin'],
   'POST /v1/cluster/partitions/{id}/leader': ['admin', () => ['/v1/cluster/partitions/99/leader', { nodeId: 'n1' }]],
+  'POST /v1/restore': ['admin'],
+  'DELETE /v1/restore': ['admin'],
   'GET /v1/auth': ['monitor'],
   'GET /v1/auth/self': ['token'],
   'POST /v1/auth/enable': ['admin'],

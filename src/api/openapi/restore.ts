@@ -1,0 +1,48 @@
+/** The route that restores a backup. */
+import type { RouteDescription } from './types.ts';
+
+const problems = [
+  'change_refused',
+  'restore_failed',
+  'feature_not_enabled',
+  'no_leader',
+  'cross_site_refused',
+] as const;
+
+export const restoreRouteDescription: RouteDescription = {
+  path: '/v1/restore',
+  operations: {
+    post: {
+      operationId: 'restore',
+      tag: 'cluster',
+      access: 'admin',
+      summary: 'Restore a backup into an empty cluster',
+      description:
+        'The body is a backup file of any size. Clients get `restoring` until all of it has been verified and ' +
+        'stored. If the request fails after the header of the file was accepted, they keep getting it until the ' +
+        'restore is repeated or aborted. A new restore replaces an unfinished one.',
+      parameters: ['restoreGeneration', 'restoreCredentials', 'requestId'],
+      body: { type: 'bytes' },
+      answers: [
+        { status: 200, description: 'The cluster serves the backup.', content: { type: 'json', schema: 'restored' } },
+      ],
+      problems: ['invalid_backup', 'value_too_large', 'unsupported_media_type', ...problems],
+    },
+    delete: {
+      operationId: 'abortRestore',
+      tag: 'cluster',
+      access: 'admin',
+      summary: 'Abort an unfinished restore',
+      description: 'Deletes the keys that it has imported, and opens the empty cluster to clients.',
+      parameters: ['requestId'],
+      answers: [
+        {
+          status: 200,
+          description: '`aborted` is false if no restore was unfinished.',
+          content: { type: 'json', schema: 'restoreAborted' },
+        },
+      ],
+      problems,
+    },
+  },
+};

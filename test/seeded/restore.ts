@@ -1,0 +1,36 @@
+/** Stories for the seeded bugs in restores. */
+import { revisionOf } from '../../src/kv/revision.ts';
+import { put } from '../kv/partition.ts';
+import { imported, RestoredPartition, steps } from '../kv/restored-partition.ts';
+import { sourceGeneration, Target } from '../node/restore-world.ts';
+import type { Story } from './story.ts';
+
+export const stories: readonly Story[] = [
+  {
+    bug: 'restore-same-incarnation',
+    title: 'the source issued a fencing token after the backup, and a write follows the restore',
+    run: async () => {
+      const token = revisionOf(sourceGeneration, 1_000_000);
+      const target = await Target.start();
+      await target.restore('n1', 'a');
+      const outcome = await target.finish(target.startPut('n1', 'lock'));
+      if (outcome.type !== 'done' || outcome.result.type !== 'put') return outcome.type;
+      return outcome.result.revision > token ? 'above the token' : 'below the token';
+    },
+    without: 'above the token',
+    planted: 'below the token',
+  },
+  {
+    bug: 'import-after-seal',
+    title: 'an import is delivered again after a client has replaced its key',
+    run: () => {
+      const partition = new RestoredPartition();
+      partition.run(1, steps.close, steps.load, imported('a'), steps.seal, steps.open);
+      partition.apply(put('a', 'client'));
+      partition.run(1, imported('a'));
+      return partition.value('a');
+    },
+    without: 'client',
+    planted: 'restored',
+  },
+];
