@@ -20,6 +20,7 @@ const benches = {
   values: async () => (await import('./values.js')).values(args),
   failover: async () => (await import('./failover.js')).failover(args),
   snapshot: async () => (await import('./snapshot.js')).snapshot(args),
+  backup: async () => (await import('./backup.js')).backup(args),
   'log-growth': async () => (await import('./log-growth.js')).logGrowth(args),
   restart: async () => (await import('./restart.js')).restart(args),
   expiry: async () => (await import('./expiry.js')).expiry(args),
