@@ -6,6 +6,7 @@
 import { readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { build } from 'rolldown';
 import { docsAssets, swaggerUiRoot, writeAssets } from './assets.js';
+import { buildConsole } from './console.js';
 
 const [directory] = process.argv.slice(2);
 if (directory === undefined) throw new Error('usage: node config/bundle.js <directory of the compiled program>');
@@ -33,8 +34,9 @@ const { output } = await build({
   output: { dir: directory, format: 'esm', entryFileNames: 'flotilla.js', chunkFileNames: 'bundle/[name].js' },
   logLevel: 'warn',
 });
-writeAssets(directory, await docsAssets(directory));
-const modules = [...output.flatMap((chunk) => chunk.moduleIds ?? []), swaggerUiRoot];
+const webConsole = await buildConsole();
+writeAssets(directory, { ...(await docsAssets(directory)), ...webConsole.files });
+const modules = [...output.flatMap((chunk) => chunk.moduleIds ?? []), ...webConsole.modules, swaggerUiRoot];
 writeFileSync(`${directory}/bundle/LICENSES.txt`, licenses(modules));
 
 /** The bundle redistributes other packages, so it carries their license texts. */

@@ -23,7 +23,7 @@ const throughNet = 'A node listens and dials only through src/net/.';
 const socketModules = ['net', 'tls', 'http', 'https', 'http2', 'dgram'].map((name) => `node:${name}`);
 /** `net/` itself, and the code that does not run in a node. `cli/join.ts` does. */
 const mayOpenSockets = [
-  'src/{net,client,adapters,transfer,testing,chaos}/**',
+  'src/{net,client,console,adapters,transfer,testing,chaos}/**',
   'src/cli/!(join.ts)',
   'src/cli/doctor/**',
 ];
@@ -73,7 +73,7 @@ export default tseslint.config(
     },
   },
   {
-    files: ['**/*.ts'],
+    files: ['**/*.{ts,tsx}'],
     extends: [tseslint.configs.strictTypeChecked],
     languageOptions: { parserOptions: { project: 'config/tsconfig.check.json', tsconfigRootDir: root } },
     rules: {
@@ -89,6 +89,11 @@ export default tseslint.config(
       '@typescript-eslint/no-unsafe-class-instance-assignment': 'off',
       'no-console': 'error',
     },
+  },
+  {
+    // A program of its own, so that the DOM's types do not reach the server, nor Node's the browser.
+    files: ['src/console/**/*.{ts,tsx}'],
+    languageOptions: { parserOptions: { project: 'src/console/tsconfig.json' } },
   },
   {
     files: ['src/**'],

@@ -49,7 +49,7 @@ export const rooms = {
   recovery: { values: ['raft', 'kv', 'replica', 'rpc', 'storage', 'cluster', ...shared], packages: ['node:'] },
   /** Only parses and renders. Of `kv/` it may use the vocabulary of operations, but no codec, and nothing of routing. */
   http: {
-    values: ['api', 'backup', 'service', 'kv/types', 'kv/conditions', 'net', 'dashboard', ...shared],
+    values: ['api', 'backup', 'service', 'kv/types', 'kv/conditions', 'net', ...shared],
     types: [
       'metrics/ports',
       'cluster/admin',
@@ -82,9 +82,10 @@ export const rooms = {
     types: ['rpc/shapes'],
     packages: ['node:'],
   },
-  dashboard: { values: ['api'], packages: ['node:'] },
   /** Runs in the browser. */
   'api-viewer': { values: [] },
+  /** Runs in the browser, and reaches the node only through the public API. */
+  console: { values: ['cluster/map/hash'], types: ['api/auth-schemas'], packages: ['preact', 'uplot'] },
   history: { values: shared },
   /** Issues certificates. A running node never loads it. */
   pki: {
@@ -198,6 +199,6 @@ function judge(from, room, filename, source, typesOnly) {
 
 /** Where in `src/` a file lies: its room, and its path without the ending. @param {string} filename */
 function place(filename) {
-  const path = /\/src\/(.+?)\.(?:ts|js)$/.exec(filename)?.[1];
+  const path = /\/src\/(.+?)\.(?:tsx?|js)$/.exec(filename)?.[1];
   return path === undefined ? undefined : { room: path.split('/')[0] ?? '', path };
 }

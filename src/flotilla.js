@@ -42,14 +42,20 @@ function isBuilt() {
   const settings = Math.max(modifiedAt(join(root, 'tsconfig.json')) ?? 0, modifiedAt(bundler) ?? 0);
   const bundledAt = existsSync(bundler) ? (modifiedAt(bundle) ?? 0) : Infinity;
   return sources.every((source) => {
-    const output = modifiedAt(join(dist, source.replace(/\.ts$/, '.js'))) ?? 0;
+    const output = isPageSource(source) ? bundledAt : (modifiedAt(join(dist, source.replace(/\.ts$/, '.js'))) ?? 0);
     const changed = Math.max(settings, modifiedAt(join(root, 'src', source)) ?? Infinity);
     return output >= changed && bundledAt >= changed;
   });
 }
 
 function compiledSources() {
-  return readdirSync(join(root, 'src'), { recursive: true }).filter((name) => /(?<!\.d)\.ts$/.test(name));
+  const names = readdirSync(join(root, 'src'), { recursive: true });
+  return names.filter((name) => isPageSource(name) || /(?<!\.d)\.ts$/.test(name));
+}
+
+/** The bundler reads HTML files and the console's sources itself, so they have no output of their own. */
+function isPageSource(source) {
+  return /\.html$|^console[/\\].*\.(tsx?|css|svg|json)$/.test(source);
 }
 
 /**

@@ -101,6 +101,12 @@ describe('the launcher', () => {
     writeFileSync(bundler, bundles('otherwise '));
     expect(await launch()).toEqual(built('otherwise two'));
     expect(await launch()).toEqual(notBuilt('otherwise two'));
+    mkdirSync(join(project, 'src', 'console'));
+    for (const name of ['route.ts', 'main.tsx', 'base.css']) {
+      source(`console/${name}`, '');
+      expect(await launch()).toEqual(built('otherwise two'));
+      expect(await launch()).toEqual(notBuilt('otherwise two'));
+    }
     // Compiled by hand and not bundled: what is bundled is behind.
     const later = new Date(Date.now() + 5000);
     utimesSync(join(project, 'src', 'main.ts'), later, later);

@@ -107,17 +107,12 @@ export function clusterCases(way: Way): void {
     const policy = answer.headers['content-security-policy'] as string;
     expect(policy).toContain("default-src 'none'");
     expect(policy).not.toContain('unsafe');
-    for (const [tag, directive] of [
-      ['script', 'script-src'],
-      ['style', 'style-src'],
-    ] as const) {
-      const parts = [...html.matchAll(new RegExp(`<${tag}>([^]*?)</${tag}>`, 'g'))];
-      expect(parts.length).toBe(1);
-      const hash = createHash('sha256')
-        .update(parts[0]?.[1] ?? '')
-        .digest('base64');
-      expect(policy).toContain(`${directive} 'sha256-${hash}'`);
-    }
+    const parts = Array.from(html.matchAll(/(?:src|href)="([^"]*)"/g), ([, path = '']) => path);
+    expect(parts).toHaveLength(3);
+    for (const path of parts) expect((await ask(way, { path })).status).toBe(200);
+    const script = (await ask(way, { path: '/assets/console.js' })).body;
+    expect(html).toContain(`content="script-src 'sha256-${createHash('sha256').update(script).digest('base64')}'"`);
+    expect(html).not.toMatch(/<style|<script[^>]*>[^<]/);
     expect(html).not.toMatch(/https?:\/\//);
     expect(html).not.toMatch(/\son[a-z]+=|\sstyle=|innerHTML|insertAdjacentHTML|document\.write/);
   });

@@ -38,7 +38,14 @@ async function expectDevClusterServes(flotilla: string) {
   await expect.poll(() => output, { timeout: 60_000 }).toContain('Ctrl-C');
   await run(root, flotilla, 'put', 'hello', 'world', '--server', `127.0.0.1:${port}`);
   expect(await run(root, flotilla, 'get', 'hello', '--server', `127.0.0.1:${port + 1}`)).toBe('world');
-  for (const path of ['/', '/docs', '/assets/swagger-ui-bundle.js', '/assets/swagger-ui.LICENSE.txt', '/metrics'])
+  for (const path of [
+    '/',
+    '/assets/console.js',
+    '/docs',
+    '/assets/swagger-ui-bundle.js',
+    '/assets/swagger-ui.LICENSE.txt',
+    '/metrics',
+  ])
     expect((await fetch(`http://127.0.0.1:${port}${path}`)).status).toBe(200);
 }
 

@@ -54,7 +54,7 @@ export const clusterRouteDescriptions: readonly RouteDescription[] = [
     operations: {
       get: withAnswer(told('getDashboard', 'dashboard', 'Get nodes and partitions in one response'), {
         status: 303,
-        description: 'Redirects a request for HTML to the dashboard.',
+        description: 'Redirects a request for HTML to the console.',
         headers: ['Location'],
       }),
     },
@@ -116,7 +116,7 @@ export const nodeRouteDescriptions: readonly RouteDescription[] = [
       },
     },
   },
-  { path: '/', operations: { get: shown('page', 'View the dashboard') } },
+  { path: '/', operations: { get: shown('page', 'View the console') } },
 ];
 
 /** One document that needs nothing else. */

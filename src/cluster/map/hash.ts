@@ -9,6 +9,8 @@ const fnvOffsetBasis = 0x811c9dc5;
 const fnvPrime = 0x01000193;
 const openBrace = 0x7b;
 const closeBrace = 0x7d;
+/** Not `Buffer`, because the console runs this module in a browser. */
+const utf8 = new TextEncoder();
 
 /**
  * The place of `key` in the hash space, 0 to 2^32 - 1. The first `{…}` with something inside is the key's tag, and only
@@ -41,7 +43,7 @@ export function throughTag(key: Uint8Array): Uint8Array | undefined {
 
 /** The hash of a name of ours (node ids, partition names): places points on the ring. */
 export function textHash(text: string): number {
-  const bytes = Buffer.from(text);
+  const bytes = utf8.encode(text);
   return hashRange(bytes, 0, bytes.length);
 }
 

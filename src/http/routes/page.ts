@@ -1,9 +1,16 @@
-/** The page at `/`. */
-import { page } from '../../dashboard/page.ts';
-import { answerPage } from './html-answer.ts';
+/** The console at `/`. Its source is in `src/console/`. */
+import { answerHtml } from '../assets.ts';
 import { reading, type Route } from './route.ts';
 
-const body = Buffer.from(page.html);
+const allowed = [
+  // The page narrows this to its own script's hash (`pinScripts` in `config/assets.js`).
+  "script-src 'self'",
+  "style-src 'self'",
+  "img-src 'self'",
+  "connect-src 'self'",
+  // The browser refuses to parse any string as markup, so keys and values stay text even if a component has a bug.
+  "require-trusted-types-for 'script'",
+];
 
 export const pageRoutes: readonly Route[] = [
   {
@@ -11,6 +18,7 @@ export const pageRoutes: readonly Route[] = [
     access: 'public',
     operation: 'page',
     methods: reading,
-    answer: (_context, exchange) => answerPage(exchange, page, body),
+    isStatic: true,
+    answer: (_context, exchange) => answerHtml(exchange, 'console.html', allowed),
   },
 ];

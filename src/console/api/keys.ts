@@ -1,0 +1,146 @@
+/** Reads, writes and lists keys. */
+import { bytesOf, encodeUtf8, keyFromBase64, keyFromJson, keyFromText, keyPath, type Key } from '../keys/key.ts';
+import type { Bytes } from '../keys/value.ts';
+import { ApiError, errorCode, nodeNow, requestJson } from './http.ts';
+import type { KeyFields, Problem } from './types.ts';
+
+export interface Version {
+  readonly revision: number;
+  readonly etag: string;
+  readonly expiresAt?: string;
+}
+
+export interface Entry extends Version {
+  readonly bytes: Bytes;
+  /** Empty if none is stored. */
+  readonly contentType: string;
+}
+
+interface GetResult extends Version {
+  readonly value?: string;
+  readonly valueBase64?: string;
+  readonly contentType?: string;
+  readonly error?: Problem;
+}
+
+/** `null` stands for an absent key. A batch reports it with status 200, so the browser logs no failed request. */
+export async function readEntries(keys: readonly Key[], signal?: AbortSignal): Promise<(Entry | null | ApiError)[]> {
+  const json = { ops: keys.map((key) => ({ op: 'get', keyBase64: btoa(key) })) };
+  const { results } = await requestJson<{ results: GetResult[] }>('/v1/batch', { method: 'POST', json, signal });
+  return results.map(({ value, valueBase64 = '', contentType = '', error, ...version }) => {
+    if (error !== undefined) return error.code === 'key_not_found' ? null : new ApiError(error);
+    return { ...version, contentType, bytes: value === undefined ? bytesOf(atob(valueBase64)) : encodeUtf8(value) };
+  });
+}
+
+export async function readEntry(key: Key, signal?: AbortSignal): Promise<Entry | null> {
+  const [entry = null] = await readEntries([key], signal);
+  if (entry instanceof ApiError) throw entry;
+  return entry;
+}
+
+export type Expiry =
+  | { readonly type: 'never' }
+  | { readonly type: 'after'; readonly ttl: string }
+  | { readonly type: 'keep'; readonly expiresAt: string | undefined };
+
+export interface Write {
+  readonly key: Key;
+  readonly bytes: Bytes;
+  readonly contentType: string;
+  readonly expiry: Expiry;
+  /** The ETag that the key must have, `null` if it must be absent, or undefined for an unconditional write. */
+  readonly expected: string | null | undefined;
+}
+
+export interface WriteResult {
+  readonly revision: number;
+  readonly created: boolean;
+  readonly expiresAt?: string;
+}
+
+/** The long deadline leaves time to upload a large value over a slow link. */
+const writeTimeoutMs = 15_000;
+
+export async function writeEntry(write: Write): Promise<WriteResult> {
+  const { path, headers } = writeRequest(write);
+  try {
+    return await requestJson(path, { method: 'PUT', headers, body: write.bytes, timeoutMs: writeTimeoutMs });
+  } catch (error) {
+    // Until an upgrade is finalized there is no keep_ttl, so the remaining time is sent instead.
+    if (write.expiry.type !== 'keep' || errorCode(error) !== 'feature_not_enabled') throw error;
+    return writeEntry({ ...write, expiry: remainingExpiry(write.expiry.expiresAt) });
+  }
+}
+
+export function remainingExpiry(expiresAt: string | undefined): Expiry {
+  if (expiresAt === undefined) return { type: 'never' };
+  const remainingMs = Math.floor(Date.parse(expiresAt) - nodeNow());
+  if (remainingMs <= 0) throw new Error('The expiry time has passed. Choose another expiry.');
+  return { type: 'after', ttl: `${remainingMs}ms` };
+}
+
+export function writeRequest({ key, contentType, expiry, expected }: Write) {
+  if (!/^[\t -~\x80-\xff]*$/.test(contentType)) {
+    throw new Error('The content type contains characters not allowed in an HTTP header.');
+  }
+  const ttl = expiry.type === 'after' ? `?ttl=${encodeURIComponent(expiry.ttl)}` : '';
+  const headers: Record<string, string> = {
+    'Content-Type': contentType || 'application/octet-stream',
+    ...(expected === null && { 'If-None-Match': '*' }),
+    ...(typeof expected === 'string' && { 'If-Match': expected }),
+  };
+  return { path: keyPath(key) + (expiry.type === 'keep' ? '?keep_ttl=true' : ttl), headers };
+}
+
+export async function deleteEntry(key: Key, etag: string | undefined): Promise<void> {
+  await requestJson(keyPath(key), { method: 'DELETE', headers: etag === undefined ? {} : { 'If-Match': etag } });
+}
+
+/** A query parameter for a key or prefix, which may be any bytes. */
+export function keyParameter(name: 'key' | 'prefix', key: Key): string {
+  return `${name}Base64=${encodeURIComponent(btoa(key))}`;
+}
+
+export interface ListQuery {
+  readonly prefix: Key;
+  /** Lists the keys in subfolders too, instead of the subfolders. */
+  readonly flat: boolean;
+  readonly cursor: string | undefined;
+}
+
+export interface Listing {
+  /** In key order. A folder has no version. */
+  readonly rows: readonly { readonly key: Key; readonly version: Version | undefined }[];
+  readonly cursor: string | undefined;
+}
+
+interface ScanPage {
+  readonly items: readonly (KeyFields & Version & { readonly leased?: true })[];
+  readonly prefixes?: readonly { readonly prefix?: string; readonly prefixBase64?: string }[];
+  readonly cursor?: string;
+}
+
+/** Only a scan says whether a key is leased. It needs every partition, so the result is undefined if one is down. */
+export async function isLeased(key: Key, signal?: AbortSignal): Promise<boolean | undefined> {
+  const path = `/v1/kv?${keyParameter('prefix', key)}&limit=1&keys_only=true&metadata=true`;
+  const page = await requestJson<ScanPage>(path, { signal, timeoutMs: 2000 }).catch(() => undefined);
+  return page?.items.some((item) => item.leased === true && keyFromJson(item) === key);
+}
+
+const pageRows = 50;
+
+export async function listKeys({ prefix, flat, cursor }: ListQuery, signal: AbortSignal): Promise<Listing> {
+  const query = [keyParameter('prefix', prefix), 'keys_only=true', `limit=${pageRows}`];
+  if (!flat) query.push('delimiter=/');
+  if (cursor !== undefined) query.push(`cursor=${encodeURIComponent(cursor)}`);
+  const page = await requestJson<ScanPage>(`/v1/kv?${query.join('&')}`, { signal });
+  const folders = (page.prefixes ?? []).map(({ prefix: text, prefixBase64 = '' }) =>
+    text === undefined ? keyFromBase64(prefixBase64) : keyFromText(text),
+  );
+  const rows = [
+    ...folders.map((key) => ({ key, version: undefined })),
+    ...page.items.map((item) => ({ key: keyFromJson(item), version: item })),
+  ];
+  return { rows: rows.sort((one, other) => (one.key < other.key ? -1 : 1)), cursor: page.cursor };
+}

@@ -1,0 +1,83 @@
+/** Sums up the cluster's state in one line. */
+import type { Member, NodeStats, Partition, Replica } from '../api/types.ts';
+import { formatBytes, formatCount, formatNames, plural } from '../format.ts';
+
+export interface Health {
+  readonly tone: 'good' | 'warn' | 'bad' | 'neutral';
+  readonly label: string;
+  readonly reason: string;
+}
+
+export interface HealthInput {
+  readonly nodes: readonly Member[];
+  readonly partitions: readonly Partition[];
+  /** Empty for a token that may not read them. */
+  readonly stats: readonly NodeStats[];
+  readonly nowMs: number;
+}
+
+/** Under load, a healthy follower is always some entries behind. */
+export const lagEntriesMax = 1000;
+/** Twice the default of `storage.diskFreeBytesMin`, below which writes are rejected. */
+export const diskFreeBytesLow = 2 * 1024 ** 3;
+const certificateWarningMs = 14 * 86_400_000;
+
+export const isFailed = ({ state }: Replica): boolean => state !== 'ok' && state !== 'snapshot';
+export const isLagging = ({ state, lag }: Replica): boolean => state === 'snapshot' || lag > lagEntriesMax;
+
+/** A leader that has just lost its followers still reports itself for an election timeout. */
+export function isUnavailable({ leader, replicas }: Partition): boolean {
+  const voters = replicas.filter(({ role }) => role !== 'learner');
+  return leader === null || 2 * voters.filter(({ state }) => state !== 'unreachable').length <= voters.length;
+}
+
+export function needsAttention(partition: Partition): boolean {
+  return isUnavailable(partition) || partition.replicas.some((replica) => isFailed(replica) || isLagging(replica));
+}
+
+export function healthOf(input: HealthInput): Health {
+  const { nodes, partitions } = input;
+  const count = (state: Member['state']): number => nodes.filter((node) => node.state === state).length;
+  const changing = (['joining', 'draining'] as const).flatMap((state) =>
+    count(state) ? `, ${count(state)} ${state}` : [],
+  );
+  const members = `${count('up')} of ${plural(nodes.length - count('removed'), 'node')} up${changing.join('')}`;
+  const problems = [...replicationProblems(input), ...resourceProblems(input)];
+  const unavailable = partitions.filter(isUnavailable).length;
+  if (unavailable > 0) {
+    const lost = `${formatCount(unavailable)} of ${plural(partitions.length, 'partition')} without a leader or a quorum`;
+    return { tone: 'bad', label: 'Unavailable', reason: [lost, ...problems, members].join('; ') };
+  }
+  if (problems.length > 0) return { tone: 'warn', label: 'Degraded', reason: [...problems, members].join('; ') };
+  return { tone: 'good', label: 'Healthy', reason: `${members}; every partition has a leader` };
+}
+
+function replicationProblems({ nodes, partitions }: HealthInput): string[] {
+  const down = nodes.filter(({ state }) => state === 'down').map(({ nodeId }) => nodeId);
+  const replicas = partitions.flatMap((partition) => partition.replicas).filter(({ nodeId }) => !down.includes(nodeId));
+  const describe = (what: string, test: (replica: Replica) => boolean): string[] => {
+    const found = replicas.filter(test);
+    const places = formatNames([...new Set(found.map(({ nodeId }) => nodeId))]);
+    return found.length === 0 ? [] : [`${plural(found.length, 'replica')} ${what} on ${places}`];
+  };
+  return [
+    ...(down.length === 0 ? [] : [`${formatNames(down)} ${down.length === 1 ? 'is' : 'are'} down`]),
+    ...describe('quarantined', ({ state }) => state === 'in_doubt'),
+    ...describe('not running', ({ state }) => state === 'stopped' || state === 'unreachable'),
+    // A learner is expected to lag: it is the new copy of a replica that is being moved.
+    ...describe('catching up', (replica) => replica.role !== 'learner' && !isFailed(replica) && isLagging(replica)),
+  ];
+}
+
+function resourceProblems({ stats, nowMs }: HealthInput): string[] {
+  return stats.flatMap(({ id, disk, certificate }) => {
+    const validMs = certificate === undefined ? Infinity : Date.parse(certificate.expiresAt) - nowMs;
+    const expiry = validMs <= 0 ? 'has expired' : `expires within ${plural(Math.ceil(validMs / 86_400_000), 'day')}`;
+    return [
+      ...(disk && disk.freeBytes < diskFreeBytesLow
+        ? [`${id} has only ${formatBytes(disk.freeBytes)} of disk free`]
+        : []),
+      ...(validMs < certificateWarningMs ? [`the certificate of ${id} ${expiry}`] : []),
+    ];
+  });
+}

@@ -1,0 +1,91 @@
+import type { ComponentChildren } from 'preact';
+import type { Member, NodeStats } from '../api/types.ts';
+import { formatBytes, formatCount, formatDuration } from '../format.ts';
+import { useAccess } from '../session/access.ts';
+import { Panel, Status, Table, type Tone } from '../ui/parts.tsx';
+import { useCluster } from './cluster-state.ts';
+import { diskFreeBytesLow } from './health.ts';
+
+const tones: Record<Member['state'], Tone> = {
+  up: 'good',
+  down: 'bad',
+  joining: 'warn',
+  draining: 'warn',
+  removed: 'neutral',
+};
+
+interface NodesPanelProps {
+  readonly rowAction?: ((node: Member) => ComponentChildren) | undefined;
+}
+
+export function NodesPanel({ rowAction }: NodesPanelProps) {
+  const { cluster, stats } = useCluster();
+  const { isMonitor } = useAccess();
+  const resources = [
+    ['Disk', 'wide'],
+    ['Memory', 'number wide'],
+    ['Uptime', 'number wide'],
+    ['Version', 'wide'],
+  ] as const;
+  const counts = [
+    ['Leads', 'number'],
+    ['Replicas', 'number wide'],
+  ] as const;
+  return (
+    <Panel title="Nodes" class="nodes">
+      <Table
+        label="Nodes"
+        columns={['Node', 'State', ...counts, ...(isMonitor ? resources : []), !!rowAction && 'Actions']}
+      >
+        {cluster?.nodes.map((node) => {
+          const own = stats.find(({ id }) => id === node.nodeId);
+          const labels = Object.entries(node.labels).map(([name, value]) => `${name}=${value}`);
+          return (
+            <tr key={node.nodeId}>
+              <th scope="row">
+                <strong>{node.nodeId}</strong> <small>{[node.http.split('//').at(-1), ...labels].join(' · ')}</small>
+                <small class="narrow">{own && resourceSummary(own)}</small>
+              </th>
+              <td>
+                <Status tone={tones[node.state]}>{node.state}</Status>
+              </td>
+              <td class="number">{formatCount(node.leads)}</td>
+              <td class="number wide">{formatCount(node.replicas)}</td>
+              {isMonitor && <ResourceCells stats={own} />}
+              {rowAction && <td class="actions">{rowAction(node)}</td>}
+            </tr>
+          );
+        })}
+      </Table>
+    </Panel>
+  );
+}
+
+/** Replaces the resource columns on a narrow screen. */
+function resourceSummary({ disk, memoryBytes, version }: NodeStats): string {
+  if (disk === undefined || memoryBytes === undefined) return '';
+  return `${formatBytes(disk.freeBytes)} disk free · ${formatBytes(memoryBytes)} memory · ${version ?? ''}`;
+}
+
+function ResourceCells({ stats }: { readonly stats: NodeStats | undefined }) {
+  const { disk, memoryBytes, uptimeMs, version } = stats ?? {};
+  return (
+    <>
+      <td class="wide nowrap">{disk === undefined ? '–' : <Disk {...disk} />}</td>
+      <td class="number wide">{memoryBytes === undefined ? '–' : formatBytes(memoryBytes)}</td>
+      <td class="number wide">{uptimeMs === undefined ? '–' : formatDuration(uptimeMs)}</td>
+      <td class="wide">{version ?? '–'}</td>
+    </>
+  );
+}
+
+function Disk({ freeBytes, totalBytes }: NonNullable<NodeStats['disk']>) {
+  const used = totalBytes === 0 ? 0 : 1 - freeBytes / totalBytes;
+  const label = `${Math.round(100 * used)}% of ${formatBytes(totalBytes)} used`;
+  return (
+    <span title={label}>
+      <progress class={used > 0.9 || freeBytes < diskFreeBytesLow ? 'warn' : ''} value={used} aria-label={label} />{' '}
+      {formatBytes(freeBytes)} free
+    </span>
+  );
+}

@@ -1,0 +1,40 @@
+/** Numbers as the console shows them. */
+
+export const formatCount = (count: number): string => count.toLocaleString('en');
+
+export function plural(count: number, noun: string, nouns = `${noun}s`): string {
+  return `${formatCount(count)} ${count === 1 ? noun : nouns}`;
+}
+
+/** Up to three significant digits below 100, and a whole number above. */
+export function formatNumber(value: number): string {
+  return value.toLocaleString('en', { maximumFractionDigits: value >= 100 ? 0 : value >= 10 ? 1 : 2 });
+}
+
+export function formatBytes(bytes: number): string {
+  const power = Math.min(4, Math.floor(Math.log2(Math.max(1, bytes)) / 10));
+  return `${formatNumber(bytes / 1024 ** power)} ${['B', 'KiB', 'MiB', 'GiB', 'TiB'][power] ?? ''}`;
+}
+
+export function formatLatency(ms: number): string {
+  return ms >= 1000 ? `${formatNumber(ms / 1000)} s` : `${formatNumber(ms)} ms`;
+}
+
+const units = [
+  ['d', 86_400_000],
+  ['h', 3_600_000],
+  ['min', 60_000],
+] as const;
+
+/** In the largest unit that fits twice. */
+export function formatDuration(ms: number): string {
+  const [unit, unitMs] = units.find(([, size]) => ms >= 2 * size) ?? ['s', 1000];
+  return `${formatCount(Math.round(ms / unitMs))} ${unit}`;
+}
+
+/** Lists up to three names. */
+export function formatNames(names: readonly string[]): string {
+  return new Intl.ListFormat('en').format(
+    names.length > 3 ? [...names.slice(0, 2), `${names.length - 2} more`] : names,
+  );
+}

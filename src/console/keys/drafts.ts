@@ -1,0 +1,76 @@
+/** Unsaved edits. They are kept in memory while the user visits other views, and the browser asks before it drops them. */
+import { useState } from 'preact/hooks';
+import { remainingExpiry, type Entry, type Expiry, type Write } from '../api/keys.ts';
+import type { Key } from './key.ts';
+import { defaultContentType, editedBytes, valueText, withLineFeeds, type Bytes } from './value.ts';
+
+export interface Draft {
+  /** The version that the user started from, or `null` for an absent key. */
+  readonly base: Entry | null;
+  /** The stored value, or an uploaded file. */
+  readonly original: Bytes;
+  /** The textarea's content. Undefined while the value is binary. */
+  readonly text: string | undefined;
+  readonly contentType: string;
+  readonly expiry: Expiry['type'];
+  readonly ttl: string;
+}
+
+export function draftOf(base: Entry | null): Draft {
+  return {
+    base,
+    ...draftValue(base?.bytes ?? new Uint8Array()),
+    contentType: base?.contentType ?? defaultContentType,
+    expiry: base?.expiresAt === undefined ? 'never' : 'keep',
+    ttl: '',
+  };
+}
+
+export function draftValue(original: Bytes): Pick<Draft, 'original' | 'text'> {
+  const text = valueText(original);
+  return { original, text: text && withLineFeeds(text) };
+}
+
+export function draftBytes({ original, text }: Draft): Bytes {
+  return text === undefined ? original : editedBytes(original, text);
+}
+
+/** The write that stores the draft in place of `replaced`. Throws if the draft is incomplete. */
+export function writeOf(key: Key, draft: Draft, replaced: Entry | null | undefined): Write {
+  const expected = replaced && replaced.etag;
+  return {
+    key,
+    bytes: draftBytes(draft),
+    contentType: draft.contentType.trim(),
+    expiry: expiryOf(draft, replaced),
+    expected,
+  };
+}
+
+function expiryOf({ expiry, ttl, base }: Draft, replaced: Entry | null | undefined): Expiry {
+  if (expiry === 'never') return { type: 'never' };
+  // An absent key has no expiry to keep, and would otherwise come back without one.
+  if (expiry === 'keep')
+    return replaced ? { type: 'keep', expiresAt: replaced.expiresAt } : remainingExpiry(base?.expiresAt);
+  if (ttl.trim() === '') throw new Error('Enter a TTL, such as 90s, 15m or 7d.');
+  return { type: 'after', ttl: ttl.trim() };
+}
+
+const drafts = new Map<string, Draft>();
+
+window.addEventListener('beforeunload', (event) => {
+  if (drafts.size > 0) event.preventDefault();
+});
+
+export const discardDrafts = (): void => drafts.clear();
+
+/** The draft under this name, if there is one, and a function that replaces or discards it. */
+export function useDraft(name: string): [Draft | undefined, (draft: Draft | undefined) => void] {
+  const [draft, setDraft] = useState(drafts.get(name));
+  const store = (next: Draft | undefined): void => {
+    if (next === undefined) drafts.delete(name);
+    else drafts.set(name, next);
+    setDraft(next);
+  };
+  return [draft, store];
+}

@@ -1,0 +1,81 @@
+/** The parts that the key browser and the overview share to show a key. */
+import { keyHash } from '../../cluster/map/hash.ts';
+import { keyParameter, readEntry, type Entry } from '../api/keys.ts';
+import { useCluster } from '../cluster/cluster-state.ts';
+import { formatBytes, formatCount } from '../format.ts';
+import { folderHref } from '../route.ts';
+import { Facts, Scroll } from '../ui/parts.tsx';
+import { RelativeTime } from '../ui/time.tsx';
+import { useLive, type Live } from '../ui/use-live.tsx';
+import { bytesOf, folderOf, keyAfter, keyParts, type Key } from './key.ts';
+import { hexDump, valueText, type Bytes } from './value.ts';
+
+/** Follows a key. `data` is `null` while the key is absent. */
+export function useEntry(key: Key): Live<Entry | null> {
+  return useLive(() => ({ watch: keyParameter('key', key), read: (signal) => readEntry(key, signal) }));
+}
+
+export function KeyName({ name }: { readonly name: Key }) {
+  return (
+    <bdi class="key">
+      {keyParts(name).map(({ text, isEscape }) => (isEscape ? <span class="escape">{text}</span> : text))}
+    </bdi>
+  );
+}
+
+/** The path of a key or folder, with a link to each folder above it. */
+export function Breadcrumbs({ path, isFolder = false }: { readonly path: Key; readonly isFolder?: boolean }) {
+  const folders = Array.from(path.matchAll(/\//g), ({ index }) => path.slice(0, index + 1) as Key);
+  const ownName = (key: Key): Key => keyAfter(key, folderOf(key.slice(0, -1) as Key));
+  if (path === '') return <>Keys</>;
+  return (
+    <span class="breadcrumbs">
+      <a href={folderHref('' as Key)}>Keys</a>
+      <span class="muted" aria-hidden="true">
+        {' › '}
+      </span>
+      {folders.map((folder) =>
+        isFolder && folder === path ? (
+          <KeyName key={folder} name={ownName(folder)} />
+        ) : (
+          <a key={folder} href={folderHref(folder)}>
+            <KeyName name={ownName(folder)} />
+          </a>
+        ),
+      )}
+      <KeyName name={keyAfter(path, folderOf(path))} />
+    </span>
+  );
+}
+
+const previewCharactersMax = 20_000;
+const previewRows = 16;
+
+export function ValuePreview({ label, bytes }: { readonly label: string; readonly bytes: Bytes }) {
+  if (bytes.length === 0) return <p class="muted">The value is empty.</p>;
+  const text = valueText(bytes);
+  const shown = text && text.slice(0, previewCharactersMax) + (text.length > previewCharactersMax ? '…' : '');
+  return (
+    <Scroll label={label} class={shown === undefined ? 'code hex' : 'code'}>
+      <pre>{shown ?? hexDump(bytes, previewRows)}</pre>
+    </Scroll>
+  );
+}
+
+export function EntryFacts({ name, entry }: { readonly name: Key; readonly entry: Entry }) {
+  const hash = keyHash(bytesOf(name));
+  const partition = useCluster().partitions.find(({ range: [from, to] }) => from <= hash && hash <= to);
+  return (
+    <Facts
+      rows={{
+        Revision: formatCount(entry.revision),
+        Size: formatBytes(entry.bytes.length),
+        Expires: entry.expiresAt === undefined ? 'never' : <RelativeTime at={entry.expiresAt} />,
+        Partition:
+          partition && `${partition.id}, ${partition.leader === null ? 'no leader' : `led by ${partition.leader}`}`,
+        Replicas: partition?.replicas.map(({ nodeId }) => nodeId).join(', '),
+        Type: entry.contentType || 'none',
+      }}
+    />
+  );
+}

@@ -1,0 +1,114 @@
+import { useState } from 'preact/hooks';
+import { errorCode } from '../api/http.ts';
+import { writeEntry } from '../api/keys.ts';
+import { folderHref, keyHref } from '../route.ts';
+import { covers, useAccess } from '../session/access.ts';
+import { Button, Empty, ErrorNote, Field, Form, Note, PageHead, Panel } from '../ui/parts.tsx';
+import { useAction } from '../ui/use-action.ts';
+import { LiveStatus } from '../ui/use-live.tsx';
+import { DraftFields } from './draft-fields.tsx';
+import { draftOf, useDraft, writeOf } from './drafts.ts';
+import { Editor } from './editor.tsx';
+import { Breadcrumbs, EntryFacts, useEntry } from './entry-parts.tsx';
+import { joinKey, keyLabel, type Key } from './key.ts';
+
+export function KeyView({ name }: { readonly name: Key }) {
+  const { read, write } = useAccess();
+  return (
+    <>
+      <PageHead title={<Breadcrumbs path={name} />} />
+      {covers(read, name) ? (
+        <ReadableKey name={name} />
+      ) : covers(write, name) ? (
+        <>
+          <Note tone="warn">Your token may write this key but not read it. Saving replaces any stored value.</Note>
+          <div class="panel editor">
+            <Editor name={name} entry={undefined} refresh={() => Promise.resolve()} />
+          </div>
+        </>
+      ) : (
+        <Note tone="warn">Your token may not read or write this key.</Note>
+      )}
+    </>
+  );
+}
+
+function ReadableKey({ name }: { readonly name: Key }) {
+  const canWrite = covers(useAccess().write, name);
+  const live = useEntry(name);
+  const { data: entry, error, refresh } = live;
+  return (
+    <>
+      <ErrorNote error={error} />
+      <div class="with-side">
+        <div class="panel editor">
+          {entry === undefined || (entry === null && !canWrite) ? (
+            <Empty>{entry === undefined ? 'Loading…' : 'No value'}</Empty>
+          ) : (
+            <Editor name={name} entry={entry} refresh={refresh} />
+          )}
+        </div>
+        <Panel title="Stored version" actions={<LiveStatus live={live} />}>
+          <div class="padded">
+            {entry === null && <p class="muted">Key not found. It will appear here when it is set.</p>}
+            {entry && <EntryFacts name={name} entry={entry} />}
+          </div>
+        </Panel>
+      </div>
+    </>
+  );
+}
+
+export function NewKeyView({ folder }: { readonly folder: Key }) {
+  const { read, write } = useAccess();
+  const [name, setName] = useState('');
+  const [edited, setEdited] = useDraft(`new ${folder}`);
+  const draft = edited ?? draftOf(null);
+  const action = useAction();
+  const key = joinKey(folder, name);
+
+  async function create(): Promise<void> {
+    if (!covers(write, key))
+      throw new Error(`Your token may write only keys that start with ${write.map(keyLabel).join(' or ')}`);
+    try {
+      await writeEntry(writeOf(key, draft, covers(read, key) ? null : undefined));
+    } catch (error) {
+      if (errorCode(error) !== 'precondition_failed') throw error;
+      throw new Error('This key exists already and was not changed. Choose another name.', { cause: error });
+    }
+    leaveFor(keyHref(key));
+  }
+
+  function leaveFor(href: string): void {
+    setEdited(undefined);
+    location.replace(href);
+  }
+
+  return (
+    <>
+      <PageHead
+        title={
+          <>
+            <Breadcrumbs path={folder} /> <span class="muted">› New key</span>
+          </>
+        }
+      />
+      <div class="with-side">
+        <Form class="panel padded editor" onSubmit={() => action.run(create)}>
+          <Field label="Name" required value={name} onText={setName} placeholder="Use / to create folders" />
+          <DraftFields name={key} draft={draft} canWrite isSaving={action.busy} onChange={setEdited} />
+          {covers(write, key) && !covers(read, key) && (
+            <Note tone="warn">Your token may not read this key. If it exists, it is replaced.</Note>
+          )}
+          <ErrorNote error={action.error} isWrite />
+          <div class="row">
+            <Button type="submit" kind="primary" busy={action.busy}>
+              Create
+            </Button>
+            <Button onClick={() => leaveFor(folderHref(folder))}>Cancel</Button>
+          </div>
+        </Form>
+      </div>
+    </>
+  );
+}

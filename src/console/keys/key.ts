@@ -1,0 +1,87 @@
+/** Keys are bytes. This module converts them to and from text, URLs and the API's JSON. */
+import type { KeyFields } from '../api/types.ts';
+
+/** A key or prefix with one character per byte, so that `<` and `startsWith` compare as the store does. */
+export type Key = string & { readonly brand: 'Key' };
+
+const strictDecoder = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true });
+
+/** Undefined for bytes that are not UTF-8. A byte order mark is kept. */
+export function decodeUtf8(bytes: Uint8Array): string | undefined {
+  try {
+    return strictDecoder.decode(bytes);
+  } catch {
+    return undefined;
+  }
+}
+
+export function encodeUtf8(text: string): Uint8Array<ArrayBuffer> {
+  return new TextEncoder().encode(text);
+}
+
+/** `binary` has one character per byte. */
+export function bytesOf(binary: string): Uint8Array<ArrayBuffer> {
+  return new Uint8Array(binary.length).map((_, index) => binary.charCodeAt(index));
+}
+
+export function binaryOf(bytes: Uint8Array): string {
+  return Array.from(bytes, (byte) => String.fromCharCode(byte)).join('');
+}
+
+export const keyFromText = (text: string): Key => binaryOf(encodeUtf8(text)) as Key;
+export const keyFromBase64 = (base64: string): Key => atob(base64) as Key;
+export const keyText = (key: Key): string | undefined => decodeUtf8(bytesOf(key));
+export const joinKey = (prefix: Key, text: string): Key => (prefix + keyFromText(text)) as Key;
+export const keyAfter = (key: Key, prefix: Key): Key => key.slice(prefix.length) as Key;
+
+export function keyFromJson({ key, keyBase64 = '' }: KeyFields): Key {
+  return key === undefined ? keyFromBase64(keyBase64) : keyFromText(key);
+}
+
+/** The key up to and including its last slash. */
+export function folderOf(key: Key): Key {
+  return key.slice(0, key.lastIndexOf('/') + 1) as Key;
+}
+
+const hex = (character: string): string => character.charCodeAt(0).toString(16).toUpperCase().padStart(2, '0');
+
+/** Leaves only characters that mean nothing to a browser, a shell or curl. */
+export function percentEncode(key: Key): string {
+  return key.replaceAll(/[^\w.~:/-]/g, (character) => `%${hex(character)}`);
+}
+
+/** A percent sign that starts no escape stands for itself, as it does in a URL typed by hand. */
+export function percentDecode(text: string): Key {
+  return keyFromText(text).replaceAll(/%([\da-f]{2})/gi, (_, code: string) => {
+    return String.fromCharCode(Number.parseInt(code, 16));
+  }) as Key;
+}
+
+/** The key's path in the API. Browsers and curl resolve `.` and `..` segments, even percent-encoded ones. */
+export function keyPath(key: Key): string {
+  const hasDotSegment = /(^|\/)\.\.?($|\/)/.test(key);
+  if (!hasDotSegment && keyText(key) !== undefined) return `/v1/kv/${percentEncode(key)}`;
+  return `/v1/kv64/${btoa(key).replaceAll('+', '-').replaceAll('/', '_').replaceAll('=', '')}`;
+}
+
+export interface KeyPart {
+  readonly text: string;
+  readonly isEscape: boolean;
+}
+
+/** Splits a key for display. Invisible characters, spaces at either end and bytes that are not UTF-8 become `\xNN`. */
+export function keyParts(key: Key): KeyPart[] {
+  const text = keyText(key);
+  const parts = text?.split(/([\p{Cc}\p{Cf}\p{Zl}\p{Zp}]+|^ +| +$)/u) ?? key.split(/([^!-~]+)/);
+  const escape = (part: string): string =>
+    (text === undefined ? part : keyFromText(part)).replaceAll(/[^]/g, (byte) => `\\x${hex(byte)}`);
+  return parts
+    .map((part, index) => (index % 2 === 0 ? { text: part, isEscape: false } : { text: escape(part), isEscape: true }))
+    .filter((part) => part.text !== '');
+}
+
+export function keyLabel(key: Key): string {
+  return keyParts(key)
+    .map(({ text }) => text)
+    .join('');
+}

@@ -1,0 +1,39 @@
+/** How a value's bytes appear in the page. */
+import { decodeUtf8, encodeUtf8 } from './key.ts';
+
+export type Bytes = Uint8Array<ArrayBuffer>;
+
+/** Undefined for a binary value: one that is not UTF-8, or has control characters other than whitespace. */
+export function valueText(bytes: Bytes): string | undefined {
+  const text = decodeUtf8(bytes);
+  return text === undefined || /(?![\t\n\r])\p{Cc}/u.test(text) ? undefined : text;
+}
+
+/** A textarea turns every line break into LF. */
+export const withLineFeeds = (text: string): string => text.replaceAll(/\r\n?/g, '\n');
+
+export function lineEndings(text: string): 'lf' | 'crlf' | 'mixed' {
+  if (!text.includes('\r')) return 'lf';
+  return /\r(?!\n)|(?<!\r)\n/.test(text) ? 'mixed' : 'crlf';
+}
+
+/** The bytes to store for `edited`, the textarea's version of `original`. Unchanged text keeps its exact bytes. */
+export function editedBytes(original: Bytes, edited: string): Bytes {
+  const text = valueText(original) ?? '';
+  if (text !== '' && edited === withLineFeeds(text)) return original;
+  return encodeUtf8(lineEndings(text) === 'crlf' ? edited.replaceAll('\n', '\r\n') : edited);
+}
+
+/** The first `rows` lines of a dump like that of `hexdump -C`. */
+export function hexDump(bytes: Bytes, rows: number): string {
+  const lines = Array.from({ length: Math.min(rows, Math.ceil(bytes.length / 16)) }, (_, row) => {
+    const line = [...bytes.subarray(16 * row, 16 * row + 16)];
+    const codes = line.map((byte) => byte.toString(16).padStart(2, '0')).join(' ');
+    const characters = line.map((byte) => (byte >= 32 && byte < 127 ? String.fromCharCode(byte) : '.')).join('');
+    return `${(16 * row).toString(16).padStart(4, '0')}  ${codes.padEnd(47)}  ${characters}`;
+  });
+  return [...lines, ...(bytes.length > 16 * rows ? ['…'] : [])].join('\n');
+}
+
+/** The content type of a new key whose value is typed. */
+export const defaultContentType = 'text/plain; charset=utf-8';

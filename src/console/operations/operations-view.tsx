@@ -1,0 +1,51 @@
+import { useState } from 'preact/hooks';
+import type { Member } from '../api/types.ts';
+import { useCluster } from '../cluster/cluster-state.ts';
+import { MovesPanel, useMoves } from '../cluster/moves-panel.tsx';
+import { NodesPanel } from '../cluster/nodes-panel.tsx';
+import { useAccess } from '../session/access.ts';
+import { Button, Note, PageHead } from '../ui/parts.tsx';
+import { BackupPanel } from './backup-panel.tsx';
+import { PlanDialog, type ClusterChange } from './plan-dialog.tsx';
+import { TransferDialog } from './transfer-dialog.tsx';
+
+export function OperationsView() {
+  const { isAdmin } = useAccess();
+  const { refresh } = useCluster();
+  const moves = useMoves();
+  const [dialog, setDialog] = useState<ClusterChange | { readonly type: 'transfer' }>();
+  const [message, setMessage] = useState<string>();
+  const close = (): void => setDialog(undefined);
+
+  function onStarted(text: string): void {
+    setMessage(text);
+    refresh();
+    moves.refresh();
+  }
+
+  const drainButton = ({ nodeId, state }: Member) =>
+    state !== 'draining' &&
+    state !== 'removed' && (
+      <Button kind="small" label={`Drain ${nodeId}`} onClick={() => setDialog({ type: 'drain', nodeId })}>
+        Drain…
+      </Button>
+    );
+
+  return (
+    <>
+      <PageHead title="Operations">
+        {isAdmin && <Button onClick={() => setDialog({ type: 'transfer' })}>Transfer leadership…</Button>}
+        {isAdmin && <Button onClick={() => setDialog({ type: 'rebalance' })}>Rebalance…</Button>}
+      </PageHead>
+      {message !== undefined && <Note tone="good">{message}</Note>}
+      <NodesPanel rowAction={isAdmin ? drainButton : undefined} />
+      <MovesPanel moves={moves} />
+      {isAdmin && <BackupPanel />}
+      {dialog?.type === 'transfer' ? (
+        <TransferDialog initialPartition={1} onTransferred={setMessage} onClose={close} />
+      ) : (
+        dialog && <PlanDialog change={dialog} onStarted={onStarted} onClose={close} />
+      )}
+    </>
+  );
+}

@@ -1,0 +1,80 @@
+/** Shows the dry-run plan of a drain or a rebalance, and makes the change only once the user has seen it. */
+import { useEffect, useState } from 'preact/hooks';
+import { requestJson } from '../api/http.ts';
+import type { Plan } from '../api/types.ts';
+import { formatBytes, formatCount, plural } from '../format.ts';
+import { FormDialog } from '../ui/dialog.tsx';
+import { ErrorNote, Note, Table } from '../ui/parts.tsx';
+import { useAction } from '../ui/use-action.ts';
+
+export type ClusterChange = { readonly type: 'rebalance' } | { readonly type: 'drain'; readonly nodeId: string };
+
+interface PlanDialogProps {
+  readonly change: ClusterChange;
+  readonly onStarted: (message: string) => void;
+  readonly onClose: () => void;
+}
+
+const rowsMax = 200;
+
+export function PlanDialog({ change, onStarted, onClose }: PlanDialogProps) {
+  const isDrain = change.type === 'drain';
+  const [title, method, path] = isDrain
+    ? ([
+        `Drain and remove ${change.nodeId}`,
+        'DELETE',
+        `/v1/cluster/nodes/${encodeURIComponent(change.nodeId)}`,
+      ] as const)
+    : (['Rebalance the cluster', 'POST', '/v1/cluster/rebalance'] as const);
+  const send = async (query: string): Promise<Plan> =>
+    (await requestJson<{ plan: Plan }>(path + query, { method })).plan;
+  const [plan, setPlan] = useState<Plan>();
+  const dryRun = useAction();
+  useEffect(() => dryRun.run(async () => setPlan(await send('?dry_run=true'))), []);
+
+  async function start(): Promise<void> {
+    const { moves } = await send('');
+    onStarted(
+      `${isDrain ? `Draining ${change.nodeId}` : 'Rebalancing'} has started, with ${plural(moves.length, 'move')}.`,
+    );
+  }
+
+  const submit = plan && (isDrain ? `Drain ${change.nodeId}` : 'Rebalance');
+  return (
+    <FormDialog title={title} submit={submit} isDestructive={isDrain} onSubmit={start} onClose={onClose}>
+      <p class="muted">
+        {isDrain
+          ? 'Its replicas move to other nodes, and it then leaves the cluster. '
+          : 'Replicas and leaders are spread evenly. '}
+        This is a dry run: nothing has changed yet.
+      </p>
+      <ErrorNote error={dryRun.error} />
+      <p role="status">{dryRun.error === undefined && (plan === undefined ? 'Planning…' : summary(plan))}</p>
+      {plan?.risks.map((risk) => (
+        <Note key={risk} tone="warn">
+          {risk}
+        </Note>
+      ))}
+      {plan !== undefined && plan.moves.length > 0 && (
+        <div class="panel plan">
+          <Table label="Planned moves" columns={['Partition', 'From', 'To', ['Size', 'number']]}>
+            {plan.moves.slice(0, rowsMax).map(({ partition, from, to, bytes }, index) => (
+              <tr key={index}>
+                <th scope="row">{partition === 0 ? '0 (metadata)' : partition}</th>
+                <td>{from ?? 'new replica'}</td>
+                <td>{to ?? 'dropped'}</td>
+                <td class="number">{formatBytes(bytes)}</td>
+              </tr>
+            ))}
+          </Table>
+        </div>
+      )}
+    </FormDialog>
+  );
+}
+
+function summary({ moves, bytes, fraction }: Plan): string {
+  if (moves.length === 0) return 'No replica needs to move.';
+  const listed = moves.length > rowsMax ? ` The first ${formatCount(rowsMax)} are listed.` : '';
+  return `The plan has ${plural(moves.length, 'move')}: ${formatBytes(bytes)}, ${Math.round(100 * fraction)}% of the replicas.${listed}`;
+}

@@ -1,0 +1,140 @@
+/**
+ * The partition by node matrix. Each partition is a column of cells, and the columns wrap into bands. For the keyboard
+ * and for screen readers it is one list box, with a partition per option.
+ */
+import { useRef } from 'preact/hooks';
+import type { Partition, Replica } from '../api/types.ts';
+import { isFailed, isLagging, isUnavailable } from '../cluster/health.ts';
+import { formatCount } from '../format.ts';
+import { useWidth } from '../ui/use-width.ts';
+
+interface MatrixProps {
+  readonly nodes: readonly string[];
+  readonly partitions: readonly Partition[];
+  readonly selected: Partition | undefined;
+  readonly onSelect: (id: number) => void;
+}
+
+/** In CSS pixels. A compact column has no room for its lag or its partition's id. */
+const labelWidth = 44;
+const columnWidthMin = { roomy: 36, compact: 11 };
+const roomyPartitionsMax = 48;
+const compactLabelEvery = 8;
+
+const stateNames: Record<Replica['state'], string> = {
+  ok: 'ok',
+  snapshot: 'receiving a snapshot',
+  in_doubt: 'quarantined',
+  stopped: 'stopped',
+  unreachable: 'unreachable',
+};
+
+export const replicaState = ({ state }: Replica): string => stateNames[state];
+
+export function Matrix({ nodes, partitions, selected, onSelect }: MatrixProps) {
+  const frame = useRef<HTMLDivElement>(null);
+  const density = partitions.length > roomyPartitionsMax ? 'compact' : 'roomy';
+  const fitting = Math.max(1, Math.floor((useWidth(frame) - labelWidth) / columnWidthMin[density]));
+  const columns =
+    density === 'roomy'
+      ? Math.ceil(partitions.length / Math.ceil(partitions.length / fitting))
+      : Math.max(1, Math.floor(fitting / compactLabelEvery)) * compactLabelEvery;
+  const bands = Array.from({ length: Math.ceil(partitions.length / columns) }, (_, band) =>
+    partitions.slice(band * columns, (band + 1) * columns),
+  );
+
+  function onKeyDown(event: KeyboardEvent): void {
+    const at = partitions.findIndex(({ id }) => id === selected?.id);
+    const targets: Record<string, number> = {
+      ArrowLeft: at - 1,
+      ArrowRight: at + 1,
+      ArrowUp: at - columns,
+      ArrowDown: at + columns,
+      Home: 0,
+      End: partitions.length - 1,
+    };
+    const target = targets[event.key];
+    if (target === undefined || event.altKey || event.metaKey) return;
+    event.preventDefault();
+    const next = partitions[at === -1 && event.key !== 'End' ? 0 : target];
+    if (next === undefined) return;
+    onSelect(next.id);
+    document.getElementById(optionId(next))?.scrollIntoView({ block: 'nearest' });
+  }
+
+  return (
+    <div
+      ref={frame}
+      class={`matrix ${density}`}
+      style={{ '--columns': String(columns), '--label-width': `${labelWidth}px` }}
+      role="listbox"
+      aria-label="Partitions by node"
+      aria-activedescendant={selected && partitions.includes(selected) ? optionId(selected) : undefined}
+      tabIndex={0}
+      onKeyDown={onKeyDown}
+    >
+      {bands.map((band, index) => (
+        <div key={index} class="band">
+          <div class="column names" aria-hidden="true">
+            <span />
+            {nodes.map((node) => (
+              <span key={node} title={node}>
+                {node}
+              </span>
+            ))}
+          </div>
+          {band.map((partition, place) => (
+            <div
+              key={partition.id}
+              id={optionId(partition)}
+              class={isUnavailable(partition) ? 'column unavailable' : 'column'}
+              role="option"
+              aria-selected={partition === selected}
+              title={describe(partition)}
+              aria-label={describe(partition)}
+              onClick={() => onSelect(partition.id)}
+            >
+              <span class="id" data-text={density === 'roomy' || place % compactLabelEvery === 0 ? partition.id : ''} />
+              {nodes.map((node) => cell(partition.replicas.find(({ nodeId }) => nodeId === node)))}
+            </div>
+          ))}
+        </div>
+      ))}
+    </div>
+  );
+}
+
+const optionId = ({ id }: Partition): string => `partition-${id}`;
+const compactNumber = new Intl.NumberFormat('en', { notation: 'compact' });
+
+function cell(replica: Replica | undefined) {
+  if (replica === undefined) return <span class="cell" />;
+  const kind = isFailed(replica)
+    ? 'failed'
+    : isLagging(replica) && replica.role !== 'learner'
+      ? 'lagging'
+      : replica.role;
+  const lag = replica.lag > 0 && kind !== 'failed' ? `−${compactNumber.format(replica.lag)}` : undefined;
+  return <span class={`cell ${kind}`} data-lag={lag} />;
+}
+
+function describe(partition: Partition): string {
+  const replicas = partition.replicas.map((replica) => {
+    const lag = replica.lag > 0 ? ` ${formatCount(replica.lag)} behind` : '';
+    return `${replica.nodeId} ${replica.state === 'ok' ? replica.role + lag : replicaState(replica)}`;
+  });
+  return `Partition ${partition.id}${isUnavailable(partition) ? ', unavailable' : ''}: ${replicas.join(', ')}`;
+}
+
+export function MatrixLegend() {
+  const kinds = { leader: 'Leader', follower: 'Follower', learner: 'Learner', lagging: 'Lagging', failed: 'Failed' };
+  return (
+    <ul class="legend compact">
+      {Object.entries(kinds).map(([kind, name]) => (
+        <li key={kind}>
+          <span class={`cell ${kind}`} /> {name}
+        </li>
+      ))}
+    </ul>
+  );
+}

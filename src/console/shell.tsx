@@ -1,0 +1,152 @@
+/** The frame around every view: navigation, the cluster's health, and the banner for a node that is gone. */
+import { useEffect, useRef, useState } from 'preact/hooks';
+import type { SelfBody } from '../api/auth-schemas.ts';
+import { AccessView } from './access/access-view.tsx';
+import { ApiError, connectedNode } from './api/http.ts';
+import { ClusterContext, useCluster, useClusterState } from './cluster/cluster-state.ts';
+import { discardDrafts } from './keys/drafts.ts';
+import { FolderView } from './keys/folder-view.tsx';
+import { KeyView, NewKeyView } from './keys/key-view.tsx';
+import { keyLabel } from './keys/key.ts';
+import { LeasesView } from './leases/leases-view.tsx';
+import { OperationsView } from './operations/operations-view.tsx';
+import { OverviewView } from './overview/overview-view.tsx';
+import { parseRoute, type Route } from './route.ts';
+import { useAccess, type Access } from './session/access.ts';
+import { setToken } from './session/token.ts';
+import { focusTitle } from './ui/dialog.tsx';
+import { Button, Logo, PageHead, Status } from './ui/parts.tsx';
+
+const hasKeys = ({ read, write }: Access): boolean => read.length + write.length > 0;
+
+const sections = [
+  { title: 'Overview', href: '#/', views: ['overview'], isAllowed: () => true },
+  { title: 'Keys', href: '#/keys/', views: ['keys', 'key', 'new'], isAllowed: hasKeys },
+  { title: 'Leases', href: '#/leases', views: ['leases'], isAllowed: hasKeys },
+  { title: 'Operations', href: '#/operations', views: ['operations'], isAllowed: (access: Access) => access.isMonitor },
+  { title: 'Access', href: '#/access', views: ['access'], isAllowed: (access: Access) => access.isAdmin },
+];
+
+export function Shell({ self }: { readonly self: SelfBody }) {
+  const access = useAccess();
+  const state = useClusterState(access);
+  const route = useRoute();
+  const section = sections.find(({ views }) => views.includes(route.view));
+  const { health, cluster } = state;
+  const name = route.view === 'key' ? keyLabel(route.key) : (section?.title ?? 'Not found');
+  const alert = health.tone === 'warn' || health.tone === 'bad' ? `${health.label} · ` : '';
+  useEffect(() => void (document.title = `${alert}${name} · Flotilla`), [alert, name]);
+
+  function signOut(): void {
+    discardDrafts();
+    setToken(undefined);
+  }
+
+  return (
+    <ClusterContext.Provider value={state}>
+      <header class="top">
+        <button type="button" class="skip" onClick={focusTitle}>
+          Skip to content
+        </button>
+        <span class="brand">
+          <Logo /> Flotilla
+        </span>
+        <nav aria-label="Sections">
+          {sections
+            .filter(({ isAllowed }) => isAllowed(access))
+            .map(({ title, href }) => (
+              <a key={href} href={href} aria-current={href === section?.href ? 'page' : undefined}>
+                {title}
+              </a>
+            ))}
+          <a href="/docs">API</a>
+        </nav>
+        <span class="where muted">
+          {cluster && `${cluster.name} · through ${connectedNode() ?? 'an unknown node'}`}
+        </span>
+        <span class="health-badge" role="status" title={health.reason}>
+          <Status tone={health.tone}>{health.label}</Status>
+        </span>
+        {self.id !== null && (
+          <span class="account">
+            <span class="clip">
+              {self.name} <span class="muted">({self.roles.join(', ') || 'no roles'})</span>
+            </span>
+            <Button kind="small" onClick={signOut}>
+              Sign out
+            </Button>
+          </span>
+        )}
+      </header>
+      <main>
+        <Banner />
+        {section?.isAllowed(access) === false ? <PageHead title="Your token may not use this page" /> : viewOf(route)}
+      </main>
+    </ClusterContext.Provider>
+  );
+}
+
+function viewOf(route: Route) {
+  switch (route.view) {
+    case 'overview':
+      return <OverviewView />;
+    case 'keys':
+      return <FolderView {...route} />;
+    case 'key':
+      return <KeyView key={route.key} name={route.key} />;
+    case 'new':
+      return <NewKeyView key={route.folder} folder={route.folder} />;
+    case 'leases':
+      return <LeasesView />;
+    case 'operations':
+      return <OperationsView />;
+    case 'access':
+      return <AccessView />;
+    case 'unknown':
+      return <PageHead title="There is no such page" />;
+  }
+}
+
+function useRoute(): Route {
+  const [hash, setHash] = useState(location.hash);
+  const shown = useRef(hash);
+  useEffect(() => {
+    const onChange = (): void => setHash(location.hash);
+    window.addEventListener('hashchange', onChange);
+    onChange();
+    return () => window.removeEventListener('hashchange', onChange);
+  }, []);
+  useEffect(() => {
+    if (shown.current === hash) return;
+    shown.current = hash;
+    // Typing in the key filter changes the URL too, and must keep the focus.
+    if (document.activeElement?.matches('input, textarea') === true) return;
+    window.scrollTo(0, 0);
+    focusTitle();
+  }, [hash]);
+  return parseRoute(hash);
+}
+
+function Banner() {
+  const { error, updatedAt, cluster } = useCluster();
+  if (error === undefined) return null;
+  const node = connectedNode();
+  const didRespond = error instanceof ApiError && error.problem !== undefined;
+  const others = cluster?.nodes.filter(({ nodeId, state, http }) => {
+    return nodeId !== node && state === 'up' && /^https?:\/\//i.test(http);
+  });
+  return (
+    <div class="note bad banner" role="alert">
+      <strong>
+        {node ?? 'This node'}, which serves this page, {didRespond ? 'cannot report the cluster' : 'is not responding'}.
+      </strong>{' '}
+      {error.message} {updatedAt !== undefined && `Showing the state at ${new Date(updatedAt).toLocaleTimeString()}. `}
+      Retrying…
+      {others?.slice(0, 3).map(({ nodeId, http }) => (
+        <a key={nodeId} href={`${http}/${location.hash}`}>
+          Open on {nodeId}
+        </a>
+      ))}
+    </div>
+  );
+}

@@ -1,0 +1,74 @@
+/** What the console concludes from the cluster's state and counters. */
+import { describe, expect, it } from 'vitest';
+import type { Member, NodeStats, Partition, Replica } from '../../src/console/api/types.ts';
+import { healthOf } from '../../src/console/cluster/health.ts';
+import { sampleBetween } from '../../src/console/cluster/samples.ts';
+
+describe('health', () => {
+  function line(states: Member['state'][], changes: Partial<Replica>[] = [], stats: NodeStats[] = []): string {
+    const nodes = states.map((state, n) => ({
+      nodeId: `n${n + 1}`,
+      http: '',
+      labels: {},
+      state,
+      leads: 0,
+      replicas: 1,
+    }));
+    const replicas = [0, 1, 2].map((n): Replica => {
+      const state = states[n] === 'down' ? 'unreachable' : 'ok';
+      return { nodeId: `n${n + 1}`, role: n === 0 ? 'leader' : 'follower', lag: 0, state, ...changes[n] };
+    });
+    const partition: Partition = { id: 1, range: [0, 1], leader: 'n1', term: 1, commitIndex: 1, replicas };
+    const { label, reason } = healthOf({ nodes, partitions: [partition], stats, nowMs: 0 });
+    return `${label}: ${reason}`;
+  }
+  const up: Member['state'][] = ['up', 'up', 'up'];
+
+  it('is good while nodes come and go, and a new replica catches up', () => {
+    expect(line(['up', 'draining', 'joining', 'removed'], [{}, { lag: 5 }, { role: 'learner', lag: 9000 }])).toBe(
+      'Healthy: 1 of 3 nodes up, 1 joining, 1 draining; every partition has a leader',
+    );
+  });
+
+  it('names the node that is down, and is unavailable without a quorum even if a leader still reports itself', () => {
+    expect(line(['up', 'up', 'down'])).toBe('Degraded: n3 is down; 2 of 3 nodes up');
+    expect(line(['up', 'down', 'down'])).toBe(
+      'Unavailable: 1 of 1 partition without a leader or a quorum; n2 and n3 are down; 1 of 3 nodes up',
+    );
+  });
+
+  it('names failed and lagging replicas, a nearly full disk and an expiring certificate', () => {
+    expect(line(up, [{}, { state: 'in_doubt' }, { lag: 5000 }])).toContain(
+      'Degraded: 1 replica quarantined on n2; 1 replica catching up on n3',
+    );
+    const disk = { freeBytes: 2 ** 29, totalBytes: 2 ** 40 };
+    const certificate = { expiresAt: new Date(3 * 86_400_000).toISOString() };
+    expect(line(up, [], [{ id: 'n1', reachable: true, disk, certificate }])).toContain(
+      'Degraded: n1 has only 512 MiB of disk free; the certificate of n1 expires within 3 days',
+    );
+  });
+});
+
+describe('a sample', () => {
+  function node(id: string, uptimeMs: number, counts: number[]): NodeStats {
+    const seconds = { bounds: [0.001, 0.011], counts };
+    const total = counts.reduce((sum, count) => sum + count);
+    return { id, reachable: true, uptimeMs, requests: { total, errors: 0, seconds }, fsync: { seconds } };
+  }
+
+  it('covers only its interval, and merges histograms for the cluster’s percentile', () => {
+    const before = [node('n1', 1000, [0, 0, 500]), node('n2', 1000, [0, 0, 0])];
+    const { total, nodes } = sampleBetween(before, [node('n1', 3000, [98, 0, 500]), node('n2', 3000, [0, 2, 0])], 0);
+    expect(total.requestsPerSecond).toBe(50);
+    expect(total.requestP99Ms).toBeCloseTo(6);
+    expect(nodes.get('n1')?.requestP99Ms).toBeCloseTo(0.99);
+  });
+
+  it('has no figures for a node that restarted or is unreachable, and no percentile for an idle one', () => {
+    const before = ['n1', 'n2', 'n3', 'n4'].map((id) => node(id, 5000, [9, 0, 0]));
+    const after = [node('n1', 100, [9, 0, 0]), node('n2', 9000, [1, 0, 0]), { id: 'n3', reachable: false }];
+    expect([...sampleBetween(before, [...after, node('n4', 7000, [9, 0, 0])], 0).nodes]).toEqual([
+      ['n4', { requestsPerSecond: 0, errorsPerSecond: 0, requestP99Ms: null, fsyncP99Ms: null }],
+    ]);
+  });
+});
