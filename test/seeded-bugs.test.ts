@@ -6,6 +6,7 @@ const storyFiles = [
   () => import('./seeded/consensus.ts'),
   () => import('./seeded/data.ts'),
   () => import('./seeded/restore.ts'),
+  () => import('./seeded/locks.ts'),
   () => import('./seeded/cluster.ts'),
   () => import('./seeded/watch.ts'),
   () => import('./seeded/backup.ts'),

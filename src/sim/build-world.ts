@@ -16,6 +16,7 @@ import { Trace } from './trace.ts';
 import { Violation } from './violation.ts';
 import { BackupClients } from './workload/backups.ts';
 import { LeaseClients } from './workload/leases.ts';
+import { LockClients } from './workload/locks.ts';
 import { Watchers } from './workload/watchers.ts';
 import { Workload } from './workload/workload.ts';
 import { SimDisk } from './world/disk.ts';
@@ -43,6 +44,7 @@ export interface Simulation {
   readonly leases: LeaseClients;
   readonly backups: BackupClients;
   readonly transactions: TransactionJudge;
+  readonly locks: LockClients;
   /** The first violation, which ends the run. */
   readonly violation: () => Violation | undefined;
   readonly hasFailed: () => boolean;
@@ -101,6 +103,7 @@ export function buildWorld({ seed, swarm: overrides = {}, print }: SimulationOpt
   const logClock = buildLogClockJudge(world, swarm, nodes);
   const random = new Random(seed, 'clients');
   const workload = new Workload({ scheduler, trace, random, nodes, map, swarm, transactions, logClock, violated });
+  const locks = new LockClients({ scheduler, trace, random: new Random(seed, 'locks'), nodes, timeoutMs, violated });
 
   const hasFailed = (): boolean => violation !== undefined;
   const run = (ms: number): Promise<void> => scheduler.runUntil(scheduler.now() + ms, hasFailed);
@@ -114,6 +117,7 @@ export function buildWorld({ seed, swarm: overrides = {}, print }: SimulationOpt
     leases,
     backups,
     transactions,
+    locks,
     violation: () => violation,
     hasFailed,
     run,

@@ -17,6 +17,7 @@ export const finalChecks: readonly ((simulation: Simulation) => Promise<void> | 
   checkClusterSettles,
   checkLeasesEnd,
   readEveryKey,
+  checkLockIsFreed,
   checkReplicasAgree,
   checkWatchersCatchUp,
   checkRemovedDataIsDeleted,
@@ -29,6 +30,8 @@ const pollMs = 100;
 const deletedWithinMs = 30_000;
 /** A TTL, the grace period, and cleanups that time out. Shorter than the interval at which stubs check their lease. */
 const leasesEndWithinMs = 20_000;
+/** Each abandoned contender keeps its place for its TTL and the grace period, and a try can time out. */
+const lockFreedWithinMs = 60_000;
 const restartEveryMs = 3000;
 /** In a scrub, nodes wait for each other, messages are late, and each state is read at a limited rate. */
 const foundWithinMs = 120_000;
@@ -67,6 +70,20 @@ async function checkLiveness(simulation: Simulation): Promise<void> {
     `${waiting.size} of ${partitions.length} partitions took no write within ${boundMs} ms after all faults had ended, partition ${id} among them`,
     id,
   );
+}
+
+/** No abandoned contender blocks the lock for good. The last holder also reads the fenced counter. */
+async function checkLockIsFreed(simulation: Simulation): Promise<void> {
+  const { world, swarm, locks, hasFailed, run } = simulation;
+  const endsAt = world.scheduler.now() + availableWithinMs(simulation) + lockFreedWithinMs;
+  while (swarm.leased && !hasFailed()) {
+    if (world.scheduler.now() > endsAt)
+      throw new Violation('locks', 'the lock is not freed after all faults have ended');
+    const outcomes: boolean[] = [];
+    locks.contendOnce().then((granted) => outcomes.push(granted), world.violated);
+    while (outcomes.length === 0 && !hasFailed()) await run(pollMs);
+    if (outcomes[0] === true) return;
+  }
 }
 
 /** Joins and drains have finished, the directory matches the groups, and replicas and leaders are balanced. */

@@ -46,6 +46,7 @@ export const counterLabels = {
   changesTold: 'watch events',
   leases: 'leases granted',
   backups: 'backups',
+  locks: 'locks granted',
 } as const;
 
 export type Counter = keyof typeof counterLabels;
@@ -85,6 +86,7 @@ export function buildReport(simulation: Simulation, calm: SimulationReport['calm
         changesTold: watchers.count,
         leases: simulation.leases.granted,
         backups: simulation.backups.count,
+        locks: simulation.locks.judge.grants,
       },
     ]),
     entries: judge.counts.committed,

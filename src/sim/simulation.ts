@@ -45,6 +45,7 @@ async function runUnderFaults({
   workload,
   watchers,
   leases,
+  locks,
   backups,
   run,
 }: Simulation): Promise<void> {
@@ -54,9 +55,11 @@ async function runUnderFaults({
   if (swarm.watched) watchers.start();
   if (swarm.leased) leases.start();
   if (swarm.backedUp) backups.start();
+  if (swarm.leased) locks.start();
   await run(durationMs);
   backups.stop();
   leases.stop();
+  locks.stop();
   workload.stop();
   watchers.settle();
   injector.heal();

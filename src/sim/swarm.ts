@@ -63,7 +63,7 @@ export interface Swarm {
   readonly watched: boolean;
   /** Mostly too small for the workload's keys, so that headers are evicted and read from the database again. */
   readonly headerCacheBytes: number;
-  /** Whether there are clients that hold leases. */
+  /** Whether there are clients that hold leases and locks. */
   readonly leased: boolean;
   /** Whether a client takes backups while another writes a sequence. */
   readonly backedUp: boolean;

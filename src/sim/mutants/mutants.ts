@@ -2,6 +2,7 @@
 import { backupMutants } from './backup.ts';
 import { clusterMutants } from './cluster.ts';
 import { leaseMutants } from './leases.ts';
+import { lockMutants } from './locks.ts';
 import { raftMutants } from './raft.ts';
 import { replicaMutants } from './replica.ts';
 import { restoreMutants } from './restore.ts';
@@ -17,6 +18,7 @@ export const mutants = {
   ...watchMutants,
   ...backupMutants,
   ...leaseMutants,
+  ...lockMutants,
 };
 
 export type SeededBug = keyof typeof mutants;
