@@ -48,9 +48,12 @@ async function etcdClient(hosts) {
   return new Etcd3({ hosts });
 }
 
-/** A hand-off is a grant to another contender than the previous holder. */
+/**
+ * A hand-off is a grant to another contender than the previous holder. The clock starts after as many grants as there are
+ * contenders, so that opening connections is not measured.
+ */
 async function run({ acquire }, { contenders, seconds, retryMs }) {
-  const endsAt = performance.now() + seconds * 1000;
+  let [endsAt, unmeasured] = [Infinity, contenders];
   const grants = Array.from({ length: contenders }, () => 0);
   const counts = { handOffs: 0, overlaps: 0, errors: 0 };
   let [holding, previous] = [0, undefined];
@@ -58,7 +61,9 @@ async function run({ acquire }, { contenders, seconds, retryMs }) {
     const release = await acquire('bench', retryMs);
     holding += 1;
     if (holding > 1) counts.overlaps += 1;
-    if (performance.now() < endsAt) {
+    if (unmeasured > 0) {
+      if (--unmeasured === 0) endsAt = performance.now() + seconds * 1000;
+    } else if (performance.now() < endsAt) {
       grants[contender] += 1;
       if (contender !== previous) counts.handOffs += 1;
     }
@@ -70,6 +75,7 @@ async function run({ acquire }, { contenders, seconds, retryMs }) {
   };
   const failed = (error) => {
     if (counts.errors++ === 0) console.error(error);
+    endsAt = Math.min(endsAt, performance.now() + seconds * 1000);
   };
   await Promise.all(
     grants.map(async (_, contender) => {
