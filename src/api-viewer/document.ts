@@ -16,12 +16,12 @@ export interface ViewedOperation {
   readonly tags: readonly string[];
   readonly parameters: readonly { readonly $ref: string }[];
   readonly requestBody?: { readonly content: Content };
-  readonly responses: Readonly<Record<string, { readonly content?: Content }>>;
+  readonly responses: Readonly<Record<string, { readonly content?: Content; readonly $ref?: string }>>;
 }
 
 export interface ViewedDocument {
   readonly paths: Readonly<Record<string, Readonly<Record<string, ViewedOperation>>>>;
-  readonly components: { readonly parameters: Readonly<Record<string, ViewedParameter>> };
+  readonly components: { readonly parameters: Readonly<Record<string, ViewedParameter>>; readonly responses?: object };
 }
 
 /** Swagger UI would send the wildcard as the Content-Type, and the node would store it with the value. */
@@ -32,12 +32,13 @@ const valueContent: Content = {
 };
 
 export function forViewer(document: ViewedDocument): ViewedDocument {
-  return {
-    ...document,
-    // Each HEAD operation only repeats its GET.
-    paths: mapValues(document.paths, ({ head: _head, ...operations }) => mapValues(operations, withConcreteBody)),
-    components: { ...document.components, parameters: mapValues(document.components.parameters, withSafePrefill) },
-  };
+  const shared = new Map<string, string>();
+  const adapt = (operation: ViewedOperation): ViewedOperation => withConcreteBody(withSharedErrors(operation, shared));
+  // Each HEAD operation only repeats its GET.
+  const paths = mapValues(document.paths, ({ head: _head, ...operations }) => mapValues(operations, adapt));
+  const parameters = mapValues(document.components.parameters, withSafePrefill);
+  const responses = Object.fromEntries([...shared].map(([text, name]) => [name, JSON.parse(text) as object]));
+  return { ...document, paths, components: { ...document.components, parameters, responses } };
 }
 
 /** Swagger UI shows a response only once it has ended, which a watch never does. */
@@ -51,6 +52,20 @@ export function deepLink({ paths }: ViewedDocument, fragment: string): string {
   const operation = operations.find(({ operationId }) => fragment === `#${operationId}`);
   if (operation === undefined) return fragment;
   return `#/${encodeURIComponent(operation.tags[0] ?? '')}/${operation.operationId}`;
+}
+
+/**
+ * Repeated error responses are most of the document, and Swagger UI converts all of it each time an operation is opened.
+ * `shared` collects the distinct ones: their names by their JSON.
+ */
+function withSharedErrors(operation: ViewedOperation, shared: Map<string, string>): ViewedOperation {
+  const responses = { ...operation.responses };
+  for (const status of Object.keys(responses).filter((code) => Number(code) >= 400)) {
+    const text = JSON.stringify(responses[status]);
+    if (!shared.has(text)) shared.set(text, `error${shared.size}`);
+    responses[status] = { $ref: `#/components/responses/${shared.get(text)}` };
+  }
+  return { ...operation, responses };
 }
 
 function withConcreteBody(operation: ViewedOperation): ViewedOperation {

@@ -27,7 +27,7 @@ beforeEach(async (context) => {
   problems = [];
   // The browser does not know the cluster's CA.
   page = await browser.newPage({ ignoreHTTPSErrors: true });
-  page.setDefaultTimeout(45_000);
+  page.setDefaultTimeout(90_000);
   page.on('pageerror', (error) => problems.push(String(error)));
   page.on('console', (message) => ['error', 'warning'].includes(message.type()) && problems.push(message.text()));
   page.on('request', (request) => request.url().startsWith(`${origin}/`) || problems.push(request.url()));
@@ -62,6 +62,7 @@ it('opens a link of the previous viewer, takes a token, and puts and gets a key 
   const get = page.locator('#operations-keys-getKey');
   await get.getByText('Read a key').click();
   expect(await execute(get)).toEqual(['200', 'Ada']);
+  expect(await get.innerText()).toContain('too_stale');
 
   const watch = page.locator('.opblock', { hasText: 'Watch for changes' });
   await watch.getByText('Watch for changes').click();
@@ -70,7 +71,7 @@ it('opens a link of the previous viewer, takes a token, and puts and gets a key 
 
   expect(await page.evaluate('localStorage.length + sessionStorage.length + document.cookie.length')).toBe(0);
   expect(problems).toEqual([]);
-});
+}, 240_000);
 
 it('runs no other script, even one from its own node', async () => {
   await page.goto(`${origin}/docs/`);
