@@ -32,7 +32,7 @@ export const rooms = {
     values: ['raft/types', 'kv/types', 'net', ...shared],
     packages: ['node:', '@msgpack/msgpack'],
   },
-  cluster: { values: ['api/limits', ...core], packages: ['node:'] },
+  cluster: { values: ['api/limits', 'api/member-fields', ...core], packages: ['node:'] },
   snapshot: { values: core, types: ['metrics/ports', 'cluster/map', 'node/admission/disk-watch'], packages: ['node:'] },
   scrub: { values: core, types: ['cluster'], packages: ['node:'] },
   service: {

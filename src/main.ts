@@ -25,19 +25,22 @@ const closeTimeoutMs = 5000;
 ignoreBrokenPipes();
 await runCommandLine(process.argv.slice(2), (start) => {
   const { config, notices } = fitToDescriptors(start.config);
-  return runNode({ config, notices: [...start.notices, ...notices] });
+  return runNode({ ...start, config, notices: [...start.notices, ...notices] });
 });
 
 /** The process lives until it is asked to stop, or the node can't go on. */
-async function runNode({ config, notices }: NodeStart): Promise<void> {
+async function runNode({ config, advertiseOrigins, notices }: NodeStart): Promise<void> {
   const nodePart = import('./node/node.ts');
   const joinPart = import('./cli/join.ts');
-  const ask = async (addresses: readonly string[]): Promise<void> =>
-    (await joinPart).askToJoin({ config, addresses, onWaiting: (reason) => logger.info(reason) });
+  const ask: NodeOptions['askToJoin'] = async (addresses, { http, peer }) => {
+    const own = { ...config, http: { ...config.http, advertise: http }, peer: { ...config.peer, advertise: peer } };
+    await (await joinPart).askToJoin({ config: own, addresses, onWaiting: (reason) => logger.info(reason) });
+  };
   const startNode = (joinAt: readonly string[] | undefined): Promise<RunningNode> =>
     reportingWaits({ config, certificates, logger }, async (onWaiting) =>
       (await nodePart).startNode({
         config,
+        advertiseOrigins,
         certificates,
         logger,
         auditLogger,
@@ -105,7 +108,7 @@ async function runNode({ config, notices }: NodeStart): Promise<void> {
     });
     let failure = await Promise.race([node.ready, node.failed]);
     if (failure === undefined) {
-      if (!isSaid) process.stdout.write(`ready nodeId=${config.nodeId} http=${config.http.advertise}\n`);
+      if (!isSaid) process.stdout.write(`ready nodeId=${config.nodeId} http=${node.advertised.http}\n`);
       isSaid = true;
       failure = await node.failed;
     } else if (node.comesBack(failure) === undefined) {

@@ -185,7 +185,8 @@ function toDevNode(root: string, config: Config, settings: readonly Setting[]): 
 function withoutDefaults(settings: readonly Setting[]): Record<string, unknown> {
   const file: Record<string, unknown> = {};
   for (const { path, value, source } of settings) {
-    if (source === 'default' || !configKeys.has(path)) continue;
+    // The advertised addresses are those of the bootstrap list. Left out, they follow a changed port.
+    if (source === 'default' || !configKeys.has(path) || path.endsWith('.advertise')) continue;
     const [first = '', second] = path.split('.');
     file[first] = second === undefined ? value : { ...(file[first] as object | undefined), [second]: value };
   }

@@ -1,7 +1,7 @@
 /** The commands. Wrong usage and a wrong configuration end in exit code 2, one line for each mistake, never a stack trace. */
 import { Command, CommanderError, InvalidArgumentError, Option } from 'commander';
 import { redactTokens } from '../base/tokens.ts';
-import type { Config } from '../config/config.ts';
+import type { AdvertiseOrigins, Config } from '../config/config.ts';
 import { addAuthCommands } from './auth-commands.ts';
 import { addBackupCommand } from './backup-command.ts';
 import { addClientCommands, commandFirst } from './client-commands.ts';
@@ -19,6 +19,7 @@ import { version } from './version.ts';
 /** What a node is started with. */
 export interface NodeStart {
   readonly config: Config;
+  readonly advertiseOrigins: AdvertiseOrigins;
   readonly notices: readonly string[];
 }
 

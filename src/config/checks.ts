@@ -1,7 +1,6 @@
 /** What makes a configuration sound: each key by itself (ajv, from the schema), then keys against each other. */
 import { Ajv, type ErrorObject } from 'ajv';
 import { isLoopback } from '../base/loopback.ts';
-import { isSameAddress } from '../base/url-scheme.ts';
 import { defaults, type Config } from './config.ts';
 import { isSection, type Schema } from './declaration.ts';
 import { configKeys, configSchema } from './schema.ts';
@@ -276,7 +275,7 @@ function tlsFiles({ tls }: Config): Problem[] {
   ]);
 }
 
-function founding({ nodeId, http, peer, bootstrap }: Config): Problem[] {
+function founding({ nodeId, bootstrap }: Config): Problem[] {
   if (bootstrap === undefined) return [];
   const founders = bootstrap.nodes;
   const self = founders.find((founder) => founder.nodeId === nodeId);
@@ -298,19 +297,6 @@ function founding({ nodeId, http, peer, bootstrap }: Config): Problem[] {
       'bootstrap.replicationFactor',
       `at most the number of initial members (${founders.length})`,
       bootstrap.replicationFactor,
-    ],
-    // The founders' list is what all nodes and clients are told.
-    [
-      self === undefined || isSameAddress(self.http, http.advertise),
-      'http.advertise',
-      `${self?.http ?? ''}, as in bootstrap.nodes`,
-      http.advertise,
-    ],
-    [
-      self === undefined || self.peer === peer.advertise,
-      'peer.advertise',
-      `${self?.peer ?? ''}, as in bootstrap.nodes`,
-      peer.advertise,
     ],
   ]);
 }

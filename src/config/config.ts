@@ -11,7 +11,7 @@ type Declared = ValueOf<typeof configSchema>;
 type Values<Name extends keyof Declared> = Declared[Name];
 
 /** Sections are repeated here only to give their types a name. */
-export interface Config extends Omit<Declared, 'bootstrap' | 'join'> {
+export interface Config extends Omit<Declared, 'bootstrap' | 'join' | 'peer'> {
   /** A node has either `bootstrap` or `join`. */
   readonly bootstrap: BootstrapConfig | undefined;
   readonly join?: Values<'join'> | undefined;
@@ -34,7 +34,9 @@ export interface Config extends Omit<Declared, 'bootstrap' | 'join'> {
 /* eslint-disable @typescript-eslint/no-empty-object-type -- Unlike aliases, interfaces keep their published names. */
 export interface BootstrapConfig extends Values<'bootstrap'> {}
 export interface HttpConfig extends Values<'http'> {}
-export interface PeerConfig extends Values<'peer'> {}
+export interface PeerConfig extends Omit<Values<'peer'>, 'addresses'> {
+  readonly addresses?: Values<'peer'>['addresses'];
+}
 export interface TlsConfig extends Values<'tls'> {}
 export interface AuthConfig extends Values<'auth'> {}
 export interface RaftConfig extends Values<'raft'> {}
@@ -48,6 +50,12 @@ export interface LimitsConfig extends Values<'limits'> {}
 export interface WatchConfig extends Values<'watch'> {}
 export interface MetricsConfig extends Values<'metrics'> {}
 /* eslint-enable @typescript-eslint/no-empty-object-type */
+
+/**
+ * How each `advertise` setting was given. `overridden`: by the file, with the listener set elsewhere, as by `--port`.
+ * Only a `fixed` address stays when its listener moves.
+ */
+export type AdvertiseOrigins = Readonly<Record<'http' | 'peer', 'fixed' | 'overridden' | 'derived'>>;
 
 /** The settings whose default does not depend on other settings. */
 export const defaults = defaultOf(configSchema) as Omit<Config, 'nodeId' | 'dataDir' | 'http' | 'peer' | 'bootstrap'>;

@@ -3,8 +3,9 @@
  * setting records its source, for error messages and `flotilla config`.
  */
 import { dirname, resolve } from 'node:path';
-import { withScheme } from '../base/url-scheme.ts';
-import type { Config } from './config.ts';
+import { formatAddress, isWildcard } from '../base/addresses.ts';
+import { isSameAddress, withScheme } from '../base/url-scheme.ts';
+import type { AdvertiseOrigins, Config } from './config.ts';
 import { checkKeys, checkTogether } from './checks.ts';
 import { isSection } from './declaration.ts';
 import { Draft, type Setting } from './draft.ts';
@@ -35,6 +36,7 @@ export type ConfigurationResult =
       readonly type: 'ok';
       readonly config: Config;
       readonly settings: readonly Setting[];
+      readonly advertiseOrigins: AdvertiseOrigins;
       /** Warnings that do not prevent a start, one line each. */
       readonly notices: readonly string[];
     }
@@ -62,7 +64,27 @@ export function loadConfiguration(input: ConfigurationInput): ConfigurationResul
   const config = { ...result } as unknown as Config;
   for (const problem of checkTogether(config)) draft.add(problem);
   if (draft.hasProblems()) return bad(draft);
-  return { type: 'ok', config, settings: draft.settings(), notices: draft.notices };
+  const advertiseOrigins = { http: advertiseOrigin(draft, 'http'), peer: advertiseOrigin(draft, 'peer') };
+  const notices = [...draft.notices, ...bootstrapMismatches(config)];
+  return { type: 'ok', config, settings: draft.settings(), advertiseOrigins, notices };
+}
+
+function advertiseOrigin(draft: Draft, listener: 'http' | 'peer'): AdvertiseOrigins['http'] {
+  const source = draft.sourceOf(`${listener}.advertise`) ?? 'derived';
+  if (source === 'derived') return source;
+  const others = ['host', 'port'].map((key) => draft.sourceOf(`${listener}.${key}`));
+  const isOverridden = source.startsWith('file ') && others.some((other) => other !== source && other !== 'derived');
+  return isOverridden ? 'overridden' : 'fixed';
+}
+
+/** A mismatch is right for a member that has moved, and a mistake in a new cluster. */
+function bootstrapMismatches(config: Config): string[] {
+  const listed = config.bootstrap?.nodes.find(({ nodeId }) => nodeId === config.nodeId);
+  return (['http', 'peer'] as const).flatMap((listener) => {
+    const { advertise } = config[listener];
+    if (listed === undefined || isSameAddress(listed[listener], advertise)) return [];
+    return `${listener}.advertise is ${advertise}, but bootstrap.nodes lists ${listed[listener]}: they should differ only if this node has moved`;
+  });
 }
 
 function bad(draft: Draft): ConfigurationResult {
@@ -211,11 +233,7 @@ function reachable(draft: Draft, listener: 'http' | 'peer', scheme: string): str
   const host = draft.get(`${listener}.host`);
   const port = draft.get(`${listener}.port`);
   if (typeof host !== 'string' || typeof port !== 'number' || isWildcard(host)) return undefined;
-  return `${scheme}${host.includes(':') ? `[${host}]` : host}:${port}`;
-}
-
-function isWildcard(host: string): boolean {
-  return host === '0.0.0.0' || host === '::';
+  return scheme + formatAddress({ host, port });
 }
 
 function isPlainObject(value: unknown): value is Record<string, unknown> {

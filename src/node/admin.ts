@@ -36,6 +36,8 @@ export interface NodeAdminOptions {
   readonly map: LiveMap;
   /** What keeps the node from being ready apart from leaders: data that it has not rebuilt, or an unconfirmed policy. */
   readonly missing: () => readonly string[];
+  /** Problems with peer connections. They explain a node that is not ready, but do not make it so. */
+  readonly connectivity: () => readonly string[];
   readonly hints: LeaderHints;
   readonly host: GroupHost;
   readonly transfers: LeaderTransfers;
@@ -97,12 +99,12 @@ export class NodeAdmin implements AdminBackend {
 
   readiness(): Readiness {
     if (this.#leaving) return { ready: false, reasons: ['the node is shutting down'] };
-    const { host, missing, disks } = this.#options;
-    const readiness = host.readiness.check();
-    const lost = missing();
+    const { host, missing, connectivity, disks } = this.#options;
+    const reasons = [...host.readiness.check().reasons, ...missing()];
     const warnings = [...disks.low.values()];
     return {
-      ...(lost.length === 0 ? readiness : { ready: false, reasons: [...readiness.reasons, ...lost] }),
+      ready: reasons.length === 0,
+      reasons: reasons.length === 0 ? reasons : [...reasons, ...connectivity()],
       ...(warnings.length === 0 ? {} : { warnings }),
     };
   }

@@ -3,9 +3,13 @@
  * partition map gives it. Everything below the HTTP front is joined here and nowhere else, for real nodes
  * (`node.ts`) and for those of the simulator alike.
  */
+import { hostAndPort } from '../base/addresses.ts';
 import { assert } from '../base/assert.ts';
 import type { BootstrapConfig, Config } from '../config/config.ts';
 import type { Logger } from '../base/logger.ts';
+import { Announcements } from '../cluster/addresses/announcements.ts';
+import { dialList, type DialTarget } from '../cluster/addresses/dial-list.ts';
+import type { NodeAddresses } from '../cluster/map/descriptors.ts';
 import { Formation, type FormationResult } from '../cluster/bootstrap/formation.ts';
 import { canonicalFounding, parseFounding } from '../cluster/bootstrap/founding.ts';
 import { LeaderHints } from '../cluster/routing/hints.ts';
@@ -47,6 +51,7 @@ import { GroupHost } from './groups/group-host.ts';
 import { MergeSpacing } from './merge-spacing.ts';
 import { MetadataHost } from './metadata-host.ts';
 import { RestoreHost } from './restore-host.ts';
+import { connectivityProblems, logWhileNotReady } from './lifecycle/connectivity.ts';
 import { verifyIncarnation } from './lifecycle/incarnations.ts';
 import { registerLeaving } from './lifecycle/leaving.ts';
 import { RpcServer } from '../rpc/server.ts';
@@ -60,7 +65,7 @@ import { NodeLevels } from '../cluster/features/node-levels.ts';
 export interface NodeTransport extends Transport {
   /** The cluster is formed: from now on connections name it. */
   setClusterId(clusterId: string): void;
-  setPeers(peers: readonly { readonly nodeId: NodeId; readonly host: string; readonly port: number }[]): void;
+  setPeers(peers: readonly DialTarget[]): void;
   close(): Promise<void>;
   /** The connections to the other nodes, as far as there are any. */
   statistics?(): readonly PeerStatistics[];
@@ -80,6 +85,8 @@ export class EmptiedDirectory extends Error {
 /** What a node stands on: a machine's, or a simulated one's. */
 export interface NodeParts {
   readonly config: Config;
+  /** Undefined in the simulator, whose network has no addresses. */
+  readonly advertised?: NodeAddresses;
   readonly logger: Logger;
   /** Default: `logger`. */
   readonly auditLogger?: Logger | undefined;
@@ -156,6 +163,7 @@ export async function composeNode(parts: NodeParts): Promise<ComposedNode> {
   let host: GroupHost | undefined;
   let requests: RpcServer | undefined;
   let metadata: MetadataHost | undefined;
+  let announcements: Announcements | undefined;
   const transport = await parts.startTransport({
     self: {
       nodeId,
@@ -173,6 +181,7 @@ export async function composeNode(parts: NodeParts): Promise<ComposedNode> {
         logger.info({ peer }, 'peer connected');
         events.peerUp(peer);
         host?.peerChanged(peer);
+        announcements?.peerUp(peer);
         metadata?.peerUp(peer);
       },
       onPeerDown: (peer, reason) => {
@@ -187,8 +196,15 @@ export async function composeNode(parts: NodeParts): Promise<ComposedNode> {
       },
     },
     verifyHello: (hello) =>
-      levels.refusalOf(hello) ?? verifyIncarnation(identity, hello, (peer) => host?.peerRestarted(peer)),
+      levels.refusalOf(hello) ??
+      verifyIncarnation(identity, hello, (peer) => {
+        host?.peerRestarted(peer);
+        announcements?.dropOutdated();
+      }),
   });
+  const { advertised } = parts;
+  if (advertised !== undefined)
+    announcements = new Announcements({ advertised, map, identity, transport, clock, logger });
   const members = (): NodeId[] => memberNodes(map).map((node) => node.nodeId);
   const disks = new DiskWatch({
     nodeId,
@@ -265,9 +281,9 @@ export async function composeNode(parts: NodeParts): Promise<ComposedNode> {
   const monitor = new ClusterMonitor({ ...ports, statusTimeoutMs, events, figures });
   const contacts = new Map<NodeId, string>();
   const connect = (): void => {
-    const peers = new Map(memberNodes(map).map((node) => [node.nodeId, node.peer]));
-    for (const [peer, address] of contacts) peers.set(peer, address);
-    transport.setPeers([...peers].map(([peer, address]) => ({ nodeId: peer, ...hostAndPort(address) })));
+    const peers = new Map(dialList(map, config).map((target) => [target.nodeId, target]));
+    for (const [peer, address] of contacts) peers.set(peer, { nodeId: peer, ...hostAndPort(address) });
+    transport.setPeers([...peers.values()]);
   };
   const audit = new AuditLog({ logger: parts.auditLogger ?? logger, clock, linesMax: config.auth.auditLinesMax });
   const metadataHost = new MetadataHost({
@@ -296,6 +312,7 @@ export async function composeNode(parts: NodeParts): Promise<ComposedNode> {
   metadata = metadataHost;
   host.leavesBy((request, deadlineAt) => metadataHost.control.leave(request, deadlineAt));
   map.onChange(connect);
+  map.onAnnounced(connect);
   host.onLeaderChanged((partition) => {
     router.leaderChanged(partition);
     transfers.leaderChanged(partition);
@@ -326,6 +343,7 @@ export async function composeNode(parts: NodeParts): Promise<ComposedNode> {
     subsystem?.register(server);
   }
   monitor.register(server);
+  announcements?.register(server);
   server.register(statusRpc, () => hosted.statuses());
   registerLeaving(server, identity, (peer) => hosted.peers.markLeaving(peer));
   requests = server;
@@ -355,6 +373,7 @@ export async function composeNode(parts: NodeParts): Promise<ComposedNode> {
       [rebuilding?.reason(), hosted.quarantined.reason(), auth.unreadyReason()].filter(
         (reason) => reason !== undefined,
       ),
+    connectivity: () => connectivityProblems(transport.statistics?.() ?? [], advertised?.peer ?? ''),
     hints,
     host,
     transfers,
@@ -379,6 +398,7 @@ export async function composeNode(parts: NodeParts): Promise<ComposedNode> {
   restore.register(server);
   const services = createServices({ kv: servicePorts, admin, auth, backup, restore, policy: auth.cache, audit });
   const { firstReady } = host.readiness;
+  const stopReadinessLog = advertised && logWhileNotReady(() => admin.readiness(), clock, logger);
   disks
     .start()
     .then(() => formation.start())
@@ -392,6 +412,7 @@ export async function composeNode(parts: NodeParts): Promise<ComposedNode> {
     servicePorts,
     ready: auth.cache.required ? auth.cache.confirmed.then(() => firstReady) : firstReady,
     handOver() {
+      stopReadinessLog?.();
       admin.leave();
       return hosted.handOver(nonce);
     },
@@ -439,6 +460,8 @@ export async function composeNode(parts: NodeParts): Promise<ComposedNode> {
       backend.shutDown();
       services.backups.stop();
       cuts.stop();
+      stopReadinessLog?.();
+      announcements?.stop();
       formation.stop();
       metadataHost.stop();
       // Nobody is answered any more: who waits has to ask others.
@@ -492,10 +515,4 @@ function bootstrapOf(founding: string): BootstrapConfig {
   const parsed = parseFounding(founding);
   if (parsed.type === 'unreadable') throw new Error(`invalid bootstrap member list: ${parsed.reason}`);
   return parsed.bootstrap;
-}
-
-/** `peer` is host:port, checked with the configuration; an IPv6 address stands in brackets. */
-export function hostAndPort(peer: string): { readonly host: string; readonly port: number } {
-  const at = peer.lastIndexOf(':');
-  return { host: peer.slice(0, at).replace(/^\[(.*)\]$/, '$1'), port: Number(peer.slice(at + 1)) };
 }

@@ -1,7 +1,10 @@
 /** One node on a real machine: its data directory, LevelDB, TCP and the machine's clocks. */
 import { randomBytes } from 'node:crypto';
 import { assert } from '../base/assert.ts';
-import type { Config } from '../config/config.ts';
+import type { AdvertiseOrigins, Config } from '../config/config.ts';
+import { dialList } from '../cluster/addresses/dial-list.ts';
+import type { NodeAddresses } from '../cluster/map/descriptors.ts';
+import { storedMap } from '../cluster/map/stored-map.ts';
 import type { Logger } from '../base/logger.ts';
 import type { Certificates } from '../net/certificates.ts';
 import type { Services } from '../service/services.ts';
@@ -11,7 +14,7 @@ import type { NodeId } from '../ports/ids.ts';
 import type { Storage } from '../ports/storage.ts';
 import { StorageDamage } from '../storage/damage.ts';
 import { diskSpaceOf, roomToStart } from '../storage/directory/disk-space.ts';
-import { isLiveCopy, openIdentity, type OpenIdentity } from '../storage/directory/identity.ts';
+import { isLiveCopy, openIdentity, type Listeners, type OpenIdentity } from '../storage/directory/identity.ts';
 import { expectDatabases } from '../storage/directory/layout.ts';
 import { openLevelStorage } from '../storage/level-storage.ts';
 import { openReplicaDoubts } from '../storage/directory/replica-doubts.ts';
@@ -28,7 +31,8 @@ import type { PeerTls } from '../transport/peer-tls.ts';
 import { systemClock } from './clock.ts';
 import type { NodeParts, NodeTransport, TransportBinding } from './composition.ts';
 import { addressesOfOthers, DirectoryInDoubt, irreplaceable, rebuildSources } from './quarantine/doubt.ts';
-import { canRebuild, findOldCopy, otherMembers } from './lifecycle/old-copy.ts';
+import { advertisedAddresses, withListeners, type Advertised } from './lifecycle/advertised.ts';
+import { canRebuild, findOldCopy } from './lifecycle/old-copy.ts';
 import { tellOfRecoveries } from './lifecycle/recoveries.ts';
 import { planJoin, reviewQuarantined, unquarantineCommand, warnIfOnlyInitialMember } from './lifecycle/rejoin.ts';
 import { WriteAdmission } from './admission/write-admission.ts';
@@ -36,6 +40,7 @@ import { supportedLevel } from '../base/feature-levels.ts';
 
 export interface NodeOptions {
   readonly config: Config;
+  readonly advertiseOrigins: AdvertiseOrigins;
   readonly logger: Logger;
   /** Takes the audit log, which `logLevel` does not filter. */
   readonly auditLogger: Logger;
@@ -47,7 +52,7 @@ export interface NodeOptions {
    */
   readonly joinAt: readonly string[] | undefined;
   /** It listens, and waits to be let in by the cluster at these addresses. Rejects when they never will. */
-  readonly askToJoin: (addresses: readonly string[]) => Promise<void>;
+  readonly askToJoin: (addresses: readonly string[], own: NodeAddresses) => Promise<void>;
   /** A former member cannot start until its peers or an operator act. `reason` says what to do. */
   readonly onWaiting: (reason: string) => void;
   /** Hears of each batch that is written. */
@@ -56,6 +61,8 @@ export interface NodeOptions {
 }
 
 export interface RunningNode {
+  /** May differ from the `advertise` settings: see `lifecycle/advertised.ts`. */
+  readonly advertised: NodeAddresses;
   readonly services: Services;
   /** For metrics: what is known here, at once. */
   readings(): NodeReadings;
@@ -78,10 +85,19 @@ export interface RunningNode {
  * leaders: see `ready`. A directory that can't be believed is set aside, and the node comes in anew, as one that was emptied (`doubt.ts`).
  * Rejects with one clear line when the directory or a port can't be used.
  */
-export async function startNode(options: NodeOptions): Promise<RunningNode> {
+export function startNode(options: NodeOptions): Promise<RunningNode> {
+  return startOrQuarantine(options, { listeners: [] });
+}
+
+/** What a new data directory takes over from the quarantined one. */
+interface Inherited {
+  listeners: readonly Listeners[];
+}
+
+async function startOrQuarantine(options: NodeOptions, inherited: Inherited): Promise<RunningNode> {
   const { config, logger } = options;
   try {
-    return await startOn(options);
+    return await startOn(options, inherited);
   } catch (error) {
     if (!(error instanceof DirectoryInDoubt)) throw error;
     const { doubt, joinAt } = error;
@@ -94,11 +110,11 @@ export async function startNode(options: NodeOptions): Promise<RunningNode> {
       { reason: doubt.reason, movedTo },
       `quarantined the ${doubt.kind === 'damaged' ? 'corrupt' : 'stale'} data directory; rejoining the cluster`,
     );
-    return startNode({ ...options, joinAt });
+    return startOrQuarantine({ ...options, joinAt }, inherited);
   }
 }
 
-async function startOn(options: NodeOptions): Promise<RunningNode> {
+async function startOn(options: NodeOptions, inherited: Inherited): Promise<RunningNode> {
   const { config, logger, joinAt } = options;
   const clock = systemClock;
   const random = Math.random;
@@ -119,10 +135,14 @@ async function startOn(options: NodeOptions): Promise<RunningNode> {
       logStore: config.storage.logStore,
     });
     opened.identity = identity;
+    // Before it is a member, a node may have tried ports that were never its own.
+    const earlier = identity.identity().formation.phase === 'formed' ? identity.listeners() : inherited.listeners;
+    inherited.listeners = withListeners(earlier, config);
     tellOfRecoveries(config.dataDir, logger, identity.authPromised());
     const marked = markedDoubt(config.dataDir);
     if (marked !== undefined) throw inDoubt(marked);
     if (identity.identity().formation.phase === 'formed') expectDatabases(config.dataDir);
+    identity.saveListeners(inherited.listeners);
     const doubts = openReplicaDoubts(config.dataDir);
     const opening = openLevelStorage({
       directory: config.dataDir,
@@ -149,9 +169,12 @@ async function startOn(options: NodeOptions): Promise<RunningNode> {
     await joinIfNeeded(options, { identity, storage, listen });
     reviewQuarantined(config.dataDir, identity, logger);
     warnIfOnlyInitialMember(config, identity, logger);
+    const { addresses: advertised, warnings } = advertisedOf(options, identity);
+    for (const warning of warnings) logger.warn(warning);
     identity.markRunning();
     const node = await composeNode({
       config,
+      advertised,
       logger,
       auditLogger: options.auditLogger,
       clock,
@@ -185,6 +208,7 @@ async function startOn(options: NodeOptions): Promise<RunningNode> {
       isMarked = mark(config.dataDir, doubt, logger);
     });
     return {
+      advertised,
       services: node.services,
       readings: () => node.readings(),
       ready: node.ready,
@@ -211,6 +235,11 @@ async function startOn(options: NodeOptions): Promise<RunningNode> {
   }
 }
 
+function advertisedOf({ config, advertiseOrigins: origins }: NodeOptions, identity: OpenIdentity): Advertised {
+  const recorded = storedMap(identity)?.recorded(config.nodeId as NodeId);
+  return advertisedAddresses({ config, origins, listeners: identity.listeners(), recorded });
+}
+
 function peerTlsOf({ config, certificates }: NodeOptions): PeerTls | undefined {
   if (config.tls.peer === 'off') return undefined;
   assert(certificates !== undefined, 'a node with TLS has loaded its certificate');
@@ -224,18 +253,21 @@ interface Starting {
 }
 
 async function checkStale(
-  { config: { dataDir, limits }, logger, onWaiting }: NodeOptions,
+  { config, logger, onWaiting }: NodeOptions,
   { identity, listen }: Omit<Starting, 'storage'>,
 ): Promise<Doubt | undefined> {
+  const { dataDir, limits } = config;
+  const map = storedMap(identity);
+  const members = map === undefined ? [] : dialList(map, config).filter(({ nodeId }) => nodeId !== config.nodeId);
   const waitsFor = (peers: readonly NodeId[]): void =>
     onWaiting(
       `waiting for ${peers.join(', ')}: the data directory was copied from a node that had not stopped cleanly, so it ` +
-        'may lack acknowledged writes. Start those nodes. If the original never ran after the copy was taken, you can ' +
+        'may lack acknowledged writes. Start those nodes, and list any that have moved in peer.addresses. If the original never ran after the copy was taken, you can ' +
         `instead stop this node and run "${unquarantineCommand(dataDir)} --unsafe"`,
     );
   const reason = await findOldCopy({
     identity,
-    members: otherMembers(identity),
+    members,
     lastRun: identity.lastRun(),
     liveCopy: isLiveCopy(dataDir) ? { canRebuild: canRebuild(identity), onWaiting: waitsFor } : undefined,
     startTransport: listen,
@@ -254,7 +286,7 @@ async function joinIfNeeded(options: NodeOptions, { identity, storage, listen }:
   noteEmpty(config.dataDir, systemClock.wallMs(), advice === undefined ? undefined : addresses);
   if (advice !== undefined) options.onWaiting(advice);
   const { awaitAdmission } = await import('./lifecycle/join-phase.ts');
-  const onListening = (): Promise<void> => options.askToJoin(addresses);
+  const onListening = (): Promise<void> => options.askToJoin(addresses, advertisedOf(options, identity).addresses);
   await awaitAdmission({
     config,
     supportedLevel,

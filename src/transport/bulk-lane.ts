@@ -19,14 +19,15 @@ interface WaitingRequest {
 }
 
 export class BulkLane {
-  readonly #address: PeerAddress;
+  /** The address of the main lane. */
+  readonly #address: () => PeerAddress;
   readonly #context: TransportContext;
   readonly #waiting = new Set<WaitingRequest>();
   #waitingBytes = 0;
   #outbound: Outbound | undefined;
   #usedAtMs = 0;
 
-  constructor(address: PeerAddress, context: TransportContext) {
+  constructor(address: () => PeerAddress, context: TransportContext) {
     this.#address = address;
     this.#context = context;
   }
@@ -68,7 +69,7 @@ export class BulkLane {
 
   #noRoom({ payload }: EncodedRequest): string | undefined {
     const { requestsMax, peerQueueBytesMax } = this.#context.config;
-    const { nodeId } = this.#address;
+    const { nodeId } = this.#address();
     if (this.#waiting.size >= requestsMax) return `${requestsMax} requests to ${nodeId} are already pending`;
     if (this.#waitingBytes + payloadBytes(payload) > peerQueueBytesMax) return `not sent to ${nodeId}: queue_full`;
     return undefined;
@@ -76,7 +77,7 @@ export class BulkLane {
 
   #dial(): Outbound {
     return new Outbound({
-      address: this.#address,
+      address: this.#address(),
       lane: 'bulk',
       context: this.#context,
       handlers: {
@@ -99,7 +100,7 @@ export class BulkLane {
         fail: (reason) => reject(requestFailure({ sent: false, reason })),
         cancelTimeout: clock.after(timeoutMs, () => {
           this.#remove(waiting);
-          waiting.fail(`no bulk connection to ${this.#address.nodeId} within ${timeoutMs} ms`);
+          waiting.fail(`no bulk connection to ${this.#address().nodeId} within ${timeoutMs} ms`);
         }),
       };
       this.#waiting.add(waiting);
@@ -118,7 +119,7 @@ export class BulkLane {
   #failWaiting(reason: string): void {
     for (const waiting of [...this.#waiting]) {
       this.#remove(waiting);
-      waiting.fail(`no bulk connection to ${this.#address.nodeId}: ${reason}`);
+      waiting.fail(`no bulk connection to ${this.#address().nodeId}: ${reason}`);
     }
   }
 

@@ -92,6 +92,11 @@ export class Listener {
     for (const inbound of this.#established) inbound.connection.beat();
   }
 
+  /** The peers that have a connection to this node. */
+  callers(): ReadonlySet<NodeId> {
+    return new Set([...this.#established].map(({ peer }) => peer));
+  }
+
   /** Ends all connections; those on which requests are being answered, once they are. */
   drain(reason: string): void {
     for (const connection of [...this.#pending]) connection.close(reason);

@@ -1,6 +1,6 @@
 /** One connection that this node dials to a peer, on either lane, from the first packet to its end. */
 import type { Socket } from 'node:net';
-import { dial, dialTls } from '../net/dial.ts';
+import { dial, dialTls, type Address } from '../net/dial.ts';
 import type { OnBytes } from '../net/read-in-place.ts';
 import type { NodeId, PartitionId } from '../ports/ids.ts';
 import type { Hello, Lane, PeerMessage } from '../ports/transport.ts';
@@ -14,6 +14,8 @@ export interface PeerAddress {
   readonly nodeId: NodeId;
   readonly host: string;
   readonly port: number;
+  /** Tried in turn while this address fails. */
+  readonly fallbacks?: readonly Address[];
 }
 
 export type OutboundEnd =
@@ -171,6 +173,8 @@ export class Outbound {
     const { address, lane, context, handlers } = this.#options;
     const refusal = this.#wrongAnswer(hello) ?? refusalOf(hello, context);
     if (refusal !== undefined) return this.#refused(refusal);
+    // Meeting a new start of the peer may have changed its address, which closes this connection.
+    if (this.#phase === 'ended') return;
     this.#connection.establish();
     this.#phase = 'up';
     this.#carriesRaft = carriesRaft(context.self(), hello);

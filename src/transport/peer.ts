@@ -2,6 +2,7 @@
  * One other node, as this node talks to it: the main lane, kept up by dialing again whenever it is lost, and the bulk
  * lane beside it. Raft messages and requests leave here; only answers come back here. What the peer asks comes in by the listener.
  */
+import { formatAddress } from '../base/addresses.ts';
 import type { PartitionId } from '../ports/ids.ts';
 import type { Lane, PeerMessage } from '../ports/transport.ts';
 import { BulkLane } from './bulk-lane.ts';
@@ -22,9 +23,13 @@ type PeerState =
   | { readonly type: 'closed' };
 
 export class Peer {
-  readonly address: PeerAddress;
   readonly bulk: BulkLane;
   readonly #context: TransportContext;
+  /** The preferred address first. A failed attempt moves on to the next. */
+  #addresses: readonly PeerAddress[];
+  #address: PeerAddress;
+  /** Why the last attempt failed, by address. Empty while connected. */
+  readonly #dialFailures = new Map<string, string>();
   #state: PeerState = { type: 'closed' };
   /** Connections that failed or were lost soon, since the last one that lasted; 0 means that the next is dialed at once. */
   #failures = 1;
@@ -33,9 +38,28 @@ export class Peer {
   #droppedMessages = 0;
 
   constructor(address: PeerAddress, context: TransportContext) {
-    this.address = address;
-    this.bulk = new BulkLane(address, context);
+    this.#address = address;
+    this.#addresses = withFallbacks(address);
+    this.bulk = new BulkLane(() => this.#address, context);
     this.#context = context;
+  }
+
+  /** Reconnects if the address in use is gone, or another one has become the preferred one. */
+  setAddress(preferred: PeerAddress): void {
+    const [before = preferred] = this.#addresses;
+    this.#addresses = withFallbacks(preferred);
+    const current = this.#addresses.find((address) => isSame(address, this.#address));
+    const stays = current !== undefined && (current === preferred || isSame(before, preferred));
+    this.#address = stays ? current : preferred;
+    if (stays) return;
+    this.#dialFailures.clear();
+    this.#lossOpen = false;
+    this.redial('no longer at this address');
+  }
+
+  /** Each as `host:port (reason)`. */
+  get dialFailures(): readonly string[] {
+    return [...this.#dialFailures].map(([address, reason]) => `${address} (${reason})`);
   }
 
   get up(): boolean {
@@ -59,7 +83,7 @@ export class Peer {
     const result = outbound.sendMessage(partition, message);
     if (result === 'queued') return;
     this.#droppedMessages++;
-    const details = { peer: this.address.nodeId, partition, message: message.type };
+    const details = { peer: this.#address.nodeId, partition, message: message.type };
     if (result === 'queue_full')
       this.#context.warnings.warn('queue_full', 'queue to peer is full: message dropped', details);
     if (result === 'too_large')
@@ -67,7 +91,7 @@ export class Peer {
   }
 
   async request({ kind, payload, timeoutMs, lane }: PeerRequest): Promise<unknown> {
-    const { nodeId } = this.address;
+    const { nodeId } = this.#address;
     const main = this.#established;
     if (main === undefined) throw requestFailure({ sent: false, reason: `not connected to ${nodeId}` });
     if (lane === 'main') return main.request(encodeRequest(kind, payload, lane), timeoutMs);
@@ -109,7 +133,7 @@ export class Peer {
     if (state.type === 'waiting') state.cancel();
     if (state.type === 'dialed') state.outbound.close(reason);
     this.bulk.close(reason);
-    if (wasUp) this.#context.handlers.onPeerDown(this.address.nodeId, reason);
+    if (wasUp) this.#context.handlers.onPeerDown(this.#address.nodeId, reason);
   }
 
   get #established(): Outbound | undefined {
@@ -118,13 +142,14 @@ export class Peer {
 
   #dial(): void {
     const outbound = new Outbound({
-      address: this.address,
+      address: this.#address,
       lane: 'main',
       context: this.#context,
       handlers: {
         onUp: () => {
           this.#lossOpen = false;
-          this.#context.handlers.onPeerUp(this.address.nodeId);
+          this.#dialFailures.clear();
+          this.#context.handlers.onPeerUp(this.#address.nodeId);
         },
         onEnded: (end) => this.#onEnded(end),
       },
@@ -134,8 +159,9 @@ export class Peer {
 
   #onEnded(end: OutboundEnd): void {
     const { handlers, config } = this.#context;
-    const { nodeId } = this.address;
+    const { nodeId } = this.#address;
     const lossWasOpen = this.#lossOpen;
+    if (end.type !== 'lost') this.#addressFailed(end);
     switch (end.type) {
       case 'lost':
         this.#lossOpen = true;
@@ -159,6 +185,15 @@ export class Peer {
     }
   }
 
+  #addressFailed({ type, reason }: OutboundEnd): void {
+    const isFirst = this.#dialFailures.size === 0;
+    this.#dialFailures.set(formatAddress(this.#address), reason);
+    // After a loss, only the same address can show whether the process is gone.
+    if (type === 'cut_short' && this.#lossOpen && isFirst) return;
+    const next = (this.#addresses.indexOf(this.#address) + 1) % this.#addresses.length;
+    this.#address = this.#addresses[next] ?? this.#address;
+  }
+
   #dialLater(): void {
     const cancel = this.#context.clock.after(this.#delayMs(), () => this.#dial());
     this.#failures++;
@@ -172,4 +207,12 @@ export class Peer {
     const bound = Math.min(max, min * 2 ** Math.min(this.#failures, 30));
     return min + this.#context.random() * (bound - min);
   }
+}
+
+function withFallbacks(address: PeerAddress): readonly PeerAddress[] {
+  return [address, ...(address.fallbacks ?? []).map((fallback) => ({ ...fallback, nodeId: address.nodeId }))];
+}
+
+function isSame(one: PeerAddress, other: PeerAddress): boolean {
+  return one.host === other.host && one.port === other.port;
 }

@@ -36,6 +36,10 @@ export interface TransportOptions {
 export interface PeerStatistics {
   readonly nodeId: NodeId;
   readonly connected: boolean;
+  /** The peer has a connection to this node. */
+  readonly inbound: boolean;
+  /** Why the peer cannot be reached, as `host:port (reason)` for each address tried. */
+  readonly failures: readonly string[];
   readonly queuedBytes: number;
   readonly bulkConnected: boolean;
   readonly bulkQueuedBytes: number;
@@ -101,7 +105,8 @@ class TcpNodeTransport implements TcpTransport {
     wanted.delete(this.#self.nodeId);
     for (const [nodeId, peer] of this.#peers) {
       const address = wanted.get(nodeId);
-      if (address?.host === peer.address.host && address.port === peer.address.port) {
+      if (address !== undefined) {
+        peer.setAddress(address);
         wanted.delete(nodeId);
         continue;
       }
@@ -142,9 +147,12 @@ class TcpNodeTransport implements TcpTransport {
   }
 
   statistics(): readonly PeerStatistics[] {
-    return [...this.#peers].map(([nodeId, { up, queuedBytes, bulk, droppedMessages }]) => ({
+    const inbound = this.#listener.callers();
+    return [...this.#peers].map(([nodeId, { up, queuedBytes, bulk, droppedMessages, dialFailures }]) => ({
       nodeId,
       connected: up,
+      inbound: inbound.has(nodeId),
+      failures: dialFailures,
       queuedBytes,
       bulkConnected: bulk.up,
       bulkQueuedBytes: bulk.queuedBytes,

@@ -358,10 +358,10 @@ describe('one clear line for each mistake', () => {
     ]);
   });
 
-  it('when its address is another than the founders were told', () => {
-    const file = writeFile({ ...good, http: { port: 7001, advertise: 'http://127.0.0.1:7009' } });
+  it('when peer.addresses holds something else than addresses', () => {
+    const file = writeFile({ ...good, peer: { port: 7101, addresses: { n2: 'http://db2:7101' } } });
     expect(problems(load({ file }))).toEqual([
-      'http.advertise (file /node.json): expected http://127.0.0.1:7001, as in bootstrap.nodes, found "http://127.0.0.1:7009"',
+      expect.stringMatching(/^peer\.addresses.*like \{ "n2": "10.0.0.2:7101" \}/),
     ]);
   });
 
@@ -412,4 +412,12 @@ describe('the environment', () => {
       'http.port (FLOTILLA_HTTP_PORT): expected a whole number from 1 to 65535, found "http"',
     ]);
   });
+});
+
+it('accepts an advertised address that the bootstrap list does not have, with a notice', () => {
+  const file = writeFile({ ...good, http: { port: 7001, advertise: 'http://127.0.0.1:7009' } });
+  const notices = [expect.stringContaining('http.advertise is http://127.0.0.1:7009, but bootstrap.nodes lists')];
+  expect(load({ file })).toMatchObject({ notices, advertiseOrigins: { http: 'fixed', peer: 'derived' } });
+  const flags = [{ name: '--port', path: 'http.port', text: '7010' }];
+  expect(load({ file, flags })).toMatchObject({ advertiseOrigins: { http: 'overridden' } });
 });

@@ -5,6 +5,7 @@ import { encodeMapChange } from '../../src/cluster/map/records.ts';
 import { rebuildSources } from '../../src/node/quarantine/doubt.ts';
 import type { ReplicaId } from '../../src/raft/types.ts';
 import { openMemoryStorage } from '../../src/storage/memory-storage.ts';
+import { AnnouncementWorld, n2 } from '../cluster/addresses/world.ts';
 import { AdmissionWorld } from '../cluster/metadata/admission-world.ts';
 import { fourNodes } from '../cluster/metadata/controller-world.ts';
 import { FakeGroup, promotionLagMax, viewOf } from '../cluster/metadata/move-world.ts';
@@ -129,6 +130,19 @@ export const stories: readonly Story[] = [
     },
     without: 0,
     planted: 2,
+  },
+  {
+    bug: 'address-from-old-start',
+    title: 'a stale copy announces its address after the real node has',
+    run: () => {
+      const world = new AnnouncementWorld();
+      world.meet(5);
+      world.announce(5, 'real');
+      world.announce(4, 'copy');
+      return world.map.node(n2)?.peer;
+    },
+    without: 'real:2',
+    planted: 'copy:2',
   },
   {
     bug: 'in-doubt-until-restart',

@@ -1,7 +1,9 @@
 /** Whom a node dials, where, how soon, and how often. */
+import dns, { type LookupAddress } from 'node:dns';
 import { createServer } from 'node:net';
-import { describe, expect, it } from 'vitest';
+import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import type { Clock } from '../../src/ports/clock.ts';
+import { freePorts } from '../../src/testing/ports.ts';
 import { FrameType } from '../../src/transport/wire.ts';
 import { failureOf } from './contract.ts';
 import { welcomes, type RawPeer } from './raw-peer.ts';
@@ -40,6 +42,37 @@ describe('peers', () => {
     expect(a.connected(nodeB)).toBe(false);
     await until('up there', () => a.connected(nodeB) && old.peers[0]?.closed === true);
     expect(moved.peers).toHaveLength(1);
+  });
+
+  it('are dialed at their fallback while the first address fails, and the failure is reported until then', async () => {
+    const a = await bed.start(nodeA);
+    const [dead, later] = await freePorts(2);
+    const fallback = { host: '127.0.0.1', port: later ?? 0 };
+    a.setPeers([{ ...addressOf(nodeB, { port: dead ?? 0 }), fallbacks: [fallback] }]);
+    await until('both have failed', () => a.statistics()[0]?.failures.length === 2);
+    expect(a.statistics()[0]?.failures[0]).toMatch(new RegExp(`^127.0.0.1:${dead} \\(.*ECONNREFUSED`));
+    await bed.start(nodeB, { listen: fallback });
+    await until('up', () => a.connected(nodeB));
+    a.setPeers([{ nodeId: nodeB, ...fallback }]);
+    expect(a.statistics()).toMatchObject([{ connected: true, inbound: false, failures: [] }]);
+  });
+
+  it('have their host name resolved again for every connection', async () => {
+    let address = '127.0.0.1';
+    const lookup = (_name: string, _options: unknown, done: (error: null, found: LookupAddress[]) => void): void =>
+      void setImmediate(() => done(null, [{ address, family: 4 }]));
+    const b = await bed.start(nodeB);
+    const a = await bed.start(nodeA);
+    const moved = await bed.start(nodeB, { listen: { host: '127.0.0.2', port: b.port } });
+    const resolver = vi.spyOn(dns, 'lookup').mockImplementation(lookup as typeof dns.lookup);
+    onTestFinished(() => resolver.mockRestore());
+    a.setPeers([{ nodeId: nodeB, host: 'b.localhost', port: b.port }]);
+    await until('up', () => a.connected(nodeB));
+    moved.setPeers([addressOf(nodeA, a)]);
+    expect(moved.statistics()[0]?.inbound).toBe(false);
+    address = '127.0.0.2';
+    await b.close();
+    await until('up at the new address', () => a.connected(nodeB) && moved.statistics()[0]?.inbound === true);
   });
 
   it('named again at the same address keep their connection; this node itself is passed over', async () => {

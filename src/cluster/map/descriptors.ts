@@ -15,10 +15,14 @@ export interface PartitionDescriptor {
   readonly preferredLeader: NodeId;
 }
 
-/** A cluster member. `http` is a URL without a trailing slash, and `peer` is host:port. */
-export interface NodeDescriptor {
-  readonly nodeId: NodeId;
+/** `http` is a URL without a trailing slash, and `peer` is host:port. */
+export interface NodeAddresses {
   readonly http: string;
   readonly peer: string;
+}
+
+/** A cluster member. */
+export interface NodeDescriptor extends NodeAddresses {
+  readonly nodeId: NodeId;
   readonly labels: Readonly<Record<string, string>>;
 }

@@ -2,18 +2,21 @@
  * The partition map as this node knows it: what the founders agreed on, and over it what the metadata group has recorded since.
  * Only ever a directory: who is a member of a group, the group's own log decides, and a map that is old costs time, never safety.
  */
-import type { PartitionId } from '../../ports/ids.ts';
+import { isSameAddress } from '../../base/url-scheme.ts';
+import type { NodeId, PartitionId } from '../../ports/ids.ts';
 import type { MapChange, NodeRecord, PartitionRecord, ReplicationRecord, Revised } from './records.ts';
 import { createPartitionMap, type MapNode, type PartitionMap } from './partition-map.ts';
 import { compareText } from '../placement/ring.ts';
-import type { PartitionDescriptor } from './descriptors.ts';
+import type { NodeAddresses, PartitionDescriptor } from './descriptors.ts';
 
 export class LiveMap implements PartitionMap {
   /** The same for good: by it the groups were founded. */
   readonly founding: PartitionMap;
-  readonly #nodes = new Map<string, Revised<NodeRecord>>();
+  readonly #nodes = new Map<NodeId, Revised<NodeRecord>>();
   readonly #partitions = new Map<PartitionId, Revised<PartitionRecord>>();
+  readonly #announced = new Map<NodeId, NodeAddresses>();
   readonly #listeners: (() => void)[] = [];
+  readonly #addressListeners: (() => void)[] = [];
   #replication: Revised<ReplicationRecord> | undefined;
   #current: PartitionMap;
 
@@ -56,6 +59,31 @@ export class LiveMap implements PartitionMap {
     return this.#current.node(nodeId);
   }
 
+  /** The node as its record or the bootstrap list has it. `node` and `nodes` prefer the addresses that it announced. */
+  recorded(nodeId: NodeId): MapNode | undefined {
+    const record = this.#nodes.get(nodeId)?.record;
+    if (record === undefined) return this.founding.node(nodeId);
+    const { http, peer, labels, weight, standing } = record;
+    return { nodeId, http, peer, labels, weight, standing };
+  }
+
+  announced(nodeId: NodeId): NodeAddresses | undefined {
+    return this.#announced.get(nodeId);
+  }
+
+  /** Announced addresses are kept in memory only, and are not passed on: see `addresses/announcements.ts`. */
+  setAnnounced(nodeId: NodeId, addresses: NodeAddresses | undefined): void {
+    if (addresses === undefined) this.#announced.delete(nodeId);
+    else this.#announced.set(nodeId, addresses);
+    this.#current = this.#build(this.epoch);
+    for (const listener of this.#addressListeners) listener();
+  }
+
+  /** `listener` is called after `setAnnounced`, which changes no record and is not reported to `onChange`. */
+  onAnnounced(listener: () => void): void {
+    this.#addressListeners.push(listener);
+  }
+
   /** How often this node came with nothing: 0 for a founder that never did. */
   stayOf(nodeId: MapNode['nodeId']): number {
     return this.#nodes.get(nodeId)?.record.stay ?? 0;
@@ -68,7 +96,7 @@ export class LiveMap implements PartitionMap {
 
   /** Takes what is newer than what is known, in any order and from anybody who knows it. Returns whether anything was. */
   take({ nodes, partitions, replication }: MapChange): boolean {
-    const newerNodes = takeNewer<string, NodeRecord>(this.#nodes, ({ nodeId }) => nodeId, nodes);
+    const newerNodes = takeNewer(this.#nodes, ({ nodeId }) => nodeId, nodes);
     const newerPartitions = takeNewer(this.#partitions, ({ id }) => id, partitions);
     const isNewFactor = replication !== undefined && replication.revision > (this.#replication?.revision ?? 0);
     if (isNewFactor) this.#replication = replication;
@@ -93,10 +121,11 @@ export class LiveMap implements PartitionMap {
 
   #build(epoch: number): PartitionMap {
     const { founding } = this;
-    const founders = founding.nodes.filter(({ nodeId }) => !this.#nodes.has(nodeId));
-    const recorded = [...this.#nodes.values()].map(({ record }): MapNode => {
-      const { nodeId, http, peer, labels, weight, standing } = record;
-      return { nodeId, http, peer, labels, weight, standing };
+    const nodeIds = new Set([...founding.nodes.map(({ nodeId }) => nodeId), ...this.#nodes.keys()]);
+    const nodes = [...nodeIds].toSorted(compareText).flatMap((nodeId): MapNode[] => {
+      const [node, announced] = [this.recorded(nodeId), this.#announced.get(nodeId)];
+      if (node === undefined) return [];
+      return [announced === undefined || haveSameAddresses(node, announced) ? node : { ...node, ...announced }];
     });
     const current = (partition: PartitionDescriptor): PartitionDescriptor => {
       const record = this.#partitions.get(partition.id)?.record;
@@ -107,11 +136,16 @@ export class LiveMap implements PartitionMap {
     return createPartitionMap({
       epoch,
       replicationFactor: this.#replication?.record.factor ?? founding.replicationFactor,
-      nodes: [...founders, ...recorded].toSorted((a, b) => compareText(a.nodeId, b.nodeId)),
+      nodes,
       partitions: founding.partitions.map(current),
       metadata: current(founding.metadata),
     });
   }
+}
+
+/** Enabling TLS does not move a node, so the scheme is ignored. */
+export function haveSameAddresses(one: NodeAddresses, other: NodeAddresses): boolean {
+  return one.peer === other.peer && isSameAddress(one.http, other.http);
 }
 
 /** The newest revision that was taken; 0 when all was known. */

@@ -12,6 +12,7 @@ import type { Logger } from '../../base/logger.ts';
 import type { Config } from '../../config/config.ts';
 import type { NodeId, PartitionId } from '../../ports/ids.ts';
 import type { Transport } from '../../ports/transport.ts';
+import { recordAddresses } from '../addresses/record-addresses.ts';
 import { memberNodes } from '../map/partition-map.ts';
 import type { StatusReports } from '../admin/status.ts';
 import type {
@@ -290,6 +291,7 @@ export class Controller {
     if (!(await this.#isRead(this.#deadline()))) return;
     this.#observeNodes();
     await this.#admission.step();
+    await recordAddresses(this.#ports, this.#cluster().isUp, this.#deadline());
     await this.#retire();
     await this.#levelRaiser.step(this.#deadline());
     this.#leadersStuck = false;

@@ -13,27 +13,21 @@
  */
 import type { LimitsConfig } from '../../config/config.ts';
 import type { Logger } from '../../base/logger.ts';
-import { parseFounding } from '../../cluster/bootstrap/founding.ts';
-import { decodeMapChange } from '../../cluster/map/records.ts';
+import type { DialTarget } from '../../cluster/addresses/dial-list.ts';
+import { memberNodes, type MapNode } from '../../cluster/map/partition-map.ts';
 import { storedMap } from '../../cluster/map/stored-map.ts';
 import type { Clock } from '../../ports/clock.ts';
 import type { IdentityStore, PeerIncarnation } from '../../ports/identity.ts';
 import type { NodeId } from '../../ports/ids.ts';
-import { hostAndPort, type NodeTransport, type TransportBinding } from '../composition.ts';
+import type { NodeTransport, TransportBinding } from '../composition.ts';
 import { laterStart, memberSeenRpc, seenAnswer, verifyIncarnation } from './incarnations.ts';
 import { tryCall } from '../../rpc/rpc.ts';
 import { RpcServer } from '../../rpc/server.ts';
 import { supportedLevel } from '../../base/feature-levels.ts';
 
-export interface Member {
-  readonly nodeId: NodeId;
-  readonly http: string;
-  readonly peer: string;
-}
-
 export interface OldCopyOptions {
   readonly identity: Pick<IdentityStore, 'identity' | 'peer' | 'savePeer'>;
-  readonly members: readonly Member[];
+  readonly members: readonly DialTarget[];
   readonly startTransport: (
     binding: TransportBinding,
   ) => Promise<Pick<NodeTransport, 'setPeers' | 'request' | 'connected' | 'close'>>;
@@ -53,19 +47,9 @@ const startingReason = 'this node is about to start';
 const liveCopyReason = 'it was copied from a node that had not stopped cleanly, so it may lack acknowledged writes';
 
 /** All other members, as far as this node's disk knows; none before it has taken part in the founding. */
-export function otherMembers(identity: Pick<IdentityStore, 'identity' | 'map'>): readonly Member[] {
-  const { nodeId, formation } = identity.identity();
-  const parsed = formation.phase === 'unformed' ? undefined : parseFounding(formation.founding);
-  if (parsed?.type !== 'founding') return [];
-  const recorded = decodeMapChange(identity.map())?.nodes.map(({ record }) => record) ?? [];
-  const founders = parsed.bootstrap.nodes.filter((node) => !recorded.some((record) => record.nodeId === node.nodeId));
-  const all = [
-    ...founders.map((node) => ({ ...node, nodeId: node.nodeId as NodeId })),
-    ...recorded.filter(({ standing }) => standing !== 'removed'),
-  ];
-  return all
-    .filter((member) => member.nodeId !== nodeId)
-    .map(({ nodeId: id, http, peer }) => ({ nodeId: id, http, peer }));
+export function otherMembers(identity: Pick<IdentityStore, 'identity' | 'map'>): readonly MapNode[] {
+  const map = storedMap(identity);
+  return map === undefined ? [] : memberNodes(map).filter(({ nodeId }) => nodeId !== identity.identity().nodeId);
 }
 
 /** Whether every group keeps a majority without this node, according to the stored map. */
@@ -140,7 +124,7 @@ export async function findOldCopy(options: OldCopyOptions): Promise<string | und
     maybeFinish();
   });
   try {
-    transport.setPeers(members.map(({ nodeId: peer, peer: address }) => ({ nodeId: peer, ...hostAndPort(address) })));
+    transport.setPeers(members);
     return await found;
   } finally {
     over = true;

@@ -64,6 +64,11 @@ export const clusterMutants = {
     description: 'A node trusts the target replication factor, and quarantines the only copy of a partition.',
     edits: [{ file: 'node/quarantine/doubt', find: '|| onlyCopiesOn(', replace: '&& onlyCopiesOn(' }],
   },
+  'address-from-old-start': {
+    description:
+      'A node accepts the address that an earlier start of a member announces, so a stale copy diverts traffic.',
+    edits: [{ file: 'cluster/addresses/announcements', find: 'return isNewestStart &&', replace: 'return' }],
+  },
   'in-doubt-until-restart': {
     description:
       "A replica's quarantine is kept only in memory, so after a restart it votes and acknowledges despite having " +

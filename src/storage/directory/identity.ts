@@ -49,6 +49,14 @@ interface IdentityContent extends NodeIdentity {
   /** `running` also after a crash. `copied`: found `running` with another anchor, and not cleared for use since. */
   readonly run?: 'running' | 'stopped' | 'copied' | undefined;
   readonly lastRun?: PeerIncarnation | undefined;
+  /** Where the node has listened, oldest first. Earlier versions neither write nor keep this field. */
+  readonly listeners?: readonly Listeners[] | undefined;
+}
+
+/** The bind addresses of one start, each as host:port. */
+export interface Listeners {
+  readonly http: string;
+  readonly peer: string;
 }
 
 interface SeenPeer extends PeerIncarnation {
@@ -62,6 +70,8 @@ export interface OpenIdentity extends IdentityStore {
   wasCopiedSinceMeeting(nodeId: NodeId): boolean;
   /** The last start that took part in the cluster. No peer can have seen a later one from this directory. */
   lastRun(): PeerIncarnation | undefined;
+  listeners(): readonly Listeners[];
+  saveListeners(listeners: readonly Listeners[]): void;
   /** Call before connecting to any peer as a member. */
   markRunning(): void;
   /** Declares that the directory holds everything that the node ever acknowledged. */
@@ -115,6 +125,7 @@ export async function openIdentity(options: IdentityOptions): Promise<OpenIdenti
       peers: isCopied ? peers.map((peer) => ({ ...peer, beforeCopy: true })) : peers,
       run: isLiveCopy(directory) ? 'copied' : stored?.run,
       lastRun: stored?.lastRun,
+      listeners: stored?.listeners,
       anchor: ensureAnchor(directory),
     });
   } catch (error) {
@@ -173,6 +184,14 @@ class StoredIdentity implements OpenIdentity {
 
   lastRun(): PeerIncarnation | undefined {
     return this.#content.lastRun;
+  }
+
+  listeners(): readonly Listeners[] {
+    return this.#content.listeners ?? [];
+  }
+
+  saveListeners(listeners: readonly Listeners[]): void {
+    if (listeners !== this.#content.listeners) this.#save({ ...this.#content, listeners });
   }
 
   markRunning(): void {

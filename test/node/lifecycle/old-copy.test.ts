@@ -1,5 +1,6 @@
 /** A node that comes back asks, before all else, whether anybody has seen a later start of it than its disk knows. */
 import { describe, expect, test } from 'vitest';
+import { hostAndPort } from '../../../src/base/addresses.ts';
 import { canonicalFounding } from '../../../src/cluster/bootstrap/founding.ts';
 import { encodeMapChange } from '../../../src/cluster/map/records.ts';
 import { silentLogger } from '../../../src/base/logger.ts';
@@ -42,7 +43,7 @@ class World {
     for (const [peer, answer] of answers) this.answers.set(peer, answer);
     void findOldCopy({
       identity: this.identity,
-      members: otherMembers(this.identity),
+      members: otherMembers(this.identity).map(({ nodeId, peer }) => ({ nodeId, ...hostAndPort(peer) })),
       startTransport: (binding) => {
         this.binding = binding;
         return Promise.resolve({

@@ -1,0 +1,120 @@
+/**
+ * Lets a member restart at a new address. Every node announces its addresses on each connection that it makes, and the
+ * receiver uses them at once: the metadata group may need that very node for its quorum. The controller then makes the
+ * change durable (`record-addresses.ts`).
+ *
+ * Safety: an announcement counts only while it comes from the newest start of its node that a handshake has verified.
+ * A stale copy of a data directory therefore cannot divert traffic, and neither can a delayed message. Addresses are
+ * only hints for dialing: every handshake checks again who responds.
+ */
+import { hostPortPattern, httpUrlPattern } from '../../api/member-fields.ts';
+import type { Clock } from '../../ports/clock.ts';
+import type { IdentityStore, PeerIncarnation } from '../../ports/identity.ts';
+import type { NodeId } from '../../ports/ids.ts';
+import type { Logger } from '../../base/logger.ts';
+import type { Transport } from '../../ports/transport.ts';
+import { tryCall, type Rpc } from '../../rpc/rpc.ts';
+import type { RpcRegistry } from '../../rpc/server.ts';
+import { fieldsOf, isCount } from '../../rpc/shapes.ts';
+import type { NodeAddresses } from '../map/descriptors.ts';
+import { haveSameAddresses, type LiveMap } from '../map/live-map.ts';
+import { stayOf } from '../map/records.ts';
+
+export interface AnnouncementsPorts {
+  /** The addresses of this node. */
+  readonly advertised: NodeAddresses;
+  readonly map: LiveMap;
+  readonly identity: Pick<IdentityStore, 'identity' | 'peer'>;
+  readonly transport: Pick<Transport, 'request' | 'connected'>;
+  readonly clock: Clock;
+  readonly logger: Pick<Logger, 'info'>;
+}
+
+type Announcement = NodeAddresses & PeerIncarnation;
+
+const [peerShape, httpShape] = [new RegExp(hostPortPattern), new RegExp(httpUrlPattern)];
+
+/** The response says whether the announcement was accepted. */
+export const announceRpc: Rpc<Announcement, boolean> = {
+  name: 'member.address',
+  decodeRequest(payload) {
+    const { http, peer, incarnation, nonce } = fieldsOf(payload);
+    if (typeof http !== 'string' || typeof peer !== 'string' || typeof nonce !== 'string') return undefined;
+    const isValid = httpShape.test(http) && peerShape.test(peer) && isCount(incarnation);
+    return isValid ? { http, peer, incarnation, nonce } : undefined;
+  },
+  decodeResponse: (payload) => (typeof payload === 'boolean' ? payload : undefined),
+  malformedReply: false,
+};
+
+/** The timeout of an announcement, and the pause before it is repeated. Older versions fail every one. */
+const retryMs = 2000;
+
+export class Announcements {
+  readonly #ports: AnnouncementsPorts;
+  readonly #received = new Map<NodeId, Announcement>();
+  readonly #cancelRetry = new Map<NodeId, () => void>();
+  #stopped = false;
+
+  constructor(ports: AnnouncementsPorts) {
+    this.#ports = ports;
+    const { map, identity, advertised } = ports;
+    map.setAnnounced(identity.identity().nodeId, advertised);
+    map.onChange(() => this.dropOutdated());
+  }
+
+  register(server: RpcRegistry): void {
+    server.register(announceRpc, (announcement, from) => {
+      if (!this.#isCurrent(from, announcement)) return false;
+      const { map, logger } = this.#ports;
+      const { http, peer } = announcement;
+      const known = map.node(from);
+      if (known !== undefined && !haveSameAddresses(known, announcement)) {
+        logger.info({ peer: from, http, peerAddress: peer }, 'peer announced a new address');
+      }
+      this.#received.set(from, announcement);
+      map.setAnnounced(from, { http, peer });
+      return true;
+    });
+  }
+
+  peerUp(peer: NodeId): void {
+    void this.#announce(peer);
+  }
+
+  /** Call when a peer has restarted. Its new start may have returned to the recorded address with an older version. */
+  dropOutdated(): void {
+    for (const [nodeId, announcement] of this.#received) {
+      if (this.#isCurrent(nodeId, announcement)) continue;
+      this.#received.delete(nodeId);
+      this.#ports.map.setAnnounced(nodeId, undefined);
+    }
+  }
+
+  stop(): void {
+    this.#stopped = true;
+    for (const cancel of this.#cancelRetry.values()) cancel();
+  }
+
+  /** A node that rejoins without its data has a later stay, and its admission records its address. */
+  #isCurrent(nodeId: NodeId, { incarnation, nonce }: PeerIncarnation): boolean {
+    const { identity, map } = this.#ports;
+    const newest = identity.peer(nodeId);
+    const isNewestStart = newest?.incarnation === incarnation && newest.nonce === nonce;
+    return isNewestStart && stayOf(incarnation) >= map.stayOf(nodeId);
+  }
+
+  async #announce(peer: NodeId): Promise<void> {
+    const { identity, advertised, transport, clock } = this.#ports;
+    const { incarnation, nonce, formation } = identity.identity();
+    // A node reconnects to all its peers once its cluster is formed.
+    if (formation.phase !== 'formed' || !transport.connected(peer)) return;
+    const answer = await tryCall(transport, peer, announceRpc, { ...advertised, incarnation, nonce }, retryMs);
+    if (answer !== undefined || this.#stopped) return;
+    this.#cancelRetry.get(peer)?.();
+    this.#cancelRetry.set(
+      peer,
+      clock.after(retryMs, () => this.peerUp(peer)),
+    );
+  }
+}

@@ -1,0 +1,28 @@
+/** Where a node dials the other members. */
+import { hostAndPort, type HostAndPort } from '../../base/addresses.ts';
+import type { Config } from '../../config/config.ts';
+import type { NodeId } from '../../ports/ids.ts';
+import type { LiveMap } from '../map/live-map.ts';
+import { memberNodes } from '../map/partition-map.ts';
+
+export interface DialTarget extends HostAndPort {
+  readonly nodeId: NodeId;
+  /** Tried in turn while the first address fails. */
+  readonly fallbacks?: readonly HostAndPort[];
+}
+
+/**
+ * Prefers the address that a member has announced, then the configured ones, then the recorded one. All of them are
+ * kept, so that an override left over from an earlier move cannot cut a member off.
+ */
+export function dialList(map: LiveMap, { peer, bootstrap }: Pick<Config, 'peer' | 'bootstrap'>): DialTarget[] {
+  const overrides = new Map(Object.entries(peer.addresses ?? {}));
+  return memberNodes(map).map(({ nodeId, peer: current }) => {
+    const listed = bootstrap?.nodes.find((node) => node.nodeId === nodeId)?.peer;
+    // An entry that differs from the stored bootstrap list was edited for a move.
+    const edited = listed === map.founding.node(nodeId)?.peer ? undefined : listed;
+    const candidates = [map.announced(nodeId)?.peer, overrides.get(nodeId), edited, map.recorded(nodeId)?.peer];
+    const [first = current, ...others] = new Set(candidates.filter((address) => address !== undefined));
+    return { nodeId, ...hostAndPort(first), fallbacks: others.map(hostAndPort) };
+  });
+}

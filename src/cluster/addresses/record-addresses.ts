@@ -1,0 +1,35 @@
+/** The controller's part in an address change: it writes announced addresses into the members' records. */
+import type { Logger } from '../../base/logger.ts';
+import type { NodeId } from '../../ports/ids.ts';
+import { haveSameAddresses, type LiveMap } from '../map/live-map.ts';
+import type { NodeRecord } from '../map/records.ts';
+import type { MetadataState } from '../metadata/state.ts';
+import type { MetadataWriter } from '../metadata/writer.ts';
+
+export interface RecordAddressesPorts {
+  readonly map: LiveMap;
+  readonly state: Pick<MetadataState, 'nodes'>;
+  readonly writer: Pick<MetadataWriter, 'write'>;
+  readonly logger: Logger;
+}
+
+/** Skips a node that the controller cannot reach, whose new address may be a mistake. */
+export async function recordAddresses(
+  { map, state, writer, logger }: RecordAddressesPorts,
+  isUp: (nodeId: NodeId) => boolean,
+  deadlineAt: number,
+): Promise<void> {
+  for (const { nodeId } of map.nodes) {
+    // Read for each node, because the map may change during a write.
+    const [node, recorded] = [map.node(nodeId), map.recorded(nodeId)];
+    if (node === undefined || recorded === undefined || haveSameAddresses(node, recorded) || !isUp(nodeId)) continue;
+    const { http, peer } = node;
+    const known = state.nodes.get(nodeId);
+    // The stay does not change: the node has kept its data and its votes.
+    const record: NodeRecord = { ...(known?.record ?? { ...recorded, stay: 0, nonce: '' }), http, peer };
+    if (record.standing === 'joining' || record.standing === 'removed') continue;
+    const put = { type: 'put', record: { type: 'node', record }, revision: known?.revision ?? 0 } as const;
+    if ((await writer.write([put], deadlineAt)) !== 'written') return;
+    logger.info({ peer: nodeId, http, peerAddress: peer }, 'recorded the new address of a member');
+  }
+}
