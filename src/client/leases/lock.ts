@@ -97,7 +97,8 @@ export class Lock implements AsyncDisposable {
     const { succeeded, results } = await runTransaction(this.#connection, prepared, options).catch((error: unknown) => {
       if (!(error instanceof FlotillaError) || error.code !== 'cross_partition') throw error;
       const detail = `A fenced write needs keys in the lock's partition. Start each key with ${this.tag}.`;
-      throw new FlotillaError({ ...error, detail });
+      const { code, outcome, status, requestId } = error;
+      throw new FlotillaError({ code, detail, outcome, retryable: false, status, requestId, cause: error });
     });
     if (succeeded) return { succeeded, results };
     const own = results.at(-1);
