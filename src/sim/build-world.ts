@@ -84,7 +84,10 @@ export function buildWorld({ seed, swarm: overrides = {}, print }: SimulationOpt
     violated,
   };
   const nodes = buildNodes(world, swarm, () => injector);
-  const onCutOff = (leader: SimNode): void => workload.turnTo(leader);
+  const onCutOff = (leader: SimNode): void => {
+    workload.turnTo(leader);
+    backups.turnTo(leader);
+  };
   const injector: FaultInjector = new FaultInjector({ world, swarm, nodes, onCutOff });
   world.judge.onElected = (partition) => injector.elected(partition);
 
@@ -92,6 +95,7 @@ export function buildWorld({ seed, swarm: overrides = {}, print }: SimulationOpt
   const leases = new LeaseClients({ scheduler, trace, random: new Random(seed, 'leases'), nodes, swarm, violated });
   const timeoutMs = swarm.requestTimeoutMs;
   const backups = new BackupClients({
+    network: world.network,
     scheduler,
     trace,
     random: new Random(seed, 'backups'),

@@ -156,6 +156,8 @@ export function drawSwarm(random: Random, overrides: Partial<Swarm> = {}): Swarm
   };
   return {
     ...swarm,
+    // Only a leader of all partitions can finish a cut while it is isolated.
+    backedUp: overrides.backedUp ?? (swarm.backedUp || swarm.partitions === 1),
     faults: bearsDamage(swarm) ? swarm.faults : swarm.faults.filter((kind) => kind !== 'damage'),
     factorChangeEveryMs: swarm.clusterChangeEveryMs === 0 ? 0 : swarm.factorChangeEveryMs,
   };

@@ -162,7 +162,10 @@ describe('a backup that has begun fails visibly and releases its cut', () => {
       ...auth.policy,
       tokens: [{ hash: tokenHash(token), name: 'root', roles: ['admin'], createdAt: 1, expiresAt: 0 }],
     };
-    cuts.beforePage = async (at) => void (at === 1 && (auth.policy = { ...auth.policy, tokens: [] }));
+    cuts.beforePage = async (at) => {
+      if (at === 1) auth.policy = { ...auth.policy, tokens: [] };
+      return undefined;
+    };
     const response = await fetch(url, { headers: { Authorization: `Bearer ${token}` } });
     await expect(response.arrayBuffer()).rejects.toThrow();
     await expectFailure('revoked');

@@ -11,11 +11,13 @@ import { isRefusal } from '../../service/refusal.ts';
 import { findGap } from '../checkers/backup-check.ts';
 import type { Trace } from '../trace.ts';
 import { Violation } from '../violation.ts';
+import type { Network } from '../world/network.ts';
 import type { SimNode } from '../world/sim-node.ts';
 import { Attempt, retryPauseMs, type AttemptOptions } from './attempt.ts';
 
 export interface BackupClientsOptions extends AttemptOptions {
   readonly trace: Trace;
+  readonly network: Pick<Network, 'clog'>;
   readonly violated: (error: unknown) => void;
 }
 
@@ -26,6 +28,9 @@ const restMs = 1200;
 /** A round writes for this long on average before its backup starts, and on until it ends, up to `writesMax`. */
 const leadMs = 100;
 const writesMax = 40;
+/** Some backups reach one node late, so that several writes fit between the holds of two leaders. */
+const skewedShare = 0.5;
+const skewMsMax = 100;
 
 export class BackupClients {
   /** Backups that were complete. */
@@ -35,6 +40,7 @@ export class BackupClients {
   /** The writer rests once it has acknowledged this many. */
   #target = 0;
   #isWriting = false;
+  #started = false;
   #stopped = false;
 
   constructor(options: BackupClientsOptions) {
@@ -42,13 +48,15 @@ export class BackupClients {
   }
 
   start(): void {
-    const { scheduler, random } = this.#options;
+    const { scheduler, random, nodes } = this.#options;
+    this.#started = true;
     scheduler.after(random.exponential(restMs), () => {
-      this.#target = this.#acknowledged + writesMax;
-      if (!this.#isWriting) this.#write();
+      this.#resumeWriter();
       scheduler.after(random.exponential(leadMs), () => {
         if (this.#stopped) return;
-        this.#backUp(() => {
+        const node = random.pick(nodes);
+        if (random.chance(skewedShare)) this.#skew(node);
+        this.#backUp(node, () => {
           this.#target = 0;
           this.start();
         });
@@ -60,10 +68,33 @@ export class BackupClients {
     this.#stopped = true;
   }
 
-  /** Takes and judges one backup through any node. */
-  #backUp(done: () => void): void {
-    const { scheduler, random, nodes, trace, timeoutMs, violated } = this.#options;
-    const node = random.pick(nodes);
+  /** Asks a leader that was just cut off for a backup, once the others may have replaced it and written. */
+  turnTo(leader: SimNode): void {
+    const { scheduler, random } = this.#options;
+    if (!this.#started) return;
+    this.#resumeWriter();
+    scheduler.after(random.between(1000, 3000), () => {
+      if (!this.#stopped) this.#backUp(leader, () => undefined);
+    });
+  }
+
+  #skew({ nodeId: from }: SimNode): void {
+    const { scheduler, random, nodes, network } = this.#options;
+    const to = random.pick(nodes).nodeId;
+    const delayMs = random.between(0, skewMsMax);
+    network.clog(from, to, delayMs);
+    // Long enough to find the leaders and send the holds.
+    scheduler.after(3 * delayMs, () => network.clog(from, to, 0));
+  }
+
+  #resumeWriter(): void {
+    this.#target = this.#acknowledged + writesMax;
+    if (!this.#isWriting) this.#write();
+  }
+
+  /** Takes and judges one backup. */
+  #backUp(node: SimNode, done: () => void): void {
+    const { scheduler, random, trace, timeoutMs, violated } = this.#options;
     const backups = node.services()?.backups;
     if (backups === undefined) return done();
     const least = this.#acknowledged;
