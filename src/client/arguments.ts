@@ -151,7 +151,12 @@ export const optionCheckers = {
     namespace: unsupported(text('keyPrefix'), 'call namespace(prefix) on the store'),
   }),
   get: optionsOf<Options.GetOptions>('get', read),
-  getMany: optionsOf<Options.GetOptions>('getMany', read),
+  getMany: optionsOf<Options.GetManyOptions>('getMany', { ...read, atomic: flag('snapshot') }),
+  transaction: optionsOf<Options.CallOptions>('transaction', {
+    ...change,
+    idempotencyKey: unsupported(idempotencyKey, 'each attempt is a different write'),
+  }),
+  txSet: optionsOf<Options.TxSetOptions>('tx.set', { ...stored, ...noConditions('read the key with tx.get') }),
   set: optionsOf<Options.SetOptions>('set', { ...stored, ...conditions, ...write }),
   setJson: optionsOf<Options.SetOptions>('setJson', { ...stored, ...conditions, ...write }),
   delete: optionsOf<Options.WriteOptions>('delete', {

@@ -156,6 +156,26 @@ export interface UpdateOptions extends CallOptions {
   readonly contentType?: string;
 }
 
+export interface GetManyOptions extends GetOptions {
+  /** Reads all keys at one moment, in one transaction: at most 1,000 keys and 2 MiB of values. Default false. */
+  readonly atomic?: boolean;
+}
+
+export type TxSetOptions = Pick<SetOptions, 'ttl' | 'keepTtl' | 'lease' | 'contentType'>;
+
+/** The reads and writes of one run of `store.transaction`. Writes are buffered until the function returns. */
+export interface Tx {
+  /** Reads each key once. A value that this transaction has set comes back with revision 0 and an empty `etag`. */
+  get(key: Key): Promise<Entry | undefined>;
+  getMany(keys: Iterable<Key> & object): Promise<(Entry | undefined)[]>;
+  set(key: Key, value: Value, options?: TxSetOptions): void;
+  setJson(key: Key, value: unknown, options?: TxSetOptions): void;
+  delete(key: Key): void;
+}
+
+/** It may run several times, so it should have no effects outside `tx`. */
+export type TransactionFunction<Result> = (tx: Tx) => Result | PromiseLike<Result>;
+
 type OperationWith<Extra> =
   | { readonly op: 'get'; readonly key: Key }
   | ({ readonly op: 'delete'; readonly key: Key } & Extra)

@@ -5,7 +5,7 @@ import { clusterStatus, type ClusterCalls } from './cluster.ts';
 import { Connection, type StoreOptions } from './connection.ts';
 import { deletePrefix } from './delete-prefix.ts';
 import { invalidArgument } from './flotilla-error.ts';
-import { getMany } from './get-many.ts';
+import { getAtomically, getMany } from './get-many.ts';
 import { checkedOperations, deleteOf, incrementOf, putOf, touchOf } from './key-operation.ts';
 import { KeySpace } from './key-space.ts';
 import { Election } from './leases/election.ts';
@@ -27,6 +27,7 @@ import type {
   DeleteResult,
   Entry,
   FolderScanOptions,
+  GetManyOptions,
   GetOptions,
   IncrementOptions,
   IncrementResult,
@@ -42,6 +43,7 @@ import type {
   StoreStatus,
   TouchResult,
   Transaction,
+  TransactionFunction,
   TxnResult,
   UpdateOptions,
   Updater,
@@ -51,6 +53,7 @@ import type {
 import { abortRestore, abortTimeoutMsDefault, restore } from './restore.ts';
 import { bytesOf } from './request-parts.ts';
 import { scanPages } from './scan.ts';
+import { runOptimistic } from './optimistic.ts';
 import { prepareTransaction, runTransaction } from './txn.ts';
 import { Update } from './update.ts';
 import { jsonText } from './values.ts';
@@ -100,11 +103,16 @@ export class Store {
   }
 
   /**
-   * Reads any number of keys and returns their entries in order, with undefined for a missing key. It is not a snapshot,
-   * and `timeoutMs` applies to each read. Fails if any read fails.
+   * Reads any number of keys and returns their entries in order, with undefined for a missing key. Without `atomic` it is
+   * not a snapshot, and `timeoutMs` applies to each read. Fails if any read fails.
    */
-  async getMany(keys: Iterable<Key> & object, options: GetOptions = {}): Promise<(Entry | undefined)[]> {
+  async getMany(keys: Iterable<Key> & object, options: GetManyOptions = {}): Promise<(Entry | undefined)[]> {
     optionCheckers.getMany.check(options);
+    if (options.atomic === true) {
+      return getAtomically(keys, options, (gets) =>
+        runTransaction(this.#connection, prepareTransaction(gets, this.#keys), options),
+      );
+    }
     const limits = this.#connection.limits(options);
     return getMany(keys, this.#keys, (key) => this.#connection.operations.get(key, options, limits));
   }
@@ -197,12 +205,21 @@ export class Store {
   }
 
   /**
-   * Atomically runs `then` if every comparison holds, and `else` otherwise. All keys must be in one partition, which a
-   * common `{tag}` guarantees; otherwise it fails with `cross_partition`. Automatic retries apply at most once.
+   * Atomically runs `then` if every comparison holds, and `else` otherwise. It may name any keys, and is fastest if they
+   * share a `{tag}`. Automatic retries apply at most once.
    */
   async txn(transaction: Transaction, options: BatchOptions = {}): Promise<TxnResult> {
     optionCheckers.txn.check(options);
     return runTransaction(this.#connection, prepareTransaction(transaction, this.#keys), options);
+  }
+
+  /**
+   * Runs `run`, then atomically applies its writes if nothing that it read has changed, and returns its result. Otherwise
+   * it waits briefly and runs it again, by default for up to 60 s. If `run` throws, nothing is written. After an error with
+   * outcome `unknown`, the writes of the last run may have been applied.
+   */
+  async transaction<Result>(run: TransactionFunction<Result>, options: CallOptions = {}): Promise<Result> {
+    return runOptimistic({ connection: this.#connection, keys: this.#keys, commit: this.txn.bind(this) }, run, options);
   }
 
   /**

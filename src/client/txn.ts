@@ -1,4 +1,4 @@
-/** Transactions: comparisons and two lists of operations, applied atomically in one partition. */
+/** Transactions: comparisons and two lists of operations, applied atomically. */
 import { jsonOf } from './answers.ts';
 import { partCheckers } from './arguments.ts';
 import { operationInJson, resultOf, type JsonResult } from './batch.ts';

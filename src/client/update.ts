@@ -4,44 +4,34 @@
  * Safety: the function runs again only after `precondition_failed`. The log decides that result for every attempt of the
  * write (`outcome.ts`), so the write was not applied and never will be. Any other error ends the update.
  */
-import { performance } from 'node:perf_hooks';
-import { onAbort } from './abort.ts';
 import { isBytes } from './arguments.ts';
 import type { CallLimits } from './caller.ts';
+import { ConflictRetries } from './conflict-retries.ts';
 import { FlotillaError, invalidArgument } from './flotilla-error.ts';
-import { clientLimits } from './limits.ts';
 import { leaseIdOf } from './key-operation.ts';
 import type { Operations } from './operations.ts';
 import type { Entry, Key, UpdateOptions, Updater, Value } from './options.ts';
 import { bytesOf } from './request-parts.ts';
 import { contentOf } from './values.ts';
 
-const backOffMsMax = 1000;
-
 export class Update {
   readonly #operations: Operations;
   readonly #key: Key;
   readonly #options: UpdateOptions;
-  readonly #limits: CallLimits;
-  /** A conflict means that another writer succeeded, so by default conflicts are retried for longer than a request. */
-  readonly #totalMs: number;
-  readonly #deadlineAtMs: number;
+  readonly #retries: ConflictRetries;
 
   constructor(operations: Operations, key: Key, options: UpdateOptions, limits: CallLimits) {
     this.#operations = operations;
     this.#key = key;
     this.#options = options;
-    this.#limits = limits;
-    this.#totalMs = options.timeoutMs ?? clientLimits.timeoutMsMax;
-    this.#deadlineAtMs = performance.now() + this.#totalMs;
+    this.#retries = new ConflictRetries('update', options.timeoutMs, limits);
   }
 
   async run(updater: Updater): Promise<Entry | undefined> {
     if (typeof updater !== 'function')
       throw invalidArgument('update takes a function, as in update(key, (entry) => value).');
-    for (let conflicts = 0; ; conflicts += 1) {
-      const startMs = performance.now();
-      const entry = await this.#operations.get(this.#key, {}, this.#requestLimits(conflicts));
+    for (;;) {
+      const entry = await this.#operations.get(this.#key, {}, this.#retries.limits());
       const value = await updater(entry);
       if (value === undefined) return entry;
       if (value !== null && !isBytes(value)) {
@@ -50,17 +40,14 @@ export class Update {
         );
       }
       try {
-        const limits = this.#requestLimits(conflicts);
+        const limits = this.#retries.limits();
         return await (value === null ? this.#delete(entry, limits) : this.#put(entry, value, limits));
       } catch (error) {
         if (!(error instanceof FlotillaError)) throw error;
-        if (error.outcome === 'unknown') throw undecided(error);
+        if (error.outcome === 'unknown') throw this.#retries.undecided(error);
         if (error.code !== 'precondition_failed') throw error;
       }
-      // Full jitter, in units of an attempt's duration: that is how long two writers must stay apart.
-      const nowMs = performance.now();
-      const waitMs = Math.random() * Math.min(backOffMsMax, (nowMs - startMs) * 2 ** (conflicts + 1));
-      await pause(Math.min(waitMs, this.#deadlineAtMs - nowMs), this.#limits.signal);
+      await this.#retries.backOff();
     }
   }
 
@@ -89,14 +76,6 @@ export class Update {
     });
     return { ...contentOf(bytes), revision, etag, contentType, expiresAt, stalenessMs: undefined };
   }
-
-  /** Throws once the deadline has passed. */
-  #requestLimits(conflicts: number): CallLimits {
-    const leftMs = Math.round(this.#deadlineAtMs - performance.now());
-    if (leftMs >= 1) return { ...this.#limits, timeoutMs: Math.min(leftMs, this.#limits.timeoutMs) };
-    const detail = `The update did not finish within ${this.#totalMs} ms. Conflicts with other writers: ${conflicts}.`;
-    throw new FlotillaError({ code: 'deadline_exceeded', detail, outcome: 'not_applied', retryable: true });
-  }
 }
 
 const defaultType = 'application/octet-stream';
@@ -105,25 +84,4 @@ const defaultType = 'application/octet-stream';
 function lacksKeepTtl(error: unknown): boolean {
   if (!(error instanceof FlotillaError) || error.outcome !== 'not_applied') return false;
   return error.code === 'feature_not_enabled' || (error.code === 'invalid_request' && /keep_?ttl/i.test(error.detail));
-}
-
-/** The write's own advice, to repeat it with its idempotency key, does not apply to an update. */
-function undecided(cause: FlotillaError): FlotillaError {
-  const { code, status, requestId } = cause;
-  const detail = `The update failed (${code}), but its write may have been applied, or may still be. It was not rerun.`;
-  return new FlotillaError({ code, status, requestId, detail, outcome: 'unknown', retryable: false, cause });
-}
-
-/** Ends early on an abort, which the next request then reports. */
-function pause(ms: number, signal: AbortSignal | undefined): Promise<void> {
-  if (signal?.aborted === true) return Promise.resolve();
-  return new Promise((resolve) => {
-    const wake = (): void => {
-      clearTimeout(timer);
-      stopListening?.();
-      resolve();
-    };
-    const timer = setTimeout(wake, Math.max(0, ms));
-    const stopListening = signal && onAbort(signal, wake);
-  });
 }

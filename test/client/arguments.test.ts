@@ -39,12 +39,13 @@ async function expectInvalid(call: () => unknown, detail: string): Promise<void>
   expect(error.detail).toContain(detail);
 }
 
-/** These take no call options, or need a held lock; `locks.test.ts` covers them. */
-type Untested = 'connect' | 'election' | 'resign' | 'release' | 'fencedSet';
+/** These take no call options, or need a held lock; `locks.test.ts` and `transaction.test.ts` cover them. */
+type Untested = 'connect' | 'election' | 'resign' | 'release' | 'fencedSet' | 'txSet';
 
 const calls: Record<Exclude<keyof typeof optionCheckers, Untested>, (options: never) => unknown> = {
   get: (options) => store.get('k', options),
   getMany: (options) => store.getMany(['k'], options),
+  transaction: (options) => store.transaction((tx) => tx.delete('k'), options),
   set: (options) => store.set('k', 'v', options),
   setJson: (options) => store.setJson('k', 1, options),
   update: (options) => store.update('k', () => 'v', options),

@@ -4,7 +4,17 @@ import type { Connection } from '../connection.ts';
 import { FlotillaError, invalidArgument } from '../flotilla-error.ts';
 import type { KeySpace } from '../key-space.ts';
 import { clientLimits } from '../limits.ts';
-import type { BatchOptions, CallOptions, Key, SetResult, Transaction, TxnResult, Value } from '../options.ts';
+import type {
+  BatchOptions,
+  CallOptions,
+  Key,
+  SetResult,
+  Transaction,
+  TransactionFunction,
+  TxnResult,
+  Value,
+} from '../options.ts';
+import { runOptimistic } from '../optimistic.ts';
 import { prepareTransaction, runTransaction } from '../txn.ts';
 import type { Contender, Grant } from './contender.ts';
 import { clockedController } from './lease-signal.ts';
@@ -15,13 +25,14 @@ import type { FencedSetOptions } from './options.ts';
  * Created by `store.lock` or `election.campaign`. Keeps the process alive until it is released or lost.
  *
  * A process can be paused after it has checked `signal`, and continue when the lock has a new holder. Only fencing makes
- * that harmless: write with `set` or `txn`, and have other systems reject a `token` below the highest they have seen.
+ * that harmless: write with `set`, `txn` or `transaction`, and have other systems reject a `token` below the highest
+ * they have seen.
  */
 export class Lock implements AsyncDisposable {
   readonly name: string;
   /** The fencing token. Every later holder of this lock has a higher one. */
   readonly token: number;
-  /** Keys that contain this hash tag are in the lock's partition, as `set` and `txn` require. */
+  /** Keys that contain this hash tag are in the lock's partition, which makes fenced writes of them faster. */
   readonly tag: string;
   /** The key that exists, with revision `token`, while the lock is held. It is not in the store's namespace. */
   readonly key: string;
@@ -69,6 +80,11 @@ export class Lock implements AsyncDisposable {
     return this.#fenced(transaction, options);
   }
 
+  /** Like `store.transaction`, but fails with `lock_lost` unless the lock is held when its writes are applied. */
+  async transaction<Result>(run: TransactionFunction<Result>, options: CallOptions = {}): Promise<Result> {
+    return runOptimistic({ connection: this.#connection, keys: this.#keys, commit: this.txn.bind(this) }, run, options);
+  }
+
   /**
    * Passes the lock to the next waiter. Does nothing more when called again, and succeeds if the lock was lost. If it
    * fails, the lock is free within its TTL.
@@ -94,12 +110,7 @@ export class Lock implements AsyncDisposable {
     }
     // A retry with an idempotency key asks what became of an earlier write, which only the cluster knows.
     if (options.idempotencyKey === undefined) this.signal.throwIfAborted();
-    const { succeeded, results } = await runTransaction(this.#connection, prepared, options).catch((error: unknown) => {
-      if (!(error instanceof FlotillaError) || error.code !== 'cross_partition') throw error;
-      const detail = `A fenced write needs keys in the lock's partition. Start each key with ${this.tag}.`;
-      const { code, outcome, status, requestId } = error;
-      throw new FlotillaError({ code, detail, outcome, retryable: false, status, requestId, cause: error });
-    });
+    const { succeeded, results } = await runTransaction(this.#connection, prepared, options);
     if (succeeded) return { succeeded, results };
     const own = results.at(-1);
     if (own?.type === 'get' && own.entry?.revision === this.token) return { succeeded, results: results.slice(0, -1) };
