@@ -19,6 +19,7 @@ const nodeStats: JsonSchema = object(
     certificate: object({ expiresAt: time }),
     requests: object({ total: count, errors: count, seconds: histogram }),
     fsync: object({ seconds: histogram }),
+    transactions: object({ conflicts: count, unresolved: count, oldestMs: count }),
   },
 );
 

@@ -4,6 +4,7 @@ import type { Survey, SurveyedReplica } from '../recovery/survey.ts';
 import { votersOf, type Held, type Verdict } from '../recovery/verdicts.ts';
 import { shownBytes } from './cluster-lines.ts';
 import { table } from './table.ts';
+import { escapeField } from './terminal-text.ts';
 
 const headings = ['partition', 'voters', 'left', 'log ends at', 'committed to', 'keys', 'bytes'];
 
@@ -73,6 +74,25 @@ function summaryLines(verdicts: readonly Verdict[], lost: readonly string[]): st
       ? 'Kept: everything in these logs, and all of it is known to be committed.'
       : `Kept: everything in these logs; ${entries} entries at their ends are not known to be committed. ${doubtful}`,
     `Removed from the cluster: ${lost.join(', ')}. Never start them from their old directories where they cannot reach a survivor.`,
+  ];
+}
+
+/** A recovery that loses one step of a transaction across partitions tears it. */
+export function transactionLines({ verdicts }: Decision): string[] {
+  if (!verdicts.some(({ partition, type }) => partition !== 0 && (type === 'anew' || type === 'empty'))) return [];
+  const warning = 'Recent transactions across partitions MAY BE LEFT HALF APPLIED, including acknowledged ones.';
+  const rows = verdicts.flatMap((verdict) =>
+    (bestOf(verdict)?.replica.transactions ?? []).map(({ id, committed, keys }) => [
+      id,
+      String(verdict.partition),
+      committed ? 'committed' : 'prepared',
+      keys.map((key) => escapeField(Buffer.from(key, 'base64'))).join(' '),
+    ]),
+  );
+  if (rows.length === 0) return [warning];
+  return [
+    `${warning} These were unfinished, and resolve once the nodes run. Check their keys afterwards:`,
+    ...table([['transaction', 'partition', 'state', 'locked keys'], ...rows.sort()]),
   ];
 }
 

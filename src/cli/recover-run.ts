@@ -5,7 +5,7 @@ import { decide, type Decision } from '../recovery/decide.ts';
 import { decodeSurvey, encodeSurvey } from '../recovery/survey-file.ts';
 import type { Survey } from '../recovery/survey.ts';
 import { openSurvivor, type Survivor } from '../recovery/survivor.ts';
-import { decisionLines, doneLines, surveyLines, tokenLines } from './recover-lines.ts';
+import { decisionLines, doneLines, surveyLines, tokenLines, transactionLines } from './recover-lines.ts';
 import { shortPath, usageExitCode } from './report.ts';
 
 export interface RecoverWords {
@@ -63,7 +63,12 @@ async function recover(survivor: Survivor, words: RecoverWords, plans: readonly 
   const surveys = [survey, ...plans.filter((plan) => plan !== own)];
   const decided = decide(surveys, words.lost as NodeIds);
   if (decided.type === 'refused') return refuse(decided.problems);
-  say(['', ...decisionLines(decided), ...(survivor.requiresTokens ? tokenLines(decided) : [])]);
+  say([
+    '',
+    ...decisionLines(decided),
+    ...transactionLines(decided),
+    ...(survivor.requiresTokens ? tokenLines(decided) : []),
+  ]);
   if (decided.beginnings.length > 0) await maybeDo(survivor, words, decided);
 }
 

@@ -115,6 +115,8 @@ export interface NodeStats {
   readonly requests?: { readonly total: number; readonly errors: number; readonly seconds: Histogram };
   /** Synced writes of the Raft log. */
   readonly fsync?: { readonly seconds: Histogram };
+  /** Requests that waited for a locked key, and the unfinished transactions of the partitions that the node leads. */
+  readonly transactions?: { readonly conflicts: number; readonly unresolved: number; readonly oldestMs: number };
 }
 
 export interface EventsOptions extends CallOptions {

@@ -20,7 +20,7 @@ export interface TransactionId {
 }
 
 /** Stored by position. With `neither`, an operation was rejected, and nothing is written. */
-const branches = ['then', 'otherwise', 'neither'] as const;
+export const branches = ['then', 'otherwise', 'neither'] as const;
 
 export interface Decision {
   readonly branch: (typeof branches)[number];

@@ -4,6 +4,7 @@ import { authGauges } from './auth-gauges.ts';
 import { backupGauges } from './backup-gauges.ts';
 import type { NodeReadings } from './ports.ts';
 import { restoreMetrics } from './restore-metrics.ts';
+import { transactionGauges } from './transaction-gauges.ts';
 
 export class NodeGauges {
   readonly #takes: readonly ((readings: NodeReadings) => void)[];
@@ -101,6 +102,7 @@ export class NodeGauges {
       gauge('lock_waiters', 'requests: trying or waiting for a lock on this node.', ({ lockWaiters }) => lockWaiters),
       total('lock_grants', 'requests: granted a lock by this node.', ({ lockGrants }) => lockGrants),
       restoreMetrics(registry),
+      transactionGauges(registry),
       authGauges(registry),
       backupGauges(registry),
       peers(registry),

@@ -104,6 +104,9 @@ export interface NodeReadings {
   /** In the partitions that this node leads. */
   readonly leasesActive: number;
   readonly leasesExpired: number;
+  /** Requests that had to wait for a key that a transaction had locked. */
+  readonly lockWaits: number;
+  readonly transactions: TransactionReadings;
   readonly lockWaiters: number;
   readonly lockGrants: number;
   readonly featureLevels: { readonly active: number; readonly supported: number };
@@ -113,6 +116,16 @@ export interface NodeReadings {
   /** `succeededAt` is wall time in ms, or 0. */
   readonly backups: { readonly succeededAt: number; readonly open: number };
   readonly peers: readonly PeerReading[];
+}
+
+/** Transactions that span partitions: totals of those coordinated here, and the records of the partitions led here. */
+export interface TransactionReadings {
+  readonly committed: number;
+  readonly failed: number;
+  readonly unknown: number;
+  readonly retried: number;
+  readonly unresolved: number;
+  readonly oldestMs: number;
 }
 
 export interface AuthReadings {

@@ -276,7 +276,8 @@ export async function composeNode(parts: NodeParts): Promise<ComposedNode> {
     collectStatus({ nodeId, map, transport: reachable, statusTimeoutMs, local: () => hosted.statuses() });
   const figures = (): NodeFigures | undefined => {
     const measured = parts.figures?.();
-    return measured && { ...measured, disk: disks.space };
+    const transactions = { conflicts: hosted.lockWaits, ...hosted.replicas.unresolvedTransactions() };
+    return measured && { ...measured, disk: disks.space, transactions };
   };
   const monitor = new ClusterMonitor({ ...ports, statusTimeoutMs, events, figures });
   const contacts = new Map<NodeId, string>();
@@ -427,6 +428,7 @@ export async function composeNode(parts: NodeParts): Promise<ComposedNode> {
       watchQueuedBytes: watches.queuedBytes,
       leasesActive: hosted.replicas.all().reduce((sum, replica) => sum + replica.activeLeases(), 0),
       leasesExpired: reaper.expired,
+      transactions: { ...services.kv.transactions.coordinator.counts, ...hosted.replicas.unresolvedTransactions() },
       lockWaiters: services.kv.locks.waiters,
       lockGrants: services.kv.locks.grants,
       backups: { succeededAt: backups.succeededAt, open: cuts.openCuts },

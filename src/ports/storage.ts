@@ -160,6 +160,8 @@ export interface StateView {
   values(range: KeyRange): Promise<RangePage>;
   /** Returns those of `values`, which must be in key order, that are attached to a lease. Rejects like `values`. */
   leased(values: readonly KeyValue[]): Promise<ReadonlySet<KeyValue>>;
+  /** Shows these writes in this view only. Call it before the first read. */
+  amend(writes: readonly StateWrite[]): void;
   close(): void;
 }
 

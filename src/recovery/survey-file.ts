@@ -5,7 +5,7 @@ import { isCount, isFields, isNodeId, isPartitionId, type Fields } from '../rpc/
 import { decodeConfiguration, encodeConfiguration } from '../raft/configuration.ts';
 import type { LogIndex, ReplicaId, Term } from '../raft/types.ts';
 import type { NodeId } from '../ports/ids.ts';
-import type { Survey, SurveyedDead, SurveyedReplica } from './survey.ts';
+import type { Survey, SurveyedDead, SurveyedReplica, SurveyedTransaction } from './survey.ts';
 
 const surveyVersion = 1;
 
@@ -57,6 +57,8 @@ function toReplica(fields: Fields): SurveyedReplica | undefined {
   const counts = [replicaId, currentTerm, lastIndex, lastTerm, appliedIndex, logTime, keys, bytes];
   if (!isPartitionId(partition) || !counts.every(isCount)) return undefined;
   if (typeof configuration !== 'string' || typeof votes !== 'boolean' || typeof removed !== 'boolean') return undefined;
+  const transactions = listOf(fields['transactions'] ?? [], toTransaction);
+  if (transactions === undefined) return undefined;
   try {
     return {
       partition,
@@ -71,10 +73,16 @@ function toReplica(fields: Fields): SurveyedReplica | undefined {
       configuration: decodeConfiguration(Buffer.from(configuration, 'base64')),
       votes,
       removed,
+      ...(transactions.length > 0 && { transactions }),
     };
   } catch {
     return undefined;
   }
+}
+
+function toTransaction({ id, committed, keys }: Fields): SurveyedTransaction | undefined {
+  if (typeof id !== 'string' || !/^\d+-\d+$/.test(id) || typeof committed !== 'boolean') return undefined;
+  return Array.isArray(keys) && keys.every((key) => typeof key === 'string') ? { id, committed, keys } : undefined;
 }
 
 function toDead({ partition, through, replicaIdMax }: Fields): SurveyedDead | undefined {

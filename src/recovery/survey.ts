@@ -5,6 +5,7 @@ import { decodeMapChange, givenUpNonce, metadataPartition, stayOf, type MapChang
 import { MetadataState } from '../cluster/metadata/state.ts';
 import { buildPartitionMap, type PartitionMap } from '../cluster/map/partition-map.ts';
 import type { PartitionDescriptor } from '../cluster/map/descriptors.ts';
+import { formatTransactionId, type TransactionRecord } from '../kv/intents.ts';
 import { decodeConfiguration } from '../raft/configuration.ts';
 import { Configurations, isConfiguration, leavesOut } from '../raft/membership.ts';
 import type { Configuration, LogIndex, ReplicaId, Term } from '../raft/types.ts';
@@ -33,6 +34,16 @@ export interface SurveyedReplica {
   readonly votes: boolean;
   /** A committed configuration has left it out, and it was not destroyed yet. */
   readonly removed: boolean;
+  /** The unfinished transactions across partitions, as of the applied index. Absent if there are none. */
+  readonly transactions?: readonly SurveyedTransaction[];
+}
+
+export interface SurveyedTransaction {
+  readonly id: string;
+  /** The partition is the transaction's home, and has decided it. Otherwise it holds an intent. */
+  readonly committed: boolean;
+  /** The keys that the intent has locked, in base64. */
+  readonly keys: readonly string[];
 }
 
 /** Ids that never come back on this node. */
@@ -59,7 +70,7 @@ export interface Survey {
 
 export interface SurveyParts {
   readonly identity: Pick<IdentityStore, 'identity' | 'map' | 'peer'>;
-  readonly storage: Pick<Storage, 'partitions' | 'group' | 'dead' | 'log' | 'values'>;
+  readonly storage: Pick<Storage, 'partitions' | 'group' | 'dead' | 'log' | 'state' | 'values'>;
   readonly doubts: Pick<ReplicaDoubts, 'all'>;
 }
 
@@ -144,6 +155,7 @@ function surveyReplica(
     next = (next + entries.length) as LogIndex;
   }
   const removed = leavesOut(configurations.newestCommitted.configuration, replicaId);
+  const transactions = storage.state(partition).transactions().records().map(surveyTransaction);
   return {
     partition,
     replicaId,
@@ -157,7 +169,13 @@ function surveyReplica(
     configuration: configurations.newest.configuration,
     votes: !removed && configurations.hasVoter(replicaId),
     removed,
+    ...(transactions.length > 0 && { transactions }),
   };
+}
+
+function surveyTransaction(record: TransactionRecord): SurveyedTransaction {
+  const keys = record.type === 'intent' ? record.keys.map((key) => Buffer.from(key).toString('base64')) : [];
+  return { id: formatTransactionId(record.id), committed: record.type === 'commit', keys };
 }
 
 function readRecords(storage: SurveyParts['storage'], map: LiveMap): Promise<void> {

@@ -21,7 +21,7 @@ import { Ticks } from './ticks.ts';
 import { LockQueue } from './write/lock-queue.ts';
 import { NamedRequests } from './write/named-requests.ts';
 import { Proposals } from './write/proposals.ts';
-import { WriteHold } from './write/write-hold.ts';
+import { tryFinishing, WriteHold, type HeldState } from './write/write-hold.ts';
 
 export interface Components {
   readonly raft: Raft;
@@ -85,6 +85,7 @@ export function createComponents(options: ReplicaOptions, wake: () => void): Com
     now,
     leads: () => leadership.leads,
     limits,
+    onWait: options.onLockWait,
     propose: (body, deadlineAt, answer) => proposals.admit(body, deadlineAt, answer),
   });
   const { onTransactionOverdue } = options;
@@ -163,12 +164,19 @@ export function createComponents(options: ReplicaOptions, wake: () => void): Com
     proposals,
     leads: () => leadership.leads,
     hasAppliedAll: () => applier.state.appliedIndex === raft.status().lastIndex,
-    capture: () => ({
-      point: point(),
-      machineState: applier.state,
-      logTime: logClock.now(),
-      view: storage.openView(partition),
-    }),
+    capture: () => {
+      const view = storage.openView(partition);
+      const commits = reader
+        .transactions()
+        .records()
+        .filter((record) => record.type === 'commit');
+      const finish: HeldState['finish'] = (steps) => {
+        const { writes, state } = tryFinishing({ reader, state: applier.state, epoch, point: point() }, steps);
+        view.amend(writes);
+        return state;
+      };
+      return { point: point(), machineState: applier.state, logTime: logClock.now(), view, commits, finish };
+    },
     wake,
   });
 

@@ -60,6 +60,8 @@ export interface ReplicaOptions {
   readonly onLeasesDue: (partition: PartitionId, records: readonly LeaseRecord[]) => Promise<void>;
   /** Asks the node to finish or abort a transaction whose coordinator is overdue. Called again if needed. */
   readonly onTransactionOverdue: (partition: PartitionId, record: TransactionRecord) => Promise<void>;
+  /** A request has to wait for a key that a transaction has locked. */
+  readonly onLockWait: () => void;
   /** Where the oldest snapshot of the partition that is being sent ends: the log is kept from there on. */
   readonly pinnedIndex: (partition: PartitionId) => LogIndex | undefined;
   /** Something broke below that is no answer to anybody: the node has to stop. */

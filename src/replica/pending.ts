@@ -105,8 +105,8 @@ export type ReadQuery =
   | { readonly type: 'key'; readonly key: Uint8Array }
   | { readonly type: 'range'; readonly range: KeyRange }
   | { readonly type: 'leases'; readonly query: LeaseQuery }
-  /** How far the partition is. */
-  | { readonly type: 'point' };
+  /** Includes the writes of every transaction that was acknowledged before, unless `ignoresIntents` is set. */
+  | { readonly type: 'point'; readonly ignoresIntents?: true };
 
 export interface WaitingRead<Outcome> extends Waiting<Outcome> {
   readonly query: ReadQuery;

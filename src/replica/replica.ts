@@ -292,11 +292,6 @@ export class Replica implements Driven {
     return records.map(({ id, at }) => ({ id, ageMs: Math.max(0, this.#parts.logClock.now() - at) }));
   }
 
-  /** Requests that have had to wait for a locked key. */
-  get lockWaits(): number {
-    return this.#parts.locks.waits;
-  }
-
   /** 0 on a follower. */
   activeLeases(): number {
     return this.#parts.leases.countActive();

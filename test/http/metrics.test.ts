@@ -230,6 +230,8 @@ function nodeWith(partitions: readonly number[]): NodeReadings {
     lockGrants: 0,
     leasesActive: 0,
     leasesExpired: 0,
+    lockWaits: 0,
+    transactions: { committed: 0, failed: 0, unknown: 0, retried: 0, unresolved: 0, oldestMs: 0 },
     auth: { required: true, policyAgeMs: 250, requests: { valid: 3 }, auditSuppressed: { forbidden: 0 } },
     replication: { target: 3, achieved: 1 },
     backups: { succeededAt: 0, open: 0 },

@@ -5,10 +5,11 @@ import { decodeCommand } from '../../src/kv/command.ts';
 import type { Operation } from '../../src/kv/commands/table.ts';
 import type { Comparison, TransactionCommand } from '../../src/kv/commands/transaction.ts';
 import type { PartitionId } from '../../src/ports/ids.ts';
-import { allowAll } from '../../src/service/access.ts';
+import { allowAll, anonymous } from '../../src/service/access.ts';
 import type { KvBackend } from '../../src/service/backend.ts';
 import { KvService, type KeyOutcome } from '../../src/service/kv-service.ts';
 import { RequestMemory } from '../../src/service/memory-budget.ts';
+import { isRefusal } from '../../src/service/refusal.ts';
 import { linearizable } from '../../src/service/stale-reads.ts';
 import { clientContext } from '../../src/sim/workload/context.ts';
 import type { SimNode } from '../../src/sim/world/sim-node.ts';
@@ -164,6 +165,21 @@ test('runs the branch that all comparisons select, and returns results in reques
   await nodes.run(1200);
   expect(await client.values(keys)).toEqual(['1', undefined, undefined]);
   expect(unresolved(nodes)).toBe(0);
+});
+
+test.each([
+  [0, ['prepare 1']],
+  [1, ['prepare 1', 'prepare 2', 'decide 1']],
+])('without an else, a failed comparison in share %i ends the transaction, also for its retries', async (at, steps) => {
+  const { client, keys } = await start();
+  const key = keys[at] ?? '';
+  const parts = { compare: [compare(key, { exists: true })], then: increments(keys.slice(0, 2)) };
+  const failed = { result: { type: 'transaction', succeeded: false, results: [] } };
+  expect(await client.done(client.txn(parts, 'once'))).toMatchObject({ ...failed, replayed: false });
+  expect(client.steps).toEqual(steps);
+  await client.done(client.write(put(key, '5')));
+  expect(await client.done(client.txn(parts, 'once'))).toMatchObject({ ...failed, replayed: true });
+  expect(await client.values(keys)).toEqual(keys.map((one) => (one === key ? '5' : undefined)));
 });
 
 test('a rejected operation changes nothing, and the first one is named', async () => {
@@ -371,6 +387,40 @@ test('a key whose lease is revoked between prepare and finish does not outlive i
   resume();
   await nodes.run(100);
   expect(await client.values([a, b, plain])).toEqual([undefined, undefined, 'v']);
+});
+
+describe('a backup', () => {
+  async function backUp(nodes: Nodes, client: Client): Promise<Record<string, string>> {
+    const request = { credentials: false, pauseMs: 200, deadlineAt: nodes.now() + 5000, isWanted: () => true };
+    const backup = await client.start(client.node.services()!.backups.start(anonymous, request));
+    if (isRefusal(backup)) throw new Error(backup.detail);
+    const values: Record<string, string> = {};
+    for await (const batch of backup.batches) {
+      for (const { key, value } of batch) values[Buffer.from(key).toString()] = Buffer.from(value).toString();
+    }
+    backup.succeed();
+    return values;
+  }
+
+  test.each([
+    ['decide 1', 'none'],
+    ['finish 2', 'all'],
+  ])('that is cut before %s holds %s of a transaction', async (step, holds) => {
+    const { nodes, client, keys } = await start();
+    const other = new Client(nodes, 'n3');
+    const [a, b] = keys;
+    const [gone, leased] = [client.keys('g')[1], client.keys('l')[1]];
+    const lease = await client.done(client.kv.leases.grant({ ttlMs: 60_000 }, clientContext(5000)));
+    if (lease.type !== 'lease') throw new Error(lease.detail);
+    await client.done(client.txn({ then: [put(a, '0'), put(gone, 'v'), put(leased, 'v', { lease: lease.id })] }));
+    await nodes.run(200);
+    client.hold(step);
+    client.steps.length = 0;
+    void client.txn({ then: [increment(a), increment(b), del(gone), put(leased, 'own')] });
+    await nodes.until(() => client.steps.includes(step));
+    const expected = holds === 'all' ? { [a]: '1', [b]: '1', [leased]: 'own' } : { [a]: '0', [gone]: 'v' };
+    expect(await other.done(backUp(nodes, other))).toEqual(expected);
+  });
 });
 
 test('32 callers on 4 hot keys all finish, in any key order', async () => {

@@ -8,6 +8,8 @@ import { encodeConfiguration } from '../../src/raft/configuration.ts';
 import { EntryKind, type Entry, type LogIndex, type ReplicaId, type Term } from '../../src/raft/types.ts';
 import type { NodeId, PartitionId } from '../../src/ports/ids.ts';
 import { decide, type Decision } from '../../src/recovery/decide.ts';
+import { transactionLines } from '../../src/cli/recover-lines.ts';
+import { decodeSurvey, encodeSurvey } from '../../src/recovery/survey-file.ts';
 import { openSurvivor, type Survivor } from '../../src/recovery/survivor.ts';
 import type { LogStoreName } from '../../src/storage/database.ts';
 import { openIdentity, type OpenIdentity } from '../../src/storage/directory/identity.ts';
@@ -88,6 +90,24 @@ function decisionOf(survivor: Survivor): Decision {
   if (decided.type === 'refused') throw new Error(decided.problems.join('; '));
   return decided;
 }
+
+test('unfinished transactions are in the plan file, and the decision lists them with a warning', async () => {
+  const storage = await openLevelStorage({ directory, config: defaults.storage, incarnation: 1, onFailure });
+  const timed = { id: { home: 1, revision: 7 }, at: 1, timeoutMs: 1, revision: 4, incarnation: 1 };
+  const record = { type: 'intent', ...timed, keys: [Buffer.from('k\x1b[2J')], share: Buffer.alloc(0) } as const;
+  const writes = [
+    { type: 'slot_count', count: 2 },
+    { type: 'transaction', slot: 1, record },
+  ] as const;
+  storage.stageState(first, writes, stateOf({ a: 'one' }, 4, 3));
+  await settled(storage);
+  await storage.close();
+  const survivor = await open();
+  expect(decodeSurvey(encodeSurvey(survivor.survey))?.replicas).toEqual(survivor.survey.replicas);
+  const [warning, , row] = transactionLines(decisionOf(survivor));
+  expect(warning).toContain('HALF APPLIED');
+  expect(row?.split(/ +/)).toEqual(['1-7', String(first), 'prepared', 'k\\u001b[2J']);
+});
 
 test('what a node holds is seen with its ends, its members and what it knows of others', async () => {
   const { survey } = await open();

@@ -131,6 +131,7 @@ export class World {
       observer: undefined,
       stamps: this.stamps.get(nodeId),
       onTransactionOverdue: () => Promise.resolve(),
+      onLockWait: () => undefined,
       onLeasesDue: () => Promise.resolve(),
       onFailure: (error) => {
         throw error;

@@ -167,7 +167,8 @@ export const manyKeysRoutes: readonly RouteDescription[] = [
         description:
           'Runs `then` if every condition in `compare` holds, and `else` otherwise. Atomic and strictly ' +
           'serializable. Keys of one partition, such as those with the same `{tag}`, take one log entry, and ' +
-          'others a two-phase commit. The writes in one partition share a revision. A value that the transaction itself overwrites has an ETag that never matches. ' +
+          'others a two-phase commit. The writes in one partition share a revision. ' +
+          'A value that the transaction itself overwrites has an ETag that never matches. ' +
           'If an `increment` or `touch` is rejected, nothing is changed.',
         parameters: ['route', 'routeHeader', 'timeoutMs', 'idempotencyKey', 'requestId'],
         body: { type: 'json', schema: 'transaction' },

@@ -24,6 +24,8 @@ export interface NodeFigures extends Counters {
   readonly memoryBytes: number;
   readonly disk?: { readonly freeBytes: number; readonly totalBytes: number } | undefined;
   readonly descriptors?: { readonly open: number; readonly limit: number } | undefined;
+  readonly transactions?:
+    { readonly conflicts: number; readonly unresolved: number; readonly oldestMs: number } | undefined;
   readonly certificateExpiresAtMs?: number | undefined;
 }
 
@@ -54,6 +56,7 @@ function decodeFigures(payload: unknown): NodeFigures | undefined {
     ...process,
     disk: decodeCounts(fields['disk'], 'freeBytes', 'totalBytes'),
     descriptors: decodeCounts(fields['descriptors'], 'open', 'limit'),
+    transactions: decodeCounts(fields['transactions'], 'conflicts', 'unresolved', 'oldestMs'),
     certificateExpiresAtMs: isWallMs(certificateExpiresAtMs) ? certificateExpiresAtMs : undefined,
     requests: { ...requests, seconds: requestSeconds },
     fsync: { seconds: fsyncSeconds },

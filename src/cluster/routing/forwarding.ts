@@ -77,7 +77,7 @@ function decodeForward(payload: unknown, partitionOf: (key: Uint8Array) => Parti
 function decodeKeyless(payload: Fields, partitionOf: (key: Uint8Array) => PartitionId): KvRequest | undefined {
   const { type, partition, body } = payload;
   if (!isPartitionId(partition)) return undefined;
-  if (type === 'point') return { type, partition };
+  if (type === 'point') return { type, partition, ...(payload['ignoresIntents'] === true && { ignoresIntents: true }) };
   if (type === 'leases') {
     const query = decodeLeaseQuery(payload.query);
     return query && { type, partition, query };

@@ -12,8 +12,8 @@ export type KvRequest =
   | { readonly type: 'stale'; readonly key: Uint8Array; readonly stalenessMsMax: number }
   /** Reads one partition's share of a key range. Keys are placed by hash, so every partition may have a share. */
   | { readonly type: 'range'; readonly partition: PartitionId; readonly range: KeyRange }
-  /** Asks for a log position at or after every write that was acknowledged before this request. */
-  | { readonly type: 'point'; readonly partition: PartitionId }
+  /** Asks for a log position at or after every write that was acknowledged before this request. See `ReadQuery`. */
+  | { readonly type: 'point'; readonly partition: PartitionId; readonly ignoresIntents?: true }
   /** Reads lease records. The outcome is `done`. */
   | { readonly type: 'leases'; readonly partition: PartitionId; readonly query: LeaseQuery }
   /** `key` selects the partition. `body` is the encoded command, which is encoded only once. */

@@ -1,4 +1,4 @@
-/** Several operations on keys of one partition, all of them or none. */
+/** `POST /v1/txn`: several operations, applied atomically. */
 import { parseETag } from '../../api/etag.ts';
 import type { JsonComparison, JsonOperation } from '../../api/schemas.ts';
 import type { Config } from '../../config/config.ts';

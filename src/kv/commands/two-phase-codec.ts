@@ -2,7 +2,8 @@
  * The encoding of `two-phase.ts`: the code, u8 position in `steps`, and then (`../intents.ts` has the parts)
  *
  * ```
- * prepare  id | u32 timeout | u32 read limit | u8 waits | idempotency block, or a single 0 | transaction, to the end
+ * prepare  id | u32 timeout | u32 read limit | u8 waits | u8 fails early | idempotency block, or a single 0 |
+ *          transaction, to the end
  * decide   id | decision | result, to the end
  * abort    id
  * finish   id | u64 revision | u8 branch
@@ -74,8 +75,8 @@ function encodeHead(command: TwoPhaseStep): Buffer {
   if (command.step === 'decide') writeDecision(writer, command.decision);
   if (command.step === 'finish') writeBranch(writer.u64(command.revision), command.branch);
   if (command.step === 'prepare') {
-    const { timeoutMs, readBytesMax, waits, request } = command;
-    writer.u32(timeoutMs).u32(readBytesMax).flag(waits);
+    const { timeoutMs, readBytesMax, waits, failsEarly, request } = command;
+    writer.u32(timeoutMs).u32(readBytesMax).flag(waits).flag(failsEarly);
     if (request === undefined) writer.u8(0);
     else writer.u8(request.name.length).bytes(request.name).bytes(request.digest);
   }
@@ -89,9 +90,10 @@ function readStep(shares: Shares, reader: ByteReader): TwoPhaseStep {
   const id = readTransactionId(reader);
   switch (step) {
     case 'prepare': {
-      const [timeoutMs, readBytesMax, waits, request] = [reader.u32(), reader.u32(), reader.flag(), readDedup(reader)];
+      const [timeoutMs, readBytesMax, waits, failsEarly] = [reader.u32(), reader.u32(), reader.flag(), reader.flag()];
+      const request = readDedup(reader);
       if (reader.u8() !== shares.code) throw new CommandFormatError('a prepare without a transaction');
-      return { step, id, timeoutMs, readBytesMax, waits, request, share: shares.read(reader) };
+      return { step, id, timeoutMs, readBytesMax, waits, failsEarly, request, share: shares.read(reader) };
     }
     case 'decide':
       return { step, id, decision: readDecision(reader), result: decodeTrial(reader.rest()) };

@@ -8,7 +8,7 @@
 import { assert } from '../../base/assert.ts';
 import { ByteReader } from '../byte-reader.ts';
 import type { EntryEffects } from '../entry-effects.ts';
-import { earlierResult } from '../idempotency.ts';
+import { earlierResult, runOnce } from '../idempotency.ts';
 import type { Decision, Intent, TransactionId } from '../intents.ts';
 import { lockName } from '../transaction-table.ts';
 import type { CommandResult, Dedup, OperationResult, Trial } from '../types.ts';
@@ -25,13 +25,7 @@ export type TwoPhaseStep =
   | { readonly step: 'decide'; readonly id: TransactionId; readonly decision: Decision; readonly result: Trial }
   /** Removes the intent unless the transaction has committed, which only the home knows. */
   | { readonly step: 'abort'; readonly id: TransactionId }
-  /** At a participant. `revision` is that of the intent which the decision names. */
-  | {
-      readonly step: 'finish';
-      readonly id: TransactionId;
-      readonly revision: number;
-      readonly branch: Decision['branch'];
-    }
+  | Finish
   /** At the home, once every participant has finished. */
   | { readonly step: 'forget'; readonly ids: readonly TransactionId[] };
 
@@ -44,9 +38,20 @@ export interface Prepare {
   readonly readBytesMax: number;
   /** Whether the leader waits for locked keys. The state machine ignores it. */
   readonly waits: boolean;
+  /** No share has an `otherwise`. If a comparison fails, the prepare then locks nothing, and reports revision 0. */
+  readonly failsEarly: boolean;
   /** At the home: if this request has a result already, the prepare returns it and does nothing. */
   readonly request: Dedup | undefined;
   readonly share: TransactionCommand;
+}
+
+/** At a participant. */
+export interface Finish {
+  readonly step: 'finish';
+  readonly id: TransactionId;
+  /** The revision of the intent that the decision names. */
+  readonly revision: number;
+  readonly branch: Decision['branch'];
 }
 
 type Shares = CommandSpec<TransactionCommand>;
@@ -79,6 +84,11 @@ function prepare(shares: Shares, entry: EntryEffects, command: Prepare): Command
     shares.apply(entry.fork(), { ...nothing, ...parts });
   const compared = attempt({ compare: share.compare });
   const holds = compared.type === 'transaction' && compared.succeeded;
+  if (!holds && command.failsEarly) {
+    // Safety: the failure is recorded, or a delayed attempt of the same request could still succeed.
+    if (request !== undefined) runOnce(entry, request, () => failed);
+    return { type: 'prepared', revision: 0, holds, then: failed, otherwise: failed };
+  }
   const then = attempt({ then: holds ? share.then : [] });
   const otherwise = attempt({ then: share.otherwise });
   if (!isTrial(then) || !isTrial(otherwise) || readBytesOf(then) + readBytesOf(otherwise) > command.readBytesMax) {
@@ -121,7 +131,7 @@ function settle(shares: Shares, entry: EntryEffects, command: Exclude<TwoPhaseSt
  * A lease that has ended since the prepare cannot fail the transaction any more. Its cleanup may already be over, so the
  * keys that the branch attaches to it are deleted at once.
  */
-export function runBranch(shares: Shares, entry: EntryEffects, intent: Intent, branch: Decision['branch']): void {
+function runBranch(shares: Shares, entry: EntryEffects, intent: Intent, branch: Decision['branch']): void {
   if (branch === 'neither') return;
   const orphans = new Map<string, Uint8Array>();
   const operations = shares.read(new ByteReader(intent.share, 1))[branch].flatMap((operation): Operation[] => {
@@ -150,4 +160,5 @@ function isTrial(result: CommandResult): result is Trial {
 }
 
 const nothing: TransactionCommand = { type: 'transaction', compare: [], then: [], otherwise: [] };
+const failed: Trial = { type: 'transaction', succeeded: false, results: [] };
 const absent: CommandResult = { type: 'settled', state: 'absent' };

@@ -63,7 +63,7 @@ export interface GroupHostOptions {
 
 type GroupReadings = Pick<
   NodeReadings,
-  'replicas' | 'queues' | 'writesStalled' | 'electionsStarted' | 'electionsWon' | 'snapshots'
+  'replicas' | 'queues' | 'writesStalled' | 'electionsStarted' | 'electionsWon' | 'lockWaits' | 'snapshots'
 >;
 
 export class GroupHost {
@@ -300,6 +300,10 @@ export class GroupHost {
     return [...running, ...this.quarantined.statuses(), ...this.#removed.statuses(this.#options.nodeId)];
   }
 
+  get lockWaits(): number {
+    return this.#factory.lockWaits;
+  }
+
   readings(): GroupReadings {
     return {
       replicas: this.statuses(),
@@ -307,6 +311,7 @@ export class GroupHost {
       writesStalled: this.#stalledWrites.size,
       electionsStarted: this.#factory.elections.started,
       electionsWon: this.#factory.elections.won,
+      lockWaits: this.lockWaits,
       snapshots: this.#snapshots.readings(),
     };
   }

@@ -160,6 +160,20 @@ export class HostedReplicas implements RoutedReplicas, LocalLeaderships, LocalCh
     return total;
   }
 
+  /** The transaction records of the partitions that are led here, and the age of the oldest. */
+  unresolvedTransactions(): { readonly unresolved: number; readonly oldestMs: number } {
+    let [unresolved, oldestMs] = [0, 0];
+    try {
+      for (const { ageMs } of this.all().flatMap((replica) => replica.unresolvedTransactions())) {
+        unresolved += 1;
+        oldestMs = Math.max(oldestMs, ageMs);
+      }
+    } catch (error) {
+      this.#options.onFailure(error);
+    }
+    return { unresolved, oldestMs };
+  }
+
   /** `receiving` lists the partitions that are receiving a snapshot. */
   statuses(receiving: ReadonlySet<PartitionId>): ReplicaStatus[] {
     return this.#replicas.values().map((replica) => this.#status(replica, receiving.has(replica.partition)));

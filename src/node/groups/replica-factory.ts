@@ -39,6 +39,8 @@ const noLowDisks: ReadonlyMap<NodeId, string> = new Map();
 
 export class ReplicaFactory {
   readonly elections = { started: 0, won: 0 };
+  /** Requests that had to wait for a locked key. */
+  lockWaits = 0;
   readonly #options: ReplicaFactoryOptions;
   /** Shared by all replicas. Each object built by spreading can get its own V8 shape, which slows every access. */
   readonly #limits: ReplicaLimits;
@@ -88,6 +90,7 @@ export class ReplicaFactory {
         else if (role === 'leader') this.elections.won += 1;
       },
       onLeasesDue,
+      onLockWait: () => (this.lockWaits += 1),
       onTransactionOverdue: shared.onTransactionOverdue,
       onLeader,
       onRemoved,

@@ -59,7 +59,8 @@ export class ReadAnswers {
     if (query.type === 'point') {
       const { state, term, point, locks } = this.#options;
       if (isRestoring(state.restoreRecord())) return read.answer(restoring);
-      return locks.afterIntents(read, () => read.answer({ type: 'point', term: term(), ...point() }));
+      const answer = (): void => read.answer({ type: 'point', term: term(), ...point() });
+      return query.ignoresIntents === true ? answer() : locks.afterIntents(read, answer);
     }
     const { rangeReadsMax } = this.#options.limits;
     const scans = query.type === 'range' || query.query.type !== 'records';

@@ -21,6 +21,7 @@ export interface LockQueueOptions {
   readonly now: () => number;
   readonly leads: () => boolean;
   readonly limits: Pick<ReplicaLimits, 'tickMs'>;
+  readonly onWait: () => void;
   readonly propose: (body: Buffer, deadlineAt: number, answer: (outcome: ReplicaOutcome) => void) => void;
 }
 
@@ -54,8 +55,6 @@ const conflict: ReplicaOutcome = { type: 'conflict' };
 const notLeader: ReplicaOutcome = { type: 'not_leader' };
 
 export class LockQueue {
-  /** Requests that had to wait. */
-  waits = 0;
   readonly #options: LockQueueOptions;
   /** In order of arrival. */
   #waiters: Waiter[] = [];
@@ -155,7 +154,7 @@ export class LockQueue {
   }
 
   #enqueue(waiter: Waiter): void {
-    this.waits += 1;
+    this.#options.onWait();
     if (this.#waiters.length < waitersMax) return this.#insert(waiter);
     waiter.answer({ type: 'overloaded', detail: `${waitersMax} requests are already waiting for locked keys` });
   }

@@ -3,7 +3,11 @@
  * refused. A hold guarantees nothing: membership changes and a new leader still add entries, so the cut checks later
  * whether the state has moved.
  */
-import type { MachineState } from '../../kv/types.ts';
+import { encodeCommand, stampCommand } from '../../kv/command.ts';
+import type { Commit } from '../../kv/intents.ts';
+import type { Finish } from '../../kv/commands/two-phase.ts';
+import { applyCommand, type Applied } from '../../kv/machine.ts';
+import type { MachineState, StateReader } from '../../kv/types.ts';
 import type { StateView } from '../../ports/storage.ts';
 import type { ChangePoint } from '../change-log.ts';
 import type { Proposals } from './proposals.ts';
@@ -15,6 +19,13 @@ export interface HeldState {
   /** Log time in ms at that moment, by which keys have expired or not. */
   readonly logTime: number;
   readonly view: StateView;
+  /** The transactions that this partition has committed as their home, and not yet forgotten. */
+  readonly commits: readonly Commit[];
+  /**
+   * Makes `view` show these transactions as finished, and returns the machine state that they would leave. The replica's
+   * own state must not have moved since the capture, and does not change.
+   */
+  readonly finish: (steps: readonly Finish[]) => MachineState;
 }
 
 /** Receives undefined if the replica no longer leads. */
@@ -66,4 +77,34 @@ export class WriteHold {
     hold.onHeld = undefined;
     onHeld(leads() ? capture() : undefined);
   }
+}
+
+/** Each step changes only its own intent and locked keys, so all can be tried against the same state. */
+export function tryFinishing(
+  {
+    reader,
+    state,
+    epoch,
+    point,
+  }: {
+    readonly reader: StateReader;
+    readonly state: MachineState;
+    readonly epoch: number;
+    readonly point: ChangePoint;
+  },
+  steps: readonly Finish[],
+): Pick<Applied, 'writes' | 'state'> {
+  let after = state;
+  const writes = steps.flatMap((step) => {
+    const body = encodeCommand({ type: 'two_phase', ...step });
+    stampCommand(body, { logTime: state.logTime, rangeEpoch: epoch, incarnation: point.incarnation });
+    const applied = applyCommand({ epoch }, reader, after, {
+      index: state.appliedIndex,
+      term: state.appliedTerm,
+      body,
+    });
+    after = applied.state;
+    return applied.writes;
+  });
+  return { writes, state: after };
 }

@@ -85,7 +85,7 @@ export class BackupCoordinator implements BackupBackend {
     const { map, router } = this.#ports;
     const options = { route: 'forward', hops: 0, deadlineAt } as const;
     const outcomes = await Promise.all(
-      map.partitions.map(({ id }) => router.execute({ type: 'point', partition: id }, options)),
+      map.partitions.map(({ id }) => router.execute({ type: 'point', partition: id, ignoresIntents: true }, options)),
     );
     const leaders = new Map<NodeId, PartitionId[]>();
     for (const [at, outcome] of outcomes.entries()) {

@@ -8,6 +8,10 @@
  * Safety: take any instant between the rounds. Each view's index was committed before it, and no later index was, or
  * the confirmation would have seen it. So the cut holds exactly the writes that were committed at that instant. This
  * needs every hold to precede every confirmation, but not the pause: a pause that ends early only fails the attempt.
+ *
+ * A transaction that spans partitions belongs to the cut exactly if its home's held state has its commit. The first round
+ * collects those commits, and the second adds their unfinished shares to the views. Asking the live home instead would
+ * include half of a later transaction.
  */
 import { backupLimits } from '../../api/limits.ts';
 import type { Clock } from '../../ports/clock.ts';
@@ -73,13 +77,18 @@ export class Cut {
     const notHeld = holds.find((hold) => hold.type === 'refused');
     if (notHeld !== undefined) return notHeld;
 
+    const committed = holds.flatMap((hold) => (hold.type === 'held' ? hold.shares : []));
     const confirms = await Promise.all(
-      [...leaders.keys()].map((node) => this.#ask(node, confirmRpc, { cut }, timeoutMs)),
+      [...leaders.keys()].map((node) => {
+        const shares = committed.filter(({ partition }) => this.#sources.get(partition) === node);
+        return this.#ask(node, confirmRpc, { cut, shares }, timeoutMs);
+      }),
     );
     const notConfirmed = confirms.find((confirm) => confirm.type === 'refused');
     if (notConfirmed !== undefined) return notConfirmed;
 
-    const partitions = holds.flatMap((hold) => (hold.type === 'held' ? hold.partitions : []));
+    const partitions = confirms.flatMap((confirm) => (confirm.type === 'confirmed' ? confirm.partitions : []));
+    if (partitions.length !== this.#sources.size) return refusal('backup_failed', 'A node omitted a partition.');
     this.partitions = partitions.toSorted((one, other) => one.partition - other.partition);
     this.#keepAlive();
     return undefined;

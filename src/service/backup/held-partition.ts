@@ -1,9 +1,10 @@
 /** One partition of a cut, on its leader: held, then confirmed, then read page by page. */
 import type { BackupRecord } from '../../backup/format.ts';
 import { isDue } from '../../kv/types.ts';
+import type { PartitionId } from '../../ports/ids.ts';
 import type { Replica } from '../../replica/replica.ts';
 import type { HeldState } from '../../replica/write/write-hold.ts';
-import { failed, type Page, type PartitionCut, type SourceFailure } from './messages.ts';
+import { failed, type CommittedShare, type Page, type PartitionCut, type SourceFailure } from './messages.ts';
 
 export type CutReplica = Pick<Replica, 'partition' | 'writeHold' | 'read'>;
 
@@ -14,10 +15,10 @@ export interface PageLimits {
 
 export class HeldPartition {
   /** Resolves at the latest when writes resume. */
-  readonly held: Promise<PartitionCut | SourceFailure>;
+  readonly held: Promise<CommittedShare[] | SourceFailure>;
   readonly #replica: CutReplica;
   readonly #resume: (() => void) | undefined;
-  #settle: (result: PartitionCut | SourceFailure) => void = () => undefined;
+  #settle: (result: CommittedShare[] | SourceFailure) => void = () => undefined;
   #state: HeldState | undefined;
 
   /** Pauses the partition's writes. */
@@ -27,9 +28,17 @@ export class HeldPartition {
     this.#resume = replica.writeHold.begin((state) => {
       this.#state = state;
       if (state === undefined) return this.#settle(failed('not_leader'));
-      const { point, machineState } = state;
-      const { keys, bytes } = machineState;
-      this.#settle({ partition: replica.partition, generation: point.incarnation, index: point.index, keys, bytes });
+      this.#settle(
+        state.commits.flatMap(({ id, decision: { branch, participants } }) =>
+          participants.map(({ partition, revision }) => ({
+            step: 'finish',
+            partition: partition as PartitionId,
+            id,
+            revision,
+            branch,
+          })),
+        ),
+      );
     });
     if (this.#resume === undefined) this.#settle(failed('contended'));
   }
@@ -43,14 +52,19 @@ export class HeldPartition {
    * Checks that the group has committed nothing since the state was captured, then resumes writes.
    *
    * Safety: this must be a linearizable read. A deposed leader's own state stands still while its successor commits.
+   * It must not wait for intents, whose finishing entries are being held.
    */
-  confirm(deadlineAt: number): Promise<SourceFailure | undefined> {
-    const held = this.#state?.point;
+  confirm(shares: readonly CommittedShare[], deadlineAt: number): Promise<PartitionCut | SourceFailure> {
+    const { partition } = this.#replica;
     return new Promise((resolve) => {
-      this.#replica.read({ type: 'point' }, deadlineAt, (now) => {
+      this.#replica.read({ type: 'point', ignoresIntents: true }, deadlineAt, (now) => {
         this.resumeWrites();
         if (now.type !== 'point') return resolve(failed(now.type === 'restoring' ? now.type : 'not_leader'));
-        resolve(now.incarnation === held?.incarnation && now.index === held.index ? undefined : failed('changed'));
+        const held = this.#state;
+        if (now.incarnation !== held?.point.incarnation || now.index !== held.point.index)
+          return resolve(failed('changed'));
+        const { keys, bytes } = held.finish(shares.filter((share) => share.partition === partition));
+        resolve({ partition, generation: now.incarnation, index: now.index, keys, bytes });
       });
     });
   }

@@ -1,5 +1,7 @@
 /** The peer calls with which a backup's coordinator takes and reads a cut. `cut.ts` explains the protocol. */
 import type { BackupRecord } from '../../backup/format.ts';
+import type { Finish } from '../../kv/commands/two-phase.ts';
+import { branches } from '../../kv/intents.ts';
 import type { PartitionId } from '../../ports/ids.ts';
 import { notification, type Rpc } from '../../rpc/rpc.ts';
 import { fieldsOf, isBytes, isCount, isPartitionId } from '../../rpc/shapes.ts';
@@ -41,9 +43,20 @@ export interface SourceFailure {
   readonly reason: (typeof reasons)[number];
 }
 
-export type HoldResponse = { readonly type: 'held'; readonly partitions: readonly PartitionCut[] } | SourceFailure;
+/** A share of a transaction that its home had committed at the cut. */
+export interface CommittedShare extends Finish {
+  readonly partition: PartitionId;
+}
 
-export type ConfirmResponse = { readonly type: 'confirmed' } | SourceFailure;
+export type HoldResponse = { readonly type: 'held'; readonly shares: readonly CommittedShare[] } | SourceFailure;
+
+export interface ConfirmRequest extends CutId {
+  /** Those of the receiver's partitions. */
+  readonly shares: readonly CommittedShare[];
+}
+
+export type ConfirmResponse =
+  { readonly type: 'confirmed'; readonly partitions: readonly PartitionCut[] } | SourceFailure;
 
 /** Reading keeps no position, so a request may be repeated. */
 export interface PageRequest extends CutId {
@@ -73,20 +86,24 @@ export const holdRpc: Rpc<HoldRequest, HoldResponse> = {
     if (typeof cut !== 'string' || !Array.isArray(partitions) || !partitions.every(isPartitionId)) return undefined;
     return isCount(pauseMs) ? { cut, partitions, pauseMs } : undefined;
   },
-  decodeResponse(payload, request) {
-    const { type, partitions } = fieldsOf(payload);
-    if (type !== 'held' || !Array.isArray(partitions)) return decodeFailure(payload);
-    if (!partitions.every(isPartitionCut) || partitions.length !== request.partitions.length) return undefined;
-    return partitions.every((one, at) => one.partition === request.partitions[at]) ? { type, partitions } : undefined;
+  decodeResponse(payload) {
+    const { type, shares } = fieldsOf(payload);
+    return type === 'held' && areShares(shares) ? { type, shares } : decodeFailure(payload);
   },
   shutdownReply: () => failed('gone'),
 };
 
-export const confirmRpc: Rpc<CutId, ConfirmResponse> = {
+export const confirmRpc: Rpc<ConfirmRequest, ConfirmResponse> = {
   name: 'backup.confirm',
-  decodeRequest: decodeCutId,
-  decodeResponse: (payload) =>
-    fieldsOf(payload)['type'] === 'confirmed' ? { type: 'confirmed' } : decodeFailure(payload),
+  decodeRequest(payload) {
+    const { cut, shares } = fieldsOf(payload);
+    return typeof cut === 'string' && areShares(shares) ? { cut, shares } : undefined;
+  },
+  decodeResponse(payload) {
+    const { type, partitions } = fieldsOf(payload);
+    if (type !== 'confirmed' || !Array.isArray(partitions)) return decodeFailure(payload);
+    return partitions.every(isPartitionCut) ? { type, partitions } : undefined;
+  },
   shutdownReply: () => failed('gone'),
 };
 
@@ -131,6 +148,23 @@ function decodeFailure(payload: unknown): SourceFailure | undefined {
   const fields = fieldsOf(payload);
   const reason = reasons.find((known) => known === fields['reason']);
   return fields['type'] === 'failed' && reason !== undefined ? failed(reason) : undefined;
+}
+
+function areShares(shares: unknown): shares is readonly CommittedShare[] {
+  return (
+    Array.isArray(shares) &&
+    shares.every((share) => {
+      const { step, partition, id, revision, branch } = fieldsOf(share);
+      const numbers = [revision, fieldsOf(id)['revision']];
+      const places = [partition, fieldsOf(id)['home']];
+      return (
+        step === 'finish' &&
+        places.every(isPartitionId) &&
+        numbers.every(isCount) &&
+        branches.some((one) => one === branch)
+      );
+    })
+  );
 }
 
 function isPartitionCut(value: unknown): value is PartitionCut {

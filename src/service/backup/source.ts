@@ -12,8 +12,9 @@ import {
   pageRpc,
   releaseRpc,
   renewRpc,
+  type CommittedShare,
+  type ConfirmRequest,
   type ConfirmResponse,
-  type CutId,
   type HoldRequest,
   type HoldResponse,
   type Page,
@@ -91,24 +92,24 @@ export class CutSource {
       cancelPause: clock.after(pauseMs, () => partitions.forEach((partition) => partition.resumeWrites())),
       cancelExpiry: clock.after(roundsMs, () => this.#release(id)),
     });
-    const held: PartitionCut[] = [];
+    const held: CommittedShare[][] = [];
     for (const partition of partitions.values()) {
       const result = await partition.held;
       if ('reason' in result) return this.#fail(id, result);
       held.push(result);
     }
-    return { type: 'held', partitions: held };
+    return { type: 'held', shares: held.flat() };
   }
 
-  async #confirm({ cut: id }: CutId): Promise<ConfirmResponse> {
+  async #confirm({ cut: id, shares }: ConfirmRequest): Promise<ConfirmResponse> {
     const cut = this.#cuts.get(id);
     if (cut === undefined) return failed('gone');
-    const results = await Promise.all([...cut.partitions.values()].map((one) => one.confirm(cut.confirmByMs)));
-    const failure = results.find((result) => result !== undefined);
+    const results = await Promise.all([...cut.partitions.values()].map((one) => one.confirm(shares, cut.confirmByMs)));
+    const failure = results.find((result) => 'reason' in result);
     if (failure !== undefined) return this.#fail(id, failure);
     if (!this.#cuts.has(id)) return failed('gone');
     this.#renew(id);
-    return { type: 'confirmed' };
+    return { type: 'confirmed', partitions: results as PartitionCut[] };
   }
 
   async #page({ cut: id, partition, from }: PageRequest): Promise<Page | SourceFailure> {

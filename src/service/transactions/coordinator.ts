@@ -13,6 +13,9 @@
  * So if the decision finds the home's intent, every lock is still held. That entry is the serialization point. It lies
  * between the request and its response, and reads wait for locks, which makes transactions strictly serializable.
  *
+ * A transaction without an `otherwise` ends at its first failed comparison, since it then neither reads nor writes anything
+ * else. That keeps the losers of an optimistic race out of the queue.
+ *
  * An attempt waits for locks only in ascending order of partitions, so no cycle forms. With several other partitions, the
  * first attempt prepares them in parallel and does not wait.
  */
@@ -39,6 +42,8 @@ interface Attempt extends SpanningTransaction {
   /** How long its partitions wait for this coordinator. */
   readonly timeoutMs: number;
 }
+
+type Done = Extract<KvOutcome, { type: 'done' }>;
 
 /** The attempt has not committed and never will. `outcome` is the response if no time is left for another. */
 interface Retry {
@@ -87,6 +92,7 @@ export class Coordinator {
     const opening = { id: { home: home.partition, revision: 0 }, readBytesMax, waits: true, request: attempt.dedup };
     const first = await this.#prepare(attempt, home, opening);
     if (first.type !== 'share') return first;
+    if (hasFailedEarly(first.share)) return { ...first.outcome, result: first.share.result.otherwise };
 
     const id = { home: home.partition, revision: first.share.result.revision };
     const prepared = [first.share];
@@ -102,6 +108,7 @@ export class Coordinator {
           prepared.push(end.share);
         } else if (failure === undefined || failure.type === 'retry') failure = end;
       }
+      if (failure === undefined && prepared.some(hasFailedEarly)) break;
       if (failure === undefined) continue;
       // A prepare with an unknown outcome may have locked its keys.
       const uncertain = round.filter((_, at) => ends[at]?.type === 'retry');
@@ -115,12 +122,13 @@ export class Coordinator {
   }
 
   async #prepare(
-    { timeoutMs, deadlineAt }: Attempt,
+    { shares, timeoutMs, deadlineAt }: Attempt,
     share: Share,
     step: Pick<Prepare, 'id' | 'readBytesMax' | 'waits' | 'request'>,
-  ): Promise<{ readonly type: 'share'; readonly share: PreparedShare } | KvOutcome | Retry> {
+  ): Promise<{ readonly type: 'share'; readonly share: PreparedShare; readonly outcome: Done } | KvOutcome | Retry> {
     const { partition, transaction } = share;
-    const prepare = { step: 'prepare', ...step, timeoutMs, share: transaction } as const;
+    const failsEarly = shares.every((one) => one.transaction.otherwise.length === 0);
+    const prepare = { step: 'prepare', ...step, timeoutMs, failsEarly, share: transaction } as const;
     const outcome = await this.resolver.send(partition, prepare, deadlineAt);
     if (outcome.type === 'conflict') return { type: 'retry', outcome };
     if (outcome.type === 'unknown' || outcome.type === 'in_progress') {
@@ -130,7 +138,11 @@ export class Coordinator {
     if (outcome.type !== 'done') return outcome;
     const { result, logTime } = outcome;
     if (result.type === 'prepared') {
-      return { type: 'share', share: { ...share, result, clockOffsetMs: logTime - this.#ports.clock.monotonicMs() } };
+      return {
+        type: 'share',
+        outcome,
+        share: { ...share, result, clockOffsetMs: logTime - this.#ports.clock.monotonicMs() },
+      };
     }
     // Parallel prepares divide the read limit evenly, which may leave one of them too little.
     if (result.type === 'result_too_large')
@@ -144,7 +156,10 @@ export class Coordinator {
     const result = combineShares(prepared);
     const decision: Decision = {
       branch: result.type === 'aborted' ? 'neither' : result.succeeded ? 'then' : 'otherwise',
-      participants: prepared.slice(1).map(({ partition, result: { revision } }) => ({ partition, revision })),
+      participants: prepared
+        .slice(1)
+        .filter((share) => !hasFailedEarly(share))
+        .map(({ partition, result: { revision } }) => ({ partition, revision })),
     };
     // Without an idempotency key the home need not know the results.
     const recorded = dedup === undefined && result.type === 'transaction' ? { ...result, results: [] } : result;
@@ -166,6 +181,10 @@ export class Coordinator {
     // Safety: without a record, the transaction may have been committed, finished and forgotten.
     return concluded?.result.state === 'released' ? aborted : outcome;
   }
+}
+
+function hasFailedEarly({ result }: PreparedShare): boolean {
+  return result.revision === 0;
 }
 
 function bytesOf({ result }: PreparedShare): number {

@@ -1,4 +1,5 @@
-import type { KeyRange, KeyValue, RangePage } from '../../kv/types.ts';
+import { asBuffer } from '../../base/bytes.ts';
+import type { KeyRange, KeyValue, RangePage, StateWrite } from '../../kv/types.ts';
 import type { StateView } from '../../ports/storage.ts';
 import { StorageDamage } from '../damage.ts';
 import { namedKey, type Place } from '../format/keys.ts';
@@ -21,7 +22,7 @@ export interface StagedState {
  */
 export class OverlaidView implements StateView {
   readonly #options: MomentOptions;
-  readonly #staged: StagedState;
+  #staged: StagedState;
   readonly #reads = new Set<Promise<unknown>>();
   #closed = false;
 
@@ -50,6 +51,18 @@ export class OverlaidView implements StateView {
       });
       return leased;
     });
+  }
+
+  amend(writes: readonly StateWrite[]): void {
+    const { place, values, rows } = this.#staged;
+    const byName = new Map(values.map((value) => [overlayKey(value[0]), value]));
+    const attachments: Overlay<unknown> = new Map(rows.get(attachmentTable));
+    for (const write of writes) {
+      if (write.type === 'attachment') attachments.set(overlayKey(write.key), { ordinal: 0, record: write.attachment });
+      if (write.type !== 'put' && write.type !== 'delete') continue;
+      byName.set(overlayKey(write.key), [asBuffer(write.key), write.type === 'put' ? write.record : undefined]);
+    }
+    this.#staged = { place, values: [...byName.values()], rows: new Map(rows).set(attachmentTable, attachments) };
   }
 
   close(): void {
