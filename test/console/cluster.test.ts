@@ -3,6 +3,7 @@ import { describe, expect, it } from 'vitest';
 import type { Member, NodeStats, Partition, Replica } from '../../src/console/api/types.ts';
 import { healthOf } from '../../src/console/cluster/health.ts';
 import { sampleBetween } from '../../src/console/cluster/samples.ts';
+import { burstsOf } from '../../src/console/overview/bursts.ts';
 
 describe('health', () => {
   function line(states: Member['state'][], changes: Partial<Replica>[] = [], stats: NodeStats[] = []): string {
@@ -47,6 +48,13 @@ describe('health', () => {
       'Degraded: n1 has only 512 MiB of disk free; the certificate of n1 expires within 3 days',
     );
   });
+});
+
+it('folds a burst of elections into one row, but not their cause or an earlier election', () => {
+  const events = (type: string, seconds: number[]) =>
+    seconds.map((second) => ({ at: new Date(1000 * second).toISOString(), type, detail: '' }));
+  const all = [...events('election', [99, 60, 59, 59, 58]), ...events('node_down', [57, 57, 57, 57])];
+  expect(burstsOf([...all, ...events('move', [9, 8])]).map(({ length }) => length)).toEqual([1, 4, 1, 1, 1, 1, 1, 1]);
 });
 
 describe('a sample', () => {

@@ -146,7 +146,7 @@ describe.skipIf(browserMissing() !== undefined)('the console', () => {
   it('shows a monitor the cluster, but no keys and nothing to change', async () => {
     await open('');
     await signIn((await admin.auth.createToken({ name: 'monitor', roles: ['monitor'] })).token);
-    await sees('became the leader');
+    await tab.panel('Recent events').getByRole('listitem').first().waitFor();
     expect(await sections()).toEqual(['Overview', 'Operations', 'API']);
     await link('Operations').click();
     await sees('No replicas are moving');

@@ -47,7 +47,10 @@ describe.skipIf(browserMissing() !== undefined)('the console', () => {
     await tab.tabTo(tab.button('Transfer'));
     const [response] = await Promise.all([tab.page.waitForResponse(/\/3\/leader$/), keyboard.press('Enter')]);
     expect(await response.json()).toMatchObject({ id: 3, leader: target });
-    await panel('Recent events').getByText(`${target} became the leader of partition 3`).first().waitFor();
+    await panel('Recent events')
+      .getByText(`${target} became the leader of partition 3`)
+      .first()
+      .waitFor({ state: 'attached' });
   });
 
   it('downloads a backup, and saves nothing of one that is interrupted', async () => {

@@ -1,33 +1,54 @@
 import type { ClusterEvent } from '../api/types.ts';
+import { plural } from '../format.ts';
 import { Empty, Panel, Scroll, Status, type Tone } from '../ui/parts.tsx';
 import { RelativeTime } from '../ui/time.tsx';
 import { usePoll } from '../ui/use-poll.ts';
+import { burstsOf, type Burst } from './bursts.ts';
 
 const tones: Readonly<Record<string, Tone>> = { node_down: 'bad', node_up: 'good', member: 'warn' };
-const eventsMax = 100;
+const rowsMax = 100;
 
 export function EventsPanel() {
-  const { data, error } = usePoll<{ events: ClusterEvent[] }>('/v1/cluster/events', { intervalMs: 4000 });
-  const events = data?.events.slice(0, eventsMax) ?? [];
+  const { data, error } = usePoll<{ events: ClusterEvent[] }>('/v1/cluster/events?limit=500', { intervalMs: 4000 });
+  const bursts = burstsOf(data?.events ?? []).slice(0, rowsMax);
   return (
     <Panel title="Recent events" class="events">
-      {events.length === 0 ? (
+      {bursts.length === 0 ? (
         <Empty>{error?.message ?? (data ? 'No elections or moves yet.' : 'Loading…')}</Empty>
       ) : (
         <Scroll label="Recent events">
           <ol>
-            {events.map(({ at, type, detail }) => (
-              <li key={`${at} ${detail}`}>
-                <Status tone={tones[type] ?? 'neutral'} />
-                <span class="grow">{detail}</span>
-                <small class="nowrap">
-                  <RelativeTime at={at} />
-                </small>
-              </li>
+            {bursts.map((burst) => (
+              // Named by its oldest event, so that a growing burst stays expanded.
+              <EventRow key={JSON.stringify(burst.at(-1))} burst={burst} />
             ))}
           </ol>
         </Scroll>
       )}
     </Panel>
+  );
+}
+
+function EventRow({ burst }: { readonly burst: Burst }) {
+  const [{ at, type, detail }] = burst;
+  return (
+    <li>
+      <Status tone={tones[type] ?? 'neutral'} />
+      {burst.length === 1 ? (
+        <span class="grow">{detail}</span>
+      ) : (
+        <details class="grow">
+          <summary>{plural(burst.length, type)}</summary>
+          {burst.map((event) => (
+            <p key={event.detail} class="muted">
+              {event.detail}
+            </p>
+          ))}
+        </details>
+      )}
+      <small class="nowrap">
+        <RelativeTime at={at} />
+      </small>
+    </li>
   );
 }

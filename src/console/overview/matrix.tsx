@@ -12,6 +12,7 @@ interface MatrixProps {
   readonly nodes: readonly string[];
   readonly partitions: readonly Partition[];
   readonly selected: Partition | undefined;
+  /** Also called for a click on the selected partition, which deselects it. */
   readonly onSelect: (id: number) => void;
 }
 
@@ -44,6 +45,7 @@ export function Matrix({ nodes, partitions, selected, onSelect }: MatrixProps) {
   );
 
   function onKeyDown(event: KeyboardEvent): void {
+    if (event.key === 'Escape' && selected) return onSelect(selected.id);
     const at = partitions.findIndex(({ id }) => id === selected?.id);
     const targets: Record<string, number> = {
       ArrowLeft: at - 1,
@@ -57,7 +59,7 @@ export function Matrix({ nodes, partitions, selected, onSelect }: MatrixProps) {
     if (target === undefined || event.altKey || event.metaKey) return;
     event.preventDefault();
     const next = partitions[at === -1 && event.key !== 'End' ? 0 : target];
-    if (next === undefined) return;
+    if (next === undefined || next === selected) return;
     onSelect(next.id);
     document.getElementById(optionId(next))?.scrollIntoView({ block: 'nearest' });
   }

@@ -37,7 +37,12 @@ export function PartitionsPanel() {
         <Empty>{partitions.length === 0 ? 'Loading…' : 'No partition has a problem.'}</Empty>
       ) : (
         <div class="padded stack">
-          <Matrix nodes={nodes} partitions={shown} selected={selected} onSelect={select} />
+          <Matrix
+            nodes={nodes}
+            partitions={shown}
+            selected={selected}
+            onSelect={(id) => select(id === selectedId ? undefined : id)}
+          />
           <div class="row">
             <MatrixLegend />
             <small class="grow end">

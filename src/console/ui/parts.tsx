@@ -134,7 +134,7 @@ export function Field({ label, onText, rows, type, input = null, ...rest }: Fiel
       {rows !== undefined ? (
         <textarea rows={rows} {...shared} />
       ) : type === 'password' ? (
-        <input type="password" ref={input} {...shared} />
+        <input type="password" autocomplete="off" ref={input} {...shared} />
       ) : (
         <input type="text" ref={input} {...shared} />
       )}
