@@ -363,6 +363,7 @@ export async function composeNode(parts: NodeParts): Promise<ComposedNode> {
     watches,
     admission: parts.admission,
     refusal: (partition) => hosted.replicas.refusal(partition),
+    appliedRead: (partition, key, lease) => hosted.replicas.appliedRead(partition, key, lease),
   });
   const servicePorts = { backend, clock, limits: config.limits, frameBytesMax: config.transport.frameBytesMax };
   const resolver: Resolver = new Resolver(servicePorts);

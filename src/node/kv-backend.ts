@@ -3,8 +3,9 @@ import { keyHash } from '../cluster/map/hash.ts';
 import type { LiveMap } from '../cluster/map/live-map.ts';
 import type { Asker, KvOutcome, KvRequest, RequestOptions } from '../cluster/routing/requests.ts';
 import type { Router } from '../cluster/routing/router.ts';
+import type { LeaseId } from '../kv/leases.ts';
 import type { PartitionId } from '../ports/ids.ts';
-import type { KvBackend } from '../service/backend.ts';
+import type { KvBackend, LeaderState } from '../service/backend.ts';
 import type { WatchCall, WatchHub, WatchOutcome } from '../service/watch/hub.ts';
 import type { WriteAdmission } from './admission/write-admission.ts';
 import type { NodeLevels } from '../cluster/features/node-levels.ts';
@@ -17,6 +18,7 @@ export interface NodeKvBackendOptions {
   readonly admission: Pick<WriteAdmission, 'isFull'>;
   /** The outcome of any write to the partition, if this node leads it and is certain to refuse it. */
   readonly refusal: (partition: PartitionId) => KvOutcome | undefined;
+  readonly appliedRead: (partition: PartitionId, key: Uint8Array, lease: LeaseId) => LeaderState | undefined;
 }
 
 export class NodeKvBackend implements KvBackend {
@@ -53,6 +55,10 @@ export class NodeKvBackend implements KvBackend {
 
   partitions(): readonly PartitionId[] {
     return this.#options.map.partitions.map(({ id }) => id);
+  }
+
+  appliedRead(key: Uint8Array, lease: LeaseId): LeaderState | undefined {
+    return this.#options.appliedRead(this.partitionOf(key), key, lease);
   }
 
   watch(call: WatchCall): Promise<WatchOutcome> {

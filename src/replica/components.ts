@@ -1,4 +1,5 @@
 /** Builds a replica's components from its recovered state and connects them. Only `Replica` sees all of them. */
+import type { LeaseId } from '../kv/leases.ts';
 import { Raft } from '../raft/raft.ts';
 import type { LogIndex } from '../raft/types.ts';
 import { Applier } from './applier.ts';
@@ -13,6 +14,7 @@ import { LogCompactor } from './log-compactor.ts';
 import { MemberHosts } from './member-hosts.ts';
 import { MessageStamps } from './message-stamps.ts';
 import type { ReplicaOptions, ReplicaOutcome, StaleRead } from './options.ts';
+import { readApplied, type AppliedRead } from './read/applied-read.ts';
 import { Freshness } from './read/freshness.ts';
 import { LinearizableReads } from './read/linearizable-reads.ts';
 import { ReadAnswers } from './read/read-answers.ts';
@@ -38,6 +40,7 @@ export interface Components {
   readonly reads: LinearizableReads;
   readonly freshness: Freshness;
   readonly readStale: (key: Uint8Array) => StaleRead;
+  readonly readApplied: (key: Uint8Array, lease: LeaseId) => AppliedRead | undefined;
   readonly changes: ChangeLog;
   readonly writeHold: WriteHold;
   readonly ticks: Ticks;
@@ -195,6 +198,7 @@ export function createComponents(options: ReplicaOptions, wake: () => void): Com
     reads,
     freshness,
     readStale: (key) => readStale(staleSources, key),
+    readApplied: (key, lease) => readApplied(reader, { ...point(), logTime: logClock.now() }, key, lease),
     changes,
     writeHold,
     ticks: new Ticks({

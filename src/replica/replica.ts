@@ -7,6 +7,7 @@
 import { appended, emptyList } from '../base/lists.ts';
 import type { RestoreRecord } from '../kv/restore-record.ts';
 import type { TransactionId } from '../kv/intents.ts';
+import type { LeaseId } from '../kv/leases.ts';
 import type { MachineState } from '../kv/types.ts';
 import type { LeaderHint, NodeId, PartitionId, ReplicaDescriptor } from '../ports/ids.ts';
 import type { InstallOutcome, SnapshotId, SnapshotWanted, StagedSnapshot } from '../ports/snapshot.ts';
@@ -27,6 +28,7 @@ import type { ChangeLog } from './change-log.ts';
 import { type Components, createComponents } from './components.ts';
 import { EarlyCampaign } from './early-campaign.ts';
 import type { ReplicaLeadership } from './leadership.ts';
+import type { AppliedRead } from './read/applied-read.ts';
 import type { LogByteLimits } from './log-compactor.ts';
 import type { Driven, ReplicaOptions, ReplicaOutcome, ReplicaQueues, StaleRead } from './options.ts';
 import type { ReadQuery } from './pending.ts';
@@ -135,6 +137,13 @@ export class Replica implements Driven {
     // A quiesced follower gets no heartbeats. Waking it gives later reads a tighter bound on staleness.
     this.#unquiesce();
     return this.#parts.readStale(key);
+  }
+
+  /** Reads the applied state without confirming the leadership. Undefined unless this replica believes that it leads. */
+  appliedRead(key: Uint8Array, lease: LeaseId): (AppliedRead & { readonly term: number }) | undefined {
+    const { leadership, readApplied } = this.#parts;
+    const found = !this.#stopped && leadership.leads ? readApplied(key, lease) : undefined;
+    return found && { ...found, term: leadership.term };
   }
 
   /** See `RaftCore.changeConfiguration`. */

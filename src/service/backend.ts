@@ -1,9 +1,13 @@
 /** The port through which `KvService` reaches the partitions. A node implements it; tests may replace it. */
-import type { Asker, KvOutcome, KvRequest, RequestOptions } from '../cluster/routing/requests.ts';
+import type { Asker, KvOutcome, KvRequest, Origin, RequestOptions } from '../cluster/routing/requests.ts';
 import type { LimitsConfig } from '../config/config.ts';
+import type { LeaseId } from '../kv/leases.ts';
 import type { Clock } from '../ports/clock.ts';
 import type { PartitionId } from '../ports/ids.ts';
+import type { AppliedRead } from '../replica/read/applied-read.ts';
 import type { WatchCall, WatchOutcome } from './watch/hub.ts';
+
+export type LeaderState = AppliedRead & { readonly origin: Origin };
 
 export interface KvBackend {
   /** Delivers a request to its partition, and responds by the deadline. */
@@ -17,6 +21,8 @@ export interface KvBackend {
   partitionOf(key: Uint8Array): PartitionId;
   /** The data partitions, in an order that is the same on every node. */
   partitions(): readonly PartitionId[];
+  /** A key and a lease of its partition as applied here, if this node believes that it leads. It may be outdated. */
+  appliedRead(key: Uint8Array, lease: LeaseId): LeaderState | undefined;
   watch(call: WatchCall): Promise<WatchOutcome>;
   /** Ends all watches on this node and refuses new ones. */
   endWatches(): void;

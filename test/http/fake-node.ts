@@ -136,6 +136,8 @@ export class FakeNode implements KvBackend, AdminBackend {
   /** What comes of a write whatever it says. */
   refusal: KvBackend['refusal'] = () => undefined;
 
+  appliedRead: KvBackend['appliedRead'] = () => undefined;
+
   /** What comes of watches. */
   watchOutcome: (call: WatchCall) => WatchOutcome = (call) => {
     this.watches.push({ call, sink: call.begin() });

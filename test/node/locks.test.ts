@@ -21,7 +21,10 @@ describe('a lock', () => {
     expect(requests.map(({ outcome }) => outcome)).toEqual([first, first + 1, first + 2]);
   });
 
-  test.each(['n1', 'n2'])('is waited for at %s without polling, and handed off with three reads', async (at) => {
+  test.each([
+    ['n1', []],
+    ['n2', ['leases', 'point', 'read']],
+  ])('is waited for at %s without polling, and handed off with the reads %j', async (at, expected) => {
     const { nodes, ask, lease, release, hold, backend } = await start();
     const holder = await hold();
     const waiters: Request[] = [];
@@ -35,7 +38,7 @@ describe('a lock', () => {
     await nodes.run(30);
     expect(waiters.flatMap(({ outcome }) => outcome ?? [])).toEqual([expect.any(Number)]);
     const reads = execute.mock.calls.map(([{ type }]) => type).filter((type) => type !== 'write');
-    expect(reads.toSorted()).toEqual(['leases', 'point', 'read']);
+    expect(reads.toSorted()).toEqual(expected);
   });
 
   test('keeps the place of a contender that stays, through another node and a new leader', async () => {
@@ -131,8 +134,13 @@ describe('a lock', () => {
   test('gives a new token to a contender from before a forced recovery', async () => {
     const { ask, hold, backend } = await start();
     const { id, token } = await hold();
-    const execute = backend().execute.bind(backend());
-    vi.spyOn(backend(), 'execute').mockImplementation(async (request, options) => {
+    const leader = backend();
+    const [execute, appliedRead] = [leader.execute.bind(leader), leader.appliedRead.bind(leader)];
+    vi.spyOn(leader, 'appliedRead').mockImplementation((key, lease) => {
+      const state = appliedRead(key, lease);
+      return state?.header?.revision === token ? { ...state, incarnation: state.incarnation + 1 } : state;
+    });
+    vi.spyOn(leader, 'execute').mockImplementation(async (request, options) => {
       const outcome = await execute(request, options);
       if (outcome.type !== 'value' || outcome.record?.revision !== token) return outcome;
       return { ...outcome, record: { ...outcome.record, incarnation: outcome.record.incarnation - 1 } };

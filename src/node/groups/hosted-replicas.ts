@@ -1,6 +1,7 @@
 /** The replicas that run on this node, and the entry point for reads, writes, watches and leadership transfers. */
 import { unreachable } from '../../base/assert.ts';
 import { Numbered } from '../../base/lists.ts';
+import type { LeaseId } from '../../kv/leases.ts';
 import { isRestoring } from '../../kv/restore-record.ts';
 import { isLeaseRenewal, settlesTransaction } from '../../kv/command.ts';
 import type { RaftStatus, Term } from '../../raft/types.ts';
@@ -13,6 +14,7 @@ import type { ReplicaStatus } from '../../cluster/admin/status-types.ts';
 import type { LocalOutcome, RoutedReplicas } from '../../cluster/routing/local-replicas.ts';
 import type { KvOutcome, LeaderRequest, Restoring, StaleValue } from '../../cluster/routing/requests.ts';
 import type { LocalLeaderships, LocalTransfer } from '../../cluster/admin/transfer-types.ts';
+import type { LeaderState } from '../../service/backend.ts';
 import type { LocalChanges } from '../../service/watch/change-source.ts';
 import type { StalledWrites } from '../admission/stalled-writes.ts';
 import type { WriteAdmission } from '../admission/write-admission.ts';
@@ -79,6 +81,17 @@ export class HostedReplicas implements RoutedReplicas, LocalLeaderships, LocalCh
       if (isRestoring(replica.restoreRecord())) return { type: 'restoring', partition };
       const { term, ...value } = found;
       return { type: 'stale_value', origin: this.#origin(replica, term), ...value };
+    } catch (error) {
+      this.#options.onFailure(error);
+      return undefined;
+    }
+  }
+
+  appliedRead(partition: PartitionId, key: Uint8Array, lease: LeaseId): LeaderState | undefined {
+    const replica = this.#readable(partition);
+    try {
+      const found = replica?.appliedRead(key, lease);
+      return replica && found && { ...found, origin: this.#origin(replica, found.term) };
     } catch (error) {
       this.#options.onFailure(error);
       return undefined;

@@ -98,7 +98,7 @@ export class Acquisition {
         const place = this.#obstacle(queue) ?? (await this.#contender.enqueue(lease, value, outdated));
         if (isRefusal(place)) return place;
         this.#queued = { place, queue };
-        const outcome = (await this.#waitForTurn(place, queue)) ?? (await this.#confirm(place));
+        const outcome = (await this.#waitForTurn(place, queue)) ?? (await this.#confirm(place, queue));
         if (outcome !== 'outdated') return outcome;
         outdated = place.revision;
       }
@@ -138,19 +138,25 @@ export class Acquisition {
    * Safety: the copy of the queue may lag, and a lease ends before its key is deleted. So the key and the lease are read
    * after the wait. Neither comes back once it is gone, so both existed when the first of the reads took effect.
    */
-  async #confirm(place: Place): Promise<Grant | Refusal | 'outdated'> {
+  async #confirm(place: Place, queue: LockQueue): Promise<Grant | Refusal | 'outdated'> {
+    const { lease: id, ownTtlMs } = this.#options;
+    const local = ownTtlMs === undefined ? this.#contender.confirmLocally(place, id, queue.revision) : undefined;
+    if (local !== undefined) return this.#grant(place, local);
     for (;;) {
       const [presence, lease] = await Promise.all([this.#contender.presence(place), this.#readLease()]);
       if (presence === 'gone') this.#queued = undefined;
       if (isRefusal(lease)) return lease;
       if (presence === 'gone') return removed;
       if (presence !== 'present') return presence;
-      if (this.#denied !== undefined) return this.#denied;
-      if (lease.remainingMs > 0) return { type: 'granted', key: place.key, token: place.revision, lease };
+      if (lease.remainingMs > 0) return this.#grant(place, lease);
       // The lease is about to be ended, unless a late renewal arrives first.
       if (this.#now() + retryMs >= this.#deadlineAt) return overdue;
       await this.#sleepUntil(this.#now() + retryMs);
     }
+  }
+
+  #grant({ key, revision }: Place, lease: Lease): Grant | Refusal {
+    return this.#denied ?? { type: 'granted', key, token: revision, lease };
   }
 
   /** A lease of this request is renewed, so that the holder has its whole TTL. */

@@ -1,13 +1,13 @@
 /** The reads and writes of one contender for a lock. The caller has authorized them. */
 import { assert } from '../../base/assert.ts';
-import type { KvOutcome, KvRequest } from '../../cluster/routing/requests.ts';
+import type { KvOutcome, KvRequest, Origin } from '../../cluster/routing/requests.ts';
 import { encodeCommand } from '../../kv/command.ts';
 import type { PutOperation } from '../../kv/commands/put.ts';
 import type { Operation } from '../../kv/commands/table.ts';
 import type { Comparison } from '../../kv/commands/transaction.ts';
 import { unconditional, type OperationResult, type ValueRecord } from '../../kv/types.ts';
 import type { ServicePorts } from '../backend.ts';
-import type { LeaseId } from '../leases/leases.ts';
+import type { Lease, LeaseId } from '../leases/leases.ts';
 import { LeasePartitions, refusalOf } from '../leases/partitions.ts';
 import { isRefusal, refusal, rejections, type Refusal } from '../refusal.ts';
 import type { Place } from './queue.ts';
@@ -28,6 +28,8 @@ export class Contender {
   readonly key: Buffer;
   readonly #ports: ServicePorts;
   readonly #deadlineAt: () => number;
+  /** The leader that applied this contender's latest transaction. */
+  #lastLeader: Origin | undefined;
 
   /** `deadlineAt` gives the deadline of a step that starts now. */
   constructor(ports: ServicePorts, key: Buffer, deadlineAt: () => number) {
@@ -78,6 +80,24 @@ export class Contender {
   }
 
   /**
+   * Returns the lease if this node's own state shows that the place is present and the lease is live, which saves a
+   * hand-off its round of reads. Undefined proves nothing. No other contender is ahead from `firstSince`, a revision.
+   *
+   * Safety: this replica applied the contender's latest transaction, which was committed during this request. So its
+   * applied state was the partition's latest at some moment of the request, even if the replica has been deposed since.
+   */
+  confirmLocally(place: Place, id: LeaseId, firstSince: number): Lease | undefined {
+    const state = this.#ports.backend.appliedRead(place.key, id);
+    if (state === undefined || state.revision < firstSince) return undefined;
+    const { origin, header, lease, incarnation, logTime } = state;
+    if (origin.nodeId !== this.#lastLeader?.nodeId || origin.term !== this.#lastLeader.term) return undefined;
+    if (header?.revision !== place.revision || header.incarnation !== incarnation) return undefined;
+    // Only a lease's home knows its deadline.
+    if (id.home !== origin.partition || lease?.state !== 'active' || lease.expiresAt <= logTime) return undefined;
+    return { type: 'lease', id, ttlMs: lease.ttlMs, remainingMs: lease.expiresAt - logTime, owner: lease.owner };
+  }
+
+  /**
    * Leaves the queue, unless all of `ahead` have left it already.
    *
    * Safety: the key is deleted only while another is before it. Once it is first, a retry of this request may have been
@@ -120,6 +140,7 @@ export class Contender {
     const body = encodeCommand({ type: 'transaction', compare, then, otherwise });
     const outcome = await this.#send({ type: 'write', key: this.key, body });
     if (outcome.type !== 'done') return refusalOf(outcome);
+    this.#lastLeader = outcome.origin;
     const { result } = outcome;
     if (result.type === 'aborted') return rejections[result.reason];
     if (result.type === 'result_too_large') return refusal('value_too_large', tooLarge);

@@ -70,6 +70,11 @@ export class LockQueue {
     this.#wakeAll();
   }
 
+  /** The copy reflects no change after this revision. */
+  get revision(): number {
+    return this.#newestRevision;
+  }
+
   /** Calls `wake` when the standing of `key` or the state of the copy may have changed. Returns how to stop that. */
   subscribe(key: Buffer, wake: () => void): () => void {
     const name = key.toString('latin1');

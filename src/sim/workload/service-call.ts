@@ -80,6 +80,7 @@ function intercepted(ports: ServicePorts, { node, intercept = (request) => reque
     partitionOf: (key) => backend.partitionOf(key),
     partitions: () => backend.partitions(),
     activeLevel: () => backend.activeLevel(),
+    appliedRead: (key, lease) => backend.appliedRead(key, lease),
     watch: (call) => backend.watch(call),
     endWatches: () => backend.endWatches(),
   };
