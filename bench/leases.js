@@ -24,7 +24,11 @@ export async function leases(args) {
     partitions: flags.partitions,
     settings: JSON.parse(flags.settings),
   });
-  const store = connect(cluster.nodes.map(({ url }) => url));
+  // The timeout covers the first grants, on cold nodes. Renewals have their own, which depends on the TTL.
+  const store = connect(
+    cluster.nodes.map(({ url }) => url),
+    { timeoutMs: 30_000 },
+  );
   try {
     const grantedAt = performance.now();
     const held = await grantAll(store, flags);

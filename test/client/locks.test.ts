@@ -122,10 +122,14 @@ describe('a lock', () => {
     await expect(lock.txn({ else: [put] })).rejects.toThrow('else may only read');
     await expect(lock.set(key, '2', { ifMatch: '*' } as never)).rejects.toThrow('call lock.txn');
     const scattered = Array.from({ length: 20 }, (_, n) => ({ ...put, key: `k${n}` }));
-    await expect(lock.txn({ then: scattered })).rejects.toThrow('Start each key with {app/fence}.');
+    expect(await lock.txn({ then: scattered })).toMatchObject({ succeeded: true });
 
     await breakLock('app/fence');
-    await expect(lock.set(key, '2')).rejects.toMatchObject({ code: 'lock_lost', outcome: 'not_applied' });
+    // Both are sent before either fails, so the cluster refuses them, not the client.
+    const stale = [lock.set(key, '2'), lock.txn({ then: scattered.map((one) => ({ ...one, value: 'stale' })) })];
+    const lost = { reason: { code: 'lock_lost', outcome: 'not_applied' } };
+    expect(await Promise.allSettled(stale)).toMatchObject([lost, lost]);
+    expect((await app.getMany(scattered.map((one) => one.key))).map((entry) => entry?.text())).not.toContain('stale');
     expect(lock.signal.reason).toMatchObject({ code: 'lock_lost' });
     expect((await app.get(key))?.text()).toBe('1');
     await lock.release();
