@@ -28,6 +28,7 @@ const benches = {
   scan: async () => (await import('./scan.js')).scan(args),
   folders: async () => (await import('./folders.js')).folders(args),
   increments: async () => (await import('./increments.js')).increments(args),
+  transfers: async () => (await import('./transfers.js')).transfers(args),
   locks: async () => (await import('./locks.js')).locks(args),
   watch: async () => (await import('./watch.js')).watch(args),
   overload: async () => (await import('./overload.js')).overload(args),
