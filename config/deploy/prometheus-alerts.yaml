@@ -97,3 +97,11 @@ groups:
         annotations:
           summary: 'No backup has succeeded in the last 26 hours.'
           description: Check the backup job, and the audit log for failed backups.
+
+      - alert: FlotillaTransactionStalled
+        expr: flotilla_txn_oldest_unresolved_seconds > 30
+        for: 1m
+        labels: { severity: warning }
+        annotations:
+          summary: 'A transaction on {{ $labels.instance }} has been unresolved for {{ $value | humanizeDuration }}.'
+          description: Its keys may be locked. It resolves once all its partitions are available.

@@ -48,6 +48,13 @@ describe('health', () => {
       'Degraded: n1 has only 512 MiB of disk free; the certificate of n1 expires within 3 days',
     );
   });
+
+  it('names a stalled transaction, but not a recent one', () => {
+    const lineAt = (oldestMs: number) =>
+      line(up, [], [{ id: 'n1', reachable: true, transactions: { conflicts: 5, unresolved: 1, oldestMs } }]);
+    expect(lineAt(2000)).toContain('Healthy');
+    expect(lineAt(60_000)).toContain('Degraded: a transaction on n1 has been unresolved for 1');
+  });
 });
 
 it('folds a burst of elections into one row, but not their cause or an earlier election', () => {

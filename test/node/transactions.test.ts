@@ -340,6 +340,18 @@ describe('after the response and before a participant has finished', () => {
     expect(await other.values([keys[1]])).toEqual(['second']);
   });
 
+  test('a waiting batch holds its place for its other keys, but not behind a stalled transaction', async () => {
+    const { nodes, other, keys } = await unfinished(([a, b]) => [put(a, 'txn'), put(b, 'txn')]);
+    const free = other.keys('f')[1];
+    const operations = [put(keys[1], 'batch'), put(free, 'batch')];
+    void other.start(other.kv.batch(operations, clientContext(5000), new RequestMemory(other.kv.memory)));
+    await nodes.run(50);
+    const { outcome, tookMs } = await nodes.done(other.write(put(free, 'later')));
+    expect(outcome.type).toBe('done');
+    expect(tookMs).toBeGreaterThan(300);
+    expect(tookMs).toBeLessThan(700);
+  });
+
   test('a restarted participant still has its locks', async () => {
     const { nodes, keys } = await unfinished(([a, b]) => [put(a, '1'), put(b, '1')]);
     await nodes.run(300);

@@ -55,6 +55,7 @@ export interface NodeStats {
   readonly memoryBytes?: number;
   readonly disk?: { readonly freeBytes: number; readonly totalBytes: number };
   readonly certificate?: { readonly expiresAt: string };
+  readonly transactions?: { readonly conflicts: number; readonly unresolved: number; readonly oldestMs: number };
   readonly requests?: { readonly total: number; readonly errors: number; readonly seconds: Histogram };
   readonly fsync?: { readonly seconds: Histogram };
 }

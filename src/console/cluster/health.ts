@@ -1,6 +1,6 @@
 /** Sums up the cluster's state in one line. */
 import type { Member, NodeStats, Partition, Replica } from '../api/types.ts';
-import { formatBytes, formatCount, formatNames, plural } from '../format.ts';
+import { formatBytes, formatCount, formatDuration, formatNames, plural } from '../format.ts';
 
 export interface Health {
   readonly tone: 'good' | 'warn' | 'bad' | 'neutral';
@@ -20,6 +20,8 @@ export interface HealthInput {
 export const lagEntriesMax = 1000;
 /** Twice the default of `storage.diskFreeBytesMin`, below which writes are rejected. */
 export const diskFreeBytesLow = 2 * 1024 ** 3;
+/** Leaders resolve an abandoned transaction within seconds, unless one of its partitions is unavailable. */
+const transactionStalledMs = 10_000;
 const certificateWarningMs = 14 * 86_400_000;
 
 export const isFailed = ({ state }: Replica): boolean => state !== 'ok' && state !== 'snapshot';
@@ -70,12 +72,15 @@ function replicationProblems({ nodes, partitions }: HealthInput): string[] {
 }
 
 function resourceProblems({ stats, nowMs }: HealthInput): string[] {
-  return stats.flatMap(({ id, disk, certificate }) => {
+  return stats.flatMap(({ id, disk, certificate, transactions }) => {
     const validMs = certificate === undefined ? Infinity : Date.parse(certificate.expiresAt) - nowMs;
     const expiry = validMs <= 0 ? 'has expired' : `expires within ${plural(Math.ceil(validMs / 86_400_000), 'day')}`;
     return [
       ...(disk && disk.freeBytes < diskFreeBytesLow
         ? [`${id} has only ${formatBytes(disk.freeBytes)} of disk free`]
+        : []),
+      ...(transactions && transactions.oldestMs > transactionStalledMs
+        ? [`a transaction on ${id} has been unresolved for ${formatDuration(transactions.oldestMs)}`]
         : []),
       ...(validMs < certificateWarningMs ? [`the certificate of ${id} ${expiry}`] : []),
     ];

@@ -1,6 +1,6 @@
 import type { ComponentChildren } from 'preact';
 import type { Member, NodeStats } from '../api/types.ts';
-import { formatBytes, formatCount, formatDuration } from '../format.ts';
+import { formatBytes, formatCount, formatDuration, plural } from '../format.ts';
 import { useAccess } from '../session/access.ts';
 import { Panel, Status, Table, type Tone } from '../ui/parts.tsx';
 import { useCluster } from './cluster-state.ts';
@@ -57,7 +57,22 @@ export function NodesPanel({ rowAction }: NodesPanelProps) {
           );
         })}
       </Table>
+      <TransactionSummary stats={stats} />
     </Panel>
+  );
+}
+
+function TransactionSummary({ stats }: { readonly stats: readonly NodeStats[] }) {
+  const figures = stats.flatMap(({ transactions }) => transactions ?? []);
+  if (figures.length === 0) return null;
+  const sum = (name: 'conflicts' | 'unresolved'): number => figures.reduce((total, one) => total + one[name], 0);
+  const oldest = `, the oldest for ${formatDuration(Math.max(...figures.map(({ oldestMs }) => oldestMs)))}`;
+  return (
+    <p class="panel-foot muted">
+      Transactions: {plural(sum('conflicts'), 'conflict')} since the nodes started, {formatCount(sum('unresolved'))}{' '}
+      unresolved
+      {sum('unresolved') > 0 && oldest}
+    </p>
   );
 }
 

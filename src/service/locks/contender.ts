@@ -71,7 +71,7 @@ export class Contender {
     const partition = this.#ports.backend.partitionOf(key);
     const [found, now] = await Promise.all([
       this.#send({ type: 'read', key }),
-      this.#send({ type: 'point', partition }),
+      this.#send({ type: 'point', partition, ignoresIntents: true }),
     ]);
     if (found.type !== 'value') return refusalOf(found);
     if (now.type !== 'point') return refusalOf(now);

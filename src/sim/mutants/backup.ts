@@ -9,10 +9,10 @@ export const backupMutants = {
         file: 'service/backup/cut',
         find: 'this.#ask(node, holdRpc, { cut, partitions, pauseMs }, timeoutMs)',
         replace:
-          '$&.then(async (hold) => { const confirm = await this.#ask(node, confirmRpc, { cut }, timeoutMs); ' +
+          '$&.then(async (hold) => { const confirm = await this.#ask(node, confirmRpc, { cut, shares: [] }, timeoutMs); ' +
           "return confirm.type === 'refused' ? confirm : hold; })",
       },
-      { file: 'service/backup/cut', find: '[...leaders.keys()].map(', replace: '[].map(' },
+      { file: 'service/backup/held-partition', find: '|| now.index !== held.point.index', replace: '' },
     ],
   },
   'cut-unconfirmed': {
@@ -20,12 +20,13 @@ export const backupMutants = {
     edits: [
       {
         file: 'service/backup/held-partition',
-        find: "this.#replica.read({ type: 'point' }, deadlineAt,",
-        replace: "((answer) => answer({ type: 'point', ...held, index: this.#replica.machineState().appliedIndex }))(",
+        find: "this.#replica.read({ type: 'point', ignoresIntents: true }, deadlineAt,",
+        replace:
+          "((answer) => answer({ type: 'point', ...this.#state?.point, index: this.#replica.machineState().appliedIndex }))(",
       },
       {
         file: 'service/backup/coordinator',
-        find: "router.execute({ type: 'point', partition: id }, options)",
+        find: "router.execute({ type: 'point', partition: id, ignoresIntents: true }, options)",
         replace:
           "((hint) => hint && { type: 'point', origin: { ...hint, partition: id } })(this.#ports.replicas.leader(id)) ?? $&",
       },
