@@ -2,10 +2,10 @@
 import { existsSync, readdirSync, readFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
-import { Command } from 'commander';
-import { describe, expect, onTestFinished, test, vi } from 'vitest';
+import type { Command } from 'commander';
+import { describe, expect, onTestFinished, test } from 'vitest';
 import { errorTable } from '../src/api/errors.ts';
-import { runCommandLine } from '../src/cli/program.ts';
+import { buildProgram } from '../src/cli/program.ts';
 import { defaults } from '../src/config/config.ts';
 import { Metrics } from '../src/metrics/metrics.ts';
 
@@ -58,12 +58,8 @@ test('monitoring.md lists every metric', async () => {
   expect(captures(read('docs/monitoring.md'), /^\| `(\w+)`/gm).sort()).toEqual(names.sort());
 });
 
-test('command-line.md lists every command', async () => {
-  // Captures the assembled program instead of running it.
-  const parse = vi.spyOn(Command.prototype, 'parseAsync').mockResolvedValue(new Command());
-  onTestFinished(() => parse.mockRestore());
-  await runCommandLine([], () => Promise.resolve());
-  const names = commandNames(parse.mock.contexts[0] as Command);
+test('command-line.md lists every command', () => {
+  const names = commandNames(buildProgram(() => Promise.resolve()));
   expect(captures(read('docs/command-line.md'), /^\| `(flotilla(?: [a-z-]+)+)/gm).sort()).toEqual(names.sort());
 });
 

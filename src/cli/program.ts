@@ -6,6 +6,7 @@ import { addAuthCommands } from './auth-commands.ts';
 import { addBackupCommand } from './backup-command.ts';
 import { addClientCommands, commandFirst } from './client-commands.ts';
 import { addClusterCommands } from './cluster-commands.ts';
+import { addHelp } from './help.ts';
 import { addInitCommands } from './init.ts';
 import { addLeaseCommands } from './lease-commands.ts';
 import { addRestoreCommand } from './restore-command.ts';
@@ -63,6 +64,7 @@ export function buildProgram(runNode: (start: NodeStart) => Promise<void>): Comm
   addChaos(program);
   addRecover(program);
   addToolCommands(program);
+  addHelp(program);
   return program;
 }
 

@@ -127,7 +127,9 @@ async function commands(build, words = []) {
   for (const [, flags, value] of stdout.matchAll(/^ {2}((?:-\w, )?--[\w-]+)( [<[])?/gm)) {
     for (const flag of flags.split(', ')) facts.push(`${at} ${flag}${value === undefined ? '' : ' VALUE'}`);
   }
-  const list = /^Commands:\n(.*?)(?:\n\n|(?![^]))/ms.exec(stdout)?.[1] ?? '';
+  // Commands are listed under one heading, or under several by task.
+  const sections = stdout.split('\n\n').filter((section) => /^(?!Options|Arguments|Examples)[\w ]+:\n/.test(section));
+  const list = sections.join('\n');
   for (const [, names] of list.matchAll(/^ {2}(?!help)([\w|-]+)/gm)) {
     for (const name of names.split('|')) facts.push(`${at} ${name}`);
     facts.push(...(await commands(build, [...words, names.split('|')[0]])));

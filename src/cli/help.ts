@@ -1,0 +1,137 @@
+/** Groups the commands by task in `flotilla --help`, and gives each its examples. Tests check that these parse. */
+import type { Command } from 'commander';
+
+type Examples = Readonly<Record<string, readonly string[]>>;
+
+/** In the order of the help. The examples of a command with subcommands cover each of those. */
+export const helpGroups: Readonly<Record<string, Examples>> = {
+  'Run nodes': {
+    dev: ['flotilla dev', 'flotilla dev --nodes 1 --ephemeral'],
+    start: ['flotilla start --config n1.json', 'flotilla start --node-id n4 --data data/n4 --join http://db1:7001'],
+    config: ['flotilla config --config n1.json --set logLevel=debug'],
+  },
+  'Read and write keys': {
+    put: ['flotilla put greeting hello --ttl 1h', 'flotilla put logo - --content-type image/png < logo.png'],
+    get: ['flotilla get greeting'],
+    del: ['flotilla del greeting', 'flotilla del --prefix session/'],
+    increment: ['flotilla increment visits', 'flotilla increment stock -3'],
+    touch: ['flotilla touch session/42 30m'],
+    txn: [
+      `flotilla txn '{"compare":[{"key":"a","value":"1"}],"then":[{"op":"put","key":"a","value":"2"}]}'`,
+      'flotilla txn transfer.json --json',
+    ],
+    scan: ['flotilla scan user/ --values --limit 10'],
+    watch: ['flotilla watch config/ --initial'],
+    cursor: ['flotilla cursor config/'],
+  },
+  'Coordinate processes': {
+    lock: ['flotilla lock deploy --wait 1m -- ./deploy.sh production'],
+    locks: ['flotilla locks', 'flotilla locks deploy'],
+    elect: ['flotilla elect scheduler 10.0.0.5:8080', 'flotilla elect scheduler --observe'],
+    lease: [
+      'flotilla lease grant 30s',
+      'flotilla lease keepalive "$id"',
+      'flotilla lease get "$id" --keys',
+      'flotilla lease list',
+      'flotilla lease revoke "$id"',
+    ],
+  },
+  'Back up and migrate': {
+    backup: ['flotilla backup nightly.ndjson.gz', 'flotilla backup --verify nightly.ndjson.gz'],
+    restore: ['flotilla restore nightly.ndjson.gz --server new1:7001'],
+    export: ['flotilla export user/ --output users.jsonl', 'flotilla export | flotilla import - --server other:7001'],
+    import: [
+      'flotilla import users.jsonl --dry-run',
+      `etcdctl get --prefix '' -w json | flotilla import -`,
+      'consul kv export | flotilla import - --if-absent',
+    ],
+  },
+  'Inspect the cluster': {
+    status: ['flotilla status --server db1:7001'],
+    doctor: ['flotilla doctor', 'flotilla doctor --strict --json'],
+    events: ['flotilla events'],
+    ops: ['flotilla ops'],
+    locate: [`flotilla locate user/1 '{user/1}/cart'`],
+  },
+  'Change the cluster': {
+    node: [
+      'flotilla node ls',
+      'flotilla node add n4 --http http://10.0.0.4:7001 --peer 10.0.0.4:7101 --label zone=a',
+      'flotilla node drain n2 --dry-run',
+    ],
+    partition: ['flotilla partition ls', 'flotilla partition transfer 3 n2'],
+    rebalance: ['flotilla rebalance --dry-run'],
+    replicas: ['flotilla replicas 3 --dry-run', 'flotilla replicas 3 --wait'],
+    upgrade: ['flotilla upgrade status', 'flotilla upgrade finalize'],
+  },
+  'Secure the cluster': {
+    init: ['flotilla init --nodes n1=db1,n2=db2,n3=db3 --out cluster'],
+    cert: ['flotilla cert issue n4=db4 --dir cluster', 'flotilla cert renew --dir cluster --days 365'],
+    role: [
+      'flotilla role put shop --read shop/ --write shop/',
+      'flotilla role get shop',
+      'flotilla role ls',
+      'flotilla role del shop',
+    ],
+    token: [
+      'flotilla token create checkout --role shop --ttl 90d',
+      'flotilla token get 5d41402abc4b2a76',
+      'flotilla token ls',
+      'flotilla token revoke 5d41402abc4b2a76',
+    ],
+    auth: [
+      'flotilla auth status',
+      'flotilla auth enable --token-file admin.token',
+      'flotilla auth whoami --token-file checkout.token',
+    ],
+  },
+  'Recover a stopped node': {
+    unquarantine: ['flotilla unquarantine --data data/n1 --dry-run'],
+    recover: ['flotilla recover --data data/n1 --lost n2,n3'],
+  },
+  'Test Flotilla': {
+    sim: ['flotilla sim --seeds 50', 'flotilla sim --seed 7 --trace'],
+    mutants: ['flotilla mutants --workers 2'],
+    chaos: ['flotilla chaos --minutes 1'],
+    check: ['flotilla check history.jsonl'],
+  },
+  'Get help': {
+    completion: [
+      'eval "$(flotilla completion bash)"',
+      'eval "$(flotilla completion zsh)"',
+      'flotilla completion fish > ~/.config/fish/completions/flotilla.fish',
+    ],
+  },
+};
+
+/** Call it after all commands are added. A command that is missing above is listed last, without an example. */
+export function addHelp(program: Command): void {
+  const listed: Command[] = [];
+  for (const [group, commands] of Object.entries(helpGroups)) {
+    for (const [name, examples] of Object.entries(commands)) {
+      const command = program.commands.find((one) => one.name() === name);
+      if (command === undefined) continue;
+      listed.push(command.helpGroup(`${group}:`));
+      addExamples(command, examples);
+      for (const subcommand of command.commands) {
+        const words = `flotilla ${name} ${subcommand.name()} `;
+        const own = examples.filter((example) => `${example} `.includes(words));
+        addExamples(subcommand, own);
+      }
+    }
+  }
+  // Commander orders the groups, and the commands in each, by this list.
+  (program.commands as Command[]).sort((one, other) => rank(listed, one) - rank(listed, other));
+  program.commandsGroup('Get help:').helpCommand('help [command]', 'show the flags and examples of a command');
+  // Nearly every command has options. Without the word, more descriptions fit on one line.
+  const terms = program.createHelp();
+  program.configureHelp({ subcommandTerm: (command) => terms.subcommandTerm(command).replace(' [options]', '') });
+}
+
+function rank(listed: readonly Command[], command: Command): number {
+  return listed.includes(command) ? listed.indexOf(command) : listed.length;
+}
+
+function addExamples(command: Command, examples: readonly string[]): void {
+  if (examples.length > 0) command.addHelpText('after', ['\nExamples:', ...examples].join('\n  '));
+}
