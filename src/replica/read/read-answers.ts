@@ -116,16 +116,17 @@ export class ReadAnswers {
     while (clock.monotonicMs() < deadlineAt) {
       if (isRestoring(state.restoreRecord())) return restoring;
       const range = moreAfter === undefined ? requested : through(requested, moreAfter);
-      // Checked in the same turn in which the read takes its snapshot.
-      const marks = range.markLeased === true && state.leaseCount() > 0;
-      const found = await this.#whenUnlocked(range, deadlineAt, () =>
-        storage.values(partition, { ...range, dueBy: logTime, dueMax: limits.sweepItemsMax }),
-      );
+      const snapshot = { needsMarks: false };
+      const found = await this.#whenUnlocked(range, deadlineAt, () => {
+        // Checked in the same turn in which the read takes its snapshot.
+        snapshot.needsMarks = range.markLeased === true && state.leaseCount() > 0;
+        return storage.values(partition, { ...range, dueBy: logTime, dueMax: limits.sweepItemsMax });
+      });
       if ('type' in found) return found;
       moreAfter = found.moreAfter ?? moreAfter;
       const { values, due } = found;
       if (due.length === 0) {
-        const page = marks ? markLeased(state, { values, moreAfter }, range) : { values, moreAfter };
+        const page = snapshot.needsMarks ? markLeased(state, { values, moreAfter }, range) : { values, moreAfter };
         return { type: 'values', term: term(), page, logTime };
       }
       const expire = due.map((one) => ({ key: one.key, version: versionOf(one) }));
