@@ -9,7 +9,7 @@ import { run, type Finished } from './program.ts';
 let cluster: SecureTestCluster;
 let store: Store;
 beforeAll(async () => {
-  cluster = await startCluster({ nodes: 3, partitions: 3, secure: true });
+  cluster = await startCluster({ nodes: 3, partitions: 3, secure: true, timeoutMs: 100_000 });
   store = connect(cluster.nodes[0]!.url, { tls: { ca: cluster.ca }, token: cluster.token, timeoutMs: 60_000 });
   writeFileSync(join(cluster.dataRoot, 'trusted.pem'), cluster.ca);
 });

@@ -16,7 +16,7 @@ let store: Store;
 let scratch: string;
 beforeAll(async () => {
   const settings = { limits: { valueBytesMax: 100_000, keyBytesMax: 200 } };
-  cluster = await startCluster({ nodes: 3, partitions: 3, secure: true, settings });
+  cluster = await startCluster({ nodes: 3, partitions: 3, secure: true, settings, timeoutMs: 100_000 });
   store = connect(cluster.nodes[0]!.url, { tls: { ca: cluster.ca }, token: cluster.token, timeoutMs: 60_000 });
   scratch = join(cluster.dataRoot, 'scratch');
   mkdirSync(join(scratch, 'tmp'), { recursive: true });
