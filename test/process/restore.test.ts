@@ -47,7 +47,7 @@ async function* gated(gate: () => Promise<unknown>): AsyncGenerator<Buffer> {
 
 async function contentOf(store: Store): Promise<string[]> {
   const lines: string[] = [];
-  for await (const { key, value } of store.scan('')) lines.push(`${key} ${Buffer.from(value).toString('hex')}`);
+  for await (const { key, value } of store.scan('')) lines.push(`${String(key)} ${Buffer.from(value).toString('hex')}`);
   return lines;
 }
 

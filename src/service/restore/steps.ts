@@ -95,7 +95,9 @@ export async function inEach<Item, Result>(
       results[at] = await work(item);
     }
   };
-  await Promise.all(Array.from({ length: partitionsAtOnce }, () => worker().catch((error) => errors.push(error))));
+  await Promise.all(
+    Array.from({ length: partitionsAtOnce }, () => worker().catch((error: unknown) => errors.push(error))),
+  );
   if (errors.length > 0) throw errors[0];
   return results;
 }
