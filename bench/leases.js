@@ -41,6 +41,10 @@ export async function leases(args) {
     const present = await storedKeys(store);
     const falseExpiries = [...held].filter(([key, lease]) => lease.signal.aborted || !present.has(key)).length;
 
+    const givenUp = [...held.values()].filter(({ signal }) => signal.aborted);
+    if (givenUp.length > 0)
+      console.log(`the client gave up ${givenUp.length}; first: ${givenUp[0].signal.reason.message}`);
+
     for (const lease of held.values()) lease.abandon();
     const expirySeconds = await secondsUntilEmpty(store);
     const peakMb = cluster.nodes.map(({ pid }) => Math.round((peakMemoryMiB([pid]) * 2 ** 20) / 1e6));
