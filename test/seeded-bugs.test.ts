@@ -11,6 +11,7 @@ const storyFiles = [
   () => import('./seeded/watch.ts'),
   () => import('./seeded/backup.ts'),
   () => import('./seeded/leases.ts'),
+  () => import('./seeded/transactions.ts'),
 ];
 
 for (const load of storyFiles) {

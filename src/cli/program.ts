@@ -143,6 +143,7 @@ function addSim(program: Command): void {
     )
     .option('--partitions <count>', 'number of partitions (default: chosen by the seed)', countNumber)
     .option('--faults <kinds>', 'comma-separated kinds of fault to inject')
+    .option('--transactions', 'run transactions across partitions in every seed (default: in a third of them)')
     .option('--workers <count>', 'worker threads (default: one per core)', countNumber)
     .action(async (options: SimOptions) => {
       const { runSim, simWords } = await import('./sim.ts');
@@ -209,6 +210,7 @@ interface SimOptions {
   readonly nodes?: number;
   readonly partitions?: number;
   readonly faults?: string;
+  readonly transactions?: boolean;
   readonly workers?: number;
 }
 

@@ -24,6 +24,7 @@ export interface SimWords {
   readonly nodes?: number;
   readonly partitions?: number;
   readonly faults?: readonly FaultKind[];
+  readonly transactions?: boolean;
   readonly workers?: number;
 }
 
@@ -174,6 +175,7 @@ function swarmOf(words: SimWords): Partial<Swarm> {
     ...(words.nodes === undefined ? {} : { nodes: words.nodes, replicationFactor: Math.min(3, words.nodes) }),
     ...(words.partitions === undefined ? {} : { partitions: words.partitions }),
     ...(words.faults === undefined ? {} : { faults: words.faults }),
+    ...(words.transactions === true ? { transactional: true } : {}),
   };
 }
 
@@ -186,6 +188,7 @@ function commandFor(seed: number, words: SimWords): string {
     partitions: words.partitions,
     faults: words.faults?.map((kind) => `"${kind}"`).join(','),
   }).flatMap(([name, value]) => (value === undefined ? [] : [`--${name} ${value}`]));
+  if (words.transactions === true) options.push('--transactions');
   return [commandName(), 'sim', `--seed ${seed}`, ...options].join(' ');
 }
 

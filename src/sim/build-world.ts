@@ -1,6 +1,7 @@
 /** Builds the nodes, network, faults, clients and checkers of one simulation. Each gets its own random stream. */
 import { keyHash } from '../cluster/map/hash.ts';
 import { buildPartitionMap, type PartitionMap } from '../cluster/map/partition-map.ts';
+import type { TransactionClients } from '../history/transaction-clients.ts';
 import type { NodeId, PartitionId } from '../ports/ids.ts';
 import { DigestJudge } from './checkers/digest-judge.ts';
 import { LogClockJudge } from './checkers/log-clock-judge.ts';
@@ -17,6 +18,7 @@ import { Violation } from './violation.ts';
 import { BackupClients } from './workload/backups.ts';
 import { LeaseClients } from './workload/leases.ts';
 import { LockClients } from './workload/locks.ts';
+import { transactionClients } from './workload/transactions.ts';
 import { Watchers } from './workload/watchers.ts';
 import { Workload } from './workload/workload.ts';
 import { SimDisk } from './world/disk.ts';
@@ -45,6 +47,7 @@ export interface Simulation {
   readonly backups: BackupClients;
   readonly transactions: TransactionJudge;
   readonly locks: LockClients;
+  readonly transactionClients: TransactionClients;
   /** The first violation, which ends the run. */
   readonly violation: () => Violation | undefined;
   readonly hasFailed: () => boolean;
@@ -94,20 +97,19 @@ export function buildWorld({ seed, swarm: overrides = {}, print }: SimulationOpt
   const watchers = new Watchers({ world, random: new Random(seed, 'watchers'), nodes });
   const leases = new LeaseClients({ scheduler, trace, random: new Random(seed, 'leases'), nodes, swarm, violated });
   const timeoutMs = swarm.requestTimeoutMs;
+  const clientOptions = { scheduler, trace, nodes, timeoutMs, violated };
+  const listsAndBank = transactionClients({ ...clientOptions, random: new Random(seed, 'transactions') });
   const backups = new BackupClients({
+    ...clientOptions,
     network: world.network,
-    scheduler,
-    trace,
     random: new Random(seed, 'backups'),
-    nodes,
-    timeoutMs,
-    violated,
+    onBackup: (source, entries) => listsAndBank.checkTotal(source, entries),
   });
   const transactions = new TransactionJudge();
   const logClock = buildLogClockJudge(world, swarm, nodes);
   const random = new Random(seed, 'clients');
   const workload = new Workload({ scheduler, trace, random, nodes, map, swarm, transactions, logClock, violated });
-  const locks = new LockClients({ scheduler, trace, random: new Random(seed, 'locks'), nodes, timeoutMs, violated });
+  const locks = new LockClients({ ...clientOptions, random: new Random(seed, 'locks') });
 
   const hasFailed = (): boolean => violation !== undefined;
   const run = (ms: number): Promise<void> => scheduler.runUntil(scheduler.now() + ms, hasFailed);
@@ -122,6 +124,7 @@ export function buildWorld({ seed, swarm: overrides = {}, print }: SimulationOpt
     backups,
     transactions,
     locks,
+    transactionClients: listsAndBank,
     violation: () => violation,
     hasFailed,
     run,

@@ -16,6 +16,8 @@ export const finalChecks: readonly ((simulation: Simulation) => Promise<void> | 
   checkLiveness,
   checkClusterSettles,
   checkLeasesEnd,
+  checkTransactionsResolve,
+  checkSerializability,
   readEveryKey,
   checkLockIsFreed,
   checkReplicasAgree,
@@ -32,6 +34,8 @@ const deletedWithinMs = 30_000;
 const leasesEndWithinMs = 20_000;
 /** Each abandoned contender keeps its place for its TTL and the grace period, and a try can time out. */
 const lockFreedWithinMs = 60_000;
+/** A client's last retries, the doubled timeout of its last attempt, and steps of the resolver that time out. */
+const resolvedWithinMs = 60_000;
 const restartEveryMs = 3000;
 /** In a scrub, nodes wait for each other, messages are late, and each state is read at a limited rate. */
 const foundWithinMs = 120_000;
@@ -147,6 +151,42 @@ async function checkLeasesEnd(simulation: Simulation): Promise<void> {
     if (found[0] === undefined) return;
     if (isLate) throw new Violation('leases', `${found[0]} outlives its lease`);
   }
+}
+
+/** No intent or commit record remains. This runs before the final reads, so that it does not depend on their help. */
+async function checkTransactionsResolve(simulation: Simulation): Promise<void> {
+  const { world, swarm, nodes, hasFailed, run } = simulation;
+  const endsAt = world.scheduler.now() + availableWithinMs(simulation) + resolvedWithinMs;
+  const isResolved = (id: PartitionId): boolean => {
+    const leaders = nodes.flatMap((node) => node.replica(id) ?? []).filter(({ leads }) => leads);
+    return leaders.length > 0 && leaders.every((leader) => leader.unresolvedTransactions().length === 0);
+  };
+  while (swarm.transactional && !hasFailed()) {
+    const pending = world.map.partitions.find(({ id }) => !isResolved(id));
+    if (pending === undefined) return;
+    if (world.scheduler.now() > endsAt) {
+      throw new Violation('transactions', 'a transaction stays unresolved after all faults have ended', pending.id);
+    }
+    await run(pollMs);
+  }
+}
+
+/** The history of the lists has no anomaly, and the bank's total was right in every atomic read and backup. */
+async function checkSerializability(simulation: Simulation): Promise<void> {
+  const { world, swarm, transactionClients, hasFailed, run } = simulation;
+  if (!swarm.transactional) return;
+  const endsAt = world.scheduler.now() + availableWithinMs(simulation) + resolvedWithinMs;
+  for (let isRead = false; !isRead && !hasFailed();) {
+    if (world.scheduler.now() > endsAt) {
+      throw new Violation('transactions', 'their keys cannot be read after all faults have ended');
+    }
+    const outcomes: boolean[] = [];
+    transactionClients.readBack().then((complete) => outcomes.push(complete), world.violated);
+    while (outcomes.length === 0 && !hasFailed()) await run(pollMs);
+    isRead = outcomes[0] === true;
+  }
+  const lines = transactionClients.anomalies();
+  if (lines.length > 0) throw new Violation('serializability', lines.join('\n'));
 }
 
 /** All replicas of a partition have stored the same value under each key. */

@@ -47,6 +47,7 @@ export const counterLabels = {
   leases: 'leases granted',
   backups: 'backups',
   locks: 'locks granted',
+  transactions: 'multi-key transactions',
 } as const;
 
 export type Counter = keyof typeof counterLabels;
@@ -87,6 +88,7 @@ export function buildReport(simulation: Simulation, calm: SimulationReport['calm
         leases: simulation.leases.granted,
         backups: simulation.backups.count,
         locks: simulation.locks.judge.grants,
+        transactions: simulation.transactionClients.counts.transactions,
       },
     ]),
     entries: judge.counts.committed,

@@ -40,6 +40,7 @@ async function bootstrap({ world, swarm, nodes, run }: Simulation): Promise<void
 }
 
 async function runUnderFaults({
+  world,
   swarm,
   injector,
   workload,
@@ -47,6 +48,7 @@ async function runUnderFaults({
   leases,
   locks,
   backups,
+  transactionClients,
   run,
 }: Simulation): Promise<void> {
   const durationMs = swarm.seconds * 1000;
@@ -56,7 +58,9 @@ async function runUnderFaults({
   if (swarm.leased) leases.start();
   if (swarm.backedUp) backups.start();
   if (swarm.leased) locks.start();
+  if (swarm.transactional) transactionClients.run().catch(world.violated);
   await run(durationMs);
+  transactionClients.stop();
   backups.stop();
   leases.stop();
   locks.stop();

@@ -67,6 +67,8 @@ export interface Swarm {
   readonly leased: boolean;
   /** Whether a client takes backups while another writes a sequence. */
   readonly backedUp: boolean;
+  /** Whether there are clients that run transactions across partitions on lists and bank accounts. */
+  readonly transactional: boolean;
   /** Of the operations: how many of them are or have what. */
   readonly data: DataShares;
   readonly seconds: number;
@@ -152,6 +154,7 @@ export function drawSwarm(random: Random, overrides: Partial<Swarm> = {}): Swarm
     factorChangeEveryMs: elastic && random.chance(0.3) ? random.magnitude(2000, 20_000) : 0,
     leased: random.chance(0.3),
     backedUp: random.chance(0.3),
+    transactional: random.chance(1 / 3),
     ...overrides,
   };
   return {

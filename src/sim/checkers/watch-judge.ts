@@ -13,7 +13,33 @@ const rule = 'watches';
 /** Keys that an entry changed, as text, and whether there is a value afterwards. */
 type Entry = ReadonlyMap<string, boolean>;
 
+/** The writes of a transaction that spans partitions have the revision of its prepare, not of the entry that applies them. */
+class Prepares {
+  /** By the index of a prepare, the index of the entry that removed its intent. */
+  readonly settledAt = new Map<number, number>();
+  readonly #bySlot = new Map<number, number>();
+  #applied = 0;
+
+  /** Returns the revision of the entry's writes. Entries are first applied in order, and repeats are ignored. */
+  revisionOf(index: number, writes: readonly StateWrite[]): number {
+    if (index <= this.#applied) return index;
+    this.#applied = index;
+    let revision = index;
+    for (const write of writes) {
+      if (write.type !== 'transaction') continue;
+      const prepared = this.#bySlot.get(write.slot);
+      this.#bySlot.delete(write.slot);
+      if (write.record?.type === 'intent') this.#bySlot.set(write.slot, index);
+      if (prepared === undefined) continue;
+      this.settledAt.set(prepared, index);
+      revision = prepared;
+    }
+    return revision;
+  }
+}
+
 export class WatchJudge {
+  readonly #prepares = new Map<PartitionId, Prepares>();
   readonly #partitions = new Map<PartitionId, Map<number, Entry>>();
   /** The highest index that changed something. */
   readonly #last = new Map<PartitionId, number>();
@@ -22,15 +48,23 @@ export class WatchJudge {
   applied(partition: PartitionId, index: number, writes: readonly StateWrite[]): void {
     const entries = this.#entriesOf(partition);
     if (entries.has(index)) return;
+    const prepares = this.#prepares.get(partition) ?? new Prepares();
+    this.#prepares.set(partition, prepares);
+    const revision = prepares.revisionOf(index, writes);
     const changed = writes.flatMap((write): [string, boolean][] =>
       // A touch stores a value of an earlier revision again, which is no change.
-      (write.type === 'put' && write.record.revision === index) || write.type === 'delete'
+      (write.type === 'put' && write.record.revision === revision) || write.type === 'delete'
         ? [[textOf(write.key), write.type === 'put']]
         : [],
     );
     if (changed.length === 0) return;
     entries.set(index, new Map(changed));
     this.#last.set(partition, Math.max(index, this.#last.get(partition) ?? 0));
+  }
+
+  /** The entry that made a change. A prepare itself changes nothing, but it removes expired keys. */
+  indexOf(partition: PartitionId, { type, revision }: Change): number {
+    return (type === 'expire' ? undefined : this.#prepares.get(partition)?.settledAt.get(revision)) ?? revision;
   }
 
   last(partition: PartitionId): number {
@@ -72,7 +106,8 @@ export class Told {
   /** Throws a Violation. */
   event(partition: PartitionId, change: Change): void {
     const at = this.#place(partition);
-    const { revision: index, type } = change;
+    const { type } = change;
+    const index = this.#judge.indexOf(partition, change);
     const key = textOf(change.key);
     if (index < at.index) throw new Violation(rule, `entry ${index} is told after ${at.index}`, partition);
     if (index > at.index) {

@@ -7,6 +7,7 @@ import { raftMutants } from './raft.ts';
 import { replicaMutants } from './replica.ts';
 import { restoreMutants } from './restore.ts';
 import { storageMutants } from './storage.ts';
+import { transactionMutants } from './transactions.ts';
 import { watchMutants } from './watch.ts';
 
 export const mutants = {
@@ -19,6 +20,7 @@ export const mutants = {
   ...backupMutants,
   ...leaseMutants,
   ...lockMutants,
+  ...transactionMutants,
 };
 
 export type SeededBug = keyof typeof mutants;

@@ -19,6 +19,13 @@ export interface BackupClientsOptions extends AttemptOptions {
   readonly trace: Trace;
   readonly network: Pick<Network, 'clog'>;
   readonly violated: (error: unknown) => void;
+  /** Receives the contents of each complete backup. */
+  readonly onBackup: (source: string, entries: readonly TextEntry[]) => void;
+}
+
+interface TextEntry {
+  readonly key: string;
+  readonly value: string;
 }
 
 const keyCount = 8;
@@ -109,7 +116,9 @@ export class BackupClients {
       trace.note(() => `backup by ${node.nodeId}: ${typeof result === 'string' ? result : `${result.length} keys`}`);
       if (typeof result === 'string') return done();
       this.count += 1;
-      const gap = findGap(sequenceIn(result), { keyCount, least, most: this.#acknowledged + 1 });
+      const entries = result.map(({ key, value }) => ({ key: textOf(key), value: textOf(value) }));
+      this.#options.onBackup(`the backup by ${node.nodeId} at ${Math.round(scheduler.now())} ms`, entries);
+      const gap = findGap(sequenceIn(entries), { keyCount, least, most: this.#acknowledged + 1 });
       if (gap !== undefined) violated(new Violation('backups', `the backup by ${node.nodeId} ${gap}`));
       done();
     };
@@ -162,7 +171,10 @@ export async function readBackupAt(
   return (await backup.ended) ?? records;
 }
 
-function sequenceIn(records: readonly BackupRecord[]): number[] {
-  const text = (bytes: Uint8Array): string => Buffer.from(bytes).toString();
-  return records.filter(({ key }) => text(key).startsWith(keyPrefix)).map(({ value }) => Number(text(value)));
+function sequenceIn(entries: readonly TextEntry[]): number[] {
+  return entries.filter(({ key }) => key.startsWith(keyPrefix)).map(({ value }) => Number(value));
+}
+
+function textOf(bytes: Uint8Array): string {
+  return Buffer.from(bytes).toString();
 }

@@ -1,0 +1,118 @@
+/** Stories for the seeded bugs in transactions. Each puts x at its home and y at a participant, and sends the steps itself. */
+import type { KvOutcome } from '../../src/cluster/routing/requests.ts';
+import type { Decision, TransactionId } from '../../src/kv/intents.ts';
+import type { KvBackend } from '../../src/service/backend.ts';
+import { Resolver } from '../../src/service/transactions/resolver.ts';
+import { put } from '../kv/partition.ts';
+import { keyIn, lettersOf, startBackup, started, twoLeaders } from '../node/backup-world.ts';
+import type { Nodes } from '../node/world.ts';
+import type { Story } from './story.ts';
+
+interface Prepared {
+  readonly nodes: Nodes;
+  readonly id: TransactionId;
+  readonly decision: Decision;
+  /** Returns the type of the result. */
+  readonly decide: () => Promise<string>;
+}
+
+/** The participant's intent is overdue long before the home's. */
+async function prepared(): Promise<Prepared> {
+  const nodes = await twoLeaders();
+  const send = async (...step: Parameters<Resolver['send']>) => {
+    const outcome = await done(nodes, resolverOf(nodes).send(...step));
+    if (outcome.type !== 'done') throw new Error(`the step failed: ${outcome.type}`);
+    return outcome.result;
+  };
+  const prepare = async (partition: number, name: string, revision: number, timeoutMs: number): Promise<number> => {
+    const then = [put(keyIn(nodes, partition, name), 'new')];
+    const share = { type: 'transaction', compare: [], then, otherwise: [] } as const;
+    const options = { timeoutMs, readBytesMax: 100, waits: true, failsEarly: false, request: undefined };
+    const result = await send(partition, { step: 'prepare', id: { home: 1, revision }, share, ...options });
+    if (result.type !== 'prepared') throw new Error(`the prepare failed: ${result.type}`);
+    return result.revision;
+  };
+  const id = { home: 1, revision: await prepare(1, 'x', 0, 10_000) };
+  const participants = [{ partition: 2, revision: await prepare(2, 'y', id.revision, 1000) }];
+  const decision = { branch: 'then', participants } as const;
+  const result = { type: 'transaction', succeeded: true, results: [] } as const;
+  return { nodes, id, decision, decide: async () => (await send(1, { step: 'decide', id, decision, result })).type };
+}
+
+function resolverOf(nodes: Nodes, intercept?: KvBackend['execute']): Resolver {
+  const ports = nodes.node('n1').servicePorts()!;
+  return new Resolver(intercept === undefined ? ports : { ...ports, backend: { execute: intercept } as KvBackend });
+}
+
+async function done<T>(nodes: Nodes, work: Promise<T>): Promise<T> {
+  return (await nodes.done(started(nodes, 'n1', work), 60_000)).outcome;
+}
+
+async function readY(nodes: Nodes): Promise<string> {
+  const request = { type: 'read', key: Buffer.from(keyIn(nodes, 2, 'y')) } as const;
+  const options = { route: 'forward', hops: 0, deadlineAt: nodes.now() + 8000 } as const;
+  const outcome = await done(nodes, nodes.node('n2').execute(request, options));
+  if (outcome.type !== 'value') return outcome.type;
+  return outcome.record === undefined ? 'absent' : Buffer.from(outcome.record.value).toString();
+}
+
+async function readAfterDecision(): Promise<string> {
+  const { nodes, decide } = await prepared();
+  await decide();
+  return readY(nodes);
+}
+
+export const stories: readonly Story[] = [
+  {
+    bug: 'abort-alone',
+    title: 'the coordinator dies after the decision, and the participant times out',
+    run: readAfterDecision,
+    without: 'new',
+    planted: 'absent',
+  },
+  {
+    bug: 'read-past-lock',
+    title: 'a key is read between the decision and the finish',
+    run: readAfterDecision,
+    without: 'new',
+    planted: 'absent',
+  },
+  {
+    bug: 'decide-without-record',
+    title: 'the decision arrives after the participant has had the transaction aborted',
+    async run() {
+      const { nodes, decide } = await prepared();
+      return [await readY(nodes), await decide()];
+    },
+    without: ['absent', 'settled'],
+    planted: ['absent', 'transaction'],
+  },
+  {
+    bug: 'forget-early',
+    title: 'the finish does not reach the participant, which later asks the home',
+    async run() {
+      const { nodes, id, decision, decide } = await prepared();
+      await decide();
+      const lossy = resolverOf(nodes, (request, options) =>
+        'partition' in request && request.partition === 2
+          ? Promise.resolve<KvOutcome>({ type: 'shutting_down' })
+          : nodes.node('n1').execute(request, options),
+      );
+      await done(nodes, lossy.finish(id, decision));
+      return readY(nodes);
+    },
+    without: 'new',
+    planted: 'absent',
+  },
+  {
+    bug: 'cut-ignores-commits',
+    title: 'a backup is cut between the decision and the finish',
+    async run() {
+      const { nodes, decide } = await prepared();
+      await decide();
+      return lettersOf(nodes, startBackup(nodes, 'n3'));
+    },
+    without: 'xy',
+    planted: 'x',
+  },
+];
