@@ -10,6 +10,7 @@ import { startLoad, type Load } from './load.ts';
 import { differences } from './replicas.ts';
 import { Rig, type RigOptions } from './rig.ts';
 import { noTotals, sum, type KindTotal, type Totals } from './totals.ts';
+import { TransactionLoad } from './transactions.ts';
 import { operationsOf } from './versions.ts';
 import { waysOf } from './ways.ts';
 
@@ -59,14 +60,26 @@ export async function run(options: RunOptions): Promise<RunResult> {
       timeoutMs: requestTimeoutMs,
       random: new Random(seed, 'load').next,
     });
+    const transactions = new TransactionLoad({ cluster, random: new Random(seed, 'transactions') });
     // Also on failure: a running load would keep the process alive.
-    const kinds = await Promise.race([inflictAll(rig, load, options), rig.unbelieved()]).finally(() => load.stop());
+    const kinds = await Promise.race([inflictAll(rig, load, options), rig.unbelieved()]).finally(() =>
+      Promise.all([load.stop(), transactions.stop()]),
+    );
     const history = await load.readBack();
-    say(`checking ${history.writes.length} writes and ${history.reads.length} reads`);
+    const { counts } = transactions.clients;
+    say(
+      `checking ${history.writes.length} writes, ${history.reads.length} reads and ${counts.transactions} transactions`,
+    );
+    const anomalies = await transactions.check();
     const differing = await differences(cluster, load.keys());
     const verdict = checkHistory(operationsOf(history), { stepsMax });
     const lines = verdict.type === 'violation' ? describeViolation(verdict) : [];
-    const broken = [...lines, ...load.unexpected, ...differing.map((line) => `replicas differ for key ${line}`)];
+    const broken = [
+      ...lines,
+      ...anomalies,
+      ...load.unexpected,
+      ...differing.map((line) => `replicas differ for key ${line}`),
+    ];
     if (verdict.type === 'undecided') broken.push(`the history of ${verdict.keys.join(', ')} could not be checked`);
     const totals: Totals = {
       ...noTotals,
@@ -75,8 +88,9 @@ export async function run(options: RunOptions): Promise<RunResult> {
       writes: history.writes.length,
       reads: history.reads.length,
       unknown: history.writes.filter(({ outcome }) => outcome === 'unknown').length,
+      ...counts,
       histories: 1,
-      illegal: verdict.type === 'violation' || load.unexpected.length > 0 ? 1 : 0,
+      illegal: verdict.type === 'violation' || load.unexpected.length + anomalies.length > 0 ? 1 : 0,
       undecided: verdict.type === 'undecided' ? 1 : 0,
       comparisons: 1,
       differing: differing.length > 0 ? 1 : 0,

@@ -39,6 +39,9 @@ function summaryOf(totals: Totals, failed: boolean): string[] {
   return [
     `${runs} runs, ${(seconds / 60).toFixed(1)} min, ${faults} faults`,
     `${writes} writes, ${unknown} of them with unknown outcome, ${reads} reads`,
+    ...(totals.transactions === 0
+      ? []
+      : [`${totals.transactions} multi-key transactions, ${totals.audits} of them atomic reads of the bank`]),
     `${histories} histories: ${illegal} illegal, ${undecided} undecided; ${comparisons} replica comparisons: ${differing} differed`,
     `verdict: ${sound ? 'no acknowledged write was lost and all reads were linearizable' : 'FAILED'}`,
   ];

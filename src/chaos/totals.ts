@@ -18,6 +18,9 @@ export interface Totals {
   readonly writes: number;
   readonly reads: number;
   readonly unknown: number;
+  /** Acknowledged transactions on several keys, and the atomic reads of the bank among them. */
+  readonly transactions: number;
+  readonly audits: number;
   /** Histories checked, and what was found. */
   readonly histories: number;
   readonly illegal: number;
@@ -34,6 +37,8 @@ export const noTotals: Totals = {
   writes: 0,
   reads: 0,
   unknown: 0,
+  transactions: 0,
+  audits: 0,
   histories: 0,
   illegal: 0,
   undecided: 0,
@@ -55,6 +60,8 @@ export function added(one: Totals, other: Totals): Totals {
     writes: one.writes + other.writes,
     reads: one.reads + other.reads,
     unknown: one.unknown + other.unknown,
+    transactions: one.transactions + other.transactions,
+    audits: one.audits + other.audits,
     histories: one.histories + other.histories,
     illegal: one.illegal + other.illegal,
     undecided: one.undecided + other.undecided,

@@ -24,6 +24,7 @@ test(
     process.stdout.write(`${said.join('\n')}\n`);
     expect(broken).toEqual([]);
     expect(totals.writes).toBeGreaterThanOrEqual(1000);
+    expect(totals.transactions).toBeGreaterThan(0);
   },
 );
 
