@@ -14,7 +14,7 @@ afterAll(async () => {
   await cluster.close();
 });
 
-const keysOf = (prefix: string): string[] => [...'abcd'].map((letter) => `${prefix}/${letter}`);
+const keysOf = (prefix: string): string[] => Array.from('abcd').map((letter) => `${prefix}/${letter}`);
 const textsOf = async (keys: string[]) => (await store.getMany(keys, { atomic: true })).map((entry) => entry?.text());
 
 it('commits the writes together, returns the result, and lets the function read its own writes', async () => {

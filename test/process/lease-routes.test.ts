@@ -89,7 +89,7 @@ it('attaches keys of every partition by put, batch and txn, and deletes them bef
 it('deletes the keys of an abandoned lease, and counts it', async () => {
   const lease = await grant(3);
   await send('POST /v1/batch', {
-    body: { ops: [...'abcdef'].map((n) => ({ op: 'put', key: `b/${n}`, value: '', lease })) },
+    body: { ops: Array.from('abcdef').map((n) => ({ op: 'put', key: `b/${n}`, value: '', lease })) },
   });
   expect(await keysOf('b/')).toHaveLength(6);
   await vi.waitFor(async () => expect(await keysOf('b/')).toEqual([]), { timeout: 30_000, interval: 200 });
@@ -126,7 +126,7 @@ it('replays the result of a put whose lease has ended since', async () => {
 
 it('lets only the owner and administrators use a lease', async () => {
   const [lease, own] = [await grant(), await grant('1h', { as: 'bob' })];
-  const keys = [...'abcdefgh'].map((key) => `e/${key}`);
+  const keys = Array.from('abcdefgh').map((key) => `e/${key}`);
   await send(`PUT /v1/kv/e/a?lease=${lease}`, { body: 'v' });
   const puts = keys.map((key) => `PUT /v1/kv/${key}?lease=${lease}`);
   for (const line of [

@@ -184,11 +184,15 @@ test('an id has one spelling, and all other text names an unknown lease', () => 
     revision: fc.maxSafeNat().map((n) => Math.max(1, n)),
   });
   fc.assert(
-    fc.property(id, fc.string({ unit: fc.constantFrom(...'0019-- .e\n'), maxLength: 24 }), (lease, text) => {
-      expect(parseLeaseId(formatLeaseId(lease))).toEqual(lease);
-      const parsed = parseLeaseId(text);
-      expect(parsed === unknownLease || formatLeaseId(parsed) === text).toBe(true);
-    }),
+    fc.property(
+      id,
+      fc.string({ unit: fc.constantFrom(...Array.from('0019-- .e\n')), maxLength: 24 }),
+      (lease, text) => {
+        expect(parseLeaseId(formatLeaseId(lease))).toEqual(lease);
+        const parsed = parseLeaseId(text);
+        expect(parsed === unknownLease || formatLeaseId(parsed) === text).toBe(true);
+      },
+    ),
     { seed: 1, numRuns: 500 },
   );
 });
