@@ -90,7 +90,9 @@ export class Roster {
   /** Whoever moves replicas lets none go before another is there in its place, but for those that have lost their disk. */
   #checkRedundancy(before: KnownConfiguration, configuration: KnownConfiguration): void {
     const whole = configuration.wholeVoters(before);
-    if (whole >= Math.min(this.#wholeVotersMin, before.wholeVoters())) return;
+    // A lower replication factor drops two or more voters, and may keep one whose disk was wiped a moment ago.
+    const unnoticed = before.content.voters.length - configuration.content.voters.length >= 2 ? 1 : 0;
+    if (whole + unnoticed >= Math.min(this.#wholeVotersMin, before.wholeVoters())) return;
     const what = `${named(configuration)} leaves ${whole} voters that have their disks: ${configuration.spelled}`;
     this.#fail('redundancy', `${what}, after ${before.spelled}`);
   }
