@@ -39,6 +39,12 @@ describe('no promise is broken', () => {
     expect(status, output).toBe(0);
   });
 
+  test('by transactions across partitions, which a flag switches on', () => {
+    const { status, output } = flotilla('sim', '--seed', '10', '--transactions', '--seconds', '15');
+    expect(status, output).toBe(0);
+    expect(output).toMatch(/ [1-9]\d+ multi-key transactions/);
+  });
+
   test('by a world of 64 partitions', () => {
     const { status, output } = flotilla('sim', '--seed', '2', '--partitions', '64', '--seconds', '15');
     expect(status, output).toBe(0);
@@ -64,6 +70,7 @@ test.each([
   ['own-append-counted-early', '2'],
   ['vote-before-durable', '1'],
   ['vote-erased-on-step-down', '1'],
+  ['read-past-lock', '22'],
 ])('a seeded bug is caught: %s', (bug, seed) => {
   const { status, output } = flotilla('mutants', '--only', bug, '--from', seed, '--workers', '1');
   expect(output).toContain('1 of 1 caught');

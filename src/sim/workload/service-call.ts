@@ -24,6 +24,8 @@ export interface ServiceCall<Result> {
   readonly limits?: Partial<LimitsConfig>;
   /** Sees each step before it is sent. Returns the step to send instead, or undefined to refuse it. */
   readonly intercept?: (request: KvRequest) => KvRequest | undefined;
+  /** Holds a step back for this long, as a stalled node would. */
+  readonly delayMs?: (request: KvRequest) => number;
   /** After this long the client considers the response lost. */
   readonly waitMs: number;
   readonly run: (kv: KvService, memory: RequestMemory) => Promise<Result>;
@@ -57,7 +59,7 @@ export function callService<Result>(
     const cancel = scheduler.after(call.waitMs, () => end({ type: 'lost' }));
     node.run(() => {
       const limits = { ...ports.limits, ...call.limits };
-      const kv = new KvService({ ...ports, limits, backend: intercepted(ports, call) }, allowAll);
+      const kv = new KvService({ ...ports, limits, backend: intercepted(ports, call, scheduler) }, allowAll);
       scheduler.promisesMove();
       node.counted(call.run(kv, new RequestMemory(kv.memory))).then((result) => {
         scheduler.after(random.between(wayMsMin, wayMsMax), () => end({ type: 'response', result }));
@@ -66,12 +68,26 @@ export function callService<Result>(
   });
 }
 
-function intercepted(ports: ServicePorts, { node, intercept = (request) => request }: ServiceCall<unknown>): KvBackend {
+function intercepted(ports: ServicePorts, call: ServiceCall<unknown>, scheduler: Scheduler): KvBackend {
+  const { node, intercept = (request) => request } = call;
   const { backend } = ports;
-  const execute = (request: KvRequest, options: RequestOptions): Promise<KvOutcome> => {
+  const send = (request: KvRequest, options: RequestOptions): Promise<KvOutcome> => {
     // A promise outlives a simulated process, which must send nothing after it has died.
     const step = node.servicePorts() === ports ? intercept(request) : undefined;
     return step === undefined ? Promise.resolve({ type: 'shutting_down' }) : backend.execute(step, options);
+  };
+  const execute: typeof send = (request, options) => {
+    const delayMs = call.delayMs?.(request) ?? 0;
+    if (delayMs === 0) return send(request, options);
+    return new Promise((resolve) => {
+      scheduler.after(delayMs, () => {
+        if (node.servicePorts() !== ports) return;
+        node.run(() => {
+          scheduler.promisesMove();
+          resolve(node.counted(send(request, options)));
+        });
+      });
+    });
   };
   return {
     execute,

@@ -1,6 +1,8 @@
 /** Runs the list-append and bank clients of `history/transaction-clients.ts` against the simulated nodes. */
+import type { KvRequest } from '../../cluster/routing/requests.ts';
+import { decodeCommand } from '../../kv/command.ts';
 import type { Operation } from '../../kv/commands/table.ts';
-import type { Comparison } from '../../kv/commands/transaction.ts';
+import type { Comparison, TransactionCommand } from '../../kv/commands/transaction.ts';
 import { unconditional, type Conditions, type ValueRecord, type Version } from '../../kv/types.ts';
 import {
   TransactionClients,
@@ -9,22 +11,31 @@ import {
   type StoreReply,
   type StoreRequest,
 } from '../../history/transaction-clients.ts';
+import type { TransactionOutcome } from '../../service/transactions/transactions.ts';
 import type { Trace } from '../trace.ts';
 import { Violation } from '../violation.ts';
 import type { Answered } from './answers.ts';
-import { Attempt, type AttemptOptions } from './attempt.ts';
+import { Attempt, type AttemptOptions, type Settled } from './attempt.ts';
+import { clientContext } from './context.ts';
 import type { Asked } from './requests.ts';
+import { callService, type ServiceCall } from './service-call.ts';
 
 export interface TransactionWorkloadOptions extends AttemptOptions {
   readonly trace: Trace;
   readonly violated: (error: unknown) => void;
 }
 
+type Sent = Pick<Asked, 'request' | 'idempotencyKey'>;
+
 const clients = 3;
-const pauseMs = 1000;
+const pauseMs = 700;
+/** Few random faults hit the milliseconds between two steps, so in this share of transactions one step is disturbed. */
+const disturbedShare = 0.12;
+/** On both sides of the time after which partitions give up on a coordinator. */
+const stallMsMax = 4000;
 
 export function transactionClients(options: TransactionWorkloadOptions): TransactionClients {
-  const { scheduler, random, nodes, trace, violated } = options;
+  const { scheduler, random, trace } = options;
   const sleep = (ms: number): Promise<void> =>
     new Promise((resolve) => {
       scheduler.after(ms, () => {
@@ -32,22 +43,71 @@ export function transactionClients(options: TransactionWorkloadOptions): Transac
         resolve();
       });
     });
-  const send = (request: StoreRequest, idempotencyKey: string | undefined): Promise<StoreReply> =>
-    new Promise((resolve) => {
-      trace.note(() => `transaction client sends ${JSON.stringify(request)} as ${idempotencyKey}`);
-      new Attempt(options, { request: commandOf(request), idempotencyKey }, nodes, (settled) => {
-        const reply = settled.type === 'answered' ? replyOf(request, settled.answer) : { outcome: settled.type };
-        if (reply === undefined) {
-          return violated(new Violation('transactions', `${JSON.stringify(request)} gave ${JSON.stringify(settled)}`));
-        }
-        trace.text(reply.outcome);
-        trace.note(() => `transaction client receives ${JSON.stringify(reply)} for ${JSON.stringify(request)}`);
-        scheduler.promisesMove();
-        resolve(reply);
-      }).go(undefined, 0);
-    });
+  const send = async (request: StoreRequest, idempotencyKey: string | undefined): Promise<StoreReply> => {
+    trace.note(() => `transaction client sends ${JSON.stringify(request)} as ${idempotencyKey}`);
+    const settled = await settle(options, { request: commandOf(request), idempotencyKey });
+    const reply = settled.type === 'answered' ? replyOf(request, settled.answer) : { outcome: settled.type };
+    if (reply === undefined) {
+      throw new Violation('transactions', `${JSON.stringify(request)} gave ${JSON.stringify(settled)}`);
+    }
+    trace.text(reply.outcome);
+    trace.note(() => `transaction client receives ${JSON.stringify(reply)} for ${JSON.stringify(request)}`);
+    return reply;
+  };
   const store = { send, sleep, now: () => scheduler.now() };
   return new TransactionClients({ store, random: random.next, clients, pauseMs });
+}
+
+async function settle(options: TransactionWorkloadOptions, sent: Sent): Promise<Settled> {
+  const { request, idempotencyKey } = sent;
+  if (request.type !== 'transaction' || !options.random.chance(disturbedShare)) return sendPlainly(options, sent);
+  const first = await sendDisturbed(options, request, idempotencyKey);
+  if (first.type !== 'unknown' || idempotencyKey === undefined) return first;
+  // The retry may race with the stalled attempt.
+  const retry = await sendPlainly(options, sent);
+  return retry.type === 'answered' ? retry : first;
+}
+
+function sendPlainly(options: TransactionWorkloadOptions, sent: Sent): Promise<Settled> {
+  return new Promise((resolve) => {
+    new Attempt(options, sent, options.nodes, (settled) => {
+      options.scheduler.promisesMove();
+      resolve(settled);
+    }).go(undefined, 0);
+  });
+}
+
+/** The coordinator stalls before the first step of one kind, or fails to send it. */
+function sendDisturbed(
+  options: TransactionWorkloadOptions,
+  transaction: TransactionCommand,
+  idempotencyKey: string | undefined,
+): Promise<Settled> {
+  const { scheduler, random, nodes } = options;
+  const step = random.pick(['decide', 'finish', 'finish']);
+  const stalls = step === 'decide' || random.chance(0.3);
+  let isPending = true;
+  const selects = (request: KvRequest): boolean => {
+    const command = isPending && request.type === 'write' ? decodeCommand(request.body).command : undefined;
+    if (command?.type !== 'two_phase' || command.step !== step) return false;
+    isPending = false;
+    return true;
+  };
+  const call: ServiceCall<TransactionOutcome> = {
+    node: random.pick(nodes),
+    waitMs: random.between(0, 2 * stallMsMax),
+    delayMs: (request) => (stalls && selects(request) ? random.between(0, stallMsMax) : 0),
+    intercept: (request) => (!stalls && selects(request) ? undefined : request),
+    run: (kv) => kv.transaction(transaction, clientContext(1.25 * stallMsMax, idempotencyKey)),
+  };
+  return new Promise((resolve) => {
+    callService(options, call, (reply) => {
+      scheduler.promisesMove();
+      const outcome = reply.type === 'response' ? reply.result : reply;
+      if (outcome.type === 'done') resolve({ type: 'answered', answer: outcome });
+      else resolve({ type: ['lost', 'unknown', 'in_progress'].includes(outcome.type) ? 'unknown' : 'failed' });
+    });
+  });
 }
 
 function commandOf(request: StoreRequest): Asked['request'] {
