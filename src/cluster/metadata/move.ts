@@ -59,15 +59,24 @@ export function nextStep(view: GroupView, target: readonly NodeId[], context: St
   if (behind !== undefined) return behind;
   if (learners.size === 0 && staying.length === voters.size) return { type: 'done' };
   const wanted = [...staying, ...learners.keys()];
-  if (wanted.length < voters.size && !hasLiveMajority(view, wanted, context)) {
+  if (wanted.length < voters.size && !mayShrink(view, wanted, context)) {
     return waits('voters', 'too few of the remaining replicas are responding and caught up');
   }
   return changes('voters', { type: 'changeVoters', voters: wanted });
 }
 
-/** A joint configuration commits nothing without a majority of the new voters, and cannot be rolled back. */
-function hasLiveMajority(view: GroupView, voters: readonly ReplicaId[], context: StepContext): boolean {
-  const live = [...hostsOf(view.configuration, voters)].filter(([id, host]) => {
+/**
+ * A joint configuration commits nothing without a majority of the new voters, and cannot be rolled back. Nor is a live
+ * copy given up while a remaining voter is down, because that one may have lost its disk.
+ */
+function mayShrink(view: GroupView, wanted: readonly ReplicaId[], context: StepContext): boolean {
+  const live = countLive(view, wanted, context);
+  const needed = Math.min(wanted.length, countLive(view, view.configuration.voters, context));
+  return 2 * live > wanted.length && live >= needed;
+}
+
+function countLive(view: GroupView, voters: readonly ReplicaId[], context: StepContext): number {
+  return [...hostsOf(view.configuration, voters)].filter(([id, host]) => {
     if (id === view.leader) return true;
     const known = view.progress.find(({ replicaId }) => replicaId === id);
     return (
@@ -75,8 +84,7 @@ function hasLiveMajority(view: GroupView, voters: readonly ReplicaId[], context:
       context.isUp(host) &&
       view.lastIndex - known.matchIndex <= context.promotionLagMax
     );
-  });
-  return 2 * live.length > voters.length;
+  }).length;
 }
 
 /** Who takes over before a change of voters leaves the leader out; undefined when it stays, or no other voter does. */

@@ -58,7 +58,7 @@ export const clusterMutants = {
   },
   'shrink-to-dead': {
     description: 'A group shrinks to voters that are down, and its joint configuration then commits nothing.',
-    edits: [{ file: 'cluster/metadata/move', find: '2 * live.length > voters.length', replace: 'true' }],
+    edits: [{ file: 'cluster/metadata/move', find: '2 * live > wanted.length && live >= needed', replace: 'true' }],
   },
   'doubt-by-target': {
     description: 'A node trusts the target replication factor, and quarantines the only copy of a partition.',

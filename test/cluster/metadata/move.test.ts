@@ -249,3 +249,14 @@ test('from any start to any target, retargeted midway or not: done, with exactly
     { seed: 7, numRuns: 1000 },
   );
 });
+
+test.each([
+  [[], 'change'],
+  [['n3'], 'wait'],
+  [['n4'], 'change'],
+  [['n3', 'n4', 'n5'], 'change'],
+])('shrinking from five voters to n1, n2 and n3 while %j are down: %s', (down: string[], type) => {
+  const view = viewOf({ voters: { 1: 'n1', 2: 'n2', 3: 'n3', 4: 'n4', 5: 'n5' } });
+  const context = { promotionLagMax, isLow: () => false, isUp: (nodeId: string) => !down.includes(nodeId) };
+  expect(nextStep(view, names('n1', 'n2', 'n3'), context).type).toBe(type);
+});
