@@ -53,7 +53,7 @@ describe('health', () => {
     const lineAt = (oldestMs: number) =>
       line(up, [], [{ id: 'n1', reachable: true, transactions: { conflicts: 5, unresolved: 1, oldestMs } }]);
     expect(lineAt(2000)).toContain('Healthy');
-    expect(lineAt(60_000)).toContain('Degraded: a transaction on n1 has been unresolved for 1');
+    expect(lineAt(60_000)).toContain('Degraded: a transaction on n1 has been unresolved for 60 s');
   });
 });
 
