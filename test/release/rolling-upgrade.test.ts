@@ -141,7 +141,14 @@ test('concurrent calls of both clients are linearizable on a released, mixed, up
   const [released, current] = [client.connect(urls), connect(urls)];
   const shared = { callers: 24, increments: false };
   const workloads = [
-    new ClientWorkload({ ...shared, prefix: 'old/', store: client.connect(urls), otherStore: current, aborts: false }),
+    new ClientWorkload({
+      ...shared,
+      prefix: 'old/',
+      store: client.connect(urls),
+      otherStore: current,
+      aborts: false,
+      mislabelsResentBatches: true,
+    }),
     new ClientWorkload({ ...shared, prefix: 'new/', store: connect(urls), otherStore: released, aborts: true }),
   ];
   for (const workload of workloads) onTestFinished(() => workload.stop());

@@ -28,6 +28,11 @@ export interface WorkloadOptions {
   readonly increments: boolean;
   /** The client supports `signal`. */
   readonly aborts: boolean;
+  /**
+   * `store` is the released client. When it resends a batch whose response was lost, it labels a failed operation
+   * `not_applied` although the first attempt may have applied it. Such a label is recorded as unknown.
+   */
+  readonly mislabelsResentBatches?: boolean;
 }
 
 type Planned = Exclude<BatchOperation, { op: 'touch' }> & { readonly key: string };
@@ -128,10 +133,11 @@ export class ClientWorkload {
       result.type === 'failed' && operations[i]!.op !== 'get' && !isDecided(result) ? [result.error] : [],
     );
     if (errors.some(({ code }) => code === 'aborted')) this.seen.aborted += 1;
+    const labelled = isBatch && this.#options.mislabelsResentBatches === true ? results.map(asUnknown) : results;
     const unknown = errors.find(({ outcome }) => outcome === 'unknown');
     if (unknown === undefined) {
       this.seen.notApplied += errors.length;
-      this.#record(call, results);
+      this.#record(call, labelled);
       // A call can fail without any I/O. Callers that only did so would starve the event loop.
       if (!results.every(isDecided)) await sleep(1);
       return;
@@ -142,7 +148,7 @@ export class ClientWorkload {
     const choice = randomInt(4);
     if (choice === 0 && operations.every(({ op }) => op !== 'increment')) {
       this.seen.abandoned += 1;
-      this.#record(call, results);
+      this.#record(call, labelled);
     } else if (choice === 1 && operations.every(({ key }) => !key.includes('register/'))) {
       // By then the store has made thousands of later writes and is closed, and neither may have released this one.
       this.seen.retriedLate += 1;
@@ -277,6 +283,11 @@ async function sendSingle(store: Store, planned: Planned, options: BatchOptions)
       return [{ type: 'put', ...(await store.set(key, value, { ...conditions, ...options })) }];
     }
   }
+}
+
+function asUnknown(result: BatchResult): BatchResult {
+  if (result.type !== 'failed' || isDecided(result)) return result;
+  return { type: 'failed', error: { code: result.error.code, outcome: 'unknown' } as FlotillaError };
 }
 
 function isDecided(result: BatchResult): boolean {
