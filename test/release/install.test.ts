@@ -120,7 +120,13 @@ describe('installed globally', () => {
 
   test('the client and the Keyv store load without server code and without any dependency', async () => {
     const alone = join(root, 'client-only');
-    const shared = ['dist/api', 'dist/base/tokens.js', 'dist/base/watch-cursor.js', 'dist/cluster/map/hash.js'];
+    const shared = [
+      'dist/api',
+      'dist/base/replication.js',
+      'dist/base/tokens.js',
+      'dist/base/watch-cursor.js',
+      'dist/cluster/map/hash.js',
+    ];
     for (const path of ['package.json', 'dist/adapters', 'dist/client', ...shared]) {
       cpSync(join(prefix, 'lib/node_modules/flotilla', path), join(alone, 'node_modules/flotilla', path), {
         recursive: true,
