@@ -168,17 +168,18 @@ export function createComponents(options: ReplicaOptions, wake: () => void): Com
     leads: () => leadership.leads,
     hasAppliedAll: () => applier.state.appliedIndex === raft.status().lastIndex,
     capture: () => {
+      const machineState = applier.state;
       const view = storage.openView(partition);
       const commits = reader
         .transactions()
         .records()
         .filter((record) => record.type === 'commit');
       const finish: HeldState['finish'] = (steps) => {
-        const { writes, state } = tryFinishing({ reader, state: applier.state, epoch, point: point() }, steps);
+        const { writes, state } = tryFinishing({ reader, state: machineState, epoch, point: point() }, steps);
         view.amend(writes);
         return state;
       };
-      return { point: point(), machineState: applier.state, logTime: logClock.now(), view, commits, finish };
+      return { point: point(), machineState, logTime: logClock.now(), view, commits, finish };
     },
     wake,
   });
