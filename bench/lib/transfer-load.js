@@ -1,5 +1,8 @@
 /** The callers of `npm run bench -- transfers`, in a process of their own. Each message is a run, and gets one reply. */
 
+/** etcd3's `Isolation.Serializable`. With its default, SerializableSnapshot, this workload did not finish. */
+const serializable = 1;
+
 /** Each reads two accounts and writes both, through its library's optimistic transaction. */
 const libraries = {
   async flotilla(urls) {
@@ -18,7 +21,7 @@ const libraries = {
     const { Etcd3 } = await import('etcd3');
     const client = new Etcd3({ hosts });
     const transfer = (from, to) =>
-      client.stm({ retries: 1000 }).transact(async (tx) => {
+      client.stm({ retries: 1000, isolation: serializable }).transact(async (tx) => {
         const [source, target] = await Promise.all([tx.get(from).string(), tx.get(to).string()]);
         await Promise.all([tx.put(from).value(Number(source) - 1), tx.put(to).value(Number(target) + 1)]);
       });

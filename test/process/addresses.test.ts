@@ -12,6 +12,8 @@ const patiently = { timeout: 60_000, interval: 100 };
 const keys = Array.from({ length: 20 }, (_, index) => `key-${index}`);
 
 describe.each([false, true])('with TLS and tokens: %s', { timeout: 120_000 }, (secure) => {
+  // These cases do not depend on TLS, so they run once.
+  const plaintextTest = (name: string, run: () => Promise<void>): void => (secure ? undefined : test(name, run));
   let cluster: TestCluster;
   let client: HttpClient;
   let store: Store;
@@ -84,7 +86,7 @@ describe.each([false, true])('with TLS and tokens: %s', { timeout: 120_000 }, (s
     await expectListed([n3]);
   });
 
-  test.skipIf(secure)('an old copy of a data directory, started at another address, diverts nothing', async () => {
+  plaintextTest('an old copy of a data directory, started at another address, diverts nothing', async () => {
     const [n1, n2] = nodes();
     const [dataDir, configFile, logFile] = ['', '.json', '.log'].map((end) => join(cluster.dataRoot, `copy${end}`));
     if (dataDir === undefined || configFile === undefined || logFile === undefined) return expect.unreachable();
@@ -124,7 +126,7 @@ describe.each([false, true])('with TLS and tokens: %s', { timeout: 120_000 }, (s
     await expectData(store);
   });
 
-  test.skipIf(secure)('the new addresses are durable, so the list can be removed', async () => {
+  plaintextTest('the new addresses are durable, so the list can be removed', async () => {
     const storesAll = ({ dataDir }: TestNode): boolean =>
       [...at.values()].every(({ peer }) => readFileSync(join(dataDir, 'map.json'), 'utf8').includes(peer));
     await vi.waitUntil(() => nodes().every(storesAll), patiently);
@@ -134,7 +136,7 @@ describe.each([false, true])('with TLS and tokens: %s', { timeout: 120_000 }, (s
     await expectData(store);
   });
 
-  test.skipIf(secure)('a node that still advertises its old peer address is not ready, and says why', async () => {
+  plaintextTest('a node that still advertises its old peer address is not ready, and says why', async () => {
     const [, n2] = nodes();
     await n2.kill();
     const advertise = at.get('n2')?.peer ?? '';
