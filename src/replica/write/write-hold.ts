@@ -1,5 +1,5 @@
 /**
- * Pauses a leader's writes so that its state stands still for a cut (`service/backup/cut.ts`). Writes are queued, not
+ * Pauses a leader's writes so that its state is unchanged for a cut (`service/backup/cut.ts`). Writes are queued, not
  * refused. A hold guarantees nothing: membership changes and a new leader still add entries, so the cut checks later
  * whether the state has moved.
  */

@@ -51,7 +51,7 @@ export class HeldPartition {
   /**
    * Checks that the group has committed nothing since the state was captured, then resumes writes.
    *
-   * Safety: this must be a linearizable read. A deposed leader's own state stands still while its successor commits.
+   * Safety: this must be a linearizable read. A deposed leader's own state is unchanged while its successor commits.
    * It must not wait for intents, whose finishing entries are being held.
    */
   confirm(shares: readonly CommittedShare[], deadlineAt: number): Promise<PartitionCut | SourceFailure> {
