@@ -1,24 +1,38 @@
-/** Free TCP ports for nodes of a test cluster. */
+/**
+ * Free TCP ports for the nodes of a test cluster.
+ *
+ * A stopped node's port looks free, so a test in another process could take it before the node restarts. Each port is
+ * therefore reserved by binding the UDP port with the same number. That does not hinder a TCP listener, and the system
+ * releases it when the process ends.
+ */
+import { createSocket, type Socket } from 'node:dgram';
 import { readFileSync } from 'node:fs';
 import { createServer, type Server } from 'node:net';
 
 const lowestPort = 15_000;
-const attemptsPerPort = 50;
+const attemptsMax = 50;
+/** Each reservation takes a file descriptor, so a process keeps only its latest ones. */
+const reservationsMax = 256;
+const reservations: Socket[] = [];
 
 /**
- * Finds `count` different ports on 127.0.0.1 that were free a moment ago. They lie below the range from which the system
- * takes ports for outgoing connections: within it, a client's connection could sit on a killed node's port and keep it
- * from starting again. Another process may still take one first; whoever starts a node must be ready to choose anew.
- * Throws when none is found.
+ * Reserves `count` different ports on 127.0.0.1. They lie below the range for outgoing connections, one of which could
+ * otherwise take a stopped node's port. An unrelated program may still take one first. Throws if none is found.
  */
 export async function freePorts(count: number): Promise<number[]> {
-  const held: Server[] = [];
-  try {
-    while (held.length < count) held.push(await holdFreePort());
-    return held.map(portOf);
-  } finally {
-    await Promise.all(held.map(closed));
+  const ports: number[] = [];
+  while (ports.length < count) ports.push(await freePortBlock([0]));
+  return ports;
+}
+
+/** Like `freePorts`. Returns a base port, and reserves the ports at `offsets` from it. */
+export async function freePortBlock(offsets: readonly number[]): Promise<number> {
+  const end = firstOutgoingPort() - Math.max(...offsets);
+  for (let attempt = 0; attempt < attemptsMax; attempt += 1) {
+    const base = lowestPort + Math.floor(Math.random() * (end - lowestPort));
+    if (!(await Promise.all(offsets.map((offset) => reserve(base + offset)))).includes(false)) return base;
   }
+  throw new Error(`no free port found between ${lowestPort} and ${end} in ${attemptsMax} attempts`);
 }
 
 /** Whether `port` on 127.0.0.1 can be listened on at this moment. */
@@ -29,13 +43,18 @@ export async function isPortFree(port: number): Promise<boolean> {
   return true;
 }
 
-async function holdFreePort(): Promise<Server> {
-  const end = firstOutgoingPort();
-  for (let attempt = 0; attempt < attemptsPerPort; attempt += 1) {
-    const server = await listen(lowestPort + Math.floor(Math.random() * (end - lowestPort)));
-    if (server !== undefined) return server;
+async function reserve(port: number): Promise<boolean> {
+  const socket = createSocket('udp4').unref();
+  const isBound = await new Promise<boolean>((resolve) => {
+    socket.on('error', () => resolve(false));
+    socket.bind({ port, address: '127.0.0.1', exclusive: true }, () => resolve(true));
+  });
+  if (!isBound || !(await isPortFree(port))) {
+    socket.close();
+    return false;
   }
-  throw new Error(`no free port found between ${lowestPort} and ${end} in ${attemptsPerPort} attempts`);
+  if (reservations.push(socket) > reservationsMax) reservations.shift()?.close();
+  return true;
 }
 
 function firstOutgoingPort(): number {
@@ -58,13 +77,6 @@ function listen(port: number): Promise<Server | undefined> {
     });
     server.listen({ port, host: '127.0.0.1', exclusive: true }, () => resolve(server));
   });
-}
-
-function portOf(server: Server): number {
-  const address = server.address();
-  if (address === null || typeof address === 'string')
-    throw new Error('could not determine the port of the listening server');
-  return address.port;
 }
 
 function closed(server: Server): Promise<void> {

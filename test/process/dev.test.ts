@@ -1,11 +1,10 @@
 /** What a newcomer sees: the block, what happens when a leader is killed, and that nothing stays behind. */
 import { existsSync, mkdtempSync, readdirSync, rmSync } from 'node:fs';
-import { connect } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
-import { freePorts } from '../../src/testing/ports.ts';
+import { freePortBlock, freePorts } from '../../src/testing/ports.ts';
 import { run, said, start, type Running } from '../cli/program.ts';
 
 let temporary: string;
@@ -14,7 +13,7 @@ let dev: Running | undefined;
 let joined: Running | undefined;
 beforeEach(async () => {
   temporary = mkdtempSync(join(tmpdir(), 'flotilla-dev-test-'));
-  port = await portBlock();
+  port = await freePortBlock([0, 1, 2, 100, 101, 102]);
 });
 afterEach(async ({ task }) => {
   const failed = task.result?.state === 'fail';
@@ -28,26 +27,6 @@ afterEach(async ({ task }) => {
   joined = undefined;
   rmSync(temporary, { recursive: true });
 });
-
-/** A port with the next few, and the peers' a hundred above, free too: neither tests nor nodes use this range otherwise. */
-async function portBlock(): Promise<number> {
-  for (;;) {
-    const [first = 0] = await freePorts(1);
-    const wanted = [0, 1, 2, 100, 101, 102].map((offset) => first + offset);
-    if ((await Promise.all(wanted.map(isFree))).every(Boolean)) return first;
-  }
-}
-
-function isFree(candidate: number): Promise<boolean> {
-  return new Promise((resolve) => {
-    const socket = connect(candidate, '127.0.0.1');
-    socket.on('connect', () => {
-      socket.destroy();
-      resolve(false);
-    });
-    socket.on('error', () => resolve(true));
-  });
-}
 
 function startDev(words: readonly string[], environment: Readonly<Record<string, string>> = {}): Running {
   dev = start(['dev', '--port', String(port), ...words], { environment: { TMPDIR: temporary, ...environment } });

@@ -6,7 +6,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest';
-import { freePorts, isPortFree } from '../../src/testing/ports.ts';
+import { freePortBlock } from '../../src/testing/ports.ts';
 import { workingTree } from './support/builds.js';
 
 const installTimeoutMs = 600_000;
@@ -24,9 +24,7 @@ beforeAll(async () => {
 afterAll(() => rmSync(root, { recursive: true }));
 
 async function expectDevClusterServes(flotilla: string) {
-  let port = 0;
-  do [port = 0] = await freePorts(1);
-  while ((await Promise.all([1, 2, 100, 101, 102].map((offset) => isPortFree(port + offset)))).includes(false));
+  const port = await freePortBlock([0, 1, 2, 100, 101, 102]);
   const dev = spawn(flotilla, ['dev', '--ephemeral', '--port', String(port)], { cwd: root });
   const closed = once(dev, 'close');
   onTestFinished(async () => {
