@@ -119,6 +119,7 @@ export const schemas = {
   batchesLine: {
     oneOf: [
       object({ batch: count, servedBy: list(name), results: list(result) }),
+      object({ batch: count, servedBy: list(name), succeeded: { type: 'boolean' }, results: list(result) }),
       object({ batch: count, error: problem }),
     ],
   },
@@ -204,20 +205,21 @@ export interface JsonComparison extends KeyFields, ValueFields {
   readonly etag?: string;
 }
 
-export interface JsonBatch {
-  readonly ops: readonly JsonOperation[];
-  readonly idempotencyKey?: string;
+export interface JsonTransaction {
+  readonly compare?: readonly JsonComparison[];
+  readonly then?: readonly JsonOperation[];
+  readonly else?: readonly JsonOperation[];
 }
+
+export type JsonBatch = { readonly idempotencyKey?: string } & (
+  { readonly ops: readonly JsonOperation[] } | { readonly txn: JsonTransaction }
+);
 
 /** What a request body holds once its schema has passed it. */
 export interface RequestBodies extends AuthRequestBodies, LeaseRequestBodies, LockRequestBodies {
   readonly batch: { readonly ops: readonly JsonOperation[] };
   readonly batches: { readonly batches: readonly JsonBatch[] };
-  readonly transaction: {
-    readonly compare?: readonly JsonComparison[];
-    readonly then?: readonly JsonOperation[];
-    readonly else?: readonly JsonOperation[];
-  };
+  readonly transaction: JsonTransaction;
   readonly moveLeader: { readonly nodeId: string };
   readonly addNode: AddNodeBody;
   readonly setReplicas: { readonly factor: number };
@@ -275,6 +277,15 @@ const comparison: JsonSchema = {
   not: needs('value', 'valueBase64'),
 };
 
+const transaction = object(
+  {},
+  {
+    compare: { ...list(comparison), maxItems: operationsMax },
+    then: transactionOperations,
+    else: transactionOperations,
+  },
+);
+
 export const requestSchemas = {
   batch: object({ ops: batchOperations }),
   batches: object({
@@ -282,17 +293,13 @@ export const requestSchemas = {
       type: 'array',
       minItems: 1,
       maxItems: operationsMax,
-      items: object({ ops: batchOperations }, { idempotencyKey }),
+      items: {
+        ...object({}, { ops: batchOperations, txn: transaction, idempotencyKey }),
+        oneOf: [needs('ops'), needs('txn')],
+      },
     },
   }),
-  transaction: object(
-    {},
-    {
-      compare: { ...list(comparison), maxItems: operationsMax },
-      then: transactionOperations,
-      else: transactionOperations,
-    },
-  ),
+  transaction,
   moveLeader: object({ nodeId: name }),
   addNode,
   setReplicas,

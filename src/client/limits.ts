@@ -39,6 +39,8 @@ export const clientLimits = {
   quickBatchShare: 0.1,
   /** Requests in flight for one partition's reads or writes, so that a stalled partition takes few connections. */
   laneRequestsMax: 4,
+  /** A transaction may wait for another partition or for a lock, and a few that do must not hold up their lane. */
+  transactionLaneRequestsMax: 32,
   /** Calls to a node are collected while it has this many requests in flight that are younger than `recentRequestMs`. */
   recentRequestsMax: 1,
   recentRequestMs: 20,

@@ -3,11 +3,12 @@ import { Batcher } from './batching/batcher.ts';
 import type { Caller, CallLimits, CallPolicy } from './caller.ts';
 import { clientLimits } from './limits.ts';
 import type { KeyOperation } from './key-operation.ts';
-import type { BatchResult, Entry, GetOptions, Key } from './options.ts';
+import type { BatchResult, Entry, GetOptions, Key, TxnResult } from './options.ts';
 import { keyBytes } from './request-parts.ts';
 import { Sender, type WriteSettings } from './sender.ts';
 import { Sessions } from './sessions.ts';
 import { readKey, type Success } from './single.ts';
+import { homeKey, type PreparedTransaction } from './txn.ts';
 
 export type { WriteSettings };
 
@@ -53,7 +54,16 @@ export class Operations {
     return this.#sender.batch(operations, settings);
   }
 
-  /** Runs any other write, such as a transaction, at most once. `send` passes the policy to `Caller.call`. */
+  transaction(prepared: PreparedTransaction, settings: WriteSettings): Promise<TxnResult> {
+    if (settings.idempotencyKey !== undefined || !prepared.writes) return this.#sender.transaction(prepared, settings);
+    if (this.#batcher !== undefined && canShareTransaction(prepared)) {
+      return this.#batcher.run(prepared, homeKey(this.#caller, prepared) as Buffer, settings) as Promise<TxnResult>;
+    }
+    void this.#sessions.use(1);
+    return this.#sender.transaction(prepared, settings);
+  }
+
+  /** Runs any other write at most once. `send` passes the policy to `Caller.call`. */
   once<Result>(settings: WriteSettings, send: (policy: CallPolicy) => Promise<Result>): Promise<Result> {
     if (settings.idempotencyKey === undefined) void this.#sessions.use(1);
     return this.#sender.once(settings, send);
@@ -67,7 +77,7 @@ export class Operations {
   #write(operation: Write, settings: WriteSettings): Promise<Success> {
     if (settings.idempotencyKey !== undefined) return this.#sender.single(operation, settings);
     if (this.#batcher !== undefined && canShare(operation)) {
-      return this.#batcher.run(operation, keyBytes(operation.key), settings);
+      return this.#batcher.run(operation, keyBytes(operation.key), settings) as Promise<Success>;
     }
     void this.#sessions.use(1);
     return this.#sender.single(operation, settings);
@@ -79,6 +89,10 @@ function canShare(operation: Write): boolean {
   if (operation.op !== 'put') return true;
   const { value, contentType } = operation;
   return value.length <= clientLimits.sharedValueBytesMax && (contentType === undefined || plainText.test(contentType));
+}
+
+function canShareTransaction({ reads, keys, body }: PreparedTransaction): boolean {
+  return !reads && keys.length <= clientLimits.sharedCallsMax && body.length <= clientLimits.sharedValueBytesMax;
 }
 
 const plainText = /^[!-~](?:[ -~]*[!-~])?$/;

@@ -4,9 +4,10 @@ import { runBatch } from './batch.ts';
 import type { Caller, CallLimits, CallPolicy } from './caller.ts';
 import { FlotillaError } from './flotilla-error.ts';
 import type { KeyOperation } from './key-operation.ts';
-import type { BatchResult } from './options.ts';
+import type { BatchResult, TxnResult } from './options.ts';
 import type { Sessions } from './sessions.ts';
 import { sendSingle, type Success } from './single.ts';
+import { sendTransaction, type PreparedTransaction } from './txn.ts';
 
 export interface WriteSettings extends CallLimits {
   /** Set only if the application supplied it. */
@@ -27,6 +28,12 @@ export class Sender {
   single(operation: KeyOperation, settings: WriteSettings): Promise<Success> {
     if (operation.op === 'get') return sendSingle(this.#caller, operation, limitsOf(settings));
     return this.once(settings, (policy) => sendSingle(this.#caller, operation, policy));
+  }
+
+  transaction(prepared: PreparedTransaction, settings: WriteSettings): Promise<TxnResult> {
+    // One that only reads needs no idempotency record.
+    if (!prepared.writes) return sendTransaction(this.#caller, prepared, limitsOf(settings));
+    return this.once(settings, (policy) => sendTransaction(this.#caller, prepared, policy));
   }
 
   async batch(operations: readonly KeyOperation[], settings: WriteSettings): Promise<BatchResult[]> {

@@ -54,7 +54,7 @@ import { abortRestore, abortTimeoutMsDefault, restore } from './restore.ts';
 import { bytesOf } from './request-parts.ts';
 import { scanPages } from './scan.ts';
 import { runOptimistic } from './optimistic.ts';
-import { prepareTransaction, runTransaction } from './txn.ts';
+import { prepareTransaction } from './txn.ts';
 import { Update } from './update.ts';
 import { jsonText } from './values.ts';
 import type {
@@ -110,7 +110,7 @@ export class Store {
     optionCheckers.getMany.check(options);
     if (options.atomic === true) {
       return getAtomically(keys, options, (gets) =>
-        runTransaction(this.#connection, prepareTransaction(gets, this.#keys), options),
+        this.#connection.operations.transaction(prepareTransaction(gets, this.#keys), this.#connection.limits(options)),
       );
     }
     const limits = this.#connection.limits(options);
@@ -210,7 +210,8 @@ export class Store {
    */
   async txn(transaction: Transaction, options: BatchOptions = {}): Promise<TxnResult> {
     optionCheckers.txn.check(options);
-    return runTransaction(this.#connection, prepareTransaction(transaction, this.#keys), options);
+    const prepared = prepareTransaction(transaction, this.#keys);
+    return this.#connection.operations.transaction(prepared, this.#connection.writing(options));
   }
 
   /**

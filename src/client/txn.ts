@@ -3,23 +3,26 @@ import { jsonOf } from './answers.ts';
 import { partCheckers } from './arguments.ts';
 import { operationInJson, resultOf, type JsonResult } from './batch.ts';
 import type { Caller, CallPolicy } from './caller.ts';
-import type { Connection } from './connection.ts';
 import { invalidArgument } from './flotilla-error.ts';
 import { checkedOperations, type KeyOperation } from './key-operation.ts';
 import { KeySpace } from './key-space.ts';
-import type { BatchOptions, Comparison, Transaction, TxnResult } from './options.ts';
+import type { Comparison, Transaction, TxnResult } from './options.ts';
+import type { RetryPolicy } from './outcome.ts';
 import { bytesOf, jsonBytes, keyBytes } from './request-parts.ts';
 
 export interface PreparedTransaction {
-  /** Any of its keys, which leads to the partition. */
-  readonly key: Buffer | undefined;
+  readonly op: 'txn';
+  /** The key of each comparison and operation. */
+  readonly keys: readonly Buffer[];
+  readonly json: object;
   readonly body: Buffer;
   readonly onSuccess: readonly KeyOperation[];
   readonly onFailure: readonly KeyOperation[];
+  readonly reads: boolean;
   readonly writes: boolean;
 }
 
-interface TxnResponse {
+export interface TxnResponse {
   readonly succeeded: boolean;
   readonly results: readonly JsonResult[];
 }
@@ -37,62 +40,72 @@ export function prepareTransaction(transaction: Transaction, keys: KeySpace, fen
   const { compare = [] } = transaction;
   const onSuccess = checkedOperations('txn', transaction.then ?? [], keys);
   const onFailure = checkedOperations('txn', transaction.else ?? [], keys);
-  const comparisons = Array.from(compare, (comparison) => comparisonInJson(comparison, keys));
+  const comparisons = Array.from(compare, (comparison) => checkedComparison(comparison, keys));
   if (fence !== undefined) {
-    comparisons.push(comparisonInJson(fence, KeySpace.root));
+    comparisons.push(checkedComparison(fence, KeySpace.root));
     onFailure.push({ op: 'get', key: fence.key });
   }
   const json = {
-    compare: comparisons,
+    compare: comparisons.map((comparison) => comparison.json),
     then: onSuccess.map(operationInJson),
     else: onFailure.map(operationInJson),
   };
   const operations = [...onSuccess, ...onFailure];
-  const key = compare[0] === undefined ? operations[0]?.key : keys.key(compare[0].key);
-  const writes = operations.some(({ op }) => op !== 'get');
-  const body = Buffer.from(JSON.stringify(json));
-  return { key: key === undefined ? undefined : keyBytes(key), body, onSuccess, onFailure, writes };
+  return {
+    op: 'txn',
+    keys: [...comparisons, ...operations].map(({ key }) => keyBytes(key)),
+    json,
+    body: Buffer.from(JSON.stringify(json)),
+    onSuccess,
+    onFailure,
+    reads: operations.some(({ op }) => op === 'get'),
+    writes: operations.some(({ op }) => op !== 'get'),
+  };
 }
 
-export function runTransaction(
-  connection: Connection,
-  prepared: PreparedTransaction,
-  options: BatchOptions,
-): Promise<TxnResult> {
-  const { caller, operations } = connection;
-  // One that only reads needs no idempotency record.
-  if (!prepared.writes) return sendTransaction(caller, prepared, connection.limits(options));
-  return operations.once(connection.writing(options), (policy) => sendTransaction(caller, prepared, policy));
+/** A key in the lowest partition. Its leader has the most steps to run, and so is the best node to ask. */
+export function homeKey({ routing: { leaders } }: Caller, { keys }: PreparedTransaction): Buffer | undefined {
+  const partitions = keys.map((key) => leaders.partitionOf(key) ?? 0);
+  return keys[partitions.indexOf(partitions.reduce((one, other) => Math.min(one, other), Infinity))];
 }
 
-async function sendTransaction(
+export async function sendTransaction(
   caller: Caller,
-  { key, body, onSuccess, onFailure, writes }: PreparedTransaction,
+  prepared: PreparedTransaction,
   policy: CallPolicy,
 ): Promise<TxnResult> {
-  const call = { method: 'POST', path: '/v1/txn', headers, body, ...policy } as const;
+  const key = homeKey(caller, prepared);
+  const call = { method: 'POST', path: '/v1/txn', headers, body: prepared.body, ...policy } as const;
   const answer = await caller.call(key === undefined ? call : { ...call, key });
-  const { succeeded, results } = jsonOf(answer, writes ? 'unknown' : 'not_applied') as TxnResponse;
+  const response = jsonOf(answer, prepared.writes ? 'unknown' : 'not_applied') as TxnResponse;
+  return transactionResultOf(prepared, response, policy, answer.resent === true);
+}
+
+/** Throws the FlotillaError of an operation that failed. */
+export function transactionResultOf(
+  { onSuccess, onFailure }: PreparedTransaction,
+  { succeeded, results }: TxnResponse,
+  policy: RetryPolicy,
+  resent: boolean,
+): TxnResult {
   const outcomes = (succeeded ? onSuccess : onFailure).map((operation, i) => {
-    const result = resultOf(operation, results[i] as JsonResult, policy, answer.resent === true);
+    const result = resultOf(operation, results[i] as JsonResult, policy, resent);
     if (result.type === 'failed') throw result.error;
     return result;
   });
   return { succeeded, results: outcomes };
 }
 
-function comparisonInJson(comparison: Comparison, keys: KeySpace): object {
+function checkedComparison(comparison: Comparison, keys: KeySpace): { readonly key: Buffer; readonly json: object } {
   partCheckers.comparison.check(comparison);
-  const { key, exists, etag, revision, value } = comparison;
+  const { exists, etag, revision, value } = comparison;
   // It would always hold. The usual cause is `etag: entry?.etag` for an absent key.
   if ([exists, etag, revision, value].every((test) => test === undefined)) {
     throw invalidArgument('A comparison needs exists, etag, revision or value. For an absent key, pass etag: null.');
   }
   if (etag === null && exists === true) throw invalidArgument('A comparison cannot have etag: null and exists: true.');
-  return {
-    ...jsonBytes('key', keyBytes(keys.key(key))),
-    ...(etag === null ? { exists: false } : { exists, etag }),
-    revision,
-    ...(value === undefined ? {} : jsonBytes('value', bytesOf(value, 'value'))),
-  };
+  const key = keyBytes(keys.key(comparison.key));
+  const tests = { exists: etag === null ? false : exists, etag: etag ?? undefined, revision };
+  const compared = value === undefined ? undefined : jsonBytes('value', bytesOf(value, 'value'));
+  return { key, json: Object.assign(jsonBytes('key', key), tests, compared) };
 }

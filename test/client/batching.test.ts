@@ -11,6 +11,11 @@ interface SentBatch {
   readonly ops: readonly { readonly op: string; readonly key: string }[];
 }
 
+interface SentTransaction {
+  readonly idempotencyKey: string;
+  readonly txn: { readonly then: unknown[] };
+}
+
 const opened: { close(): Promise<void> }[] = [];
 afterEach(async () => {
   for (const one of opened.splice(0).toReversed()) await one.close();
@@ -158,6 +163,65 @@ describe('a write that a shared request leaves open', () => {
     scripts['/v1/batches'] = lines(() => failed('session_expired'));
     await Promise.all(setAll(keysIn(1, 2)));
     expect(sent('/v1/kv').map((one) => keyOf(one).includes(id))).toEqual([false, false]);
+  });
+});
+
+describe('concurrent transactions', () => {
+  const putting = (keys: string[]) => ({ then: keys.map((key) => ({ op: 'put', key, value: 'v' }) as const) });
+  const [one, two] = [putting(keysIn(1, 1)), putting([...keysIn(2, 1), ...keysIn(1, 1)])];
+  const transactionsOf = (request: StubRequest) => batchesOf(request) as unknown as SentTransaction[];
+  const responding = (lineOf: (txn: { then: unknown[] }) => object): Script => {
+    return (request) => (response) => {
+      response.writeHead(200, { 'Flotilla-Node': 'n1', 'Flotilla-Cluster': 'stub' });
+      const all = transactionsOf(request).map(({ txn }, batch) => `${JSON.stringify({ batch, ...lineOf(txn) })}\n`);
+      response.end(all.join(''));
+    };
+  };
+  const committed = ({ then }: { then: unknown[] }) => ({ succeeded: true, results: then.map(() => stored) });
+
+  it('share a request and keep their own results', async () => {
+    const { store, scripts, sent } = await started();
+    const outcomes = [committed(one), { succeeded: false, results: [] }, { error: failed('not_an_integer').error }];
+    scripts['/v1/batches'] = responding(() => outcomes.shift()!);
+    expect(await Promise.all([one, two, one].map((txn) => errorOf(store.txn(txn))))).toMatchObject([
+      { succeeded: true, results: [{ type: 'put', revision: 7 }] },
+      { succeeded: false, results: [] },
+      { code: 'not_an_integer', outcome: 'not_applied' },
+    ]);
+    expect(sent('/')).toHaveLength(1);
+    expect(new Set(transactionsOf(sent('/')[0]!).map(({ idempotencyKey }) => idempotencyKey)).size).toBe(3);
+  });
+
+  it('are split at 1,000 operations, and sent alone if they read or have their own key', async () => {
+    const { store, scripts, sent } = await started();
+    scripts['/v1/batches'] = responding(committed);
+    scripts['/v1/txn'] = ({ body }) => ok(committed(JSON.parse(body) as { then: unknown[] }));
+    const large = putting(keysIn(1, 400));
+    await Promise.all([
+      ...[large, large, large, large].map((txn) => store.txn(txn)),
+      store.txn({ ...one, else: [{ op: 'get', key: 'k' }] }),
+      store.txn(one, { idempotencyKey: 'mine' }),
+    ]);
+    expect(sent('/v1/batches').map((request) => transactionsOf(request).length)).toEqual([2, 2]);
+    expect(sent('/v1/txn')).toHaveLength(2);
+  });
+
+  it.each([
+    ['an unknown outcome', () => ({ error: failed('outcome_unknown').error })],
+    ['a line without all results', () => ({ succeeded: true, results: [] })],
+    ['a line without a verdict', () => ({ results: [] })],
+  ])('are retried under the same keys after %s', async (_, lineOf) => {
+    const { store, scripts, sent } = await started();
+    scripts['/v1/batches'] = responding(lineOf);
+    scripts['/v1/txn'] = () => refusal('forbidden');
+    const errors = await Promise.all([one, two].map((txn) => errorOf(store.txn(txn))));
+    const first = transactionsOf(sent('/v1/batches')[0]!);
+    const retries = sent('/v1/txn').map((retry) => ({
+      idempotencyKey: keyOf(retry),
+      txn: JSON.parse(retry.body) as unknown,
+    }));
+    expect(new Set(retries)).toEqual(new Set(first));
+    expect(errors).toMatchObject(first.map(({ idempotencyKey }) => ({ outcome: 'unknown', idempotencyKey })));
   });
 });
 

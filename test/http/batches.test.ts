@@ -2,7 +2,7 @@
 import { describe, expect, test } from 'vitest';
 import { expectJson, expectProblem } from './expect-answer.ts';
 import type { Answer } from './http-client.ts';
-import { get, put, startServer } from './json-requests.ts';
+import { get, put, resultsOf, startServer } from './json-requests.ts';
 
 const increment = (key: string) => ({ op: 'increment', key });
 const parseLines = (text: string) =>
@@ -29,6 +29,26 @@ describe('batches', () => {
     }
   });
 
+  test('may be transactions, whose idempotency keys also hold on their own route', async () => {
+    const { post } = await startServer();
+    const counting = { compare: [{ key: '{t}k', exists: false }], then: [increment('{t}n')] };
+    const batches = [
+      { txn: counting, idempotencyKey: 'a' },
+      { txn: { compare: [{ key: 'k', exists: true }], else: [put('k', 'text')] }, idempotencyKey: 'b' },
+      { txn: { then: [put('{u}k', 'text'), increment('{u}k')] } },
+      { txn: {} },
+    ];
+    for (const _attempt of [1, 2]) {
+      expect(linesOf(await post('/v1/batches', { batches }))).toMatchObject([
+        { batch: 0, servedBy: ['n1'], succeeded: true, results: [{ value: '1' }] },
+        { batch: 1, succeeded: false, results: [{ status: 201 }] },
+        { batch: 2, error: { code: 'not_an_integer', outcome: 'not_applied' } },
+        { batch: 3, servedBy: [], succeeded: true, results: [] },
+      ]);
+    }
+    expect(resultsOf(await post('/v1/txn', counting, { 'Idempotency-Key': 'a' }))).toMatchObject([{ value: '1' }]);
+  });
+
   test('are reported as they complete', async () => {
     const { baseUrl, node } = await startServer();
     let resume = (): void => undefined;
@@ -46,6 +66,14 @@ describe('batches', () => {
   test.each([
     ['no batch', { batches: [] }, {}],
     ['too many operations', { batches: [1, 2].map(() => ({ ops: Array.from({ length: 501 }, () => put('k')) })) }, {}],
+    [
+      'too many comparisons',
+      { batches: [{ ops: [put('k')] }, { txn: { compare: Array(1000).fill({ key: 'k' }) } }] },
+      {},
+    ],
+    ['a transaction that reads', { batches: [{ ops: [put('k')] }, { txn: { else: [get('k')] } }] }, {}],
+    ['both ops and txn', { batches: [{ ops: [put('k')], txn: {} }] }, {}],
+    ['neither ops nor txn', { batches: [{}] }, {}],
     ['a bad key', { batches: [{ ops: [put('k')], idempotencyKey: 'a\u0000b' }] }, {}],
     ['a key for the whole request', { batches: [{ ops: [put('k')] }] }, { 'Idempotency-Key': 'a' }],
   ])('are refused whole for %s', async (_, body, headers) => {

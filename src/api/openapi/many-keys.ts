@@ -123,11 +123,12 @@ export const manyKeysRoutes: readonly RouteDescription[] = [
       post: {
         operationId: 'batches',
         tag: 'many keys',
-        summary: 'Run independent batches concurrently',
+        summary: 'Run independent batches and transactions concurrently',
         description:
           'Each batch runs as in `POST /v1/batch`, with its own `idempotencyKey`. The response has one line per batch, ' +
           'sent when that batch completes, so a slow partition delays only the batches that use it. A line has the ' +
-          "batch's index, and its results or the error that refused it. `servedBy` lists the leaders that served it.",
+          "batch's index, and its results or the error that refused it. `servedBy` lists the leaders that served it. " +
+          'An item with `txn` instead of `ops` runs as in `POST /v1/txn`, but cannot contain a get.',
         parameters: ['route', 'routeHeader', 'timeoutMs', 'requestId'],
         body: { type: 'json', schema: 'batches' },
         answers: [

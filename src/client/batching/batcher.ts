@@ -8,12 +8,10 @@
 import { performance } from 'node:perf_hooks';
 import { clientLimits } from '../limits.ts';
 import type { Caller, CallLimits } from '../caller.ts';
-import type { KeyOperation } from '../key-operation.ts';
-import type { Sender } from '../sender.ts';
+import type { Sender, WriteSettings } from '../sender.ts';
 import type { Sessions } from '../sessions.ts';
-import type { Success } from '../single.ts';
 import { Lane } from './lane.ts';
-import { Pending, type Burst } from './pending.ts';
+import { Pending, type Burst, type SharedCall, type SharedResult } from './pending.ts';
 import { SharedRequest, type SharedRequestParts } from './shared-request.ts';
 
 /** The calls for one request, by lane. */
@@ -21,10 +19,11 @@ interface Load {
   readonly node: string;
   readonly shares: Map<Lane, Pending[]>;
   calls: number;
+  operations: number;
   bytes: number;
 }
 
-const kinds = 64;
+const kinds = 3 * 33;
 
 export class Batcher {
   readonly #parts: SharedRequestParts;
@@ -46,11 +45,11 @@ export class Batcher {
     this.#sender = sender;
   }
 
-  run(operation: KeyOperation, key: Buffer, limits: CallLimits): Promise<Success> {
+  run(operation: SharedCall, key: Buffer, limits: CallLimits): Promise<SharedResult> {
     const opening = this.#parts.sessions.use(1);
     if (!this.#canShare()) this.#discover(opening);
     if (this.#closed || limits.signal?.aborted === true || (!this.#canShare() && this.#discovery === undefined)) {
-      return this.#sender.single(operation, limits);
+      return this.#single(operation, limits);
     }
     return new Promise((resolve, reject) => this.#enqueue(new Pending({ operation, key, limits }, resolve, reject)));
   }
@@ -86,13 +85,17 @@ export class Batcher {
   }
 
   /**
-   * Reads do not wait for writes. Timeouts within a lane differ by less than a factor of two, so that the timeout of
-   * one request suits all its calls.
+   * Reads, writes and transactions do not wait for each other. Timeouts within a lane differ by less than a factor of
+   * two, so that the timeout of one request suits all its calls.
    */
   #laneOf(partition: number, { operation, limits }: Pending): Lane {
-    const kind = 2 * Math.clz32(limits.timeoutMs) + (operation.op === 'get' ? 0 : 1);
+    const { op } = operation;
+    const kind = 3 * Math.clz32(limits.timeoutMs) + (op === 'get' ? 0 : op === 'txn' ? 2 : 1);
     let lane = this.#lanes.get(partition * kinds + kind);
-    if (lane === undefined) this.#lanes.set(partition * kinds + kind, (lane = new Lane(partition, kind)));
+    if (lane === undefined) {
+      lane = new Lane(partition, kind, op === 'txn' ? clientLimits.transactionLaneRequestsMax : undefined);
+      this.#lanes.set(partition * kinds + kind, lane);
+    }
     return lane;
   }
 
@@ -138,28 +141,30 @@ export class Batcher {
 
   /** `blocked`: the node has enough recent requests. `more`: this flush's request for the node is full. */
   #flushLane(lane: Lane, loads: Map<string, Load>): 'done' | 'blocked' | 'more' {
-    const { laneRequestsMax, recentRequestsMax, sharedCallsMax, sharedBytesMax } = clientLimits;
+    const { recentRequestsMax, sharedCallsMax, sharedBytesMax } = clientLimits;
     const { routing } = this.#parts.caller;
-    while (this.#closed || lane.requestsInFlight < laneRequestsMax) {
+    while (this.#closed || lane.requestsInFlight < lane.requestsMax) {
       const call = lane.retries.shift() ?? (this.#canShare() ? undefined : lane.waiting.shift());
       if (call === undefined) break;
       void this.#sendAlone(lane, call);
     }
     lane.window = Math.min(lane.window, callsInFlightMax(routing.leaders.partitionCount));
     const room = lane.window - lane.callsInFlight;
-    if (lane.requestsInFlight >= laneRequestsMax || room <= 0 || lane.waiting.peek() === undefined) return 'done';
+    if (lane.requestsInFlight >= lane.requestsMax || room <= 0 || lane.waiting.peek() === undefined) return 'done';
     const { node } = routing.choose(lane.partition);
     const gate = `${lane.kind} ${node}`;
     if ((this.#recent.get(gate) ?? 0) >= recentRequestsMax) return 'blocked';
-    const load = loads.get(gate) ?? { node, shares: new Map<Lane, Pending[]>(), calls: 0, bytes: 0 };
+    const load = loads.get(gate) ?? { node, shares: new Map<Lane, Pending[]>(), calls: 0, operations: 0, bytes: 0 };
     const share: Pending[] = [];
-    while (share.length < room && load.calls < sharedCallsMax && load.bytes < sharedBytesMax) {
-      const call = lane.waiting.shift();
-      if (call === undefined) break;
+    while (share.length < room && load.bytes < sharedBytesMax) {
+      const call = lane.waiting.peek();
+      if (call === undefined || load.operations + call.size > sharedCallsMax) break;
+      lane.waiting.shift();
       call.leaveQueue();
       share.push(call);
       load.calls += 1;
-      load.bytes += call.key.length + (call.operation.op === 'put' ? call.operation.value.length : 0);
+      load.operations += call.size;
+      load.bytes += call.bytes;
     }
     if (share.length > 0) {
       load.shares.set(lane, share);
@@ -190,13 +195,19 @@ export class Batcher {
   async #sendAlone(lane: Lane, call: Pending): Promise<void> {
     lane.requestsInFlight += 1;
     try {
-      await call.handOver((settings) => this.#sender.single(call.operation, settings));
+      await call.handOver((settings) => this.#single(call.operation, settings));
       lane.succeeded();
     } catch (error) {
       lane.failed(error);
     }
     lane.requestsInFlight -= 1;
     this.#wake(lane);
+  }
+
+  #single(operation: SharedCall, settings: WriteSettings): Promise<SharedResult> {
+    return operation.op === 'txn'
+      ? this.#sender.transaction(operation, settings)
+      : this.#sender.single(operation, settings);
   }
 }
 

@@ -1,4 +1,4 @@
-/** The queued reads or writes of one partition. Its limits keep a stalled partition from using up shared resources. */
+/** The queued reads, writes or transactions of one partition. Its limits keep a stalled partition from using up shared resources. */
 import { performance } from 'node:perf_hooks';
 import type { Refusal } from '../answers.ts';
 import { FlotillaError } from '../flotilla-error.ts';
@@ -10,6 +10,7 @@ export class Lane implements QueueProgress {
   readonly partition: number | undefined;
   /** Lanes of the same kind may share a request. */
   readonly kind: number;
+  readonly requestsMax: number;
   /** Calls that a shared request did not settle. Each continues in a request of its own. */
   readonly retries = new Queue();
   readonly waiting = new Queue();
@@ -21,9 +22,10 @@ export class Lane implements QueueProgress {
   obstacle: Refusal | undefined;
   #isWatching = false;
 
-  constructor(partition: number | undefined, kind: number) {
+  constructor(partition: number | undefined, kind: number, requestsMax: number = clientLimits.laneRequestsMax) {
     this.partition = partition;
     this.kind = kind;
+    this.requestsMax = requestsMax;
   }
 
   add(call: Pending, burst: Burst): void {

@@ -6,9 +6,14 @@ import type { Refusal } from '../answers.ts';
 import { operationInJson } from '../batch.ts';
 import type { CallLimits } from '../caller.ts';
 import type { KeyOperation } from '../key-operation.ts';
+import type { TxnResult } from '../options.ts';
 import { labelledError } from '../outcome.ts';
 import type { WriteSettings } from '../sender.ts';
 import type { Success } from '../single.ts';
+import type { PreparedTransaction } from '../txn.ts';
+
+export type SharedCall = KeyOperation | PreparedTransaction;
+export type SharedResult = Success | TxnResult;
 
 /** What a call needs to know of the queue that it waits in. */
 export interface QueueProgress {
@@ -24,7 +29,7 @@ export interface Burst {
 }
 
 export class Pending {
-  readonly operation: KeyOperation;
+  readonly operation: SharedCall;
   readonly key: Buffer;
   readonly limits: CallLimits;
   /** The operation as a batch has it. Encoded at once, so that a bad argument fails only its own call. */
@@ -34,7 +39,7 @@ export class Pending {
    * While it is set, every error is `unknown` and every retry uses it.
    */
   sentAs: string | undefined;
-  readonly #resolve: (result: Success | Promise<Success>) => void;
+  readonly #resolve: (result: SharedResult | Promise<SharedResult>) => void;
   readonly #reject: (error: unknown) => void;
   readonly #stopListening: (() => void) | undefined;
   #queue: QueueProgress | undefined;
@@ -46,11 +51,11 @@ export class Pending {
 
   constructor(
     { operation, key, limits }: Pick<Pending, 'operation' | 'key' | 'limits'>,
-    resolve: (result: Success | Promise<Success>) => void,
+    resolve: (result: SharedResult | Promise<SharedResult>) => void,
     reject: (error: unknown) => void,
   ) {
     this.operation = operation;
-    this.json = operationInJson(operation);
+    this.json = operation.op === 'txn' ? operation.json : operationInJson(operation);
     this.key = key;
     this.limits = limits;
     this.#resolve = resolve;
@@ -59,6 +64,17 @@ export class Pending {
     if (limits.defaultTimeout !== true) this.#startTimer(limits.timeoutMs);
     const { signal } = limits;
     this.#stopListening = signal && onAbort(signal, () => this.#fail(abortedRefusal(signal)));
+  }
+
+  /** How many operations it counts as in a shared request. */
+  get size(): number {
+    return this.operation.op === 'txn' ? this.operation.keys.length : 1;
+  }
+
+  get bytes(): number {
+    const { operation, key } = this;
+    if (operation.op === 'txn') return operation.body.length;
+    return key.length + (operation.op === 'put' ? operation.value.length : 0);
   }
 
   /** The call has ended, or was handed to `Caller`. It must not be sent from here any more. */
@@ -87,7 +103,7 @@ export class Pending {
     return leftMs;
   }
 
-  succeed(result: Success): void {
+  succeed(result: SharedResult): void {
     this.#end();
     this.#resolve(result);
   }
@@ -98,7 +114,7 @@ export class Pending {
   }
 
   /** Continues the call in a request of its own, which takes over the deadline, the signal and the outcome. */
-  handOver(send: (settings: WriteSettings) => Promise<Success>): Promise<Success> {
+  handOver(send: (settings: WriteSettings) => Promise<SharedResult>): Promise<SharedResult> {
     this.#extendDeadline();
     this.#end();
     const result = send({ ...this.limits, deadlineAtMs: this.#deadlineAtMs, sentAs: this.sentAs });

@@ -7,13 +7,15 @@ import type { Problem } from '../../api/errors.ts';
 import { positionKey } from '../../api/session-keys.ts';
 import { resultOf, type JsonResult } from '../batch.ts';
 import type { Caller } from '../caller.ts';
+import { refusalOf } from '../answers.ts';
 import { clientLimits } from '../limits.ts';
-import { isDecided } from '../outcome.ts';
+import { isDecided, labelledError, type RetryPolicy } from '../outcome.ts';
 import type { Sessions, Ticket } from '../sessions.ts';
+import { transactionResultOf, type PreparedTransaction, type TxnResponse } from '../txn.ts';
 import type { Lane } from './lane.ts';
 import type { Pending } from './pending.ts';
 
-/** Calls of one lane. Writes have distinct keys, so that the server commits them in one log entry. */
+/** One transaction, or calls of one lane. Writes have distinct keys, so that the server commits them in one log entry. */
 interface Batch {
   readonly lane: Lane;
   readonly calls: Pending[];
@@ -23,6 +25,7 @@ interface Batch {
 interface Line {
   readonly batch: number;
   readonly servedBy?: readonly string[];
+  readonly succeeded?: boolean;
   readonly results?: readonly JsonResult[];
   readonly error?: Problem;
 }
@@ -47,7 +50,7 @@ export class SharedRequest {
     this.#parts = parts;
     this.#node = node;
     for (const [lane, calls] of shares) {
-      const groups = calls[0]?.operation.op === 'get' ? [[...calls]] : withDistinctKeys(calls);
+      const groups = groupsOf(calls);
       this.#batches.push(...groups.map((group) => ({ lane, calls: group, ticket: undefined })));
       this.#lanes.set(lane, groups.length);
       lane.requestsInFlight += 1;
@@ -74,6 +77,11 @@ export class SharedRequest {
     this.#unanswered.add(batch);
     const ticket = calls[0]?.operation.op === 'get' ? undefined : this.#parts.sessions.takeSlot(lane.partition);
     batch.ticket = ticket;
+    const [first] = calls as [Pending];
+    if (first.operation.op === 'txn') {
+      first.sentAs = ticket?.key;
+      return { idempotencyKey: ticket?.key, txn: first.json };
+    }
     const ops = calls.map((call, position) => {
       call.sentAs = ticket && positionKey(ticket.key, position);
       return call.json;
@@ -86,13 +94,11 @@ export class SharedRequest {
     const line = parseLine(text);
     const batch = line && this.#batches[line.batch];
     if (line === undefined || batch === undefined || !this.#unanswered.has(batch)) return;
-    const { results, error, servedBy: [leader] = [] } = line;
+    const { results, servedBy: [leader] = [] } = line;
     const { lane, calls } = batch;
-    if (error === undefined && results?.length !== calls.length) return;
+    if (line.error === undefined && results?.length !== resultCount(batch, line)) return;
     let succeeded = 0;
-    for (const [position, call] of calls.entries()) {
-      if (this.#settle(batch, call, results?.[position] ?? { status: 0, error: error as Problem })) succeeded += 1;
-    }
+    for (const [position, call] of calls.entries()) if (this.#settle(batch, call, line, position)) succeeded += 1;
     if (succeeded === calls.length) batch.ticket?.release();
     if (leader !== undefined && lane.partition !== undefined) {
       lane.succeeded();
@@ -102,9 +108,11 @@ export class SharedRequest {
   }
 
   /** Returns whether the application received a success, and so will not retry the call. */
-  #settle(batch: Batch, call: Pending, json: JsonResult): boolean {
+  #settle(batch: Batch, call: Pending, line: Line, position: number): boolean {
     if (call.isOver) return false;
-    const { error } = json;
+    const { operation } = call;
+    const json = line.results?.[position];
+    const error = line.error ?? (operation.op === 'txn' ? undefined : json?.error);
     if (error !== undefined && !isDecided(error.code)) {
       const isExpired = error.code === 'session_expired';
       if (isExpired) this.#parts.sessions.suspend();
@@ -112,12 +120,9 @@ export class SharedRequest {
       this.#retry(batch, call, error.outcome === 'unknown' && !isExpired);
       return false;
     }
-    const result = resultOf(
-      call.operation,
-      json,
-      call.sentAs === undefined ? {} : { idempotencyKey: call.sentAs },
-      false,
-    );
+    const policy = call.sentAs === undefined ? {} : { idempotencyKey: call.sentAs };
+    if (operation.op === 'txn') return settleTransaction(call, operation, line, policy);
+    const result = resultOf(operation, json ?? { status: 0, error: error as Problem }, policy, false);
     if (result.type === 'failed') call.reject(result.error);
     else call.succeed(result);
     return result.type !== 'failed';
@@ -139,6 +144,29 @@ export class SharedRequest {
     if (left === 0) lane.requestsInFlight -= 1;
     this.#parts.wake(lane);
   }
+}
+
+function resultCount({ calls }: Batch, { succeeded }: Line): number {
+  const { operation } = calls[0] as Pending;
+  if (operation.op !== 'txn') return calls.length;
+  return succeeded === undefined ? NaN : (succeeded ? operation.onSuccess : operation.onFailure).length;
+}
+
+function settleTransaction(call: Pending, prepared: PreparedTransaction, line: Line, policy: RetryPolicy): boolean {
+  try {
+    if (line.error !== undefined) throw labelledError(refusalOf(line.error), policy, false);
+    call.succeed(transactionResultOf(prepared, line as TxnResponse, policy, false));
+    return true;
+  } catch (error) {
+    call.reject(error);
+    return false;
+  }
+}
+
+function groupsOf(calls: readonly Pending[]): Pending[][] {
+  const { op } = (calls[0] as Pending).operation;
+  if (op === 'get') return [[...calls]];
+  return op === 'txn' ? calls.map((call) => [call]) : withDistinctKeys(calls);
 }
 
 /** Puts the nth write of each key into the nth group. Concurrent calls have no order, so the groups are independent. */

@@ -15,7 +15,7 @@ import type {
   Value,
 } from '../options.ts';
 import { runOptimistic } from '../optimistic.ts';
-import { prepareTransaction, runTransaction } from '../txn.ts';
+import { prepareTransaction } from '../txn.ts';
 import type { Contender, Grant } from './contender.ts';
 import { clockedController } from './lease-signal.ts';
 import { closedError } from './lease-state.ts';
@@ -110,7 +110,10 @@ export class Lock implements AsyncDisposable {
     }
     // A retry with an idempotency key asks what became of an earlier write, which only the cluster knows.
     if (options.idempotencyKey === undefined) this.signal.throwIfAborted();
-    const { succeeded, results } = await runTransaction(this.#connection, prepared, options);
+    const { succeeded, results } = await this.#connection.operations.transaction(
+      prepared,
+      this.#connection.writing(options),
+    );
     if (succeeded) return { succeeded, results };
     const own = results.at(-1);
     if (own?.type === 'get' && own.entry?.revision === this.token) return { succeeded, results: results.slice(0, -1) };

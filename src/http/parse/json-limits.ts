@@ -5,7 +5,7 @@
 import { operationsMax } from '../../api/limits.ts';
 import { failure, type Failure } from '../failure.ts';
 
-/** Valid requests have at most three levels. */
+/** Valid requests have at most six levels. */
 export const jsonDepthMax = 16;
 /** The largest valid transaction has about 18,000 values. */
 export const jsonValuesMax = 32_768;

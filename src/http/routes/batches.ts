@@ -1,13 +1,13 @@
 /**
- * Several independent batches in one request. The response has one line per batch, sent when that batch completes, so a
- * stalled partition delays only its own. The client sends concurrent calls this way.
+ * Several independent batches or transactions in one request. The response has one line for each, sent when it completes,
+ * so a stalled partition delays only its own. The client sends concurrent calls this way.
  */
 import { problem } from '../../api/errors.ts';
 import { operationsMax } from '../../api/limits.ts';
 import type { JsonBatch } from '../../api/schemas.ts';
 import type { RequestContext } from '../../service/context.ts';
 import type { RequestMemory } from '../../service/memory-budget.ts';
-import { failure } from '../failure.ts';
+import { failure, type Failure } from '../failure.ts';
 import type { FrontContext } from '../front-context.ts';
 import { readJson } from '../parse/json-body.ts';
 import { parseRequestOptions } from '../parse/key-options.ts';
@@ -15,6 +15,7 @@ import type { AnswerStream } from '../server/answer-stream.ts';
 import type { Exchange } from '../server/exchange.ts';
 import { runJsonBatch } from './batch.ts';
 import type { Route } from './route.ts';
+import { runJsonTransaction } from './transaction.ts';
 
 export const batchesRoute: Route = {
   path: '/v1/batches',
@@ -40,19 +41,35 @@ async function answerBatches(
   if (body.type === 'aborted') return exchange.abandon();
   if (body.type === 'failure') return exchange.problem(body);
   const { batches } = body.value;
-  if (batches.reduce((count, { ops }) => count + ops.length, 0) > operationsMax) {
-    const detail = `The batches of one request may have at most ${operationsMax} operations in total.`;
-    return exchange.problem(failure('invalid_request', detail));
-  }
+  const refused = checkLimits(batches);
+  if (refused !== undefined) return exchange.problem(refused);
 
   const lines = new Lines(exchange, batches.length);
-  const run = async ({ ops, idempotencyKey }: JsonBatch, batch: number): Promise<void> => {
-    const request: RequestContext = { ...options, idempotencyKey };
-    const done = await runJsonBatch(context, exchange, { ops, request, memory });
+  const run = async (one: JsonBatch, batch: number): Promise<void> => {
+    const request: RequestContext = { ...options, idempotencyKey: one.idempotencyKey, route: 'forward' };
+    const done = await ('ops' in one
+      ? runJsonBatch(context, exchange, { ops: one.ops, request, memory })
+      : runJsonTransaction({ context, exchange }, one.txn, request));
     if (done.type === 'failure') lines.add({ batch, error: problem({ ...done, requestId: exchange.requestId() }) });
-    else lines.add({ batch, servedBy: done.servedBy, results: done.results });
+    else if (done.type === 'results') lines.add({ batch, servedBy: done.servedBy, results: done.results });
+    else lines.add({ batch, servedBy: done.servedBy, ...done.body });
   };
   await Promise.all(batches.map(run));
+}
+
+/** The values that a transaction reads are not reserved in the memory budget, so many of them could exhaust it. */
+function checkLimits(batches: readonly JsonBatch[]): Failure | undefined {
+  let count = 0;
+  for (const [index, batch] of batches.entries()) {
+    const operations = 'ops' in batch ? batch.ops : [...(batch.txn.then ?? []), ...(batch.txn.else ?? [])];
+    if ('txn' in batch && operations.some(({ op }) => op === 'get')) {
+      return failure('invalid_request', `batches[${index}].txn cannot contain a get. Send it to /v1/txn.`);
+    }
+    count += operations.length + ('txn' in batch ? (batch.txn.compare?.length ?? 0) : 0);
+  }
+  if (count <= operationsMax) return undefined;
+  const detail = `The batches of one request may have at most ${operationsMax} operations and comparisons in total.`;
+  return failure('invalid_request', detail);
 }
 
 const contentType = ['Content-Type', 'application/x-ndjson', 'Cache-Control', 'no-store'] as const;

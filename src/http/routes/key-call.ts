@@ -5,7 +5,7 @@ import type { Origin } from '../../cluster/routing/requests.ts';
 import type { Version } from '../../kv/types.ts';
 import type { Caller, KeyOutcome } from '../../service/kv-service.ts';
 import type { Exchange } from '../server/exchange.ts';
-import { failure } from '../failure.ts';
+import { failure, type Failure } from '../failure.ts';
 import type { FrontContext } from '../front-context.ts';
 import type { KeyOptions } from '../parse/key-options.ts';
 import { memberUrl } from '../member-urls.ts';
@@ -45,11 +45,14 @@ export function failed({ context, exchange }: Call, error: unknown): void {
 }
 
 export function refuse(call: Call, outcome: KeyOutcome): void {
-  const { context, exchange } = call;
+  call.exchange.problem(callFailure(call, outcome));
+}
+
+export function callFailure({ context, exchange }: Call, outcome: KeyOutcome): Failure {
   const kind = exchange.safe ? 'read' : 'write';
   const shown =
     outcome.type === 'not_leader' ? { ...outcome, http: memberUrl(context, exchange, outcome.http) } : outcome;
-  exchange.problem(outcomeFailure(shown, kind, originForm(exchange.request.url ?? '')));
+  return outcomeFailure(shown, kind, originForm(exchange.request.url ?? ''));
 }
 
 /** 404. `headers`: name, value, name, value. */

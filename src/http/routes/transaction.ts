@@ -1,6 +1,6 @@
 /** `POST /v1/txn`: several operations, applied atomically. */
 import { parseETag } from '../../api/etag.ts';
-import type { JsonComparison, JsonOperation } from '../../api/schemas.ts';
+import type { JsonComparison, JsonOperation, JsonTransaction } from '../../api/schemas.ts';
 import type { Config } from '../../config/config.ts';
 import type { Operation } from '../../kv/commands/table.ts';
 import type { Comparison, TransactionCommand } from '../../kv/commands/transaction.ts';
@@ -13,13 +13,15 @@ import {
   parseJsonValue,
   parseOperation,
   resultInJson,
+  type JsonResult,
   type ParsedOperation,
 } from '../parse/json-operations.ts';
 import { originHeaders, timeOfDay, type Call } from './key-call.ts';
 import { parseRequestOptions } from '../parse/key-options.ts';
+import type { RequestContext } from '../../service/context.ts';
 import type { RequestMemory } from '../../service/memory-budget.ts';
 import { retagOverwritten } from '../transaction-etags.ts';
-import { refuseWrite, writtenHeaders } from './write-key.ts';
+import { writeFailure, writtenHeaders } from './write-key.ts';
 import type { Route } from './route.ts';
 
 export const transactionRoute: Route = {
@@ -44,18 +46,36 @@ async function answerTransaction(
   const body = await readJson(exchange, 'transaction', limits, memory);
   if (body.type === 'aborted') return exchange.abandon();
   if (body.type === 'failure') return exchange.problem(body);
-  const transaction = parseTransaction(body.value, limits);
-  if (transaction.type === 'failure') return exchange.problem(transaction);
+  const done = await runJsonTransaction({ context, exchange }, body.value, options);
+  if (done.type === 'failure') exchange.problem(done);
+  else exchange.json(200, done.body, done.headers);
+}
 
-  const outcome = await context.kv.transaction(transaction, options);
-  if (outcome.type === 'empty') return exchange.json(200, { succeeded: true, results: [] });
-  const call: Call = { context, exchange };
+interface TransactionResponse {
+  readonly type: 'response';
+  readonly body: { readonly succeeded: boolean; readonly results: readonly JsonResult[] };
+  readonly headers: string[];
+  readonly servedBy: readonly string[];
+}
+
+export async function runJsonTransaction(
+  call: Call,
+  fields: JsonTransaction,
+  request: RequestContext,
+): Promise<TransactionResponse | Failure> {
+  const { context, exchange } = call;
+  const transaction = parseTransaction(fields, context.config.limits);
+  if (transaction.type === 'failure') return transaction;
+
+  const outcome = await context.kv.transaction(transaction, request);
+  if (outcome.type === 'empty') {
+    return { type: 'response', body: { succeeded: true, results: [] }, headers: [], servedBy: [] };
+  }
   if (outcome.type === 'refused' && outcome.origin !== undefined) {
     const { origin } = outcome;
-    const headers = originHeaders(call, origin);
-    return exchange.problem({ ...refusalFailure(outcome), partition: origin.partition, headers });
+    return { ...refusalFailure(outcome), partition: origin.partition, headers: originHeaders(call, origin) };
   }
-  if (outcome.type !== 'done' || outcome.result.type !== 'transaction') return refuseWrite(call, outcome);
+  if (outcome.type !== 'done' || outcome.result.type !== 'transaction') return writeFailure(call, outcome);
   const { succeeded, results } = outcome.result;
   const resultContext = {
     partition: outcome.origin.partition,
@@ -64,16 +84,11 @@ async function answerTransaction(
   };
   const operations = succeeded ? transaction.then : transaction.otherwise;
   const inJson = results.map((result, i) => resultInJson((operations[i] as Operation).key, result, resultContext));
-  exchange.json(200, { succeeded, results: retagOverwritten(operations, inJson) }, writtenHeaders(call, outcome));
+  const body = { succeeded, results: retagOverwritten(operations, inJson) };
+  return { type: 'response', body, headers: writtenHeaders(call, outcome), servedBy: [outcome.origin.nodeId] };
 }
 
-interface Fields {
-  readonly compare?: readonly JsonComparison[];
-  readonly then?: readonly JsonOperation[];
-  readonly else?: readonly JsonOperation[];
-}
-
-function parseTransaction(fields: Fields, limits: Limits): TransactionCommand | Failure {
+function parseTransaction(fields: JsonTransaction, limits: Limits): TransactionCommand | Failure {
   const compare = each(fields.compare, 'compare', (one) => parseComparison(one, limits));
   if (!Array.isArray(compare)) return compare;
   const then = parseBranch(fields.then, 'then', limits);

@@ -6,9 +6,10 @@ import type { PutOperation } from '../../kv/commands/put.ts';
 import { checkDeclaredBody, readBody, type BodyResult } from '../parse/body.ts';
 import { storedContentType } from '../parse/content-type.ts';
 import type { Exchange } from '../server/exchange.ts';
-import { failure, refusalFailure } from '../failure.ts';
+import { failure, refusalFailure, type Failure } from '../failure.ts';
 import {
   callerOf,
+  callFailure,
   failed,
   originHeaders,
   refuse,
@@ -119,33 +120,31 @@ export function write({ context, options }: KeyCall, operation: PutOperation | D
   return new Promise((answer, fail) => context.kv.write(operation, options, { answer, fail }));
 }
 
-/** What was applied, and still is no success. */
+/** Responds to a write that did not succeed. */
 export function refuseWrite(call: Call, outcome: KeyOutcome): void {
   if (outcome.type !== 'done') return refuse(call, outcome);
   const { result, origin } = outcome;
+  if (result.type === 'not_found') return refuseAbsent(call, origin, replayedHeader(outcome));
+  if (result.type !== 'condition_failed') return call.exchange.problem(writeFailure(call, outcome));
+  refuseCondition(call, origin, { current: result.current, headers: replayedHeader(outcome) });
+}
+
+/** The failures that any kind of write can have. */
+export function writeFailure(call: Call, outcome: KeyOutcome): Failure {
+  if (outcome.type !== 'done') return callFailure(call, outcome);
+  const { result, origin } = outcome;
+  const { partition } = origin;
   switch (result.type) {
-    case 'not_found':
-      return refuseAbsent(call, origin, replayedHeader(outcome));
-    case 'condition_failed':
-      return refuseCondition(call, origin, { current: result.current, headers: replayedHeader(outcome) });
-    case 'rejected': {
-      const headers = writtenHeaders(call, outcome);
-      return call.exchange.problem({
-        ...refusalFailure(rejections[result.reason]),
-        partition: origin.partition,
-        headers,
-      });
-    }
+    case 'rejected':
+      return { ...refusalFailure(rejections[result.reason]), partition, headers: writtenHeaders(call, outcome) };
     case 'session_expired':
-      return refuse(call, sessionExpired);
+      return callFailure(call, sessionExpired);
     case 'key_reused': {
       const detail = 'This Idempotency-Key was already used for a different request. Use a new key for each request.';
-      const { partition } = origin;
-      const headers = originHeaders(call, origin);
-      return call.exchange.problem(failure('idempotency_key_reused', detail, { partition, headers }));
+      return failure('idempotency_key_reused', detail, { partition, headers: originHeaders(call, origin) });
     }
     default:
-      return refuse(call, outcome);
+      return callFailure(call, outcome);
   }
 }
 
