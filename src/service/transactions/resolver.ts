@@ -12,8 +12,8 @@ import type { ServicePorts } from '../backend.ts';
 
 type Settled = Extract<KvOutcome, { type: 'done' }> & { readonly result: Extract<CommandResult, { type: 'settled' }> };
 
-/** Finished transactions of one home are collected for this long and forgotten in one entry. */
-const forgetDelayMs = 50;
+/** Finished transactions of one home are collected for this long and forgotten in one entry. Nobody waits for it. */
+const forgetDelayMs = 250;
 const forgetIdsMax = 1000;
 
 export class Resolver {
