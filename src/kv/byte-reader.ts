@@ -71,7 +71,9 @@ export class ByteReader {
 
   /** u16 count | items */
   list<Item>(read: () => Item): Item[] {
-    return Array.from({ length: this.u16() }, read);
+    const items: Item[] = [];
+    for (let left = this.u16(); left > 0; left -= 1) items.push(read());
+    return items;
   }
 
   /** A reader of the next `length` bytes alone. */

@@ -259,7 +259,7 @@ function readResult(reader: ByteReader): CommandResult {
 }
 
 function readResults(reader: ByteReader): OperationResult[] {
-  return Array.from({ length: reader.u16() }, () => readOperationResult(reader, reader.u8()));
+  return reader.list(() => readOperationResult(reader, reader.u8()));
 }
 
 function readOperationResult(reader: ByteReader, code: number): OperationResult {

@@ -42,7 +42,7 @@ export function encodeForward({ request, hops, remainingMs }: ForwardedRequest):
     const { type, partition, range } = request;
     return { type, partition, range: { ...range, to: range.to ?? null }, hops, remainingMs };
   }
-  if (!('key' in request)) return { ...request, hops, remainingMs };
+  if (!('key' in request)) return { hops, remainingMs, ...request };
   const { type, key } = request;
   // How stale is too stale, its caller decides.
   if (type === 'stale') return { type, key, hops, remainingMs };

@@ -65,9 +65,9 @@ export function transactionOf(nested: NestedOperations<Operation>): CommandSpec<
     },
     read(reader) {
       readCompoundHead(reader);
-      const compare = Array.from({ length: reader.u16() }, () => readComparison(reader));
-      const then = Array.from({ length: reader.u16() }, () => readSized(nested, reader));
-      const otherwise = Array.from({ length: reader.u16() }, () => readSized(nested, reader));
+      const compare = reader.list(() => readComparison(reader));
+      const then = reader.list(() => readSized(nested, reader));
+      const otherwise = reader.list(() => readSized(nested, reader));
       reader.end('a transaction');
       return { type: 'transaction', compare, then, otherwise };
     },

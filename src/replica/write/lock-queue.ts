@@ -127,10 +127,10 @@ export class LockQueue {
   #read(request: Request, waiter: Pick<Waiter, 'blockers' | 'resume' | 'range'>): void {
     if (waiter.blockers(this.#options.state.transactions()).length === 0) return waiter.resume();
     this.#enqueue({
-      ...waiter,
       deadlineAt: request.deadlineAt,
       answer: request.answer,
       arrival: (this.#arrivals += 1),
+      ...waiter,
     });
   }
 

@@ -73,7 +73,7 @@ export class Coordinator {
     let timeoutMs = firstTimeoutMs;
     for (let isParallel = transaction.shares.length > 2; ; isParallel = false) {
       const startedAt = clock.monotonicMs();
-      const ended = await this.#attempt({ ...transaction, isParallel, timeoutMs });
+      const ended = await this.#attempt({ isParallel, timeoutMs, ...transaction });
       if (ended.type !== 'retry' || clock.monotonicMs() + attemptMsMin >= transaction.deadlineAt) {
         const outcome = ended.type === 'retry' ? ended.outcome : ended;
         this.counts[kindOf(outcome)] += 1;
@@ -141,7 +141,7 @@ export class Coordinator {
       return {
         type: 'share',
         outcome,
-        share: { ...share, result, clockOffsetMs: logTime - this.#ports.clock.monotonicMs() },
+        share: { result, clockOffsetMs: logTime - this.#ports.clock.monotonicMs(), ...share },
       };
     }
     // Parallel prepares divide the read limit evenly, which may leave one of them too little.
