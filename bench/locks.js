@@ -13,11 +13,8 @@
  *
  * The goal is twice the rate of the faster etcd3 target. Exits with 1 if it is missed, a call fails or holders overlap.
  */
-import { startCluster } from '../dist/testing/cluster.js';
-import { Helper } from './lib/helper.js';
-import { waitAtRest } from './lib/processes.js';
-import { Bars, median, parseFlags, Table, writeReport } from './lib/report.js';
-import { etcdAvailable, startEtcd } from './lib/targets.js';
+import { chooseTargets, medianRate, runInTurns } from './lib/library-runs.js';
+import { Bars, parseFlags, Table, writeReport } from './lib/report.js';
 
 const allTargets = ['flotilla', 'etcd3-election', 'etcd3-lock'];
 const ratioMin = 2;
@@ -31,50 +28,21 @@ export async function locks(args) {
     'warm-up': 15,
     'retry-ms': 20,
   });
-  const names = [...new Set(flags.targets.split(','))];
-  const unknown = names.find((name) => !allTargets.includes(name));
-  if (unknown !== undefined) throw new Error(`--targets accepts ${allTargets.join(', ')}, not "${unknown}"`);
-  const needsEtcd = names.some((name) => name !== 'flotilla');
-  if (needsEtcd && !etcdAvailable()) {
-    throw new Error('etcd is not on the PATH: install it (Debian: apt-get install etcd-server) or use --targets');
-  }
-  const targets = names.map((name) => ({ name, helper: new Helper('lock-load.js') }));
-  const clusters = {};
-  try {
-    if (names.includes('flotilla')) clusters.flotilla = await startCluster({ timeoutMs: 60_000 });
-    if (needsEtcd) clusters.etcd = await startEtcd();
-    const runs = await runAll(targets, clusters, flags);
-    const summary = checkGoals(names, runs);
-    writeReport(flags, { runs, summary: summary.results });
-    if (!summary.kept) process.exitCode = 1;
-  } finally {
-    for (const { helper } of targets) await helper.stop();
-    for (const cluster of Object.values(clusters)) await cluster.close();
-  }
-}
-
-async function runAll(targets, { flotilla, etcd }, flags) {
-  const run = async ({ name, helper }, seconds) => {
-    // Compaction that one run leaves behind must not slow the next.
-    await waitAtRest([...(flotilla?.nodes.map(({ pid }) => pid) ?? []), ...(etcd?.pids() ?? [])]);
-    const urls = name === 'flotilla' ? flotilla.nodes.map(({ url }) => url) : [await etcd.leaderUrl()];
-    return helper.ask({ target: name, urls, seconds, contenders: flags.contenders, retryMs: flags['retry-ms'] });
-  };
-  if (flags['warm-up'] > 0) for (const target of targets) await run(target, flags['warm-up']);
+  const names = chooseTargets(flags.targets, allTargets);
   const table = new Table([['target', 15], ['turn'], ['hand-offs/s'], ['grants per contender'], ['errors']], 'Runs');
-  const runs = [];
-  for (let turn = 1; turn <= flags.turns; turn += 1) {
-    for (const target of turn % 2 === 1 ? targets : targets.toReversed()) {
-      const result = await run(target, flags.seconds);
-      runs.push({ target: target.name, turn, ...result });
-      table.row([target.name, turn, result.perSecond.toFixed(0), `${result.fewest} to ${result.most}`, result.errors]);
-    }
-  }
-  return runs;
+  const runs = await runInTurns(names, flags, {
+    script: 'lock-load.js',
+    load: { contenders: flags.contenders, retryMs: flags['retry-ms'] },
+    onRun: ({ target, turn, perSecond, fewest, most, errors }) =>
+      table.row([target, turn, perSecond.toFixed(0), `${fewest} to ${most}`, errors]),
+  });
+  const summary = checkGoals(names, runs);
+  writeReport(flags, { runs, summary: summary.results });
+  if (!summary.kept) process.exitCode = 1;
 }
 
 function checkGoals(names, runs) {
-  const rateOf = (name) => median(runs.filter(({ target }) => target === name).map(({ perSecond }) => perSecond));
+  const rateOf = (name) => medianRate(runs, name);
   const total = (figure) => runs.reduce((sum, run) => sum + run[figure], 0);
   console.log(`\nMedian hand-offs/s: ${names.map((name) => `${name} ${rateOf(name).toFixed(0)}`).join(', ')}`);
   const summary = new Bars();
