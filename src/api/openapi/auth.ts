@@ -1,7 +1,6 @@
 /** The routes for roles, tokens and enabling authentication. */
 import type { ErrorCode } from '../errors.ts';
-import type { SchemaName } from '../schemas.ts';
-import type { AnswerDescription, RouteDescription } from './types.ts';
+import { json, type RouteDescription } from './types.ts';
 
 const common = { tag: 'auth', access: 'admin', parameters: ['timeoutMs', 'requestId'] } as const;
 const reading = ['no_leader', 'feature_not_enabled'] as const satisfies ErrorCode[];
@@ -136,7 +135,3 @@ export const authRouteDescriptions: readonly RouteDescription[] = [
     },
   },
 ];
-
-function json(status: number, schema: SchemaName, description: string): AnswerDescription {
-  return { status, description, content: { type: 'json', schema } };
-}

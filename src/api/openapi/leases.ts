@@ -1,7 +1,6 @@
 /** The routes for leases. */
 import type { ErrorCode } from '../errors.ts';
-import type { SchemaName } from '../schemas.ts';
-import type { AnswerDescription, RouteDescription } from './types.ts';
+import { json, type RouteDescription } from './types.ts';
 
 const common = { tag: 'leases', parameters: ['timeoutMs', 'requestId'] } as const;
 const ofLease = { ...common, parameters: ['leaseId', ...common.parameters] } as const;
@@ -89,7 +88,3 @@ export const leaseRouteDescriptions: readonly RouteDescription[] = [
     },
   },
 ];
-
-function json(status: number, schema: SchemaName, description: string): AnswerDescription {
-  return { status, description, content: { type: 'json', schema } };
-}

@@ -51,6 +51,10 @@ export type ContentDescription =
   /** `lines`: the same as lines of JSON, each by this schema, for whoever accepts `application/x-ndjson`. */
   | { readonly type: 'json'; readonly schema: SchemaName; readonly lines?: SchemaName };
 
+export function json(status: number, schema: SchemaName, description: string): AnswerDescription {
+  return { status, description, content: { type: 'json', schema } };
+}
+
 export const tags = {
   keys: 'Single keys: linearizable reads and durable writes.',
   'many keys': 'Several keys in one request.',
