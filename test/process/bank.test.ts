@@ -3,6 +3,7 @@ import { buffer } from 'node:stream/consumers';
 import { expect, onTestFinished, test, vi } from 'vitest';
 import { connect, type Store } from '../../src/client/connect.ts';
 import { startCluster } from '../../src/testing/cluster.ts';
+import { run } from '../cli/program.ts';
 import { sharedRequests } from './support/shared-requests.ts';
 
 const accounts = Array.from({ length: 96 }, (_, n) => `account/${n}`);
@@ -94,4 +95,35 @@ test('each transfer applies once, and every restored backup has the total', { ti
     await target.deletePrefix('account/');
   }
   expect(restored.size).toBe(backups.length);
+});
+
+test('a forced recovery lists the unfinished transfers, and no account stays locked', async () => {
+  const { cluster, store } = await started(6);
+  const everyAccount = { then: accounts.map((key) => ({ op: 'increment', key, by: 0 }) as const) };
+  // The recovery then starts from the generation of a restore.
+  await store.restore(await buffer(store.backup()));
+  const controller = new AbortController();
+  let transfers = 0;
+  const load = Promise.allSettled(
+    Array.from({ length: callers }, async (_, caller) => {
+      for (;;) {
+        const then = everyAccount.then.slice(4 * caller, 4 * caller + 4);
+        await store.txn({ then }, { signal: controller.signal });
+        transfers += 1;
+      }
+    }),
+  );
+  await vi.waitUntil(() => transfers >= 300, patience);
+  await Promise.all(cluster.nodes.map((node) => node.kill()));
+  controller.abort();
+  await load;
+
+  const survivor = cluster.nodes[0]!;
+  const words = ['--data', survivor.dataDir, '--lost', 'n2,n3', '--unsafe', '--cluster-name-is', 'dev'];
+  const recovered = await run(['recover', ...words]);
+  expect(recovered).toMatchObject({ code: 0, stderr: '' });
+  expect(recovered.stdout).toContain('These were unfinished');
+  await survivor.restart();
+  const { succeeded, results } = await store.txn(everyAccount);
+  expect([succeeded, results.length]).toEqual([true, accounts.length]);
 });
