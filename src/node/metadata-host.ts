@@ -7,6 +7,8 @@ import { LeaderQuestions } from '../cluster/routing/leader-questions.ts';
 import type { LeaderTransfers } from '../cluster/admin/leader-transfer.ts';
 import type { LiveMap } from '../cluster/map/live-map.ts';
 import { MapExchange } from '../cluster/map/map-exchange.ts';
+import { memberNodes } from '../cluster/map/partition-map.ts';
+import { storedMap } from '../cluster/map/stored-map.ts';
 import { Control } from '../cluster/metadata/control.ts';
 import { Controller } from '../cluster/metadata/controller.ts';
 import { metadataPartition } from '../cluster/map/records.ts';
@@ -60,6 +62,7 @@ export class MetadataHost {
   readonly #controller: Controller;
   readonly #exchange: MapExchange;
   readonly #levelExchange: LevelExchange;
+  #savedEssentials: string;
   #savePlanned = false;
   #stopped = false;
 
@@ -99,12 +102,10 @@ export class MetadataHost {
     this.control = new Control(this.#questions, this.#controller);
     this.upgrade = new Upgrade({ levels, levelExchange, questions: this.#questions, controller: this.#controller });
     this.auth = new AuthHost({ ...options, questions: this.#questions });
-    let factor = map.replicationFactor;
+    this.#savedEssentials = essentialsOf(storedMap(identity) ?? map);
     map.onChange(() => {
       if (this.#controller.leads()) this.#exchange.announce();
-      // The stored factor keeps the last copy of a shrinking group from being quarantined, so it is saved at once.
-      this.#planSave(map.replicationFactor === factor ? config.placement.mapSaveDelayMs : 0);
-      factor = map.replicationFactor;
+      if (!this.#maybeSaveEssentials()) this.#planSave(config.placement.mapSaveDelayMs);
       options.lookAround();
     });
     state.onApplied(() => {
@@ -115,6 +116,8 @@ export class MetadataHost {
   }
 
   start(): void {
+    // The local replica of the metadata group may have been ahead of the stored map.
+    this.#maybeSaveEssentials();
     this.#exchange.start();
     this.auth.cache.start();
   }
@@ -157,7 +160,15 @@ export class MetadataHost {
     });
   }
 
-  /** The stored copy is only where the next start begins: it may be a little old. */
+  #maybeSaveEssentials(): boolean {
+    const essentials = essentialsOf(this.#options.map);
+    if (essentials === this.#savedEssentials) return false;
+    this.#savedEssentials = essentials;
+    this.#planSave(0);
+    return true;
+  }
+
+  /** The stored map is only the starting point after a restart, so it may lag. */
   #planSave(delayMs: number): void {
     const { clock, identity, map } = this.#options;
     if (this.#savePlanned && delayMs > 0) return;
@@ -167,6 +178,14 @@ export class MetadataHost {
       if (!this.#stopped) identity.saveMap(map.changesSince(0));
     });
   }
+}
+
+/**
+ * What must be saved without delay. The factor keeps the last copy of a shrinking group from being quarantined. A new
+ * member may take over the metadata group, after which this node deletes its only other record of that member.
+ */
+function essentialsOf(map: LiveMap): string {
+  return [map.replicationFactor, ...memberNodes(map).map(({ nodeId }) => nodeId)].join(' ');
 }
 
 function clusterIdOf(identity: IdentityStore): string {

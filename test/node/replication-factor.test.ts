@@ -141,3 +141,20 @@ test('a wiped node that held the only copy of a partition is not admitted', asyn
     detail: expect.stringContaining('held the only copy of partition 1') as string,
   });
 });
+
+test('a new member is saved at once, since it may take over the only copy of the metadata group', async () => {
+  const nodes = await Nodes.start({ replicationFactor: 1, settings: { placement: { mapSaveDelayMs: 60_000 } } });
+  const former = nodes.node(membersOf(nodes.all, metadataPartition)![0]!);
+  nodes.addMachine('n4').start();
+  await nodes.run(1000);
+  const node = { nodeId: 'n4' as NodeId, http: 'http://n4:1', peer: 'n4:1', labels: {}, weight: 1 };
+  const options = { dryRun: false, deadlineAt: nodes.now() + 5000 };
+  await nodes.done(former.admin()!.changeCluster({ type: 'add_node', node }, options));
+  await nodes.until(() => former.replica(metadataPartition) === undefined);
+  await nodes.run(1000);
+  for (const one of nodes.all) one.kill();
+  former.start();
+  await nodes.until(() => former.admin() !== undefined);
+  const { outcome } = await nodes.done(former.admin()!.clusterStatus());
+  expect(outcome.nodes.map(({ nodeId }) => nodeId)).toContain('n4');
+});

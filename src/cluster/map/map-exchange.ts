@@ -1,7 +1,6 @@
 /**
- * How every node comes by the newest partition map. Whoever leads the metadata group tells the others that there is a newer one, and
- * they ask for what they lack; besides, each node asks now and then, as a word may be lost. Only ever a directory: a map
- * that is old costs time.
+ * Spreads the partition map. The leader of the metadata group announces a newer one, and the other nodes fetch what they
+ * lack. Each node also polls, because an announcement may be lost. The map only routes, so a stale one costs only time.
  */
 import type { PlacementConfig } from '../../config/config.ts';
 import type { Clock } from '../../ports/clock.ts';
@@ -51,8 +50,9 @@ export class MapExchange {
   #cancelPoll: () => void = () => undefined;
   /** Have a newer map, and could not be asked for it: after a start one is told before one's own connection is made. */
   readonly #unasked = new Set<NodeId>();
-  /** Whom to ask next, among those that host the metadata group. */
+  /** The number of polls so far, and of those that went to a node without the metadata group. */
   #turn = 0;
+  #otherTurn = 0;
 
   constructor(ports: MapExchangePorts) {
     this.#ports = ports;
@@ -98,12 +98,21 @@ export class MapExchange {
     });
   }
 
+  /**
+   * Asks each node of the metadata group in turn, and then one other member. The group may have moved to nodes that
+   * neither this node nor its former hosts know, and whose announcements therefore cannot be followed.
+   */
   #poll(): void {
     const { map, nodeId, transport } = this.#ports;
-    const others = map.metadata.replicas.map((replica) => replica.nodeId).filter((peer) => peer !== nodeId);
-    const reachable = others.filter((peer) => transport.connected(peer));
-    const asked = reachable[this.#turn++ % Math.max(1, reachable.length)];
-    if (asked !== undefined) void this.#ask(asked);
+    const isReachable = (peer: NodeId): boolean => peer !== nodeId && transport.connected(peer);
+    const hosts = map.metadata.replicas.map((replica) => replica.nodeId).filter(isReachable);
+    const others = memberNodes(map)
+      .map((node) => node.nodeId)
+      .filter((peer) => isReachable(peer) && !hosts.includes(peer));
+    const roundLength = hosts.length + Math.min(1, others.length);
+    if (roundLength === 0) return;
+    const asked = hosts[this.#turn++ % roundLength] ?? others[this.#otherTurn++ % others.length];
+    void this.#ask(asked as NodeId);
   }
 
   async #ask(peer: NodeId): Promise<void> {

@@ -92,6 +92,7 @@ export const placement = section(description, {
     default: 500,
     range: [0, minuteMs],
     description:
-      'Delay before a changed partition map is saved for the next start, so that several changes share one write.',
+      'Delay before a changed partition map is saved for the next start, so that several changes share one write. ' +
+      'New members and replication factors are saved at once.',
   }),
 });

@@ -132,7 +132,7 @@ describe('a word of a newer map', () => {
 });
 
 describe('asking now and then', () => {
-  test('goes round those that have the metadata group, one each time', async () => {
+  test('goes round those that have the metadata group, and then to one other member', async () => {
     const world = new World();
     world.node('n4').exchange.start();
     world.node('n2').exchange.start();
@@ -143,7 +143,7 @@ describe('asking now and then', () => {
     expect(
       world.asked.filter((asked) => asked.startsWith('n2')),
       'never itself',
-    ).toEqual(['n1', 'n3', 'n1', 'n3'].map((name) => `n2>${name} map.since`));
+    ).toEqual(['n1', 'n3', 'n4', 'n1'].map((name) => `n2>${name} map.since`));
   });
 
   test('makes up for a word that was lost', async () => {
@@ -185,8 +185,17 @@ describe('asking now and then', () => {
     const { exchange, map } = world.node('n1');
     map.take(ofPartitions([partitionRecord(0, 2, ['n1', 'n4']), 8]));
     exchange.start();
-    await world.clock.advance(2 * limits.mapPollMs);
-    expect(world.asked).toEqual(['n1>n4 map.since', 'n1>n4 map.since']);
+    await world.clock.advance(4 * limits.mapPollMs);
+    expect(world.asked).toEqual(['n4', 'n2', 'n4', 'n3'].map((name) => `n1>${name} map.since`));
+  });
+
+  test('finds the metadata group after it has moved to a node that its former host does not know', async () => {
+    const world = new World();
+    for (const name of all) world.node(name).map.take(ofPartitions([partitionRecord(0, 2, ['n1']), 7]));
+    world.node('n3').map.take(change);
+    for (const name of all) world.node(name).exchange.start();
+    await world.clock.advance(4 * limits.mapPollMs);
+    expect(world.epochs()).toEqual([9, 9, 9, 9]);
   });
 
   test('ends when the node stops; an answer that comes later changes nothing, nor is anybody told', async () => {
