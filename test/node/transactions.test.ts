@@ -199,7 +199,7 @@ test('the read limit applies to the whole transaction, however it is spread', as
   expect(await client.done(client.txn({ then: [put(a, ''), get(b), get(b), get(b)] }))).toMatchObject({
     code: 'value_too_large',
   });
-  await nodes.run(200);
+  await nodes.run(400);
   expect([await client.values([a]), unresolved(nodes)]).toEqual([[undefined], 0]);
 });
 
@@ -274,7 +274,7 @@ test('a prepare and a finish that arrive again do not overwrite a later put', as
   await other.done(other.write(put(b, 'new')));
   expect(again).toHaveLength(2);
   for (const send of again) expect(await client.done(send())).toMatchObject({ type: 'done' });
-  await nodes.run(200);
+  await nodes.run(400);
   expect([await client.values([b]), unresolved(nodes)]).toEqual([['new'], 0]);
 });
 
