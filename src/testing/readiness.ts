@@ -76,8 +76,15 @@ async function readLinearizably(client: HttpClient, url: string, key: string): P
   }
 }
 
+/** A node that has just started under load may shed requests for a while. */
 async function partitionCount({ client, url, timeoutMs }: WaitOptions): Promise<number> {
-  const response = await client.request('GET', `${url}/v1/cluster`, { timeoutMs });
+  const deadlineAt = performance.now() + timeoutMs;
+  const ask = (): ReturnType<HttpClient['request']> => client.request('GET', `${url}/v1/cluster`, { timeoutMs });
+  let response = await ask();
+  while (response.status === 429 && performance.now() < deadlineAt) {
+    await delay(retryDelayMs);
+    response = await ask();
+  }
   const partitions = (response.json() as { readonly partitions?: unknown }).partitions;
   if (typeof partitions !== 'number')
     throw new Error(`${url}/v1/cluster returned ${response.status}: ${response.text()}`);
