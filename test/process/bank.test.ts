@@ -23,8 +23,8 @@ async function started(partitions: number) {
   return { cluster, store };
 }
 
-async function balancesOf(store: Store): Promise<number[]> {
-  return (await store.getMany(accounts, { atomic: true })).map((entry) => Number(entry?.text() ?? 0));
+async function balancesOf(store: Store, atomic = true): Promise<number[]> {
+  return (await store.getMany(accounts, { atomic })).map((entry) => Number(entry?.text() ?? 0));
 }
 
 const sum = (numbers: number[]) => numbers.reduce((total, number) => total + number, 0);
@@ -89,7 +89,8 @@ test('each transfer applies once, and every restored backup has the total', { ti
   const restored = new Set<string>();
   for (const backup of backups) {
     await target.restore(backup);
-    const balances = await balancesOf(target);
+    // Nothing writes here, and the record of an atomic read would make the next restore refuse for a moment.
+    const balances = await balancesOf(target, false);
     expect(sum(balances)).toBe(0);
     restored.add(balances.join());
     await target.deletePrefix('account/');
