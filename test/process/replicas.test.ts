@@ -35,11 +35,13 @@ test('nothing acknowledged is lost, and the other nodes restart without the firs
   });
 
   const others = await Promise.all([cluster.addNode(), cluster.addNode()]);
-  expect((await flotilla('status')).stdout).toContain('warning: data has one copy, although 3 nodes are up');
+  // A busy node can show as down for a moment.
+  const status = async (): Promise<string> => (await flotilla('status')).stdout;
+  await expect.poll(status, patiently).toContain('warning: data has one copy, although 3 nodes are up');
   const grown = await flotilla('replicas', '3', '--wait');
   expect(grown).toMatchObject({ code: 0, stderr: '' });
   expect(grown.stdout).toMatch(/replication factor: target 3, achieved 3\n$/);
-  expect((await flotilla('status')).stdout).not.toContain('warning');
+  await expect.poll(status, patiently).toMatch(/^(?![^]*warning)cluster dev: 3 of 3 nodes up/);
   expect(first.stderr()).toMatch(/"action":"cluster.replicas","target":"3","outcome":"done"/);
 
   await first.kill();
