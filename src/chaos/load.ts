@@ -15,6 +15,8 @@ export interface LoadOptions {
   /** Requests begun in a second, as far as there are idle writers: a paced closed loop, or with a very high number one without pauses. */
   readonly writesPerSecond: number;
   readonly readsPerSecond: number;
+  /** Default 400. */
+  readonly readsInFlightMax?: number;
   /**
    * The longest deadline of a request; each asks for something between half of it and it, so that some end at every point of
    * an election. A node that does not answer is given up one second later.
@@ -40,7 +42,7 @@ interface Writer {
 }
 
 const pumpIntervalMs = 5;
-const readsInFlightMax = 400;
+const defaultReadsInFlightMax = 400;
 /**
  * With TLS, requests begin once per turn of the event loop, and those overdue by more than this are dropped. After a
  * stall they would all need new connections, and the handshakes would stall this process again, including the proxies
@@ -88,15 +90,6 @@ export class Load {
     await new Promise((resolve) => setImmediate(resolve));
   }
 
-  /** Answered in the last `windowMs`, per second. */
-  perSecond(what: 'writes' | 'reads', windowMs: number): number {
-    const since = performance.now() - windowMs;
-    const answered = this[what];
-    let first = answered.length;
-    while ((answered[first - 1]?.endedAt ?? 0) > since) first -= 1;
-    return ((answered.length - first) * 1000) / windowMs;
-  }
-
   /** Begins nothing more and resolves once everything is answered or given up. */
   async stop(): Promise<void> {
     clearInterval(this.#pump);
@@ -134,7 +127,8 @@ export class Load {
     // What is due and has nobody idle for it is not made up for later: it would come as a storm.
     const writers = this.#idle.splice(0, due(this.#options.writesPerSecond));
     for (const writer of writers) this.#track(this.#writeOnce(writer));
-    const reads = Math.min(due(this.#options.readsPerSecond), readsInFlightMax - this.#readsInFlight);
+    const { readsPerSecond, readsInFlightMax = defaultReadsInFlightMax } = this.#options;
+    const reads = Math.min(due(readsPerSecond), readsInFlightMax - this.#readsInFlight);
     for (let begun = 0; begun < reads; begun += 1) this.#track(this.#readOnce());
     if (this.#awaited === undefined || this.#writesInFlight < this.#awaited.writes) return;
     this.#awaited.reached();

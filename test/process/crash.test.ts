@@ -1,6 +1,6 @@
 /**
- * Under load the node that leads most partitions is killed, five times, another one each time, and started again. Nothing
- * acknowledged is lost, no read goes back in time, and what was answered "not applied" is never seen.
+ * Kills and restarts the node that leads the most partitions, five times, under a load of single-key requests and
+ * batches. No acknowledged write may be lost, no read may be stale, and no write reported as not applied may be seen.
  */
 import { performance } from 'node:perf_hooks';
 import { setTimeout } from 'node:timers/promises';
@@ -9,41 +9,48 @@ import { startCluster, type TestCluster, type TestNode } from '../../src/testing
 import { violations, type WriteOutcome } from '../../src/chaos/versions.ts';
 import { startLoad, type Load } from '../../src/chaos/load.ts';
 import { logStores } from '../storage/directories.ts';
+import { BatchLoad } from './batch-load.ts';
 
 const rounds = 5;
 const perSecondMin = 500;
-/** Above the least, because what finds no idle writer is not begun; not far above, or on two slow cores the reads take the writes' time. */
+/** The rate of single-key writes, and of reads. A slow machine falls short of it; the batches keep up the total. */
 const offeredPerSecond = 750;
-/** Each kill waits until so long has seen the least, so that it meets a cluster at work. */
+const writersPerPartition = 6;
+const partitionCount = 12;
+/** Each kill waits until the minimum rate has held for this long, so that it hits a busy cluster. */
 const windowMs = 500;
-/** For a machine that others keep busy for a while, too: then the round is not one of those that must count. */
+/** After this wait the node is killed anyway, but the round does not count. */
 const fullWorkMsMax = 20_000;
 const countingRoundsMin = 3;
-/** A partition that has no leader again by then has a bug, not bad luck. */
 const recoveryMsMax = 10_000;
 
 test.each(logStores)(
   '%s: nothing acknowledged is lost and no read goes back in time while leaders are killed',
   { timeout: 180_000 },
   async (logStore) => {
-    const cluster = await startCluster({ partitions: 12, settings: { storage: { logStore } } });
+    const cluster = await startCluster({ partitions: partitionCount, settings: { storage: { logStore } } });
     try {
       const load = await startLoad({
         cluster,
-        writersPerPartition: 6,
+        writersPerPartition,
         writesPerSecond: offeredPerSecond,
         readsPerSecond: offeredPerSecond,
+        // No more than there are writers, or reads would crowd out the writes when CPU time is short.
+        readsInFlightMax: writersPerPartition * partitionCount,
         timeoutMs: 1500,
       });
+      const batches = new BatchLoad(cluster);
       const table: Round[] = [];
       for (let round = 0; round < rounds; round += 1)
-        table.push(await killMostLeading(cluster, load, table.at(-1)?.victim));
-      await load.stop();
+        table.push(await killMostLeading(cluster, load, batches, table.at(-1)?.victim));
+      await Promise.all([load.stop(), batches.stop()]);
       const history = await load.readBack();
+      await batches.readBack();
 
       print(table);
       expect(violations(history)).toEqual([]);
-      expect(load.unexpected).toEqual([]);
+      expect(violations(batches)).toEqual([]);
+      expect([...load.unexpected, ...batches.unexpected]).toEqual([]);
       expect(table.filter(({ perSecond }) => perSecond >= perSecondMin).length).toBeGreaterThanOrEqual(
         countingRoundsMin,
       );
@@ -54,10 +61,11 @@ test.each(logStores)(
   },
 );
 
+/** The counts are of single-key requests. */
 interface Round extends Readonly<Record<WriteOutcome, number>> {
   readonly victim: string;
   readonly led: number;
-  /** Writes, or reads if they were fewer, in the last moments before the kill. */
+  /** The lower of the rates of acknowledged writes and of reads just before the kill, including batches. */
   readonly perSecond: number;
   readonly reads: number;
   /** From the kill to the first acknowledgement of a write begun after it; of the partitions that the victim led, the worst. */
@@ -65,10 +73,15 @@ interface Round extends Readonly<Record<WriteOutcome, number>> {
 }
 
 /** One round: kill, wait until all its partitions take writes again, restart. */
-async function killMostLeading(cluster: TestCluster, load: Load, previous: string | undefined): Promise<Round> {
+async function killMostLeading(
+  cluster: TestCluster,
+  load: Load,
+  batches: BatchLoad,
+  previous: string | undefined,
+): Promise<Round> {
   const { victim, partitions } = await mostLeading(cluster, previous);
   const before = { writes: load.writes.length, reads: load.reads.length };
-  const perSecond = await fullWork(load);
+  const perSecond = await fullWork(load, batches);
   const killedAt = performance.now();
   await victim.kill();
   const acknowledgedAgain = (partition: number): number | undefined =>
@@ -95,15 +108,24 @@ async function killMostLeading(cluster: TestCluster, load: Load, previous: strin
   };
 }
 
-/** Resolves in a turn of the loop in which writes are in flight and the rate is met, with that rate: nothing may come between it and the kill. */
-async function fullWork(load: Load): Promise<number> {
+/** Resolves to the rate once it is met and writes are in flight. The kill must follow in the same turn of the loop. */
+async function fullWork(load: Load, batches: BatchLoad): Promise<number> {
   const giveUpAt = performance.now() + fullWorkMsMax;
   for (;;) {
     await load.writesInFlight(6);
-    const perSecond = Math.min(load.perSecond('writes', windowMs), load.perSecond('reads', windowMs));
+    const writes = [load, batches].flatMap(({ writes }) => recent(writes));
+    const reads = [load, batches].flatMap(({ reads }) => recent(reads));
+    const acknowledged = writes.filter(({ outcome }) => outcome === 'acknowledged');
+    const perSecond = (Math.min(acknowledged.length, reads.length) * 1000) / windowMs;
     if (perSecond >= perSecondMin || performance.now() > giveUpAt) return perSecond;
     await setTimeout(20);
   }
+}
+
+/** Returns the operations that ended within the window. They are recorded in order of completion. */
+function recent<T extends { readonly endedAt: number }>(operations: readonly T[]): T[] {
+  const since = performance.now() - windowMs;
+  return operations.slice(operations.findLastIndex(({ endedAt }) => endedAt <= since) + 1);
 }
 
 interface PartitionStatus {
