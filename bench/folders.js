@@ -38,7 +38,7 @@ export async function folders(args) {
       { name: 'the root', prefix: '', limit: page, entries: 1 },
       { name: 'a page of subfolders', prefix: 'data/', limit: page, entries: flags.folders },
       { name: 'a page of keys', prefix: folderOf(0), limit: page, entries: Math.ceil(flags.keys / flags.folders) },
-      { name: 'all subfolders in one page', prefix: 'data/', limit: flags.folders, entries: flags.folders },
+      { name: 'all subfolders', prefix: 'data/', limit: flags.folders, entries: flags.folders },
     ];
     const summary = {};
     for (const each of cases) {
@@ -60,14 +60,21 @@ export async function folders(args) {
   }
 }
 
-/** Reads one page, checks its size, and returns the milliseconds that it took. */
+/** Reads `limit` entries, checks their number, and returns the milliseconds that it took. A slow page can be short. */
 async function open(agent, { url }, { prefix, limit, entries }) {
   const startedAt = performance.now();
-  const answer = await send(agent, 'GET', `${url}/v1/kv?prefix=${prefix}&delimiter=/&keys_only=true&limit=${limit}`);
+  const expected = Math.min(limit, entries);
+  let found = 0;
+  let cursor;
+  do {
+    const query = `prefix=${prefix}&delimiter=/&keys_only=true&limit=${limit - found}${cursor ? `&cursor=${cursor}` : ''}`;
+    const answer = await send(agent, 'GET', `${url}/v1/kv?${query}`);
+    if (answer.status !== 200) throw new Error(`the scan failed with status ${answer.status}: ${answer.body}`);
+    const page = JSON.parse(answer.body);
+    found += page.items.length + page.prefixes.length;
+    cursor = page.cursor;
+  } while (cursor !== undefined && found < limit);
   const elapsedMs = performance.now() - startedAt;
-  if (answer.status !== 200) throw new Error(`the scan failed with status ${answer.status}: ${answer.body}`);
-  const { items, prefixes } = JSON.parse(answer.body);
-  const [found, expected] = [items.length + prefixes.length, Math.min(limit, entries)];
   if (found !== expected) throw new Error(`"${prefix}" listed ${found} entries, expected ${expected}`);
   return elapsedMs;
 }

@@ -144,7 +144,8 @@ export const parameters = {
   delimiter: inQuery(
     'delimiter',
     'Lists folders. A key that contains the delimiter after `prefix` is left out of `items`, and its part up to and ' +
-      'including the delimiter appears once in `prefixes`. Keys and prefixes both count toward `limit`.',
+      'including the delimiter appears once in `prefixes`. Keys and prefixes both count toward `limit`. ' +
+      'A page ends early, with a cursor, once half of the timeout has passed.',
   ),
   delimiterBase64: inQuery('delimiterBase64', 'The delimiter in base64, for bytes that are not UTF-8.'),
   cursor: inQuery('cursor', 'The cursor from the previous page of the same scan.'),

@@ -22,7 +22,7 @@ export interface PageRequest extends ScanRequest {
 }
 
 export type PageOutcome =
-  /** `more`: the range has keys after the last item. */
+  /** `more`: the range has keys after the last item, or with folders, may have. */
   | { readonly type: 'page'; readonly items: readonly ScanItem[]; readonly more: boolean }
   | { readonly type: 'failed'; readonly outcome: KvOutcome }
   | Refusal;
@@ -35,7 +35,10 @@ export type ScanEvent =
   /** A refusal means that the caller has lost access. */
   | { readonly type: 'failed'; readonly outcome: KvOutcome | Refusal };
 
-/** A page ends at its limit or at `limits.scanPageBytesMax`. One deadline covers all of it. */
+/**
+ * A page ends at its limit or at `limits.scanPageBytesMax`. One deadline covers all of it. A folder can cost a seek in
+ * every partition, so a page with folders also ends once half its time is used: it could otherwise fail on every retry.
+ */
 export async function readPage(
   ports: ServicePorts,
   { query, limit = ports.limits.scanKeysDefault, partitions = partitionsOf(ports, query) }: PageRequest,
@@ -44,6 +47,7 @@ export async function readPage(
 ): Promise<PageOutcome> {
   const { scanBytesMax, scanPageBytesMax } = ports.limits;
   const deadlineAt = deadlineOf(ports, context);
+  const endEarlyAt = query.folding === undefined ? Infinity : (ports.clock.monotonicMs() + deadlineAt) / 2;
   const readAhead = new ScanMemory(memory, scanBytesMax + scanPageBytesMax);
   const source = { ...scanPorts(ports, context, readAhead, deadlineAt), partitions };
   const items: ScanItem[] = [];
@@ -59,6 +63,7 @@ export async function readPage(
         if (items.length > 0 && (items.length === limit || bytes > scanPageBytesMax)) return page(true);
         items.push(item);
       }
+      if (ports.clock.monotonicMs() > endEarlyAt) return page(true);
     }
     return page(false);
   } catch (error) {

@@ -114,6 +114,9 @@ function compare(one: Uint8Array, other: Uint8Array, { reverse }: ValueRange): n
   return reverse ? Buffer.compare(other, one) : Buffer.compare(one, other);
 }
 
+/** Each folder can cost a seek, so this bounds the duration of one read. */
+const pageFoldersMax = 100;
+
 class Page {
   /** The folder of the last value, whose other keys are left out. */
   folder: Buffer | undefined;
@@ -123,6 +126,7 @@ class Page {
   readonly #values: KeyValue[] = [];
   readonly #due: DueKey[] = [];
   #bytes = 0;
+  #folders = 0;
   #last: Buffer | undefined;
 
   constructor(range: ValueRange) {
@@ -153,6 +157,7 @@ class Page {
     const keysOnly = this.#range.keysOnly || folder !== undefined;
     const bytes = key.length + (keysOnly ? 0 : record.value.length);
     if (this.#values.length > 0 && (this.#values.length >= limit || this.#bytes + bytes > bytesMax)) return false;
+    if (folder !== undefined && ++this.#folders > pageFoldersMax) return false;
     this.#values.push({ key, record: keysOnly ? { ...record, value: noBytes } : record });
     this.#bytes += bytes;
     this.folder = folder;

@@ -25,6 +25,8 @@ const context = { principal: anonymous, timeoutMs: undefined, idempotencyKey: un
 /** Partitions over sorted lists. It counts what is read from them. */
 class Cluster {
   readonly counts = { requests: 0, records: 0 };
+  /** The time that reading one record takes. */
+  recordMs = 0;
   readonly #node = new FakeNode();
   readonly #stored = new Map<PartitionId, DatabaseRecord[]>();
   readonly #staged = new Map<PartitionId, StagedValue[]>();
@@ -38,7 +40,8 @@ class Cluster {
     const scratch = new Scratch();
     for (const [name, state] of keys) this.#add(bytes(name), state, scratch);
     for (const records of this.#stored.values()) records.sort(([one], [other]) => one.compare(other));
-    this.#node.execute = async (request) => {
+    this.#node.nowMs = () => this.counts.records * this.recordMs;
+    this.#node.execute = async (request, { deadlineAt }) => {
       if (request.type !== 'range') throw new Error('a scan only reads ranges');
       this.counts.requests += 1;
       const { partition } = request;
@@ -49,7 +52,9 @@ class Cluster {
         database: this.#reader(partition),
         staged: this.#staged.get(partition) ?? [],
       } as const;
-      return { type: 'values', origin: localOrigin, page: await readRange(source, range), logTime: 2 };
+      const page = await readRange(source, range);
+      if (this.#node.nowMs() > deadlineAt) return { type: 'no_leader', partition, detail: 'timed out' };
+      return { type: 'values', origin: localOrigin, page, logTime: 2 };
     };
   }
 
@@ -63,7 +68,7 @@ class Cluster {
       const found = page.items.map(({ key, folder }) => Buffer.from(folder ?? key));
       names.push(...found.map((name) => name.toString('latin1')));
       if (!page.more || read === pages) return names;
-      expect(found).toHaveLength(limit);
+      if (this.recordMs === 0) expect(found).toHaveLength(limit);
       query = resumeScan(whole, formatScanCursor(whole, found.at(-1) as Buffer)) as ScanQuery;
     }
   }
@@ -149,6 +154,17 @@ describe('a scan with a delimiter', () => {
     expect(cluster.counts.requests).toBe(2 * 8);
     expect(cluster.counts.records).toBeLessThan(8 * 100 * 3);
   });
+
+  test.each([false, true])(
+    'ends a page of folders early rather than miss the deadline (reverse: %s)',
+    async (reverse) => {
+      const cluster = new Cluster(tree(600, 3), { partitions: 1 });
+      // A folder takes two records, so all of them take twice the timeout.
+      cluster.recordMs = (2 * defaults.limits.requestTimeoutMsDefault) / (600 * 2);
+      const names = Array.from({ length: 600 }, (_, i) => `t/${1000 + i}/`);
+      expect(await cluster.list(queryOf('t/', '/', reverse), 10_000)).toEqual(reverse ? names.reverse() : names);
+    },
+  );
 
   test('skips a folder between requests on a node that ignores the delimiter', async () => {
     const cluster = new Cluster(tree(2, 2000), { partitions: 2, old: 2 });
