@@ -80,6 +80,8 @@ export class Sessions {
 
   async #open(): Promise<void> {
     const { sessionTimeoutMs, sessionRetryMs, sessionUnsupportedMs } = clientLimits;
+    // The request cannot be sent while the application is making a burst of calls, so its timeout starts afterwards.
+    await new Promise((resolve) => setImmediate(resolve));
     const sentAtMs = performance.now();
     try {
       const limits = { timeoutMs: sessionTimeoutMs, defaultTimeout: true };

@@ -277,6 +277,24 @@ it.each([
   expect(await Promise.all(calls)).toHaveLength(101);
 });
 
+it('a burst that takes longer to make than a session may take to open still shares requests', async () => {
+  const { url, sent } = await started({});
+  const store = connect(url);
+  opened.push(store);
+  vi.useFakeTimers({ toFake: ['setTimeout', 'clearTimeout'], shouldAdvanceTime: true });
+  onTestFinished(() => void vi.useRealTimers());
+  const calls = keysIn(1, 3000).map((key) => store.set(key, 'v'));
+  // Without yielding to the event loop, as in a long burst.
+  for (let turn = 0; turn < 20; turn += 1) await Promise.resolve();
+  const burstMs = clientLimits.sessionTimeoutMs + 1;
+  const realNow = performance.now.bind(performance);
+  const clock = vi.spyOn(performance, 'now').mockImplementation(() => realNow() + burstMs);
+  onTestFinished(() => clock.mockRestore());
+  vi.advanceTimersByTime(burstMs);
+  await Promise.all(calls);
+  expect(sent('/v1/batches').length).toBeGreaterThan(0);
+});
+
 it('the default timeout does not count the time that a retry waits behind successful ones', async () => {
   const { scripts, setAll } = await started({});
   const realNow = performance.now.bind(performance);
