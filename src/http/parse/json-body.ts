@@ -18,10 +18,10 @@ export const schemaOptions = {
   allowUnionTypes: true,
   discriminator: true,
 } as const satisfies Options;
-// Stops at the first mistake: a body made of nothing else costs no more than any other. The schemas are our own, and held to the standard
-// by a test; to check them, and to compile those that nobody uses, would delay each start.
-// Verbose: a mistake carries the schema it broke, whose description says more than a pattern.
-const ajv = new Ajv({ ...schemaOptions, meta: false, validateSchema: false, verbose: true });
+// Validation stops at the first error, so a body full of errors costs no more than another. Schemas are compiled on
+// first use and checked by a test, to keep startup short. Compiling blocks the Raft groups, and the optimizer would
+// double that time without making validation faster. `verbose` gives errors their schema's description.
+const ajv = new Ajv({ ...schemaOptions, meta: false, validateSchema: false, verbose: true, code: { optimize: false } });
 const validators = new Map<keyof RequestBodies, ValidateFunction>();
 
 function validatorOf<Name extends keyof RequestBodies>(name: Name): ValidateFunction<RequestBodies[Name]> {
