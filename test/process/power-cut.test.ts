@@ -7,18 +7,18 @@ import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
-import { afterAll, beforeAll, beforeEach, describe, expect, test } from 'vitest';
+import { afterAll, beforeAll, beforeEach, describe, expect, test, vi } from 'vitest';
 import { startCluster, type TestCluster } from '../../src/testing/cluster.ts';
 import { FaultyDisks } from '../../src/chaos/disk.ts';
 import { violations, type History } from '../../src/chaos/versions.ts';
-import { startLoad } from '../../src/chaos/load.ts';
+import { startLoad, type Load } from '../../src/chaos/load.ts';
 import { logStores } from '../storage/directories.ts';
 import { answersBeforeFsync, programWith } from './support/patched-program.ts';
 
 /** Writes acknowledged before the power is cut: a second or two's worth with so slow a disk. */
 const acknowledgedMin = 600;
 
-/** A slow disk's. Long enough that what is answered too early is still unsynced when this process gets to cut the power. */
+/** A slow disk, so that writes are always waiting for a sync. */
 const syncDelayMs = 40;
 
 const partitions = 6;
@@ -101,6 +101,12 @@ interface PowerCut {
   readonly kept: readonly number[];
 }
 
+/** Waits for the outcome of a write that starts from now on. With stalled disks, a correct cluster times it out. */
+async function nextWrite(load: Load): Promise<void> {
+  const since = performance.now();
+  await vi.waitUntil(() => load.writes.some(({ startedAt }) => startedAt > since), { timeout: 60_000, interval: 10 });
+}
+
 async function writeAndCutPower(cluster: TestCluster): Promise<PowerCut> {
   const load = await startLoad({
     cluster,
@@ -112,6 +118,9 @@ async function writeAndCutPower(cluster: TestCluster): Promise<PowerCut> {
   while (load.writes.filter(({ outcome }) => outcome === 'acknowledged').length < acknowledgedMin) {
     await load.writesInFlight(10);
   }
+  // However late the kill comes, whatever is acknowledged too early from here on is still unsynced then.
+  for (const { nodeId } of cluster.nodes) disks.set(nodeId, { stalled: true });
+  await nextWrite(load);
   await Promise.all(cluster.nodes.map((node) => node.kill()));
   await load.stop();
   const kept = cluster.nodes.map((node) => disks.cutPower(node.dataDir).kept);
