@@ -67,6 +67,7 @@ export const clusterMutants = {
   'address-from-old-start': {
     description:
       'A node accepts the address that an earlier start of a member announces, so a stale copy diverts traffic.',
+    storyOnly: true,
     edits: [{ file: 'cluster/addresses/announcements', find: 'return isNewestStart &&', replace: 'return' }],
   },
   'in-doubt-until-restart': {
