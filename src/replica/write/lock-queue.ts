@@ -27,6 +27,8 @@ export interface LockQueueOptions {
 
 type Request = Waiting<ReplicaOutcome>;
 
+type KeyBounds = Pick<KeyRange, 'from' | 'to'>;
+
 /** Lock names with `from` <= name < `to`. */
 interface NameRange {
   readonly from: string;
@@ -87,20 +89,20 @@ export class LockQueue {
     this.#read(request, { resume, blockers: (table) => holdersOf(table, [name]) });
   }
 
-  whenRangeUnlocked({ from, to }: KeyRange, request: Request, resume: () => void): void {
-    const range = { from: lockName(from), to: to && lockName(to) };
-    const blockers = (table: ReadonlyTransactionTable): Intent[] =>
-      [...table.locks()].flatMap(([name, holder]) => (contains(range, name) ? holder : []));
-    this.#read(request, { resume, blockers, range });
+  whenRangeUnlocked(keys: KeyBounds, request: Request, resume: () => void): void {
+    const range = nameRange(keys);
+    this.#read(request, { resume, blockers: (table) => holdersIn(table, range), range });
   }
 
-  /** Waits for the intents that exist now, but not for later ones. */
-  afterIntents(request: Request, resume: () => void): void {
-    const existing = this.#options.state.transactions().records();
-    const blockers = (table: ReadonlyTransactionTable): Intent[] =>
-      existing.flatMap((record) =>
-        record.type === 'intent' && table.find(record.id)?.record === record ? record : [],
-      );
+  /** Waits for the intents that exist now, but not for later ones. With `keys`, only for those that lock one of them. */
+  afterIntents(request: Request, resume: () => void, keys?: KeyBounds): void {
+    const table = this.#options.state.transactions();
+    const existing =
+      keys === undefined
+        ? table.records().filter((record) => record.type === 'intent')
+        : holdersIn(table, nameRange(keys));
+    const blockers = (): Intent[] =>
+      existing.filter((intent) => this.#options.state.transactions().find(intent.id)?.record === intent);
     this.#read(request, { resume, blockers });
   }
 
@@ -212,6 +214,16 @@ function isLocked(outcome: ReplicaOutcome): boolean {
 
 function holdersOf(table: ReadonlyTransactionTable, names: readonly string[]): Intent[] {
   return names.flatMap((name) => table.holderOf(name) ?? []);
+}
+
+function holdersIn(table: ReadonlyTransactionTable, range: NameRange): Intent[] {
+  const holders = new Set<Intent>();
+  for (const [name, holder] of table.locks()) if (contains(range, name)) holders.add(holder);
+  return [...holders];
+}
+
+function nameRange({ from, to }: KeyBounds): NameRange {
+  return { from: lockName(from), to: to && lockName(to) };
 }
 
 function contains({ from, to }: NameRange, name: string): boolean {
