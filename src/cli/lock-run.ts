@@ -2,7 +2,7 @@
 import { hostname } from 'node:os';
 import { parseTtl } from '../api/ttl.ts';
 import type { Lock, LockHolder } from '../client/connect.ts';
-import { clientLimits } from '../client/limits.ts';
+import { leaseLimits } from '../client/leases/limits.ts';
 import { definedOnly } from './client-run.ts';
 import { exitCodes, printLines, printNotice, withStore, type ClientWords } from './client-session.ts';
 import { runGuarded } from './guarded-command.ts';
@@ -47,7 +47,7 @@ export function runLock(name: string, command: readonly string[], words: LockWor
 }
 
 async function runCommand(lock: Lock, command: readonly string[], { ttl, killAfter }: LockWords): Promise<number> {
-  const ttlMs = parseTtl(ttl ?? '') ?? clientLimits.leaseTtlDefault * 1000;
+  const ttlMs = parseTtl(ttl ?? '') ?? leaseLimits.leaseTtlDefault * 1000;
   const result = await runGuarded({
     command,
     environment: {
@@ -57,7 +57,7 @@ async function runCommand(lock: Lock, command: readonly string[], { ttl, killAft
     },
     stop: lock.signal,
     // Within the margin by which the signal precedes the lease's expiry.
-    killAfterMs: killAfter ?? (ttlMs * clientLimits.leaseMarginShare) / 2,
+    killAfterMs: killAfter ?? (ttlMs * leaseLimits.leaseMarginShare) / 2,
   });
   if (!lock.signal.aborted) return result;
   printNotice(`${(lock.signal.reason as Error).message} The command was stopped, unless it had just finished.`);

@@ -6,6 +6,7 @@ import { ClusterCalls } from './cluster.ts';
 import { LeaseKeeper } from './leases/keeper.ts';
 import type { LeaseState } from './leases/lease-state.ts';
 import { SpareLeases } from './leases/spare-leases.ts';
+import { leaseLimits } from './leases/limits.ts';
 import { clientLimits } from './limits.ts';
 import { Operations, type WriteSettings } from './operations.ts';
 import type { BatchOptions, CallOptions } from './options.ts';
@@ -72,7 +73,7 @@ export class Connection {
     this.watches.close();
     this.backups.close();
     if (ids.size > 0) {
-      const limits = { timeoutMs: Math.min(this.limits({}).timeoutMs, clientLimits.revokeOnCloseMs) };
+      const limits = { timeoutMs: Math.min(this.limits({}).timeoutMs, leaseLimits.revokeOnCloseMs) };
       await Promise.allSettled([...ids].map((id) => this.keeper.revoke(id, limits)));
     }
     this.caller.close();

@@ -8,7 +8,7 @@ import { jsonOf } from '../answers.ts';
 import type { CallLimits } from '../caller.ts';
 import type { Connection } from '../connection.ts';
 import { FlotillaError } from '../flotilla-error.ts';
-import { clientLimits } from '../limits.ts';
+import { leaseLimits } from './limits.ts';
 import type { LeaseState } from './lease-state.ts';
 import type { LockName } from './lock-names.ts';
 import type { LockOptions } from './options.ts';
@@ -95,9 +95,9 @@ export class Contender {
   async #wait(value: string | undefined, untilMs: number, limits: CallLimits): Promise<Grant | undefined> {
     for (;;) {
       const leftMs = Math.max(0, Math.ceil(untilMs - performance.now()));
-      const stay = leftMs > clientLimits.lockWaitMs;
+      const stay = leftMs > leaseLimits.lockWaitMs;
       try {
-        const grant = await this.#request({ value, stay, waitMs: Math.min(leftMs, clientLimits.lockWaitMs) }, limits);
+        const grant = await this.#request({ value, stay, waitMs: Math.min(leftMs, leaseLimits.lockWaitMs) }, limits);
         // The response may have been delayed, or this process paused, for longer than the lease lasts.
         const ended = this.lease.check();
         if (ended !== undefined) throw ended;
@@ -110,7 +110,7 @@ export class Contender {
           if (!stay) return undefined;
         } else if (isTransient(error) && performance.now() < untilMs) {
           // The lease bounds these retries: it is lost if the outage lasts.
-          await new Promise((resolve) => setTimeout(resolve, clientLimits.lockRetryMs));
+          await new Promise((resolve) => setTimeout(resolve, leaseLimits.lockRetryMs));
         } else throw error;
       }
     }

@@ -5,7 +5,7 @@ import type { Problem } from '../../api/errors.ts';
 import { closedRefusal, jsonOf } from '../answers.ts';
 import type { Call, Caller, CallLimits } from '../caller.ts';
 import { FlotillaError } from '../flotilla-error.ts';
-import { clientLimits } from '../limits.ts';
+import { leaseLimits } from './limits.ts';
 import { ttlText } from '../request-parts.ts';
 import { LeaseState } from './lease-state.ts';
 import type { LeaseTerm } from './options.ts';
@@ -37,7 +37,7 @@ export class LeaseKeeper {
   grant(ttl: number | string | undefined, near: Buffer | undefined, limits: CallLimits): Promise<LeaseState> {
     // The route takes only text. `near` is a hint, so other bytes go without it.
     const hint = near !== undefined && isUtf8(near) ? near.toString() : undefined;
-    const json = { ttl: ttlText(ttl ?? clientLimits.leaseTtlDefault), near: hint };
+    const json = { ttl: ttlText(ttl ?? leaseLimits.leaseTtlDefault), near: hint };
     return this.#start({ ...change('POST', '/v1/leases', json), ...(near && { key: near }), ...limits });
   }
 
@@ -112,7 +112,7 @@ export class LeaseKeeper {
       // Leases that are nearly due go along, so that leases granted at different times come to share requests. Sorting
       // keeps those with a short TTL out of requests that may take long.
       const due = leases.filter((lease) => isNearlyDue(lease, nowMs)).sort((one, other) => one.ttlMs - other.ttlMs);
-      while (due.length > 0) void this.#renew(due.splice(0, clientLimits.keepAliveIdsMax), nowMs);
+      while (due.length > 0) void this.#renew(due.splice(0, leaseLimits.keepAliveIdsMax), nowMs);
     }
     this.#wakeBy(leases.reduce((atMs, lease) => Math.min(atMs, lease.renewAtMs, lease.lostAtMs), Infinity));
   }
@@ -135,7 +135,7 @@ export class LeaseKeeper {
         headers: { 'Content-Type': 'application/json' },
         body: Buffer.from(JSON.stringify({ ids: leases.map(({ id }) => id) })),
         // A node reports the partitions that succeeded only when the slowest one has timed out.
-        timeoutMs: Math.min(ttlMs * clientLimits.keepAliveTimeoutShare, clientLimits.keepAliveTimeoutMsMax),
+        timeoutMs: Math.min(ttlMs * leaseLimits.keepAliveTimeoutShare, leaseLimits.keepAliveTimeoutMsMax),
         unqueued: true,
         avoid: isRetry ? attemptedOn : undefined,
         onAttempt: (node) => {

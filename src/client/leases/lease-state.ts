@@ -7,7 +7,7 @@
  */
 import { performance } from 'node:perf_hooks';
 import { FlotillaError } from '../flotilla-error.ts';
-import { clientLimits } from '../limits.ts';
+import { leaseLimits } from './limits.ts';
 import type { LeaseTerm } from './options.ts';
 
 export class LeaseState {
@@ -31,12 +31,12 @@ export class LeaseState {
   }
 
   get lostAtMs(): number {
-    return this.renewedAtMs + this.ttlMs * (1 - clientLimits.leaseMarginShare);
+    return this.renewedAtMs + this.ttlMs * (1 - leaseLimits.leaseMarginShare);
   }
 
   /** When to send the next keepalive. One that has no response yet does not hold back the next. */
   get renewAtMs(): number {
-    const { leaseRenewShare, leaseRetryShare, leaseRetryMsMax } = clientLimits;
+    const { leaseRenewShare, leaseRetryShare, leaseRetryMsMax } = leaseLimits;
     const retryMs = Math.min(this.ttlMs * leaseRetryShare, leaseRetryMsMax);
     return Math.max(this.renewedAtMs + this.ttlMs * leaseRenewShare, this.attemptedAtMs + retryMs);
   }

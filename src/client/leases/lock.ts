@@ -3,7 +3,7 @@ import { optionCheckers, partCheckers } from '../arguments.ts';
 import type { Connection } from '../connection.ts';
 import { FlotillaError, invalidArgument } from '../flotilla-error.ts';
 import type { KeySpace } from '../key-space.ts';
-import { clientLimits } from '../limits.ts';
+import { leaseLimits } from './limits.ts';
 import type {
   BatchOptions,
   CallOptions,
@@ -57,7 +57,7 @@ export class Lock implements AsyncDisposable {
     this.#contender = contender;
     this.#controller = clockedController(() => lease.check());
     this.signal = this.#controller.signal;
-    this.#keyCheck = setInterval(() => void this.#checkKey(), lease.ttlMs * clientLimits.leaseRenewShare).unref();
+    this.#keyCheck = setInterval(() => void this.#checkKey(), lease.ttlMs * leaseLimits.leaseRenewShare).unref();
     lease.onEnd = (reason) => this.#leaseEnded(reason);
     const ended = lease.check();
     if (ended !== undefined) this.#leaseEnded(ended);

@@ -6,7 +6,7 @@
  * would keep a contender alive that nobody releases.
  */
 import { performance } from 'node:perf_hooks';
-import { clientLimits } from '../limits.ts';
+import { leaseLimits } from './limits.ts';
 import type { LeaseState } from './lease-state.ts';
 
 export class SpareLeases {
@@ -23,7 +23,7 @@ export class SpareLeases {
     const timer = setTimeout(() => {
       this.#remove(kind, lease);
       this.#discard(lease);
-    }, clientLimits.spareLeaseMs);
+    }, leaseLimits.spareLeaseMs);
     this.#spares.set(kind, (this.#spares.get(kind) ?? new Map<LeaseState, NodeJS.Timeout>()).set(lease, timer.unref()));
   }
 
@@ -31,7 +31,7 @@ export class SpareLeases {
   take(kind: string): LeaseState | undefined {
     const nowMs = performance.now();
     for (const lease of this.#spares.get(kind)?.keys() ?? []) {
-      const isOverdue = nowMs - lease.renewedAtMs > lease.ttlMs * clientLimits.spareLeaseAgeShare;
+      const isOverdue = nowMs - lease.renewedAtMs > lease.ttlMs * leaseLimits.spareLeaseAgeShare;
       if (isOverdue || lease.check(nowMs) !== undefined) continue;
       this.#remove(kind, lease);
       return lease;

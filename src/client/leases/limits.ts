@@ -1,0 +1,23 @@
+/** The client's constants for leases and locks. */
+export const leaseLimits = {
+  /** In seconds, like the option. */
+  leaseTtlDefault: 10,
+  /** Parts of a lease's TTL: between renewals, before an unanswered one is repeated, and the safety margin. */
+  leaseRenewShare: 1 / 3,
+  leaseRetryShare: 0.1,
+  leaseMarginShare: 0.1,
+  leaseRetryMsMax: 2000,
+  /** With `attemptShare`, one node gets about a third of the TTL for a keepalive. */
+  keepAliveTimeoutShare: 0.8,
+  keepAliveTimeoutMsMax: 10_000,
+  /** What a node accepts in one request. */
+  keepAliveIdsMax: 1000,
+  /** How long `close` tries to revoke the store's leases. The remaining ones expire. */
+  revokeOnCloseMs: 3000,
+  /** How long the lease of a released lock waits for the next lock, and the part of its TTL that it may have used. */
+  spareLeaseMs: 1000,
+  spareLeaseAgeShare: 0.4,
+  /** One request for a lock waits this long. A frozen node can delay a hand-off by this plus its share of the timeout. */
+  lockWaitMs: 3000,
+  lockRetryMs: 100,
+} as const;
