@@ -1,6 +1,7 @@
-/** How changes of a partition are asked for and told between nodes. What arrives is checked. */
+/** The peer call that reads a partition's changes. Both directions are validated on arrival. */
 import type { Change } from '../../kv/changes.ts';
 import { revisionOf } from '../../kv/revision.ts';
+import type { Version } from '../../kv/types.ts';
 import type { ChangePoint, ChangesOutcome, EntryChanges } from '../../replica/change-log.ts';
 import type { PartitionId } from '../../ports/ids.ts';
 import { isBytes, isCount, isFields, isPartitionId, type Fields } from '../../rpc/shapes.ts';
@@ -38,18 +39,31 @@ export function decodeQuestion(payload: unknown): ChangesQuestion | undefined {
   return { partition, after: { incarnation, index }, bytesMax, waitMs };
 }
 
-/** A put has four parts, all others two. */
+/**
+ * An entry is `[index, ...changes]`. A change is `[type, key]`, followed for a put by `value, contentType`.
+ *
+ * `incarnation, revision` come last if they differ from the entry's own: the writes of a transaction across partitions
+ * have the version of their prepare. Nodes of 0.1 neither send nor read these two parts.
+ */
 export function encodeChanges(answer: ChangesAnswer): Fields {
   if (answer.type !== 'changes') return answer;
   const { type, through, entries } = answer;
-  const told = entries.map(({ index, changes }) => [index, ...changes.map(partsOf)]);
-  return { type, ...through, entries: told };
+  const encoded = entries.map(({ index, changes }) => {
+    const implied = versionOfEntry(through.incarnation, index);
+    return [index, ...changes.map((change) => partsOf(change, implied))];
+  });
+  return { type, ...through, entries: encoded };
 }
 
-function partsOf(change: Change): readonly unknown[] {
-  return change.type === 'put'
-    ? [change.type, change.key, change.value, change.contentType]
-    : [change.type, change.key];
+function partsOf(change: Change, implied: Version): readonly unknown[] {
+  const { type, key, incarnation, revision } = change;
+  const parts = type === 'put' ? [type, key, change.value, change.contentType] : [type, key];
+  const isImplied = incarnation === implied.incarnation && revision === implied.revision;
+  return isImplied ? parts : [...parts, incarnation, revision];
+}
+
+function versionOfEntry(incarnation: number, index: number): Version {
+  return { incarnation, revision: revisionOf(incarnation, index) };
 }
 
 export function decodeChanges(payload: unknown): ChangesAnswer | undefined {
@@ -67,16 +81,22 @@ function decodeEntry(entry: unknown, incarnation: number): EntryChanges | undefi
   if (!Array.isArray(entry)) return undefined;
   const [index, ...parts] = entry as unknown[];
   if (!isCount(index)) return undefined;
-  const version = { incarnation, revision: revisionOf(incarnation, index) };
-  const changes = parts.map((part) => decodePart(part, version));
+  const implied = versionOfEntry(incarnation, index);
+  const changes = parts.map((part) => decodePart(part, implied));
   return changes.includes(undefined) ? undefined : { index, changes: changes as Change[] };
 }
 
-function decodePart(part: unknown, version: Pick<Change, 'revision' | 'incarnation'>): Change | undefined {
+function decodePart(part: unknown, implied: Version): Change | undefined {
   if (!Array.isArray(part)) return undefined;
   const [type, key, value, contentType] = part as unknown[];
-  if (!isBytes(key)) return undefined;
+  const version = decodeVersion(part.slice(type === 'put' ? 4 : 2), implied);
+  if (!isBytes(key) || version === undefined) return undefined;
   if (type === 'delete' || type === 'expire') return { type, key, ...version };
   if (type !== 'put' || !isBytes(value) || typeof contentType !== 'string') return undefined;
   return { type, key, value, contentType, ...version };
+}
+
+function decodeVersion([incarnation, revision]: readonly unknown[], implied: Version): Version | undefined {
+  if (incarnation === undefined) return implied;
+  return isCount(incarnation) && isCount(revision) ? { incarnation, revision } : undefined;
 }

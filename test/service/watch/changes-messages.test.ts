@@ -70,6 +70,44 @@ test('answers arrive, over the wire too', () => {
   }
 });
 
+const bytes = fc.uint8Array({ maxLength: 4 }).map((array) => Buffer.from(array));
+const anyVersion = fc.oneof(
+  fc.constant(version),
+  fc.record({ incarnation: fc.integer({ min: 1, max: 3 }), revision: fc.maxSafeNat() }),
+);
+const anyChange = fc
+  .tuple(
+    fc.oneof(
+      fc.record({ type: fc.constant('put' as const), key: bytes, value: bytes, contentType: fc.string() }),
+      fc.record({ type: fc.constantFrom('delete' as const, 'expire' as const), key: bytes }),
+    ),
+    anyVersion,
+  )
+  .map(([change, ofWrite]) => ({ ...change, ...ofWrite }));
+const anyAnswer = fc.array(anyChange).map((changes) => ({ ...answer, entries: [{ index: 41, changes }] }));
+
+test('every field of a change arrives, including a version that is not that of its entry', () => {
+  fc.assert(
+    fc.property(anyAnswer, (sent) => {
+      const wire = Buffer.from(encodePayload(encodeChanges(sent)));
+      expect(decodeChanges(decodePayload(new WireReader(wire, 0)))).toEqual(sent);
+    }),
+  );
+});
+
+test('the version follows the parts that a node of 0.1 reads, and is sent only if the entry does not imply it', () => {
+  const value = Buffer.from('v');
+  const prepared = { incarnation: 1, revision: 30 };
+  const changes = [
+    { type: 'put', key, value, contentType: '', ...version },
+    { type: 'put', key, value, contentType: '', ...prepared },
+    { type: 'delete', key, ...prepared },
+  ] as const;
+  expect(encodeChanges({ ...answer, entries: [{ index: 41, changes }] }).entries).toEqual([
+    [41, ['put', key, value, ''], ['put', key, value, '', 1, 30], ['delete', key, 1, 30]],
+  ]);
+});
+
 const encoded = encodeChanges(answer);
 const put = ['put', key, Buffer.from('v'), 'text/plain'];
 
@@ -90,6 +128,8 @@ test.each<[string, unknown]>([
   ['a key that is a text', { ...encoded, entries: [[41, ['delete', 'a']]] }],
   ['a put without a value', { ...encoded, entries: [[41, put.slice(0, 2)]] }],
   ['a put without a content type', { ...encoded, entries: [[41, put.slice(0, 3)]] }],
+  ['half a version', { ...encoded, entries: [[41, [...put, 2]]] }],
+  ['a revision that is a text', { ...encoded, entries: [[41, ['delete', key, 2, '40']]] }],
   ['one bad change among good ones', { ...encoded, entries: [[41, put, ['delete'], put]] }],
   ['one bad entry among good ones', { ...encoded, entries: [[41, put], null, [43, put]] }],
 ])('%s is no answer', (_what, payload) => {
