@@ -3,6 +3,7 @@ import type { TransactionRecord } from '../kv/intents.ts';
 import type { LeaseRecord } from '../kv/leases.ts';
 import type { CommandResult, RangePage, StateWrite, ValueRecord } from '../kv/types.ts';
 import type { LogIndex, Message, RaftLimits, ReplicaId, RoleName, Term } from '../raft/types.ts';
+import type { KeyBounds } from '../kv/key-bounds.ts';
 import type { ChangePoint } from './change-log.ts';
 import type { CompactionLimits } from './compaction.ts';
 import type { JoinLimits } from './write/join-proposals.ts';
@@ -125,7 +126,7 @@ export type ReplicaOutcome =
       readonly page: RangePage;
       readonly logTime: number;
     }
-  | ({ readonly type: 'point'; readonly term: number } & ChangePoint)
+  | ({ readonly type: 'point'; readonly term: number; readonly locked?: readonly KeyBounds[] } & ChangePoint)
   | {
       readonly type: 'result';
       readonly term: number;

@@ -1,5 +1,6 @@
 /** Who waits for an answer: proposals by their place in the log, reads by the round that confirms them. */
 import { appended, emptyList } from '../base/lists.ts';
+import type { KeyBounds } from '../kv/key-bounds.ts';
 import type { LeaseQuery } from '../kv/leases.ts';
 import type { KeyRange } from '../kv/types.ts';
 import type { LogIndex, Term } from '../raft/types.ts';
@@ -105,8 +106,20 @@ export type ReadQuery =
   | { readonly type: 'key'; readonly key: Uint8Array }
   | { readonly type: 'range'; readonly range: KeyRange }
   | { readonly type: 'leases'; readonly query: LeaseQuery }
-  /** Includes the writes of every transaction that was acknowledged before, unless `ignoresIntents` is set. */
-  | { readonly type: 'point'; readonly ignoresIntents?: true };
+  | PointQuery;
+
+/**
+ * Asks for a log position. By default it waits for all existing intents, so the position includes the writes of every
+ * transaction that was acknowledged before. Nodes of 0.1 ignore `keys` and `reportsLocks`, and wait for all intents.
+ */
+export interface PointQuery {
+  readonly type: 'point';
+  readonly ignoresIntents?: true;
+  /** Waits only for the intents that lock one of these keys. */
+  readonly keys?: KeyBounds;
+  /** Does not wait. The response's `locked` covers the keys whose writes the position may lack. */
+  readonly reportsLocks?: true;
+}
 
 export interface WaitingRead<Outcome> extends Waiting<Outcome> {
   readonly query: ReadQuery;

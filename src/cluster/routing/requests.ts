@@ -1,9 +1,11 @@
 /** The requests that the router delivers to a partition, and their outcomes. */
+import type { KeyBounds } from '../../kv/key-bounds.ts';
 import type { LeaseQuery } from '../../kv/leases.ts';
 import type { CommandResult, KeyRange, RangePage, ValueRecord } from '../../kv/types.ts';
 import type { LeaderHint, NodeId, PartitionId } from '../../ports/ids.ts';
 import type { Term } from '../../raft/types.ts';
 import type { ChangePoint } from '../../replica/change-log.ts';
+import type { PointQuery } from '../../replica/pending.ts';
 
 /** A request to one partition. */
 export type KvRequest =
@@ -12,8 +14,8 @@ export type KvRequest =
   | { readonly type: 'stale'; readonly key: Uint8Array; readonly stalenessMsMax: number }
   /** Reads one partition's share of a key range. Keys are placed by hash, so every partition may have a share. */
   | { readonly type: 'range'; readonly partition: PartitionId; readonly range: KeyRange }
-  /** Asks for a log position at or after every write that was acknowledged before this request. See `ReadQuery`. */
-  | { readonly type: 'point'; readonly partition: PartitionId; readonly ignoresIntents?: true }
+  /** Asks for a log position at or after every write that was acknowledged before this request. */
+  | (PointQuery & { readonly partition: PartitionId })
   /** Reads lease records. The outcome is `done`. */
   | { readonly type: 'leases'; readonly partition: PartitionId; readonly query: LeaseQuery }
   /** `key` selects the partition. `body` is the encoded command, which is encoded only once. */
@@ -59,7 +61,13 @@ export type KvOutcome =
       readonly page: RangePage;
       readonly logTime: number;
     }
-  | { readonly type: 'point'; readonly origin: Origin; readonly point: ChangePoint }
+  | {
+      readonly type: 'point';
+      readonly origin: Origin;
+      readonly point: ChangePoint;
+      /** See `PointQuery.reportsLocks`. */
+      readonly locked?: readonly KeyBounds[];
+    }
   | {
       readonly type: 'done';
       readonly origin: Origin;
