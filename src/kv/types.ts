@@ -91,6 +91,8 @@ export interface KeyRange {
   readonly folding?: Folding | undefined;
   /** Sets `leased` on the values. A node of an earlier version ignores it, and has no leases. */
   readonly markLeased?: true;
+  /** The page ends before a locked key instead of waiting for it. A node of an earlier version ignores it, and waits. */
+  readonly stopsAtLock?: true;
 }
 
 /** How a scan groups keys into folders (`folders.ts`). */
@@ -113,6 +115,8 @@ export interface RangePage {
   readonly values: readonly KeyValue[];
   /** The key behind which there are more; undefined when there are none. There may be more though no value is here. */
   readonly moreAfter: Uint8Array | undefined;
+  /** With `stopsAtLock`: the page has all keys before this locked one, where the range continues. `moreAfter` is unset. */
+  readonly lockedAt?: Uint8Array | undefined;
 }
 
 /** A command's name among its repeats: the idempotency key, and behind it the position in a batch. */
