@@ -23,7 +23,7 @@ import { LoadShedder } from './load-shedder.ts';
 import { Locks } from './locks/locks.ts';
 import { MemoryBudget, type RequestMemory } from './memory-budget.ts';
 import { deletePrefix, type PrefixDeleteOutcome, type PrefixDeleteRequest } from './prefix-delete.ts';
-import { refusal, type Refusal } from './refusal.ts';
+import { isRefusal, refusal, type Refusal } from './refusal.ts';
 import { readPage, streamScan, type PageOutcome, type ScanEvent, type ScanRequest } from './scan/delivery.ts';
 import { prefixBounds } from './scan/merge.ts';
 import { checkSession, issueSession, type IssuedSession } from './sessions.ts';
@@ -84,26 +84,19 @@ export class KvService {
   write(operation: PutOperation | DeleteOperation, context: RequestContext, caller: Caller): void {
     const refused = this.#admitOperation(context, operation) ?? checkSession(this.#ports, context.idempotencyKey);
     if (refused !== undefined) return caller.answer(refused);
-    const { idempotencyKey } = context;
-    const dedup = idempotencyKey === undefined ? undefined : dedupFor(idempotencyKey, context.principal.id)(operation);
-    const request = { type: 'write', key: operation.key, body: encodeCommand(operation, dedup) } as const;
     const options = routed(this.#ports, context);
-    if (namesLease(operation)) this.#writeLeased(operation, context, { request, options, caller }).catch(caller.fail);
-    else this.#ports.backend.perform(request, options, caller);
+    if (namesLease(operation)) this.#writeLeased(operation, context, { options, caller }).catch(caller.fail);
+    else this.#ports.backend.perform(writeRequest(operation, context), options, caller);
   }
 
   async #writeLeased(
-    operation: Operation,
+    operation: PutOperation | DeleteOperation,
     context: RequestContext,
-    {
-      request,
-      options,
-      caller,
-    }: { readonly request: KvRequest; readonly options: RequestOptions; readonly caller: Caller },
+    { options, caller }: { readonly options: RequestOptions; readonly caller: Caller },
   ): Promise<void> {
-    const refused = await this.leases.prepare([operation], context);
-    if (refused === undefined) this.#ports.backend.perform(request, options, caller);
-    else caller.answer(refused);
+    const prepared = await this.leases.prepare([operation], context);
+    if (isRefusal(prepared)) caller.answer(prepared);
+    else this.#ports.backend.perform(writeRequest(prepared.checked(operation), context), options, caller);
   }
 
   /** The outcome of any write of `key`, if the node is certain to refuse it now. Lets a protocol skip the body. */
@@ -116,7 +109,7 @@ export class KvService {
     return (
       this.#admitOperations(context, operations) ??
       checkSession(this.#ports, context.idempotencyKey) ??
-      this.#withLeases(operations, context, (rest) => this.#batches.run(operations, rest, memory))
+      this.#withLeases(operations, context, (checked, rest) => this.#batches.run(checked, rest, memory))
     );
   }
 
@@ -128,7 +121,10 @@ export class KvService {
       this.#admitOperations(context, then) ??
       this.#admitOperations(context, otherwise) ??
       checkSession(this.#ports, context.idempotencyKey) ??
-      this.#withLeases([...then, ...otherwise], context, (rest) => this.transactions.run(transaction, rest))
+      this.#withLeases([...then, ...otherwise], context, (checked, rest) => {
+        const branches = { then: checked.slice(0, then.length), otherwise: checked.slice(then.length) };
+        return this.transactions.run({ ...transaction, ...branches }, rest);
+      })
     );
   }
 
@@ -197,13 +193,15 @@ export class KvService {
   #withLeases<Outcome>(
     operations: readonly Operation[],
     context: RequestContext,
-    run: (context: RequestContext) => Promise<Outcome>,
+    run: (operations: readonly Operation[], context: RequestContext) => Promise<Outcome>,
   ): Promise<Outcome | Refusal> {
-    if (!operations.some(namesLease)) return run(context);
+    if (!operations.some(namesLease)) return run(operations, context);
     const deadlineAt = deadlineOf(this.#ports, context);
-    return this.leases.prepare(operations, context).then<Outcome | Refusal>((refused) => {
+    return this.leases.prepare(operations, context).then<Outcome | Refusal>((prepared) => {
+      if (isRefusal(prepared)) return prepared;
       const leftMs = Math.max(1, Math.floor(deadlineAt - this.#ports.clock.monotonicMs()));
-      return refused ?? run(context.timeoutMs === undefined ? context : { ...context, timeoutMs: leftMs });
+      const rest = context.timeoutMs === undefined ? context : { ...context, timeoutMs: leftMs };
+      return run(operations.map(prepared.checked), rest);
     });
   }
 
@@ -242,6 +240,14 @@ export class KvService {
   #authorize({ principal }: RequestContext, kind: AccessKind, keys: Uint8Array | KeyBounds): Refusal | undefined {
     return this.#access.authorize(principal, kind, keys);
   }
+}
+
+function writeRequest(
+  operation: PutOperation | DeleteOperation,
+  { idempotencyKey, principal }: RequestContext,
+): KvRequest {
+  const dedup = idempotencyKey === undefined ? undefined : dedupFor(idempotencyKey, principal.id)(operation);
+  return { type: 'write', key: operation.key, body: encodeCommand(operation, dedup) };
 }
 
 /**

@@ -5,7 +5,7 @@
 import { leaseTtlMsMax, leaseTtlMsMin, operationsMax } from '../../api/limits.ts';
 import { featureRefusal } from '../../base/feature-levels.ts';
 import type { Operation } from '../../kv/commands/table.ts';
-import { formatLeaseId, isStub, type LeaseId, type LeaseRecord } from '../../kv/leases.ts';
+import { formatLeaseId, isStub, unknownLease, type LeaseId, type LeaseRecord } from '../../kv/leases.ts';
 import type { KeyAccess } from '../access.ts';
 import type { ServicePorts } from '../backend.ts';
 import { deadlineOf, type RequestContext } from '../context.ts';
@@ -13,7 +13,7 @@ import { checkCount, checkKey } from '../limits.ts';
 import { isRefusal, refusal, rejections, type Refusal } from '../refusal.ts';
 import { cleanUp } from './cleanup.ts';
 import { byPartition, LeasePartitions } from './partitions.ts';
-import { Stubs } from './stubs.ts';
+import { Stubs, type Target } from './stubs.ts';
 
 export { formatLeaseId, parseLeaseId, type LeaseId } from '../../kv/leases.ts';
 
@@ -39,6 +39,16 @@ export interface LeasePage {
   readonly leases: readonly Lease[];
   /** Pass it as `after` for the next page. Undefined on the last one. */
   readonly last: LeaseId | undefined;
+}
+
+export interface PreparedLeases {
+  readonly type: 'prepared';
+  /**
+   * Safety: an id that has not been issued yet is replaced by one that never will be. Otherwise the put could be applied
+   * after another token was granted that id. It fails in the log like any put with an unknown lease, and the other
+   * operations of its batch are unaffected.
+   */
+  readonly checked: <One extends Operation>(operation: One) => One;
 }
 
 const notFound = rejections.lease_not_found;
@@ -156,19 +166,33 @@ export class Leases {
     return { type: 'page', leases, last: undefined };
   }
 
-  /** Authorizes the leases that the puts among `operations` name, and prepares their partitions. */
-  async prepare(operations: readonly Operation[], context: RequestContext): Promise<Refusal | undefined> {
+  /**
+   * Authorizes the leases that the puts among `operations` name, and prepares their partitions. Each operation must be
+   * sent as `checked` returns it.
+   */
+  async prepare(operations: readonly Operation[], context: RequestContext): Promise<PreparedLeases | Refusal> {
     const partitions = this.#partitions(context);
     const checksOwner = this.#requiredOwner(context) !== undefined;
-    const targets = new Map<string, { readonly id: LeaseId; readonly partition: number }>();
+    const targets = new Map<string, Target>();
     for (const operation of operations) {
       if (operation.type !== 'put' || operation.lease === undefined) continue;
       const [id, partition] = [operation.lease, this.#ports.backend.partitionOf(operation.key)];
       if (checksOwner || partition !== id.home) targets.set(`${formatLeaseId(id)} ${partition}`, { id, partition });
     }
     const checkOwner = (owner: string): Refusal | undefined => this.#checkOwner(owner, context);
-    const failures = [...targets.values()].map((target) => this.#stubs.prepare(partitions, target, checkOwner));
-    return (await Promise.all(failures)).find(isRefusal);
+    const unissued = new Set<string>();
+    const failures = await Promise.all(
+      [...targets.values()].map(async (target) => {
+        const readiness = await this.#stubs.prepare(partitions, target, checkOwner);
+        if (readiness === 'unissued') unissued.add(formatLeaseId(target.id));
+        return typeof readiness === 'string' ? undefined : readiness;
+      }),
+    );
+    const checked = <One extends Operation>(operation: One): One => {
+      const id = unissued.size > 0 && operation.type === 'put' ? operation.lease : undefined;
+      return id !== undefined && unissued.has(formatLeaseId(id)) ? { ...operation, lease: unknownLease } : operation;
+    };
+    return failures.find(isRefusal) ?? { type: 'prepared', checked };
   }
 
   async #find(

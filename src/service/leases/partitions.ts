@@ -4,10 +4,11 @@ import type { KvOutcome, KvRequest } from '../../cluster/routing/requests.ts';
 import { encodeCommand } from '../../kv/command.ts';
 import type { LeaseStep } from '../../kv/commands/lease.ts';
 import type { LeaseId, LeaseQuery, LeaseRecord } from '../../kv/leases.ts';
+import { revisionOf } from '../../kv/revision.ts';
 import type { CommandResult } from '../../kv/types.ts';
 import type { PartitionId } from '../../ports/ids.ts';
 import type { ServicePorts } from '../backend.ts';
-import { lockedDetail, refusal, rejections, type Refusal } from '../refusal.ts';
+import { isRefusal, lockedDetail, refusal, rejections, type Refusal } from '../refusal.ts';
 
 export interface Records {
   readonly type: 'leases';
@@ -43,20 +44,48 @@ export class LeasePartitions {
     return this.#send(() => ({ type: 'leases', partition: partition as PartitionId, query }), 'leases');
   }
 
+  async record(partition: number, id: LeaseId): Promise<LeaseRecord | undefined | Refusal> {
+    const found = await this.records(partition, { type: 'records', ids: [id] });
+    return isRefusal(found) ? found : found.records[0];
+  }
+
+  /** At least the revision of every entry that was committed before the call. */
+  async revision(partition: number): Promise<number | Refusal> {
+    const request = { type: 'point', partition: partition as PartitionId, ignoresIntents: true } as const;
+    const outcome = await this.#execute(request);
+    return outcome.type === 'point' ? revisionOf(outcome.point.incarnation, outcome.point.index) : refusalOf(outcome);
+  }
+
   keys(partition: number, ids: readonly LeaseId[], includeObsolete: boolean): Promise<Keys | Refusal> {
     const query = { type: 'keys', ids, includeObsolete } as const;
     return this.#send(() => ({ type: 'leases', partition: partition as PartitionId, query }), 'keys');
+  }
+
+  /** Resolves when the work of another request has ended, or while half of the time is left to do it again. */
+  async waitFor(work: Promise<unknown>): Promise<void> {
+    const { clock } = this.#ports;
+    const waitMs = Math.max(1, Math.ceil((this.#deadlineAt - clock.monotonicMs()) / 2));
+    let cancel: (() => void) | undefined;
+    await new Promise((resolve) => {
+      cancel = clock.after(waitMs, () => resolve(undefined));
+      work.then(resolve, resolve);
+    });
+    cancel?.();
+  }
+
+  #execute(request: KvRequest): Promise<KvOutcome> {
+    return this.#ports.backend.execute(request, { route: 'forward', hops: 0, deadlineAt: this.#deadlineAt });
   }
 
   async #send<Type extends 'leases' | 'keys'>(
     request: () => KvRequest,
     type: Type,
   ): Promise<Extract<Records | Keys, { type: Type }> | Refusal> {
-    const { backend, clock } = this.#ports;
+    const { clock } = this.#ports;
     const deadlineAt = this.#deadlineAt;
     let unknown: Refusal | undefined;
     for (;;) {
-      const outcome = await backend.execute(request(), { route: 'forward', hops: 0, deadlineAt });
+      const outcome = await this.#execute(request());
       if (outcome.type === 'done') {
         const { result, logTime } = outcome;
         if (result.type === 'rejected') return rejections[result.reason];

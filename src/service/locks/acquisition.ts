@@ -5,7 +5,7 @@
 import type { ServicePorts } from '../backend.ts';
 import { timeoutOf, type RequestContext } from '../context.ts';
 import { formatLeaseId, type Lease, type LeaseId, type Leases } from '../leases/leases.ts';
-import { isRefusal, refusal, type Refusal } from '../refusal.ts';
+import { isRefusal, refusal, rejections, type Refusal } from '../refusal.ts';
 import { Contender } from './contender.ts';
 import { contenderKey, lockPrefix } from './names.ts';
 import type { LockQueue, Place } from './queue.ts';
@@ -90,8 +90,10 @@ export class Acquisition {
     const { queue, release } = queues.open(lockPrefix(name));
     const unsubscribe = queue.subscribe(this.#contender.key, () => this.#resume?.());
     try {
-      const refused = await leases.prepare([this.#contender.putOf(lease, value)], this.#stepContext());
-      if (refused !== undefined) return refused;
+      const put = this.#contender.putOf(lease, value);
+      const prepared = await leases.prepare([put], this.#stepContext());
+      if (isRefusal(prepared)) return prepared;
+      if (prepared.checked(put) !== put) return rejections.lease_not_found;
       // The copy is synced first, so that it cannot miss both the creation of the key and its deletion.
       while (!queue.synced && this.#obstacle(queue) === undefined) await this.#sleepUntil(this.#deadlineAt);
       for (let outdated: number | undefined; ;) {
