@@ -234,8 +234,8 @@ export class HostedReplicas implements RoutedReplicas, LocalLeaderships, LocalCh
       case 'values':
         return { type, origin: this.#origin(replica, outcome.term), page: outcome.page, logTime: outcome.logTime };
       case 'point': {
-        const { term, incarnation, index } = outcome;
-        return { type, origin: this.#origin(replica, term), point: { incarnation, index } };
+        const { term, incarnation, index, locked } = outcome;
+        return { type, origin: this.#origin(replica, term), point: { incarnation, index }, ...(locked && { locked }) };
       }
       case 'result': {
         const { result, term, logTime, replayed } = outcome;
