@@ -99,6 +99,8 @@ export interface Problem {
   readonly leader?: string;
   /** The key's current revision, if a precondition failed. */
   readonly revision?: number;
+  /** A stalled transaction holds a key, and the request had `Flotilla-Fail-On-Stall`. */
+  readonly stalled?: true;
   readonly requestId: string;
 }
 
@@ -113,6 +115,7 @@ export interface ProblemOptions {
   readonly partition?: number | undefined;
   readonly leader?: string | undefined;
   readonly revision?: number | undefined;
+  readonly stalled?: true | undefined;
 }
 
 export function problem(options: ProblemOptions): Problem {
@@ -128,6 +131,7 @@ export function problem(options: ProblemOptions): Problem {
     ...(options.partition === undefined ? {} : { partition: options.partition }),
     ...(options.leader === undefined ? {} : { leader: options.leader }),
     ...(options.revision === undefined ? {} : { revision: options.revision }),
+    ...(options.stalled === undefined ? {} : { stalled: options.stalled }),
     requestId: options.requestId,
   };
 }

@@ -44,7 +44,7 @@ const problem: JsonSchema = object(
     retryable: { type: 'boolean' },
     requestId: name,
   },
-  { partition: count, leader: name, revision: count },
+  { partition: count, leader: name, revision: count, stalled: { enum: [true] } },
 );
 
 /** Of one operation of a batch or a transaction. */

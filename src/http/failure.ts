@@ -12,6 +12,7 @@ export interface Failure {
   readonly partition?: number;
   readonly leader?: string;
   readonly revision?: number;
+  readonly stalled?: true;
   /** Set where the table's word for `code` is not this request's. */
   readonly outcome?: Outcome;
   readonly retryable?: boolean;

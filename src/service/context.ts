@@ -19,6 +19,8 @@ export interface RequestContext {
   readonly route?: 'redirect' | 'forward';
   /** How many times the request has been forwarded. The default is 0. */
   readonly hops?: number;
+  /** Fails as soon as a stalled transaction holds one of the keys, for a client that prefers to wait by itself. */
+  readonly failOnStall?: boolean | undefined;
 }
 
 export function timeoutOf({ limits }: ServicePorts, context: RequestContext): number {

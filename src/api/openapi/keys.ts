@@ -21,7 +21,14 @@ export const writeProblems = [
 ] as const satisfies ErrorCode[];
 export const readProblems = ['no_leader', 'partition_stopped', 'restoring'] as const satisfies ErrorCode[];
 
-const ofEveryKey = ['route', 'consistency', 'routeHeader', 'timeoutMs', 'requestId'] as const satisfies ParameterName[];
+const ofEveryKey = [
+  'route',
+  'consistency',
+  'routeHeader',
+  'timeoutMs',
+  'failOnStall',
+  'requestId',
+] as const satisfies ParameterName[];
 const ofReads = [
   'route',
   'readConsistency',

@@ -31,6 +31,7 @@ export const manyKeysRoutes: readonly RouteDescription[] = [
           'consistency',
           'route',
           'timeoutMs',
+          'failOnStall',
           'requestId',
         ],
         answers: [
@@ -94,7 +95,7 @@ export const manyKeysRoutes: readonly RouteDescription[] = [
           'counter and returns it as `value`; its `ttl` applies only on creation. `touch` sets a new TTL and keeps the ETag. ' +
           'A `put` with `keepTtl` leaves the expiry time of an existing key unchanged, and one with `lease` is deleted ' +
           'when that lease ends.',
-        parameters: ['route', 'routeHeader', 'timeoutMs', 'idempotencyKey', 'requestId'],
+        parameters: ['route', 'routeHeader', 'timeoutMs', 'failOnStall', 'idempotencyKey', 'requestId'],
         body: { type: 'json', schema: 'batch' },
         answers: [
           {
@@ -129,7 +130,7 @@ export const manyKeysRoutes: readonly RouteDescription[] = [
           'sent when that batch completes, so a slow partition delays only the batches that use it. A line has the ' +
           "batch's index, and its results or the error that refused it. `servedBy` lists the leaders that served it. " +
           'An item with `txn` instead of `ops` runs as in `POST /v1/txn`, but cannot contain a get.',
-        parameters: ['route', 'routeHeader', 'timeoutMs', 'requestId'],
+        parameters: ['route', 'routeHeader', 'timeoutMs', 'failOnStall', 'requestId'],
         body: { type: 'json', schema: 'batches' },
         answers: [
           {
@@ -171,7 +172,7 @@ export const manyKeysRoutes: readonly RouteDescription[] = [
           'others a two-phase commit. The writes in one partition share a revision. ' +
           'A value that the transaction itself overwrites has an ETag that never matches. ' +
           'If an `increment` or `touch` is rejected, nothing is changed.',
-        parameters: ['route', 'routeHeader', 'timeoutMs', 'idempotencyKey', 'requestId'],
+        parameters: ['route', 'routeHeader', 'timeoutMs', 'failOnStall', 'idempotencyKey', 'requestId'],
         body: { type: 'json', schema: 'transaction' },
         answers: [
           {

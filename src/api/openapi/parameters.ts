@@ -192,6 +192,12 @@ export const parameters = {
     maximum: 60_000,
     default: 5000,
   }),
+  failOnStall: inHeader(
+    'Flotilla-Fail-On-Stall',
+    'With `true`, the request does not wait for a key that a stalled transaction has locked. It fails at once, ' +
+      'with `stalled` in the error.',
+    { type: 'boolean' },
+  ),
   lastEventId: inHeader('Last-Event-ID', 'Overrides `from`. Browsers send it when they reconnect.'),
   ifMatch: inHeader('If-Match', 'Requires the key to have one of these ETags. `*` requires it to exist.'),
   ifNoneMatch: inHeader(

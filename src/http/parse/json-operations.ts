@@ -192,10 +192,10 @@ export function resultInJson(key: Uint8Array, result: OperationResult, context: 
 
 export function failedInJson(
   key: Uint8Array,
-  { code, detail, outcome, leader, revision }: Failure,
+  { code, detail, outcome, leader, revision, stalled }: Failure,
   { partition, requestId }: Pick<ResultContext, 'requestId'> & { readonly partition: number | undefined },
 ): JsonResult {
-  const error = problem({ code, detail, requestId, outcome, partition, leader, revision });
+  const error = problem({ code, detail, requestId, outcome, partition, leader, revision, stalled });
   const current = revision === undefined ? {} : { revision };
   return { status: errorTable[code].status, ...keyInJson(asBuffer(key)), ...current, error };
 }

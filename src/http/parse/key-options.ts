@@ -83,7 +83,12 @@ export function parseKeyOptions(
     lease: lease === undefined ? undefined : parseLeaseId(lease),
     idempotencyKey,
     consistency,
+    failOnStall: failsOnStall(headers),
   };
+}
+
+export function failsOnStall(headers: IncomingHttpHeaders): boolean {
+  return headers['flotilla-fail-on-stall'] === 'true';
 }
 
 /** For a request that names its keys in its body. */

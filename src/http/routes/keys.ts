@@ -7,7 +7,7 @@ import type { ScanItem } from '../../service/scan/merge.ts';
 import { refusalFailure } from '../failure.ts';
 import type { FrontContext } from '../front-context.ts';
 import { outcomeFailure } from '../outcome-failure.ts';
-import { plainContext } from '../parse/key-options.ts';
+import { failsOnStall, plainContext } from '../parse/key-options.ts';
 import { parseScan, type ScanCall } from '../parse/scan-query.ts';
 import { splitTarget } from '../parse/target.ts';
 import { asText } from '../parse/utf8.ts';
@@ -31,7 +31,7 @@ async function answerScan(context: FrontContext, exchange: Exchange, memory: Req
   const { headers, url = '' } = exchange.request;
   const call = parseScan({ headers, query: splitTarget(url).query }, context.config.limits);
   if (call.type === 'failure') return exchange.problem(call);
-  const requestContext = plainContext(exchange, call.timeoutMs);
+  const requestContext = { ...plainContext(exchange, call.timeoutMs), failOnStall: failsOnStall(headers) };
   if (exchange.request.method === 'GET' && headers.accept?.includes(ndjson) === true) {
     const scan = context.kv.scanStream(call, requestContext, memory);
     if (scan.type === 'refused') return exchange.problem(refusalFailure(scan));

@@ -122,8 +122,8 @@ export class Exchange {
     const requestId = this.requestId();
     const headers = ['Content-Type', problemContentType, 'Cache-Control', 'no-store', 'X-Request-Id', requestId];
     if (failure.headers !== undefined) headers.push(...failure.headers);
-    const { code, detail, outcome, retryable, partition, leader, revision } = failure;
-    const body = problem({ code, detail, requestId, outcome, retryable, partition, leader, revision });
+    const { code, detail, outcome, retryable, partition, leader, revision, stalled } = failure;
+    const body = problem({ code, detail, requestId, outcome, retryable, partition, leader, revision, stalled });
     this.#write(errorTable[code].status, headers, `${JSON.stringify(body)}\n`);
   }
 
