@@ -34,7 +34,10 @@ interface ChangeOfKey {
   readonly key: Key;
   /** The key as UTF-8. Invalid bytes become U+FFFD, so pass `key` to other calls. */
   readonly keyText: string;
-  /** The revision of the change. A key's revisions increase over time. */
+  /**
+   * The revision of the change. A key's revisions never fall, but a put can share one with the `expire` before it. To
+   * ignore changes that you have already read, skip only those with a lower revision.
+   */
   readonly revision: number;
   readonly etag: string;
   readonly partition: number;
@@ -48,7 +51,7 @@ export interface WatchPut extends ChangeOfKey, Content {
 }
 
 export interface WatchRemoval extends ChangeOfKey {
-  /** `expire` means that the key's TTL elapsed. */
+  /** `expire` means that the key's TTL elapsed. If a write replaces the key first, only its put may be reported. */
   readonly type: 'delete' | 'expire';
 }
 

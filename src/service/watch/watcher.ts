@@ -113,7 +113,7 @@ export class Watcher {
       if (index <= told) continue;
       for (const [at, change] of changes.entries()) {
         if (index === told + 1 && at < done) continue;
-        if (!this.#concerns(change.key)) continue;
+        if (!this.#concerns(change.key) || isReplaced(change, changes[at + 1])) continue;
         if (delivered && isFull?.(this) === true) return false;
         delivered = true;
         // Behind the last one there is nothing of the entry to come back for.
@@ -147,4 +147,12 @@ export class Watcher {
   #position(partition: PartitionId): WatchPosition {
     return this.#positions.get(partition) ?? { incarnation: 0, index: 0, done: 0 };
   }
+}
+
+/**
+ * An entry that writes over an expired key records an expiry and a put with the same revision. Only the put is delivered,
+ * so that a consumer cannot take it for a repeat. The expiry stays in the entry's changes, because cursors count those.
+ */
+function isReplaced({ type, key }: Change, next: Change | undefined): boolean {
+  return type === 'expire' && next?.type === 'put' && Buffer.compare(key, next.key) === 0;
 }

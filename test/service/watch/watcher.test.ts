@@ -92,6 +92,23 @@ describe('a watcher', () => {
     expect(watcher.at(one)).toMatchObject(through(6));
   });
 
+  test('gets only the put when an entry replaces an expired key, so no two events of the key share a revision', () => {
+    const of = (key: string) => ({ key: Buffer.from(key), revision: 3, incarnation });
+    const changes = [
+      { type: 'expire', ...of('a') },
+      { type: 'put', ...of('a'), value: Buffer.alloc(0), contentType: '' },
+      { type: 'expire', ...of('b') },
+      { type: 'put', ...of('c'), value: Buffer.alloc(0), contentType: '' },
+    ] as const;
+    // A node of 0.1 delivers the first expiry, and its cursors count it.
+    for (const done of [0, 1]) {
+      const { watcher, told } = watch(everything, new Map([[one, at(2, done)]]));
+      watcher.tell(one, [{ index: 3, changes }], through(3));
+      expect(whats(told)).toEqual(['1: put a @3', '1: expire b @3', '1: put c @3']);
+      expect(placesOf(everything, told[0]?.cursor ?? '')).toEqual(new Map([[one, at(2, 2)]]));
+    }
+  });
+
   test('ends once', () => {
     const ends: string[] = [];
     const sink = { ...watch(everything, new Map()).watcher.sink, end: ({ type }: { type: string }) => ends.push(type) };
