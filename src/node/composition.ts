@@ -267,8 +267,10 @@ export async function composeNode(parts: NodeParts): Promise<ComposedNode> {
       // Who is prepared for an id is formed with no other.
       return formation.phase === 'unformed' ? undefined : clusterTag(formation.clusterId);
     },
-    point: (partition, deadlineAt) =>
-      router.execute({ type: 'point', partition }, { route: 'forward', hops: 0, deadlineAt }),
+    point: (partition, deadlineAt, keys) => {
+      const scope = keys === undefined ? ({ reportsLocks: true } as const) : { keys };
+      return router.execute({ type: 'point', partition, ...scope }, { route: 'forward', hops: 0, deadlineAt });
+    },
   });
   const transfers = new LeaderTransfers(ports);
   const { statusTimeoutMs } = config.limits;

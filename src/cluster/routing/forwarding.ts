@@ -5,6 +5,7 @@
 import { asBuffer } from '../../base/bytes.ts';
 import { CommandFormatError, decodeCommand } from '../../kv/command.ts';
 import { anyCommand } from '../../kv/commands/table.ts';
+import type { KeyBounds } from '../../kv/key-bounds.ts';
 import { decodeResult, encodeResult } from '../../kv/result-codec.ts';
 import type { CommandResult, KeyValue, RangePage, ValueRecord } from '../../kv/types.ts';
 import type { PartitionId } from '../../ports/ids.ts';
@@ -40,7 +41,10 @@ export function forwardRpc(map: Pick<PartitionMap, 'partitionOf'>): Rpc<Forwarde
 export function encodeForward({ request, hops, remainingMs }: ForwardedRequest): Fields {
   if (request.type === 'range') {
     const { type, partition, range } = request;
-    return { type, partition, range: { ...range, to: range.to ?? null }, hops, remainingMs };
+    return { type, partition, range: { ...range, ...encodeBounds(range) }, hops, remainingMs };
+  }
+  if (request.type === 'point' && request.keys !== undefined) {
+    return { hops, remainingMs, ...request, keys: encodeBounds(request.keys) };
   }
   if (!('key' in request)) return { hops, remainingMs, ...request };
   const { type, key } = request;
@@ -77,7 +81,7 @@ function decodeForward(payload: unknown, partitionOf: (key: Uint8Array) => Parti
 function decodeKeyless(payload: Fields, partitionOf: (key: Uint8Array) => PartitionId): KvRequest | undefined {
   const { type, partition, body } = payload;
   if (!isPartitionId(partition)) return undefined;
-  if (type === 'point') return { type, partition, ...(payload['ignoresIntents'] === true && { ignoresIntents: true }) };
+  if (type === 'point') return decodePointRequest(partition, payload);
   if (type === 'leases') {
     const query = decodeLeaseQuery(payload.query);
     return query && { type, partition, query };
@@ -88,14 +92,37 @@ function decodeKeyless(payload: Fields, partitionOf: (key: Uint8Array) => Partit
     : undefined;
 }
 
+function decodePointRequest(partition: PartitionId, payload: Fields): KvRequest | undefined {
+  const request = {
+    type: 'point',
+    partition,
+    ...(payload['ignoresIntents'] === true && ({ ignoresIntents: true } as const)),
+    ...(payload['reportsLocks'] === true && ({ reportsLocks: true } as const)),
+  } as const;
+  if (payload['keys'] === undefined) return request;
+  const keys = decodeBounds(payload['keys']);
+  return keys && { ...request, keys };
+}
+
+function encodeBounds({ from, to }: KeyBounds): Fields {
+  return { from, to: to ?? null };
+}
+
+function decodeBounds(bounds: unknown): KeyBounds | undefined {
+  if (!isFields(bounds)) return undefined;
+  const { from, to } = bounds;
+  return isBytes(from) && (to === null || isBytes(to)) ? { from, to: to ?? undefined } : undefined;
+}
+
 function decodeRange({ partition, range }: Fields): KvRequest | undefined {
   if (!isPartitionId(partition) || !isFields(range)) return undefined;
-  const { from, to, reverse, limit, bytesMax, keysOnly, folding, markLeased } = range;
-  if (!isBytes(from) || (to !== null && !isBytes(to))) return undefined;
+  const { reverse, limit, bytesMax, keysOnly, folding, markLeased } = range;
+  const bounds = decodeBounds(range);
+  if (bounds === undefined) return undefined;
   if (typeof reverse !== 'boolean' || typeof keysOnly !== 'boolean') return undefined;
   if (!isCount(limit) || limit === 0 || !isCount(bytesMax)) return undefined;
   const marks = markLeased === true && ({ markLeased } as const);
-  const plain = { from, to: to ?? undefined, reverse, limit, bytesMax, keysOnly, ...marks };
+  const plain = { ...bounds, reverse, limit, bytesMax, keysOnly, ...marks };
   if (folding === undefined) return { type: 'range', partition, range: plain };
   if (!isFields(folding)) return undefined;
   const { delimiter, prefixBytes } = folding;
@@ -127,6 +154,9 @@ function isCommandOf(
 export function encodeOutcome(outcome: KvOutcome): Fields {
   if (outcome.type === 'done') return { ...outcome, result: encodeResult(outcome.result) };
   if (outcome.type === 'values') return { ...outcome, page: encodePage(outcome.page) };
+  if (outcome.type === 'point' && outcome.locked !== undefined) {
+    return { ...outcome, locked: outcome.locked.map(encodeBounds) };
+  }
   if (outcome.type === 'stale_value') {
     const { record } = outcome;
     return { ...outcome, record: record === undefined ? null : encodeRecord(record) };
@@ -219,12 +249,15 @@ function decodeValues({ origin, page, logTime }: Fields): KvOutcome | undefined 
   return { type: 'values', origin: from, page: { values, moreAfter: moreAfter ?? undefined }, logTime };
 }
 
-function decodePoint({ origin, point }: Fields): KvOutcome | undefined {
+function decodePoint({ origin, point, locked }: Fields): KvOutcome | undefined {
   const from = decodeOrigin(origin);
   if (from === undefined || !isFields(point)) return undefined;
   const { incarnation, index } = point;
   if (!isCount(incarnation) || !isCount(index)) return undefined;
-  return { type: 'point', origin: from, point: { incarnation, index } };
+  const outcome = { type: 'point', origin: from, point: { incarnation, index } } as const;
+  if (locked === undefined) return outcome;
+  const ranges = Array.isArray(locked) ? locked.map(decodeBounds) : [undefined];
+  return ranges.every((range) => range !== undefined) ? { ...outcome, locked: ranges } : undefined;
 }
 
 function decodeDone({ origin, result, logTime, replayed }: Fields): KvOutcome | undefined {

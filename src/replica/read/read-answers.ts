@@ -4,14 +4,15 @@
  * Safety: a read reports an expired key as absent only after a log entry has removed it. Otherwise a later leader with a
  * slower clock could return the key again, or a write that was stamped earlier could still find it.
  *
- * Safety: a read waits for the locks on its keys, and a log position for all existing intents. Their transactions may
- * already be acknowledged, and visible in other partitions.
+ * Safety: a read waits for the locks on its keys, and a log position waits for or reports them. Their transactions
+ * may already be acknowledged, and visible in other partitions.
  */
+import { lockedRanges } from '../../kv/key-bounds.ts';
 import { isRestoring } from '../../kv/restore-record.ts';
 import { isDue } from '../../kv/types.ts';
 import type { ChangePoint } from '../change-log.ts';
 import type { ReplicaOutcome } from '../options.ts';
-import type { WaitingRead } from '../pending.ts';
+import type { PointQuery, WaitingRead } from '../pending.ts';
 import type { LockQueue } from '../write/lock-queue.ts';
 import { removeExpired } from './expired-keys.ts';
 import { RangeReads, type RangeReadsOptions } from './range-reads.ts';
@@ -36,13 +37,18 @@ export class ReadAnswers {
   answer(read: WaitingRead<ReplicaOutcome>): void {
     const { query } = read;
     if (query.type === 'key') return this.#answerKey(query.key, read);
-    if (query.type === 'point') {
-      const { state, term, point, locks } = this.#options;
-      if (isRestoring(state.restoreRecord())) return read.answer(restoring);
-      const answer = (): void => read.answer({ type: 'point', term: term(), ...point() });
-      return query.ignoresIntents === true ? answer() : locks.afterIntents(read, answer);
-    }
+    if (query.type === 'point') return this.#answerPoint(query, read);
     this.#ranges.answer(query, read);
+  }
+
+  #answerPoint({ ignoresIntents, reportsLocks, keys }: PointQuery, read: WaitingRead<ReplicaOutcome>): void {
+    const { state, term, point, locks } = this.#options;
+    if (isRestoring(state.restoreRecord())) return read.answer(restoring);
+    const position = () => ({ type: 'point', term: term(), ...point() }) as const;
+    if (ignoresIntents === true) return read.answer(position());
+    const table = state.transactions();
+    if (reportsLocks === true && table.hasLocks) return read.answer({ ...position(), locked: lockedRanges(table) });
+    locks.afterIntents(read, () => read.answer(position()), keys);
   }
 
   /**

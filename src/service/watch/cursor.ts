@@ -10,7 +10,9 @@
  * stored without the watched prefix, so a forged cursor cannot reach keys that the watch is not authorized for.
  */
 import { createHash } from 'node:crypto';
+import { prefixEnd, successor } from '../../base/bytes.ts';
 import { listingCursorVersion } from '../../base/watch-cursor.ts';
+import type { KeyBounds } from '../../kv/key-bounds.ts';
 import type { PartitionId } from '../../ports/ids.ts';
 
 /** All entries up to `index` were told, and the first `done` changes of the one behind it. */
@@ -24,6 +26,10 @@ export interface WatchPosition {
 export interface WatchTarget {
   readonly type: 'prefix' | 'key';
   readonly bytes: Uint8Array;
+}
+
+export function keysOf({ type, bytes }: WatchTarget): KeyBounds {
+  return { from: bytes, to: type === 'key' ? successor(bytes) : prefixEnd(bytes) };
 }
 
 export type Positions = ReadonlyMap<PartitionId, WatchPosition>;

@@ -45,6 +45,10 @@ export class Feed {
     return this.#options.partition;
   }
 
+  get watchers(): ReadonlySet<Watcher> {
+    return this.#watchers;
+  }
+
   get isIdle(): boolean {
     return this.#watchers.size === 0;
   }

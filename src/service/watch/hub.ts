@@ -1,10 +1,6 @@
 /**
- * All who watch at this node. A watch begins at a point that lies behind everything that was acknowledged before it was asked for, and goes on
- * by itself through elections, moves and restarts of other nodes.
- *
- * Safety: a bookmark says that nothing is missing. So it is told only after each partition's leader, confirmed by a majority after
- * the round began, has said how far it is, and all up to there was told. Who can't be told that for long is cut off: this node may be the one that hears
- * nothing, and another one knows more.
+ * The watches of this node. A watch starts at or after every write to its keys that was acknowledged before the request,
+ * and continues through elections, replica moves and restarts of other nodes.
  */
 import type { WatchConfig } from '../../config/config.ts';
 import type { ChangePoint } from '../../replica/change-log.ts';
@@ -13,11 +9,14 @@ import type { PartitionId } from '../../ports/ids.ts';
 import { keyHash, throughTag } from '../../cluster/map/hash.ts';
 import type { PartitionMap } from '../../cluster/map/partition-map.ts';
 import type { KvOutcome } from '../../cluster/routing/requests.ts';
+import type { KeyBounds } from '../../kv/key-bounds.ts';
+import { BookmarkRound } from './bookmarks.ts';
 import type { ChangeSource } from './change-source.ts';
-import type { Positions, WatchCursor, WatchPosition, WatchTarget } from './cursor.ts';
+import { keysOf, type Positions, type WatchCursor, type WatchPosition, type WatchTarget } from './cursor.ts';
 import { Feed } from './feed.ts';
 import type { ReadListingPage } from './listing-page.ts';
 import { Listing } from './listing.ts';
+import { mayLackWrites, type AskPoint } from './positions.ts';
 import { SharedPoints } from './shared-points.ts';
 import { Watcher, type WatchSink } from './watcher.ts';
 
@@ -28,8 +27,7 @@ export interface WatchHubOptions {
   readonly limits: WatchConfig;
   /** As cursors name it; undefined while this node is of none. */
   readonly cluster: () => number | undefined;
-  /** How far a partition is, by its leader. Answers by `deadlineAt`. */
-  readonly point: (partition: PartitionId, deadlineAt: number) => Promise<KvOutcome>;
+  readonly point: AskPoint;
   /** Asks the replicas to keep the log after these indexes for a while. */
   readonly keepHistory?: (indexes: ReadonlyMap<PartitionId, number>) => void;
 }
@@ -125,7 +123,8 @@ export class WatchHub {
     const { target, from, deadlineAt, begin, cursorOnly, list, byTag, fromLeader = false } = call;
     const { clock } = this.#options;
     const partitions = this.#partitionsOf(target, from === undefined ? byTag === true : from.positions.size === 1);
-    const points = await Promise.all(partitions.map((id) => this.#points.ask(id, deadlineAt)));
+    const keys = keysOf(target);
+    const points = await Promise.all(partitions.map((id) => this.#startingPoint(id, keys, deadlineAt)));
     const failed = points.find(({ type }) => type !== 'point');
     if (failed !== undefined) return { type: 'failed', outcome: failed };
     // Behind the points: a node that was emptied learns only while it waits for them of which cluster it is.
@@ -162,6 +161,11 @@ export class WatchHub {
     else void this.#list(watcher, list);
     this.#startRounds();
     return { type: 'watching', close: () => this.#close(watcher) };
+  }
+
+  async #startingPoint(partition: PartitionId, keys: KeyBounds, deadlineAt: number): Promise<KvOutcome> {
+    const outcome = await this.#points.ask(partition, deadlineAt);
+    return mayLackWrites(outcome, keys) ? this.#points.ask(partition, deadlineAt, keys) : outcome;
   }
 
   async #list(watcher: Watcher, read: ReadListingPage): Promise<void> {
@@ -260,33 +264,13 @@ export class WatchHub {
     this.#cancelRound = clock.after(limits.bookmarkMs, () => void this.#round());
   }
 
-  /** All partitions that are watched are confirmed, and everybody of whose partitions none is missing is told so. */
   async #round(): Promise<void> {
-    const { clock, limits } = this.#options;
-    const startedAt = clock.monotonicMs();
-    const confirmed = new Set<PartitionId>();
-    await Promise.all(
-      [...this.#feeds.values()].map(async (feed) => {
-        const outcome = await this.#options.point(feed.partition, startedAt + limits.confirmMs);
-        if (outcome.type !== 'point') feed.distrustLocal();
-        else if (await feed.reaches(outcome.point, limits.confirmMs)) confirmed.add(feed.partition);
-      }),
-    );
+    const round = new BookmarkRound(this.#options);
+    await Promise.all([...this.#feeds.values()].map((feed) => round.confirm(feed)));
     if (this.#stopped) return;
     for (const watcher of [...this.#watchers]) {
       if (this.#listing.has(watcher)) continue;
-      const partitions = [...watcher.partitions()];
-      const missing = partitions.filter((partition) => !confirmed.has(partition) || watcher.behind.has(partition));
-      if (missing.length === 0) {
-        watcher.assuredAt = startedAt;
-        watcher.sink.bookmark(watcher.cursor());
-      } else if (partitions.every((partition) => confirmed.has(partition)) && watcher.sink.queuedBytes() > 0) {
-        // Nothing is kept from it: its reader is slow, and is cut off elsewhere if it takes nothing.
-        watcher.assuredAt = startedAt;
-      } else if (startedAt - watcher.assuredAt > limits.contactMs) {
-        const detail = `No leader confirmed the progress of partition ${missing[0]} for ${limits.contactMs} ms`;
-        watcher.end({ type: 'no_contact', detail });
-      }
+      round.conclude(watcher);
       if (watcher.ended) this.#close(watcher);
     }
     this.#keepHistory(this.#watchers);

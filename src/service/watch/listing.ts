@@ -28,7 +28,7 @@ export interface ListingPorts {
   readonly source: Pick<ChangeSource, 'poll'>;
   readonly clock: Clock;
   readonly limits: Pick<WatchConfig, 'contactMs' | 'retryMs'>;
-  /** A position at or after every write that was committed before the call. */
+  /** A position at or after every entry that was committed before the call. Reads wait for locks by themselves. */
   readonly point: (partition: PartitionId, deadlineAt: number) => Promise<KvOutcome>;
   readonly partitionOf: (key: Uint8Array) => PartitionId;
   /** Whether the watcher's buffer is full. */

@@ -1,69 +1,69 @@
+import type { KvOutcome } from '../../cluster/routing/requests.ts';
+import type { KeyBounds } from '../../kv/key-bounds.ts';
 import type { Clock } from '../../ports/clock.ts';
 import type { PartitionId } from '../../ports/ids.ts';
-import type { KvOutcome } from '../../cluster/routing/requests.ts';
+import { rangeName, type AskPoint } from './positions.ts';
 
 export interface SharedPointsOptions {
-  /** How far a partition is, by its leader. Answers by `deadlineAt`, monotonic ms. */
-  readonly ask: (partition: PartitionId, deadlineAt: number) => Promise<KvOutcome>;
+  readonly ask: AskPoint;
   readonly clock: Clock;
-  /** Whoever waits for the next question waits so long at most until it begins. */
+  /** The longest that a caller waits for the next request to be sent. */
   readonly waitMs: number;
 }
 
-interface Question {
+interface NextRequest {
   readonly deadlineAt: number;
   readonly outcome: Promise<KvOutcome>;
 }
 
 /**
- * How far partitions are, asked once for all who want to know it at about the same time. A watch of all keys asks each partition, and watchers come in
- * crowds: those of a node that has stopped all look for another one.
+ * Shares requests for a partition's position among concurrent callers. A prefix watch asks every partition, and watches
+ * arrive in bursts, such as when a node stops. A request that waits for locks is shared only for the same keys.
  *
- * Safety: what was acknowledged before somebody asked must lie at or before the answer. So nobody is given the answer to a question that was under way
- * when they came: they share the next one, which begins when that has ended, or after `waitMs` if it takes longer.
+ * Safety: the position must include everything that was acknowledged before the call. So a caller never joins a request
+ * in flight. It shares the next one, which is sent when that has ended, or after `waitMs`.
  */
 export class SharedPoints {
   readonly #options: SharedPointsOptions;
-  /** The newest that was asked, until it is answered. */
-  readonly #underWay = new Map<PartitionId, Promise<KvOutcome>>();
-  readonly #next = new Map<PartitionId, Question>();
+  /** The newest request of each kind, until its response. */
+  readonly #inFlight = new Map<string, Promise<KvOutcome>>();
+  readonly #next = new Map<string, NextRequest>();
 
   constructor(options: SharedPointsOptions) {
     this.#options = options;
   }
 
-  ask(partition: PartitionId, deadlineAt: number): Promise<KvOutcome> {
-    const next = this.#next.get(partition);
-    if (next !== undefined) {
-      return this.#suits(next, deadlineAt) ? next.outcome : this.#options.ask(partition, deadlineAt);
-    }
-    const underWay = this.#underWay.get(partition);
-    if (underWay === undefined) return this.#begin(partition, deadlineAt);
-    const outcome = this.#over(underWay).then(() => {
-      this.#next.delete(partition);
-      return this.#begin(partition, deadlineAt);
+  ask(partition: PartitionId, deadlineAt: number, keys?: KeyBounds): Promise<KvOutcome> {
+    const name = keys === undefined ? `${partition}` : `${partition} ${rangeName(keys)}`;
+    const send = (): Promise<KvOutcome> => this.#options.ask(partition, deadlineAt, keys);
+    const next = this.#next.get(name);
+    if (next !== undefined) return this.#suits(next, deadlineAt) ? next.outcome : send();
+    const inFlight = this.#inFlight.get(name);
+    if (inFlight === undefined) return this.#track(name, send());
+    const outcome = this.#ended(inFlight).then(() => {
+      this.#next.delete(name);
+      return this.#track(name, send());
     });
-    this.#next.set(partition, { deadlineAt, outcome });
+    this.#next.set(name, { deadlineAt, outcome });
     return outcome;
   }
 
-  /** It is answered in time, and costs hardly any of the time that there is. */
-  #suits(question: Question, deadlineAt: number): boolean {
-    const lostMs = deadlineAt - question.deadlineAt;
+  /** Whether the request ends by the caller's deadline, and not much earlier. */
+  #suits(request: NextRequest, deadlineAt: number): boolean {
+    const lostMs = deadlineAt - request.deadlineAt;
     return lostMs >= 0 && lostMs <= this.#options.waitMs;
   }
 
-  #begin(partition: PartitionId, deadlineAt: number): Promise<KvOutcome> {
-    const outcome = this.#options.ask(partition, deadlineAt);
-    this.#underWay.set(partition, outcome);
+  #track(name: string, outcome: Promise<KvOutcome>): Promise<KvOutcome> {
+    this.#inFlight.set(name, outcome);
     const ended = (): void => {
-      if (this.#underWay.get(partition) === outcome) this.#underWay.delete(partition);
+      if (this.#inFlight.get(name) === outcome) this.#inFlight.delete(name);
     };
     outcome.then(ended, ended);
     return outcome;
   }
 
-  #over(underWay: Promise<KvOutcome>): Promise<void> {
+  #ended(inFlight: Promise<KvOutcome>): Promise<void> {
     const { clock, waitMs } = this.#options;
     return new Promise((resolve) => {
       const cancel = clock.after(waitMs, resolve);
@@ -71,7 +71,7 @@ export class SharedPoints {
         cancel();
         resolve();
       };
-      underWay.then(ended, ended);
+      inFlight.then(ended, ended);
     });
   }
 }

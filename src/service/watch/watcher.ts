@@ -4,9 +4,10 @@
  */
 import { successor } from '../../base/bytes.ts';
 import type { Change } from '../../kv/changes.ts';
+import type { KeyBounds } from '../../kv/key-bounds.ts';
 import type { ChangePoint, EntryChanges } from '../../replica/change-log.ts';
 import type { PartitionId } from '../../ports/ids.ts';
-import { formatCursor, nameOf, type Positions, type WatchPosition, type WatchTarget } from './cursor.ts';
+import { formatCursor, keysOf, nameOf, type Positions, type WatchPosition, type WatchTarget } from './cursor.ts';
 import type { ListingFailure } from './listing-page.ts';
 
 /** Why a watch ended; it goes on from its last cursor, at this node or another one, but for `too_old`. */
@@ -33,6 +34,7 @@ export interface WatchSink {
 
 export class Watcher {
   readonly target: WatchTarget;
+  readonly keys: KeyBounds;
   readonly sink: WatchSink;
   /** As in `WatchCall`. */
   readonly fromLeader: boolean;
@@ -58,6 +60,7 @@ export class Watcher {
     readonly unlistedSuffix?: Uint8Array | undefined;
   }) {
     this.target = options.target;
+    this.keys = keysOf(options.target);
     this.sink = options.sink;
     this.fromLeader = options.fromLeader ?? false;
     this.#name = nameOf(options.target);
@@ -78,6 +81,10 @@ export class Watcher {
 
   at(partition: PartitionId): ChangePoint {
     return this.#position(partition);
+  }
+
+  isBehind(partition: PartitionId): boolean {
+    return this.behind.has(partition);
   }
 
   cursor(): string {
