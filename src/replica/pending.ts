@@ -9,6 +9,8 @@ export interface Waiting<Outcome> {
   /** Monotonic ms; answered by then, whatever happens. */
   readonly deadlineAt: number;
   readonly answer: (outcome: Outcome) => void;
+  /** Does not wait for the locks of a stalled transaction. */
+  readonly failOnStall?: boolean | undefined;
 }
 
 /** Of an entry, for which several may wait. */

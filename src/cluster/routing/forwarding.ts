@@ -38,7 +38,13 @@ export function forwardRpc(map: Pick<PartitionMap, 'partitionOf'>): Rpc<Forwarde
   };
 }
 
-export function encodeForward({ request, hops, remainingMs }: ForwardedRequest): Fields {
+export function encodeForward(forwarded: ForwardedRequest): Fields {
+  const { request } = forwarded;
+  const fields = encodeRequest(forwarded);
+  return 'failOnStall' in request && request.failOnStall === true ? { ...fields, failOnStall: true } : fields;
+}
+
+function encodeRequest({ request, hops, remainingMs }: ForwardedRequest): Fields {
   if (request.type === 'range') {
     const { type, partition, range } = request;
     return { type, partition, range: { ...range, ...encodeBounds(range) }, hops, remainingMs };
@@ -46,36 +52,42 @@ export function encodeForward({ request, hops, remainingMs }: ForwardedRequest):
   if (request.type === 'point' && request.keys !== undefined) {
     return { hops, remainingMs, ...request, keys: encodeBounds(request.keys) };
   }
-  if (!('key' in request)) return { hops, remainingMs, ...request };
+  if (!('key' in request)) {
+    if (request.type !== 'write') return { hops, remainingMs, ...request };
+    return { hops, remainingMs, type: request.type, partition: request.partition, body: request.body };
+  }
   const { type, key } = request;
   // How stale is too stale, its caller decides.
   if (type === 'stale') return { type, key, hops, remainingMs };
   return { type, key, body: request.type === 'write' ? request.body : null, hops, remainingMs };
 }
 
-/**
- * Undefined when malformed. A write's body is decoded, too: once in the log, a command that can't be read would stop
- * every replica, and one with a key of another partition would be applied by the wrong one (safety).
- */
+/** Undefined when malformed. */
 function decodeForward(payload: unknown, partitionOf: (key: Uint8Array) => PartitionId): ForwardedRequest | undefined {
   if (!isFields(payload)) return undefined;
-  const { type, key, body, hops, remainingMs } = payload;
+  const { hops, remainingMs, failOnStall } = payload;
   if (!isCount(hops) || hops === 0 || !isCount(remainingMs)) return undefined;
-  if (type === 'range') {
-    const range = decodeRange(payload);
-    return range === undefined ? undefined : { request: range, hops, remainingMs };
-  }
-  if (key === undefined) {
-    const request = decodeKeyless(payload, partitionOf);
-    return request && { request, hops, remainingMs };
-  }
+  const request = decodeRequest(payload, partitionOf);
+  if (request === undefined) return undefined;
+  const canFail = request.type === 'read' || request.type === 'range' || request.type === 'write';
+  return { request: canFail && failOnStall === true ? { ...request, failOnStall } : request, hops, remainingMs };
+}
+
+/**
+ * Safety: a write's body is decoded too. Once in the log, a malformed command would stop every replica, and one with a
+ * key of another partition would be applied by the wrong one.
+ */
+function decodeRequest(payload: Fields, partitionOf: (key: Uint8Array) => PartitionId): KvRequest | undefined {
+  const { type, key, body } = payload;
+  if (type === 'range') return decodeRange(payload);
+  if (key === undefined) return decodeKeyless(payload, partitionOf);
   if (!isBytes(key) || key.length === 0) return undefined;
-  if (type === 'stale') return { request: { type, key, stalenessMsMax: Infinity }, hops, remainingMs };
-  if (type === 'read') return { request: { type, key }, hops, remainingMs };
+  if (type === 'stale') return { type, key, stalenessMsMax: Infinity };
+  if (type === 'read') return { type, key };
   if (type !== 'write' || !isBytes(body)) return undefined;
   const command = asBuffer(body);
   if (!isCommandOf(command, { key, partition: partitionOf(key) }, partitionOf)) return undefined;
-  return { request: { type, key, body: command }, hops, remainingMs };
+  return { type, key, body: command };
 }
 
 function decodeKeyless(payload: Fields, partitionOf: (key: Uint8Array) => PartitionId): KvRequest | undefined {
@@ -116,13 +128,14 @@ function decodeBounds(bounds: unknown): KeyBounds | undefined {
 
 function decodeRange({ partition, range }: Fields): KvRequest | undefined {
   if (!isPartitionId(partition) || !isFields(range)) return undefined;
-  const { reverse, limit, bytesMax, keysOnly, folding, markLeased } = range;
+  const { reverse, limit, bytesMax, keysOnly, folding, markLeased, stopsAtLock } = range;
   const bounds = decodeBounds(range);
   if (bounds === undefined) return undefined;
   if (typeof reverse !== 'boolean' || typeof keysOnly !== 'boolean') return undefined;
   if (!isCount(limit) || limit === 0 || !isCount(bytesMax)) return undefined;
   const marks = markLeased === true && ({ markLeased } as const);
-  const plain = { ...bounds, reverse, limit, bytesMax, keysOnly, ...marks };
+  const stops = stopsAtLock === true && ({ stopsAtLock } as const);
+  const plain = { ...bounds, reverse, limit, bytesMax, keysOnly, ...marks, ...stops };
   if (folding === undefined) return { type: 'range', partition, range: plain };
   if (!isFields(folding)) return undefined;
   const { delimiter, prefixBytes } = folding;
@@ -166,11 +179,16 @@ export function encodeOutcome(outcome: KvOutcome): Fields {
   return { ...outcome, record: record === undefined ? null : encodeRecord(record) };
 }
 
-function encodePage({ values, moreAfter }: RangePage): Fields {
+function encodePage({ values, moreAfter, lockedAt }: RangePage): Fields {
   // All records in one piece: each byte string by itself costs several times its copy.
   const results = values.map(({ record }) => ({ type: 'value', record }) as const);
   const records = encodeResult({ type: 'batch', results });
-  const page = { keys: values.map(({ key }) => key), records, moreAfter: moreAfter ?? null };
+  const page = {
+    keys: values.map(({ key }) => key),
+    records,
+    moreAfter: moreAfter ?? null,
+    ...(lockedAt && { lockedAt }),
+  };
   const isLeased = ({ leased }: KeyValue): boolean => leased === true;
   return values.some(isLeased) ? { ...page, leased: values.map(isLeased) } : page;
 }
@@ -197,8 +215,9 @@ export function decodeOutcome(payload: unknown, asked: KvRequest['type']): KvOut
     case 'not_leader':
       return decodeNotLeader(payload);
     case 'restoring':
-    case 'conflict':
       return isPartitionId(partition) ? { type, partition } : undefined;
+    case 'conflict':
+      return decodeConflict(payload);
     case 'shutting_down':
       return { type };
     case 'overloaded':
@@ -235,10 +254,11 @@ function decodeStale(payload: Fields): KvOutcome | undefined {
 function decodeValues({ origin, page, logTime }: Fields): KvOutcome | undefined {
   const from = decodeOrigin(origin);
   if (from === undefined || !isCount(logTime) || !isFields(page)) return undefined;
-  const { keys, records, moreAfter, leased } = page;
+  const { keys, records, moreAfter, leased, lockedAt } = page;
   const decoded = decodeBytes(records);
   if (!Array.isArray(keys) || decoded?.type !== 'batch' || keys.length !== decoded.results.length) return undefined;
   if (moreAfter !== null && !isBytes(moreAfter)) return undefined;
+  if (lockedAt !== undefined && !isBytes(lockedAt)) return undefined;
   const values: KeyValue[] = [];
   for (const [i, key] of keys.entries()) {
     const result = decoded.results[i];
@@ -246,7 +266,12 @@ function decodeValues({ origin, page, logTime }: Fields): KvOutcome | undefined 
     const { record } = result;
     values.push(Array.isArray(leased) && leased[i] === true ? { key, record, leased: true } : { key, record });
   }
-  return { type: 'values', origin: from, page: { values, moreAfter: moreAfter ?? undefined }, logTime };
+  return {
+    type: 'values',
+    origin: from,
+    page: { values, moreAfter: moreAfter ?? undefined, ...(lockedAt && { lockedAt }) },
+    logTime,
+  };
 }
 
 function decodePoint({ origin, point, locked }: Fields): KvOutcome | undefined {
@@ -276,6 +301,11 @@ function decodeBytes(bytes: unknown): CommandResult | undefined {
     if (error instanceof CommandFormatError) return undefined;
     throw error;
   }
+}
+
+function decodeConflict({ partition, key, stalled }: Fields): KvOutcome | undefined {
+  if (!isPartitionId(partition)) return undefined;
+  return { type: 'conflict', partition, ...(isBytes(key) && { key }), ...(stalled === true && { stalled }) };
 }
 
 function decodeNotLeader({ partition, hint, http }: Fields): KvOutcome | undefined {

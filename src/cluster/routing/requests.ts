@@ -9,19 +9,27 @@ import type { PointQuery } from '../../replica/pending.ts';
 
 /** A request to one partition. */
 export type KvRequest =
-  | { readonly type: 'read'; readonly key: Uint8Array }
+  | ({ readonly type: 'read'; readonly key: Uint8Array } & LockWait)
   /** Reads from any replica whose state is at most `stalenessMsMax` old. */
   | { readonly type: 'stale'; readonly key: Uint8Array; readonly stalenessMsMax: number }
   /** Reads one partition's share of a key range. Keys are placed by hash, so every partition may have a share. */
-  | { readonly type: 'range'; readonly partition: PartitionId; readonly range: KeyRange }
+  | ({ readonly type: 'range'; readonly partition: PartitionId; readonly range: KeyRange } & LockWait)
   /** Asks for a log position at or after every write that was acknowledged before this request. */
   | (PointQuery & { readonly partition: PartitionId })
   /** Reads lease records. The outcome is `done`. */
   | { readonly type: 'leases'; readonly partition: PartitionId; readonly query: LeaseQuery }
   /** `key` selects the partition. `body` is the encoded command, which is encoded only once. */
-  | { readonly type: 'write'; readonly key: Uint8Array; readonly body: Buffer }
+  | ({ readonly type: 'write'; readonly key: Uint8Array; readonly body: Buffer } & LockWait)
   /** A command that need not name a key. Nodes below feature level 2 reject it. */
-  | { readonly type: 'write'; readonly partition: PartitionId; readonly body: Buffer };
+  | ({ readonly type: 'write'; readonly partition: PartitionId; readonly body: Buffer } & LockWait);
+
+interface LockWait {
+  /**
+   * Ends with a `stalled` conflict as soon as a stalled transaction holds one of its keys, instead of waiting. Nodes of
+   * 0.1 ignore it.
+   */
+  readonly failOnStall?: boolean | undefined;
+}
 
 /** The requests that only a leader can serve. */
 export type LeaderRequest = Exclude<KvRequest, { type: 'stale' }>;
@@ -91,8 +99,14 @@ export type KvOutcome =
   | { readonly type: 'disk_full'; readonly partition: PartitionId; readonly detail: string }
   | { readonly type: 'partition_stopped'; readonly partition: PartitionId; readonly detail: string }
   | Restoring
-  /** A transaction kept the keys locked until the deadline. */
-  | { readonly type: 'conflict'; readonly partition: PartitionId }
+  /** A transaction has locked `key`, and the request cannot get it in time. Nodes of 0.1 omit the key. */
+  | {
+      readonly type: 'conflict';
+      readonly partition: PartitionId;
+      readonly key?: Uint8Array;
+      /** The request did not wait, because of `failOnStall`. */
+      readonly stalled?: true;
+    }
   | { readonly type: 'shutting_down' }
   /** The write may be applied once, now or later, or never. */
   | { readonly type: 'unknown'; readonly partition: PartitionId; readonly detail: string }
