@@ -2,8 +2,6 @@
 import type { Config } from '../config/config.ts';
 import type { Logger } from '../base/logger.ts';
 import type { SnapshotReadings } from '../metrics/ports.ts';
-import { requestNameBytesMax } from '../kv/idempotency.ts';
-import { resultBytesMax } from '../kv/machine.ts';
 import { encodeConfiguration } from '../raft/configuration.ts';
 import type { LogIndex } from '../raft/types.ts';
 import { foundingConfiguration } from '../replica/founding.ts';
@@ -33,11 +31,8 @@ export interface SnapshotHostOptions {
   readonly onFailure: (error: unknown) => void;
 }
 
-/** Space and time, before a name. */
-const timedPrefixBytes = 9;
-
-/** What a record takes in a chunk beside key, value and content type, and the chunk itself: generous. */
-const overheadBytes = 1024;
+/** The limit of the chunk format. */
+const nameBytesMax = 0xffff;
 
 export class SnapshotHost {
   readonly #options: SnapshotHostOptions;
@@ -51,15 +46,11 @@ export class SnapshotHost {
 
   constructor(options: SnapshotHostOptions) {
     const { config, map, storage, transport, clock } = options;
-    const { keyBytesMax, valueBytesMax, contentTypeBytesMax, commandBytesMax } = config.limits;
-    const nameBytesMax = Math.max(keyBytesMax, requestNameBytesMax) + timedPrefixBytes;
-    // A value, the result of a transaction, or an intent.
-    const contentBytesMax = Math.max(valueBytesMax + contentTypeBytesMax, resultBytesMax, commandBytesMax);
-    const recordBytesMax = nameBytesMax + contentBytesMax + overheadBytes;
+    const { frameBytesMax } = config.transport;
     this.#options = options;
     this.#sender = new SnapshotSender({
       clock,
-      limits: { ...config.snapshots, bytesPerSecondMax: config.placement.moveBytesPerSecondMax },
+      limits: { ...config.snapshots, bytesPerSecondMax: config.placement.moveBytesPerSecondMax, frameBytesMax },
       request: (...request) => transport.request(...request),
       openSnapshot: (partition) => storage.openSnapshot(partition),
       foundingConfiguration: (partition) =>
@@ -67,11 +58,8 @@ export class SnapshotHost {
     });
     this.#receiver = new SnapshotReceiver({
       clock,
-      limits: {
-        ...config.snapshots,
-        nameBytesMax,
-        recordsBytesMax: config.snapshots.chunkBytes + recordBytesMax,
-      },
+      // Not the limits on keys and values, which may have been higher when a record was written.
+      limits: { ...config.snapshots, nameBytesMax, recordsBytesMax: frameBytesMax },
       storage,
       noRoom: (bytes) => options.disks.refusal(bytes),
       wants: (snapshot) => this.#wants(snapshot),

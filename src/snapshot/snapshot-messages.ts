@@ -29,7 +29,21 @@ export interface SnapshotChunk extends SnapshotId {
   readonly after: Uint8Array | null;
   /** The last key of this one. */
   readonly last: Uint8Array;
+  /** How many bytes of the records came before, in fragments. */
+  readonly offset?: number;
   /** Made, checksummed and read by storage alone. Stands last: so the bulk lane does not copy it. */
+  readonly records: Uint8Array;
+}
+
+/**
+ * 'snapshot.fragment': leading bytes of a chunk that exceeds a frame, because one record does. The chunk follows with the
+ * rest. Nodes of an earlier version fail this call, and could not receive such a chunk either.
+ */
+export interface SnapshotFragment extends SnapshotId {
+  /** The chunk's sequence number. */
+  readonly sequence: number;
+  readonly offset: number;
+  /** Last, so that the bulk lane does not copy it. */
   readonly records: Uint8Array;
 }
 
@@ -57,7 +71,7 @@ export type BeginAnswer =
   | { readonly type: 'busy' }
   | SnapshotRefused;
 
-/** `staged`: durable at the receiver. */
+/** `staged`: a chunk is durable at the receiver, or a fragment is in its memory. */
 export type ChunkAnswer = { readonly type: 'staged' } | SnapshotRefused;
 
 export type EndAnswer = { readonly type: 'installed' } | { readonly type: 'not_needed' } | SnapshotRefused;
@@ -68,6 +82,7 @@ const reasonCharactersMax = 500;
 
 export const snapshotBeginRpc = snapshotRpc('snapshot.begin', decodeBegin, decodeBeginAnswer);
 export const snapshotChunkRpc = snapshotRpc('snapshot.chunk', decodeChunk, decodeChunkAnswer);
+export const snapshotFragmentRpc = snapshotRpc('snapshot.fragment', decodeFragment, decodeChunkAnswer);
 export const snapshotEndRpc = snapshotRpc('snapshot.end', decodeEnd, decodeEndAnswer);
 
 function snapshotRpc<Request, Response>(
@@ -118,10 +133,17 @@ export function isWithin(
 
 function decodeChunk(payload: unknown): SnapshotChunk | undefined {
   if (!isFields(payload) || !isBetweenReplicas(payload)) return undefined;
-  const { sequence, after, last, records } = payload as Fields;
+  const { sequence, after, last, offset = 0, records } = payload as Fields;
   if (!isCount(sequence) || !isBytes(last) || (after !== null && !isBytes(after))) return undefined;
-  if (!isBytes(records) || records.length === 0) return undefined;
-  return { ...idOf(payload), sequence, after, last, records };
+  if (!isCount(offset) || !isBytes(records) || records.length === 0) return undefined;
+  return { ...idOf(payload), sequence, after, last, offset, records };
+}
+
+function decodeFragment(payload: unknown): SnapshotFragment | undefined {
+  if (!isFields(payload) || !isBetweenReplicas(payload)) return undefined;
+  const { sequence, offset, records } = payload as Fields;
+  if (!isCount(sequence) || !isCount(offset) || !isBytes(records)) return undefined;
+  return { ...idOf(payload), sequence, offset, records };
 }
 
 function decodeEnd(payload: unknown): SnapshotEnd | undefined {

@@ -6,7 +6,6 @@
  * that is staged late never lands in the staging area of the transfer that came after it.
  */
 import { unreachable } from '../base/assert.ts';
-import { asBuffer } from '../base/bytes.ts';
 import type { SnapshotConfig } from '../config/config.ts';
 import type { Configuration } from '../raft/types.ts';
 import { idOf } from '../rpc/shapes.ts';
@@ -23,6 +22,7 @@ import {
   snapshotBeginRpc,
   snapshotChunkRpc,
   snapshotEndRpc,
+  snapshotFragmentRpc,
   type BeginAnswer,
   type ChunkAnswer,
   type ChunkLimits,
@@ -65,6 +65,11 @@ export class SnapshotReceiver {
     server.register(snapshotChunkRpc, (chunk, from) => {
       if (this.#stopped) return shuttingDown();
       return isWithin(limits, chunk) ? this.#chunk(from, chunk) : malformed(snapshotChunkRpc.name);
+    });
+    server.register(snapshotFragmentRpc, (fragment, from) => {
+      if (this.#stopped) return shuttingDown();
+      const reception = this.#receptions.get(fragment.partition);
+      return reception?.is(from, fragment) === true ? reception.addFragment(fragment) : noSuchTransfer();
     });
     server.register(snapshotEndRpc, (end, from) => {
       if (this.#stopped) return shuttingDown();
@@ -161,14 +166,16 @@ export class SnapshotReceiver {
       return Promise.resolve(refused('too many other snapshots are being received: restart the transfer'));
     const noRoom = this.#options.noRoom(0);
     if (noRoom !== undefined) return Promise.resolve(refused(noRoom));
-    const staged = this.#stage(reception, chunk);
+    const records = reception.recordsOf(chunk);
+    if (records === undefined) return Promise.resolve(refused('fragments are missing: restart the transfer'));
+    const staged = this.#stage(reception, chunk, records);
     reception.staging(chunk, staged);
     return staged;
   }
 
-  #stage(reception: SnapshotReception, { partition, last, records }: SnapshotChunk): Promise<ChunkAnswer> {
+  #stage(reception: SnapshotReception, { partition, last }: SnapshotChunk, records: Buffer): Promise<ChunkAnswer> {
     const staged = async (): Promise<ChunkAnswer> => {
-      await this.#options.storage.stageSnapshotChunk(partition, asBuffer(records));
+      await this.#options.storage.stageSnapshotChunk(partition, records);
       reception.staged(last, records.length);
       return { type: 'staged' };
     };

@@ -15,6 +15,7 @@ import {
   type SnapshotBegin,
   type SnapshotChunk,
   type SnapshotEnd,
+  type SnapshotFragment,
 } from './snapshot-messages.ts';
 
 export interface ReceptionOptions {
@@ -28,6 +29,9 @@ export interface ReceptionOptions {
 /** The part of `Storage` that stages. */
 export type SnapshotStaging = Pick<Storage, 'beginSnapshot' | 'stageSnapshotChunk' | 'completeSnapshot'>;
 
+/** Earlier versions let a session's record hold a thousand transaction results of 2 MiB. */
+const fragmentedBytesMax = 2 ** 31;
+
 export class SnapshotReception {
   readonly node: NodeId;
   readonly begin: SnapshotBegin;
@@ -36,6 +40,9 @@ export class SnapshotReception {
   #nextSequence = 0;
   /** Of the last chunk that is staged. A copy, since the chunk is only lent. */
   #last: Uint8Array | null = null;
+  /** Copies of the leading bytes of the next chunk. */
+  #fragments: Buffer[] = [];
+  #fragmentBytes = 0;
   #touchedAt: number;
   #underWay: { readonly last: Uint8Array; readonly answer: Promise<ChunkAnswer> } | undefined;
   #cancelExpiry: () => void = () => undefined;
@@ -93,6 +100,26 @@ export class SnapshotReception {
     return this.ending === undefined && sequence === this.#nextSequence && sameKey(this.#last, after);
   }
 
+  /** A repeated fragment has the same bytes, and is ignored. The chunk's checksum covers all of them. */
+  addFragment({ sequence, offset, records }: SnapshotFragment): ChunkAnswer {
+    if (this.ending !== undefined || sequence !== this.#nextSequence || offset > this.#fragmentBytes) {
+      return refused('the fragment is out of order: restart the transfer');
+    }
+    if (offset + records.length > fragmentedBytesMax) return refused(`a record exceeds ${fragmentedBytesMax} bytes`);
+    if (offset === this.#fragmentBytes) {
+      this.#fragments.push(Buffer.from(records));
+      this.#fragmentBytes += records.length;
+    }
+    this.touched();
+    return { type: 'staged' };
+  }
+
+  /** The chunk's records, including its fragments. Undefined if some of those are missing. */
+  recordsOf({ offset = 0, records }: SnapshotChunk): Buffer | undefined {
+    if (offset === 0) return asBuffer(records);
+    return offset === this.#fragmentBytes ? Buffer.concat([...this.#fragments, records]) : undefined;
+  }
+
   /** `answer` settles with a call of `staged`, or the reception is over. */
   staging({ last }: SnapshotChunk, answer: Promise<ChunkAnswer>): void {
     this.#underWay = { last: new Uint8Array(last), answer };
@@ -102,6 +129,8 @@ export class SnapshotReception {
     this.#nextSequence += 1;
     this.#last = new Uint8Array(last);
     this.#underWay = undefined;
+    this.#fragments = [];
+    this.#fragmentBytes = 0;
     this.bytesStaged += bytes;
     this.touched();
   }

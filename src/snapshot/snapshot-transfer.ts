@@ -12,6 +12,8 @@ import {
   snapshotBeginRpc,
   snapshotChunkRpc,
   snapshotEndRpc,
+  snapshotFragmentRpc,
+  type ChunkAnswer,
   type SnapshotBegin,
   type SnapshotChunk,
   type SnapshotEnd,
@@ -44,6 +46,8 @@ export interface TransferPorts extends Caller {
   readonly limits: SnapshotConfig & {
     /** Of all transfers of this node together. */
     readonly bytesPerSecondMax: number;
+    /** The size of one peer message. Default: unlimited. */
+    readonly frameBytesMax?: number;
   };
   readonly rate: ByteRate;
   /** Body of the configuration that the group was founded with: a newcomer can't know it. */
@@ -56,12 +60,17 @@ export interface TransferPorts extends Caller {
 type Step<Next> =
   { readonly type: 'next'; readonly next: Next } | { readonly type: 'over'; readonly outcome: SnapshotOutcome };
 
+type Unanswered = Extract<SnapshotOutcome, { type: 'failed' | 'cancelled' }>;
+
 /** Where the next chunk begins; `done`: nothing is left for one. */
 interface Place {
   readonly sequence: number;
   readonly after: Uint8Array | null;
   readonly done: boolean;
 }
+
+/** An upper bound for the fields of a chunk other than its keys and records. */
+const chunkFieldsBytes = 1024;
 
 const cancelled: SnapshotOutcome = { type: 'cancelled' };
 
@@ -158,14 +167,32 @@ export class SnapshotTransfer {
     rate.correct(records.length - limits.chunkBytes);
     assert(done || last !== undefined, 'a part of a snapshot without records is the last');
     if (last === undefined) return { type: 'next', next: { sequence, after, done: true } };
-    const chunk: SnapshotChunk = { ...this.#id, sequence, after, last, records };
-    const answer = await this.#ask(snapshotChunkRpc, chunk);
+    const answer = await this.#deliver({ sequence, after, last }, records);
     if (answer.type !== 'staged') return { type: 'over', outcome: answer };
     this.#held.bytesSent += records.length;
     onStaged(records.length);
     this.#held.stagedAt = clock.monotonicMs();
     this.#pauseMs = Math.min(limits.pauseFactor * (this.#held.stagedAt - begunAt), limits.chunkTimeoutMs);
     return { type: 'next', next: { sequence: sequence + 1, after: last, done } };
+  }
+
+  /** Sends a chunk whole if it fits a frame, and otherwise in fragments. */
+  async #deliver(
+    { sequence, after, last }: Pick<SnapshotChunk, 'sequence' | 'after' | 'last'>,
+    records: Uint8Array,
+  ): Promise<ChunkAnswer | Unanswered> {
+    const { chunkBytes, frameBytesMax = Infinity } = this.#ports.limits;
+    const head = { ...this.#id, sequence };
+    if (records.length + (after?.length ?? 0) + last.length + chunkFieldsBytes <= frameBytesMax) {
+      return this.#ask(snapshotChunkRpc, { ...head, after, last, records });
+    }
+    let offset = 0;
+    for (; offset + chunkBytes < records.length; offset += chunkBytes) {
+      const fragment = { ...head, offset, records: records.subarray(offset, offset + chunkBytes) };
+      const answer = await this.#ask(snapshotFragmentRpc, fragment);
+      if (answer.type !== 'staged') return answer;
+    }
+    return this.#ask(snapshotChunkRpc, { ...head, after, last, offset, records: records.subarray(offset) });
   }
 
   /**
@@ -190,10 +217,7 @@ export class SnapshotTransfer {
     return answer.type === 'installed' ? { type: 'installed', index: this.#id.index } : answer;
   }
 
-  async #ask<Request, Answer>(
-    rpc: Rpc<Request, Answer>,
-    request: Request,
-  ): Promise<Answer | { readonly type: 'failed'; readonly reason: string } | { readonly type: 'cancelled' }> {
+  async #ask<Request, Answer>(rpc: Rpc<Request, Answer>, request: Request): Promise<Answer | Unanswered> {
     if (this.#isCancelled()) return { type: 'cancelled' };
     let answer: Answer | undefined;
     try {
