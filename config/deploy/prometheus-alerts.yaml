@@ -34,6 +34,14 @@ groups:
           summary: '{{ $labels.instance }} has quarantined a replica.'
           description: The replica is rebuilt from its peers. Check the disk for errors.
 
+      - alert: FlotillaSnapshotFailing
+        expr: flotilla_snapshots_failing > 0
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: '{{ $labels.instance }} keeps failing to send {{ $value }} snapshots.'
+          description: A replica cannot be rebuilt. The log of this node and "flotilla ops" give the reason.
+
       - alert: FlotillaDiskFull
         expr: increase(flotilla_http_refusals_total{reason="disk_full"}[5m]) > 0
         labels: { severity: critical }

@@ -68,6 +68,11 @@ export class NodeGauges {
       ),
       gauge('snapshots_sending', 'snapshots: being sent or waiting to be sent.', ({ snapshots }) => snapshots.sending),
       gauge('snapshots_receiving', 'snapshots: being received.', ({ snapshots }) => snapshots.receiving),
+      gauge(
+        'snapshots_failing',
+        'snapshots: outgoing transfers that keep failing.',
+        ({ snapshots }) => snapshots.failing,
+      ),
       total(
         'snapshot_sent_bytes',
         'bytes: snapshot data acknowledged by receivers.',

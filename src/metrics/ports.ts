@@ -139,6 +139,8 @@ export interface AuthReadings {
 export interface SnapshotReadings {
   readonly sending: number;
   readonly receiving: number;
+  /** Outgoing transfers that keep failing. */
+  readonly failing: number;
   readonly sentBytes: number;
   /** Transfers that came to an end, by what came of them. */
   readonly ended: Readonly<Record<string, number>>;

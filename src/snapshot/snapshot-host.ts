@@ -14,6 +14,7 @@ import type { Replica } from '../replica/replica.ts';
 import type { SnapshotId, SnapshotWanted } from '../ports/snapshot.ts';
 import { SnapshotReceiver } from './snapshot-receiver.ts';
 import { SnapshotSender } from './snapshot-sender.ts';
+import { TransferFailures } from './transfer-failures.ts';
 import type { PartitionMap } from '../cluster/map/partition-map.ts';
 import type { DiskWatch } from '../node/admission/disk-watch.ts';
 import type { RpcRegistry } from '../rpc/server.ts';
@@ -38,8 +39,7 @@ export class SnapshotHost {
   readonly #options: SnapshotHostOptions;
   readonly #sender: SnapshotSender;
   readonly #receiver: SnapshotReceiver;
-  /** Why followers did not take the last one. */
-  readonly #refused = new Map<string, string>();
+  readonly #failures: TransferFailures;
   /** Transfers from here that came to an end, by what came of them. */
   readonly #ended = { installed: 0, not_needed: 0, busy: 0, refused: 0, failed: 0, unreadable: 0, cancelled: 0 };
   #installed = 0;
@@ -48,6 +48,7 @@ export class SnapshotHost {
     const { config, map, storage, transport, clock } = options;
     const { frameBytesMax } = config.transport;
     this.#options = options;
+    this.#failures = new TransferFailures(clock, options.logger);
     this.#sender = new SnapshotSender({
       clock,
       limits: { ...config.snapshots, bytesPerSecondMax: config.placement.moveBytesPerSecondMax, frameBytesMax },
@@ -73,22 +74,20 @@ export class SnapshotHost {
 
   /** A follower needs what the log of a leader here no longer has. */
   due(due: SnapshotDue): void {
-    const { logger, replica, onFailure } = this.#options;
+    const { replica, onFailure } = this.#options;
     const { partition, to } = due;
-    const target = `${partition} ${to.replicaId}`;
-    const refusedBefore = this.#refused.get(target);
-    if (refusedBefore === undefined) logger.info({ partition, to: to.nodeId }, 'a follower needs a snapshot');
+    this.#failures.started(partition, to.nodeId);
     this.#sender.send(due, (outcome) => {
       this.#ended[outcome.type] += 1;
-      const reason = 'reason' in outcome ? outcome.reason : undefined;
-      if (outcome.type === 'refused') this.#refused.set(target, outcome.reason);
-      else this.#refused.delete(target);
-      // It asks again all the time, and what stands in its way may last: a disk with too little room, say.
-      if (reason === undefined || reason !== refusedBefore)
-        logger.info({ partition, to: to.nodeId, outcome: outcome.type, reason }, 'snapshot transfer ended');
+      this.#failures.ended(partition, to.nodeId, outcome);
       if (outcome.type === 'unreadable') onFailure(outcome.error);
       else replica(partition)?.snapshotEnded(to.replicaId);
     });
+  }
+
+  /** Describes the transfer to a node if it keeps failing. */
+  failureOf(partition: PartitionId, to: NodeId): string | undefined {
+    return this.#failures.describe(partition, to);
   }
 
   register(server: RpcRegistry): void {
@@ -97,13 +96,13 @@ export class SnapshotHost {
 
   /** Leadership was lost: the next leader sends what is needed. */
   leadershipLost(partition: PartitionId): void {
-    this.#refused.clear();
+    this.#failures.forget(partition);
     this.#sender.cancelPartition(partition);
   }
 
   /** The replica here is no more. Resolves once storage is asked for nothing of its partition any more; undefined when nothing is under way. */
   end(partition: PartitionId): Promise<void> | undefined {
-    this.#sender.cancelPartition(partition);
+    this.leadershipLost(partition);
     return this.#receiver.end(partition);
   }
 
@@ -120,6 +119,7 @@ export class SnapshotHost {
     return {
       sending: transfers.filter(({ phase }) => phase !== 'resumable').length,
       receiving: this.#receiver.status().length,
+      failing: this.#failures.count,
       sentBytes: bytesSent,
       ended: { ...this.#ended },
       installed: this.#installed,

@@ -222,7 +222,7 @@ function nodeWith(partitions: readonly number[]): NodeReadings {
     writesUnderWay: 8,
     writesUnderWayMax: Infinity,
     writesStalled: 3,
-    snapshots: { sending: 0, receiving: 0, sentBytes: 6, ended: { installed: 1 }, installed: 1 },
+    snapshots: { sending: 0, receiving: 0, failing: 0, sentBytes: 6, ended: { installed: 1 }, installed: 1 },
     restoredKeys: 0,
     watchers: 0,
     watchQueuedBytes: 0,

@@ -24,6 +24,8 @@ export interface MemberProgress {
   readonly matchIndex: LogIndex;
   readonly state: ProgressStatus['state'];
   readonly recentlyActive: boolean;
+  /** Set while the member's snapshot transfer keeps failing. Leaders of an earlier version never set it. */
+  readonly snapshotFailure?: string;
 }
 
 /** A group as its leader has it. */
@@ -156,8 +158,14 @@ function decodeView(fields: Fields): GroupView | undefined {
     committed,
     leader: leader as ReplicaId,
     lastIndex: lastIndex as LogIndex,
-    progress: progress.map(({ replicaId, matchIndex, state, recentlyActive }) => {
-      return { replicaId, matchIndex, state, recentlyActive };
+    progress: progress.map(({ replicaId, matchIndex, state, recentlyActive, snapshotFailure }) => {
+      return {
+        replicaId,
+        matchIndex,
+        state,
+        recentlyActive,
+        ...(typeof snapshotFailure === 'string' && { snapshotFailure }),
+      };
     }),
     bytes,
   };

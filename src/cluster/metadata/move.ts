@@ -121,7 +121,8 @@ function furthestBehind(
     worstLag = lag;
     const why =
       known?.recentlyActive === true
-        ? `the new replica ${known.state === 'snapshot' ? 'is receiving a snapshot' : `is ${lag} entries behind`}`
+        ? (known.snapshotFailure ??
+          `the new replica ${known.state === 'snapshot' ? 'is receiving a snapshot' : `is ${lag} entries behind`}`)
         : 'the new replica is not responding';
     worst = { type: 'wait', step: 'catch_up', why, lag, progress: lastIndex === 0 ? 1 : matchIndex / lastIndex };
   }

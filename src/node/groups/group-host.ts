@@ -112,7 +112,7 @@ export class GroupHost {
       isHalted,
       onFailure,
     });
-    this.groups = new LedGroups(this.replicas);
+    this.groups = new LedGroups(this.replicas, (partition, to) => this.#snapshots.failureOf(partition, to));
 
     // Turns and ticks.
     const onTurn = (): void => {

@@ -1,13 +1,18 @@
 /** The groups that this node leads: who is in them, and changes of that. */
 import type { ChangeResult, ConfigurationChange, LogIndex } from '../../raft/types.ts';
 import type { GroupView, LocalGroups } from '../../cluster/admin/group-members.ts';
-import type { PartitionId } from '../../ports/ids.ts';
+import type { NodeId, PartitionId } from '../../ports/ids.ts';
 import type { HostedReplicas } from './hosted-replicas.ts';
+
+/** Describes the snapshot transfer to a node if it keeps failing. */
+type SnapshotFailureOf = (partition: PartitionId, to: NodeId) => string | undefined;
 
 export class LedGroups implements LocalGroups {
   readonly #hosted: HostedReplicas;
+  readonly #snapshotFailureOf: SnapshotFailureOf;
 
-  constructor(hosted: HostedReplicas) {
+  constructor(hosted: HostedReplicas, snapshotFailureOf: SnapshotFailureOf) {
+    this.#snapshotFailureOf = snapshotFailureOf;
     this.#hosted = hosted;
   }
 
@@ -16,9 +21,19 @@ export class LedGroups implements LocalGroups {
     const status = replica?.status();
     if (replica === undefined || status?.role !== 'leader') return undefined;
     const { progress, lastIndex, replicaId: leader } = status;
+    const { hosts } = replica.configuration().configuration;
     const others = progress
       .filter(({ replicaId }) => replicaId !== leader)
-      .map(({ replicaId, matchIndex, state, recentlyActive }) => ({ replicaId, matchIndex, state, recentlyActive }));
+      .map(({ replicaId, matchIndex, state, recentlyActive }) => {
+        const snapshotFailure = this.#snapshotFailureOf(partition, (hosts.get(replicaId) ?? '') as NodeId);
+        return {
+          replicaId,
+          matchIndex,
+          state,
+          recentlyActive,
+          ...(snapshotFailure !== undefined && { snapshotFailure }),
+        };
+      });
     return { ...replica.configuration(), leader, lastIndex, progress: others, bytes: replica.machineState().bytes };
   }
 
