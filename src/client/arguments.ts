@@ -1,10 +1,14 @@
-/** What each call accepts. To add an option, add it to its type and add one line to its table here. */
+/**
+ * What each call accepts. To add an option, add it to its type and add one line to its table here. An alias must mean
+ * the same as its option, given the option's `usage`. Any other name belongs among the lookalikes in `option-hints.ts`.
+ */
 import type { EnableAuthOptions, NewToken, RevokeOptions, Role } from './auth-options.ts';
 import type { ChangeOptions, EventsOptions, NewNode } from './cluster-options.ts';
 import { invalidArgument } from './flotilla-error.ts';
 import type * as Leases from './leases/options.ts';
 import { clientLimits } from './limits.ts';
-import { OptionChecker, isRecord, type Rule, type Rules } from './option-checker.ts';
+import { OptionChecker, isRecord, type Hints, type Rule, type Rules } from './option-checker.ts';
+import { hints } from './option-hints.ts';
 import type * as Options from './options.ts';
 import type { InitialWatchOptions, MirrorOptions, WatchCursorOptions } from './watch-options.ts';
 
@@ -22,20 +26,34 @@ const oneOf = (values: readonly unknown[], ...aliases: string[]) =>
 const matching = (pattern: RegExp, expected: string, ...aliases: string[]) =>
   rule(expected, (value) => typeof value === 'string' && pattern.test(value), ...aliases);
 const required = (base: Rule): Rule => ({ ...base, required: true });
+const hinted = (base: Rule, own: Hints): Rule => ({ ...base, ...own });
 
 /** Rejects an option under any of its names. `false` asks for nothing, so it passes. */
-function unsupported({ aliases = [] }: Rule, advice: string): Rule {
-  return { accepts: (value) => value === false, problem: `is not supported: ${advice}`, unsupported: true, aliases };
+function unsupported({ aliases = [], lookalikes = [] }: Rule, advice: string): Rule {
+  const names = [...aliases, ...lookalikes.flatMap((lookalike) => lookalike.names)];
+  return {
+    ...rule('', (value) => value === false, ...names),
+    problem: `is not supported: ${advice}`,
+    unsupported: true,
+  };
+}
+
+/** Rejects an option that belongs in another argument, and keeps its hints. */
+function misplaced(base: Rule, advice: string): Rule {
+  return { ...base, accepts: (value) => value === false, problem: `is not supported: ${advice}`, unsupported: true };
 }
 
 export function isBytes(value: unknown): value is string | Uint8Array {
   return typeof value === 'string' || value instanceof Uint8Array;
 }
 
-const timeoutMs = rule(
-  `a number from 1 to ${clientLimits.timeoutMsMax}`,
-  (value) => typeof value === 'number' && value >= 1 && value <= clientLimits.timeoutMsMax,
-  ...['timeout', 'deadline', 'requestTimeout', 'commandTimeout', 'maxTimeMS'],
+const timeoutMs = hinted(
+  rule(
+    `a number from 1 to ${clientLimits.timeoutMsMax}`,
+    (value) => typeof value === 'number' && value >= 1 && value <= clientLimits.timeoutMsMax,
+    ...['timeout', 'deadline', 'requestTimeout', 'commandTimeout', 'maxTimeMS'],
+  ),
+  hints.milliseconds,
 );
 /** Null passes, as in `fetch`. Tested by shape, because test runners and polyfills have their own class. */
 const signal = rule(
@@ -43,48 +61,45 @@ const signal = rule(
   (value) => value === null || (typeof value === 'object' && 'aborted' in value && 'addEventListener' in value),
   'abortSignal',
 );
-const ttl = rule(
-  'a number of seconds or a duration such as "60s"',
-  (value) => typeof value === 'number' || typeof value === 'string',
-  ...['EX', 'PX', 'EXAT', 'PXAT', 'expire', 'expires', 'expiry', 'expiresIn', 'expireIn', 'expiresAt', 'expireAt'],
-  ...['expiration', 'expirationTtl', 'ttlMs', 'ttlSeconds', 'timeToLive', 'maxAge', 'lifetime'],
+const ttl = hinted(
+  rule(
+    'a number of seconds or a duration such as "60s"',
+    (value) => typeof value === 'number' || typeof value === 'string',
+    ...['EX', 'expire', 'expiresIn', 'expireIn', 'expirationTtl', 'ttlSeconds', 'timeToLive', 'maxAge', 'lifetime'],
+  ),
+  hints.ttl,
 );
 export function isLeaseId(value: unknown): value is string {
   return typeof value === 'string' && /^[!-~]+$/.test(value);
 }
-const lease = rule(
-  'a lease from store.lease(), or its id',
-  (value) => isLeaseId(isRecord(value) ? value.id : value),
-  ...['leaseId', 'session', 'ephemeral'],
+const lease = hinted(
+  rule(
+    'a lease from store.lease(), or its id',
+    (value) => isLeaseId(isRecord(value) ? value.id : value),
+    ...['leaseId', 'session', 'ephemeral'],
+  ),
+  hints.lease,
 );
 const noLease = unsupported(lease, 'only a put can attach a key to a lease');
 const etag = (...aliases: string[]) =>
   rule('an ETag, or null for an absent key', (value) => value === null || typeof value === 'string', ...aliases);
-const ifMatch = etag(
-  'XX',
-  'etag',
-  'cas',
-  'revision',
-  'version',
-  'prevValue',
-  'prevIndex',
-  'ifExists',
-  'onlyIf',
-  'condition',
-);
-const ifNoneMatch = text('NX', 'ifNotExists', 'ifAbsent', 'onlyIfNew', 'prevExist', 'createOnly', 'overwrite');
+const ifMatch = hinted(etag('etag', 'cas', 'revision', 'version', 'prevIndex'), hints.ifMatch);
+const ifNoneMatch = hinted(text('NX', 'ifNotExists', 'ifAbsent', 'onlyIfNew', 'createOnly'), hints.ifNoneMatch);
 const idempotencyKey = matching(
   /^[\x21-\x7e]{1,128}$/,
   '1 to 128 visible ASCII characters, without spaces',
   'idempotencyToken',
 );
 const dryRun = flag('dry', 'preview', 'simulate', 'whatIf', 'validateOnly', 'noop');
-const by = rule(
-  'a number or a bigint',
-  (value) => typeof value === 'number' || typeof value === 'bigint',
-  ...['amount', 'delta', 'step', 'increment', 'incrBy', 'value'],
+const by = hinted(
+  rule(
+    'a number or a bigint',
+    (value) => typeof value === 'number' || typeof value === 'bigint',
+    ...['amount', 'delta', 'step', 'increment', 'incrBy', 'value'],
+  ),
+  hints.by,
 );
-const prefix = bytes('match', 'pattern', 'startsWith', 'keyPrefix', 'withPrefix');
+const prefix = hinted(bytes('match', 'pattern', 'startsWith', 'keyPrefix', 'withPrefix'), hints.prefix);
 const key = required(bytes());
 
 const call = { timeoutMs, signal } satisfies Rules<Options.CallOptions>;
@@ -93,23 +108,26 @@ const write = { ...change, idempotencyKey };
 const conditions = { ifMatch, ifNoneMatch } satisfies Rules<Options.Conditions>;
 const stored = {
   ttl,
-  keepTtl: flag('preserveTtl', 'preserveExpiry', 'ignoreLease'),
+  keepTtl: hinted(flag('preserveTtl', 'preserveExpiry'), hints.keepTtl),
   lease,
   contentType: text('mimeType'),
 };
 const read = {
   ...call,
-  consistency: oneOf(['linearizable', 'stale'], 'stale', 'serializable', 'consistent', 'consistentRead'),
-  maxStalenessMs: number('maxStale', 'maxStalenessSeconds'),
+  consistency: hinted(oneOf(['linearizable', 'stale']), hints.consistency),
+  maxStalenessMs: hinted(number('maxStale', 'maxStalenessSeconds'), hints.staleness),
   fallback: oneOf(['stale']),
 } satisfies Rules<Options.GetOptions>;
 const watched = { ...call, prefix, key: bytes() } satisfies Rules<WatchCursorOptions>;
 
 const waiting = {
-  timeoutMs: rule(
-    'a number of milliseconds, 0 or more',
-    (value) => typeof value === 'number' && value >= 0,
-    ...['timeout', 'wait', 'waitMs', 'maxWait', 'acquireTimeout', 'deadline', 'try', 'ifAvailable', 'blocking'],
+  timeoutMs: hinted(
+    rule(
+      'a number of milliseconds, 0 or more',
+      (value) => typeof value === 'number' && value >= 0,
+      ...['timeout', 'wait', 'waitMs', 'maxWait', 'acquireTimeout', 'deadline'],
+    ),
+    hints.wait,
   ),
   signal,
 } satisfies Rules<Leases.WaitOptions>;
@@ -128,24 +146,21 @@ function optionsOf<Type>(method: string, rules: Rules<Type> & Readonly<Record<st
 export const optionCheckers = {
   connect: optionsOf<Options.ConnectOptions>('connect', {
     timeoutMs,
-    connectionsPerNode: rule(
-      'a positive integer',
-      (value) => Number.isInteger(value) && (value as number) >= 1,
-      ...['maxSockets', 'maxConnections', 'poolSize'],
+    connectionsPerNode: hinted(
+      rule(
+        'a positive integer',
+        (value) => Number.isInteger(value) && (value as number) >= 1,
+        ...['maxSockets', 'maxConnections', 'poolSize'],
+      ),
+      hints.connections,
     ),
     failFast: flag(),
     autoBatch: flag(),
-    tls: rule(
-      'an object: { ca } for a private CA, or {}',
-      isRecord,
-      'ssl',
-      'https',
-      'secure',
-      'ca',
-      'caFile',
-      'credentials',
+    tls: hinted(
+      rule('an object: { ca } for a private CA, or {}', isRecord, 'ssl', 'https', 'secure', 'credentials'),
+      hints.tls,
     ),
-    token: text('auth', 'authToken', 'accessToken', 'bearerToken', 'apiKey', 'password', 'tokenFile'),
+    token: hinted(text('auth', 'authToken', 'accessToken', 'bearerToken', 'apiKey', 'password'), hints.token),
     allowTokenOverHttp: flag(),
     clusterId: matching(/^[0-9a-f]{32}$/, '32 hexadecimal digits, as returned by status()'),
     namespace: unsupported(text('keyPrefix'), 'call namespace(prefix) on the store'),
@@ -192,18 +207,21 @@ export const optionCheckers = {
   scan: optionsOf<Options.FolderScanOptions & { keysOnly: boolean }>('scan', {
     prefix,
     delimiter: bytes('separator'),
-    start: bytes('gt', 'gte', 'after', 'startAfter', 'startKey', 'min', 'cursor'),
-    end: bytes('lt', 'lte', 'to', 'before', 'endKey', 'rangeEnd', 'max'),
-    limit: number('count', 'take', 'maxKeys'),
-    reverse: flag('reversed', 'desc', 'descending', 'order', 'sortOrder'),
-    keysOnly: flag('onlyKeys', 'values'),
+    start: hinted(bytes('gte', 'startKey', 'min'), hints.start),
+    end: hinted(bytes('lt', 'before', 'rangeEnd'), hints.end),
+    limit: hinted(number('count', 'take', 'maxKeys'), hints.limit),
+    reverse: hinted(flag('reversed', 'desc', 'descending', 'order', 'sortOrder'), hints.reverse),
+    keysOnly: hinted(flag('onlyKeys'), hints.keysOnly),
     metadata: flag(),
     pageSize: number('batchSize'),
     ...call,
   }),
   watch: optionsOf<InitialWatchOptions>('watch', {
     ...watched,
-    from: text('cursor', 'since', 'after', 'resumeAfter', 'revision', 'startRevision', 'fromRevision'),
+    from: hinted(
+      text('cursor', 'since', 'after', 'resumeAfter', 'revision', 'startRevision', 'fromRevision'),
+      hints.from,
+    ),
     initial: flag('sendInitialEvents', 'includeInitial', 'initialState', 'snapshot', 'existing'),
     bookmarks: flag('progressNotify'),
   }),
@@ -225,13 +243,13 @@ export const optionCheckers = {
   getLock: optionsOf<Options.CallOptions>('locks.get', call),
   listLocks: optionsOf<Leases.ListLocksOptions>('locks.list', { prefix: text(), ...call }),
   election: optionsOf<Leases.ElectionOptions>('election', lockTtl),
-  campaign: optionsOf<Leases.WaitOptions>('campaign', { ...waiting, ttl: unsupported(ttl, 'pass it to election()') }),
+  campaign: optionsOf<Leases.WaitOptions>('campaign', { ...waiting, ttl: misplaced(ttl, 'pass it to election()') }),
   resign: optionsOf<Options.CallOptions>('resign', change),
   observe: optionsOf<Options.CallOptions>('observe', call),
   status: optionsOf<Options.CallOptions>('status', call),
   backup: optionsOf<Options.BackupOptions>('backup', {
     credentials: flag('includeCredentials', 'auth'),
-    maxPauseMs: number('maxPause', 'pause'),
+    maxPauseMs: hinted(number('maxPause', 'pause'), hints.milliseconds),
     prefix: unsupported(prefix, 'a backup has all keys'),
     ...call,
   }),
@@ -258,7 +276,7 @@ export const optionCheckers = {
   deleteRole: optionsOf<Options.CallOptions>('deleteRole', change),
   createToken: optionsOf<Options.CallOptions>('createToken', {
     ...change,
-    ttl: unsupported(ttl, 'pass it in the first argument'),
+    ttl: misplaced(ttl, 'pass it in the first argument'),
   }),
   getToken: optionsOf<Options.CallOptions>('getToken', call),
   listTokens: optionsOf<Options.CallOptions>('listTokens', call),
@@ -295,7 +313,7 @@ export function checkOperation(method: keyof typeof operationCheckers, operation
   throw invalidArgument(`Each ${method} operation needs an op: one of ${[...checkers.keys()].join(', ')}${given}.`);
 }
 
-const secondArgument = (base: Rule) => unsupported(base, 'pass it in the second argument');
+const secondArgument = (base: Rule) => misplaced(base, 'pass it in the second argument');
 
 export const partCheckers = {
   transaction: new OptionChecker('the transaction', {
@@ -310,8 +328,8 @@ export const partCheckers = {
   } satisfies Rules<Options.Transaction> & Record<string, Rule>),
   comparison: new OptionChecker('a comparison', {
     key,
-    exists: flag('absent', 'missing', 'notExists', 'ifNoneMatch', 'createRevision'),
-    etag: etag('ifMatch', 'version', 'versionstamp'),
+    exists: hinted(flag(), hints.exists),
+    etag: hinted(etag('ifMatch', 'version', 'versionstamp'), hints.etag),
     revision: number('modRevision', 'rev'),
     value: bytes('equals'),
     op: unsupported(text('operator', 'result', 'target', 'not'), 'a comparison tests only for equality'),
@@ -325,21 +343,21 @@ export const partCheckers = {
     dryRun: secondArgument(dryRun),
   } satisfies Rules<NewNode> & Record<string, Rule>),
   grants: new OptionChecker('the grants', {
-    read: list('readOnly', 'prefix', 'prefixes'),
-    write: list('readWrite'),
+    read: hinted(list('readOnly', 'prefix', 'prefixes'), hints.read),
+    write: hinted(list(), hints.write),
     // Ignored, so that a role from `getRole` can be passed back.
     name: text(),
     builtIn: flag(),
   } satisfies Rules<Role>),
   token: new OptionChecker('the token to create', {
     name: required(text()),
-    roles: required(list('scopes', 'policies')),
+    roles: required(hinted(list('scopes', 'policies'), hints.roles)),
     ttl,
     dryRun: change.dryRun,
   } satisfies Rules<NewToken> & Record<string, Rule>),
 };
 
-/** Merges the forms `call(options)` and `call(prefix, options)`, and checks the result. */
+/** Merges the forms `call(options)` and `call(prefix, options)`, and returns a checked copy. */
 export function withPrefix<Type extends object>(
   checker: OptionChecker,
   first: Options.Key | Type,
@@ -356,15 +374,13 @@ export function withAmount(first: unknown, second: unknown): Options.IncrementOp
 /** `name` is the option that `first` stands for, or undefined if `first` holds the options. */
 function merged(checker: OptionChecker, name: string | undefined, first: unknown, second: unknown): object {
   if (name === undefined) {
-    checker.check(first);
-    if (second === undefined) return first as object;
+    const options = checker.copyOf(first as object);
+    if (second === undefined) return options;
     throw invalidArgument('Pass all options in one object.');
   }
   if (second !== undefined) checker.check(second);
   if (isRecord(second) && second[name] !== undefined) {
     throw invalidArgument(`Pass ${name} either as an argument or as an option, not both.`);
   }
-  const options = { ...(second as object | undefined), [name]: first };
-  checker.check(options);
-  return options;
+  return checker.copyOf({ ...(second as object | undefined), [name]: first });
 }

@@ -5,7 +5,20 @@
  */
 import { invalidArgument } from './flotilla-error.ts';
 
-export interface Rule {
+/** Options of other stores that resemble one of ours, but have another unit or meaning. */
+export interface Lookalike {
+  readonly names: readonly string[];
+  /** Whole sentences that say what to write instead. */
+  readonly advice: string | ((value: unknown, options: Readonly<Record<string, unknown>>) => string);
+}
+
+export interface Hints {
+  /** A sentence on the option's unit or form. It follows every suggestion of the option. */
+  readonly usage?: string;
+  readonly lookalikes?: readonly Lookalike[];
+}
+
+export interface Rule extends Hints {
   readonly accepts: (value: unknown) => boolean;
   /** Completes a sentence that begins with the option's name. */
   readonly problem: string;
@@ -48,6 +61,17 @@ export class OptionChecker {
     for (const name of this.#required) if (options[name] === undefined) throw this.#invalid(name, 'is required');
   }
 
+  /** Like `check`, for a call that reads its options later. Returns the known ones, with copies of their bytes. */
+  copyOf<Options extends object>(options: Options): Options {
+    this.check(options);
+    const copy: Record<string, unknown> = {};
+    for (const name of this.#rules.keys()) {
+      const value = (options as Record<string, unknown>)[name];
+      if (value !== undefined) copy[name] = value instanceof Uint8Array ? Buffer.from(value) : value;
+    }
+    return copy as Options;
+  }
+
   #checkUnknown(name: string, options: Readonly<Record<string, unknown>>): void {
     // A program that copies keys spreads an entry or event into an operation. Its `etag` is not meant as a condition.
     const isEntryField = entryFields.has(name) && 'etag' in options && 'revision' in options;
@@ -55,8 +79,11 @@ export class OptionChecker {
     const meant = this.#meantBy(name);
     if (meant !== undefined) {
       const [known, rule] = meant;
-      if (rule.unsupported === true) throw this.#invalid(known, rule.problem);
-      throw invalidArgument(`Unknown property ${JSON.stringify(name)} in ${this.#subject}. Use ${known}.`);
+      const { advice = `Use ${known}. ${rule.usage ?? ''}`.trimEnd() } = lookalikeOf(rule, name) ?? {};
+      const hint = typeof advice === 'string' ? advice : advice(options[name], options);
+      if (rule.unsupported === true)
+        throw this.#invalid(known, rule.problem, rule.usage === undefined ? '' : ` ${hint}`);
+      throw invalidArgument(`Unknown property ${JSON.stringify(name)} in ${this.#subject}. ${hint}`);
     }
     if (this.#warned.size >= warningsMax) return;
     this.#warned.add(name);
@@ -72,6 +99,7 @@ export class OptionChecker {
     const rules = [...this.#rules];
     return (
       rules.find(([known, { aliases = [] }]) => [known, ...aliases].some((one) => fold(one) === given)) ??
+      rules.find(([, rule]) => lookalikeOf(rule, name) !== undefined) ??
       rules.find(([known]) => isWithinEdits(given, fold(known), typosAllowed(known)))
     );
   }
@@ -80,8 +108,8 @@ export class OptionChecker {
     return [...this.#rules].filter(([, rule]) => rule.unsupported !== true).map(([name]) => name);
   }
 
-  #invalid(name: string, problem: string): Error {
-    return invalidArgument(`In ${this.#subject}, ${name} ${problem}.`);
+  #invalid(name: string, problem: string, hint = ''): Error {
+    return invalidArgument(`In ${this.#subject}, ${name} ${problem}.${hint}`);
   }
 }
 
@@ -93,6 +121,10 @@ const entryFields: ReadonlySet<string> = new Set(
 export function isRecord(value: unknown): value is Readonly<Record<string, unknown>> {
   if (typeof value !== 'object' || value === null) return false;
   return value.constructor === Object || Object.prototype.toString.call(value) === '[object Object]';
+}
+
+function lookalikeOf({ lookalikes = [] }: Rule, name: string): Lookalike | undefined {
+  return lookalikes.find(({ names }) => names.some((one) => fold(one) === fold(name)));
 }
 
 function fold(name: string): string {

@@ -167,7 +167,36 @@ it.each<[keyof typeof calls, object, string]>([
   ['mirror', { onError: () => undefined }, 'call on('],
 ])('%s rejects %o', (method, options, detail) => expectInvalid(() => calls[method](any(options)), detail));
 
+it.each<[keyof typeof calls, object, string]>([
+  ['set', { ttlMs: 60_000 }, 'Use ttl: "60000ms".'],
+  ['set', { PX: 1500 }, 'Use ttl: "1500ms".'],
+  ['set', { pttl: 1500 }, 'Use ttl: "1500ms".'],
+  ['set', { EXAT: 1_900_000_000 }, 'not a point in time'],
+  ['set', { maxAge: 60_000 }, 'A number is in seconds'],
+  ['set', { NX: true }, 'Pass "*"'],
+  ['set', { XX: true }, 'Use ifMatch: "*"'],
+  ['set', { revision: 7 }, 'not a revision'],
+  ['set', { prevValue: 'a' }, 'Call txn'],
+  ['set', { ignoreLease: true }, 'Pass the lease again'],
+  ['campaign', { ttlMs: 500 }, 'Use ttl: "500ms".'],
+  ['get', { timeoutS: 5 }, 'in milliseconds'],
+  ['get', { maxStalenessSeconds: 5 }, 'in milliseconds'],
+  ['get', { stale: true }, 'Use consistency: "stale"'],
+  ['scan', { gt: 'a' }, String.raw`Use start: key + "\0"`],
+  ['scan', { startAfter: 'a' }, String.raw`Use start: key + "\0"`],
+  ['scan', { startAfter: 'a', reverse: true }, 'Use end.'],
+  ['scan', { lte: 'a' }, String.raw`Use end: key + "\0"`],
+  ['scan', { values: false }, 'Use keysOnly: true'],
+  ['scan', { match: 'a*' }, 'no wildcards'],
+  ['watch', { startRevision: 7 }, 'not a revision'],
+  ['lock', { ifAvailable: true }, 'Call tryLock'],
+])('the hint of %s for %o says how the value differs', (method, options, detail) =>
+  expectInvalid(() => calls[method](any(options)), detail),
+);
+
 it.each<[() => unknown, string]>([
+  [() => store.txn({ compare: [any({ key: 'k', absent: true })] }), 'Use exists: false'],
+  [() => connect(node.url, any({ tokenFile: 'app.token' })), "the file's contents"],
   [() => connect(any(undefined)), 'must be a string or an array of strings'],
   [() => connect(any({ url: node.url })), 'must be a string or an array of strings'],
   [() => connect(node.url, any(null)), 'Expected an object'],
