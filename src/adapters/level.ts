@@ -5,7 +5,7 @@
  *
  * A key is stored as `level/{namespace}/key`. The tag puts the namespace in one partition, so a batch is a transaction.
  */
-import { AbstractLevel, type AbstractDatabaseOptions } from 'abstract-level';
+import { AbstractChainedBatch, AbstractLevel, type AbstractDatabaseOptions } from 'abstract-level';
 import { operationsMax } from '../api/limits.ts';
 import { FlotillaError, type ConnectOptions, type Store } from '../client/connect.ts';
 import { invalidArgument } from '../client/flotilla-error.ts';
@@ -157,6 +157,10 @@ export class FlotillaLevel<Key = string, Value = string> extends AbstractLevel<B
     });
   }
 
+  protected _chainedBatch(): ChainedBatch<this> {
+    return new ChainedBatch(this, (operations) => this._batch(operations));
+  }
+
   protected _iterator(options: IteratorOptions): FlotillaIterator<this> {
     return new FlotillaIterator(this, this.#connection, this.#prefix, options);
   }
@@ -171,6 +175,33 @@ export class FlotillaLevel<Key = string, Value = string> extends AbstractLevel<B
     } catch (error) {
       throw toLevelError(error);
     }
+  }
+}
+
+/** Copies each operation when it is added, as `classic-level` does. The default would keep the caller's buffers. */
+class ChainedBatch<Database> extends AbstractChainedBatch<Database, Buffer, Buffer> {
+  readonly #commit: (operations: readonly Operation[]) => Promise<void>;
+  #operations: Operation[] = [];
+
+  constructor(db: Database, commit: (operations: readonly Operation[]) => Promise<void>) {
+    super(db);
+    this.#commit = commit;
+  }
+
+  protected _put(key: Buffer, value: Buffer): void {
+    this.#operations.push({ type: 'put', key: Buffer.from(key), value: Buffer.from(value) });
+  }
+
+  protected _del(key: Buffer): void {
+    this.#operations.push({ type: 'del', key: Buffer.from(key) });
+  }
+
+  protected _clear(): void {
+    this.#operations = [];
+  }
+
+  protected _write(): Promise<void> {
+    return this.#commit(this.#operations);
   }
 }
 

@@ -3,6 +3,7 @@ import { checkOperation } from './arguments.ts';
 import { invalidArgument } from './flotilla-error.ts';
 import type { KeySpace } from './key-space.ts';
 import type { BatchOperation, Conditions, IncrementOptions, Key, LeaseRef, SetOptions, Value } from './options.ts';
+import { ownBytes } from './request-parts.ts';
 
 interface Write {
   readonly key: Key;
@@ -75,7 +76,7 @@ export function putOf(key: Key, value: Value, options: SetOptions, contentType =
   return {
     op: 'put',
     key,
-    value,
+    value: ownBytes(value),
     ttl,
     keepTtl,
     lease,

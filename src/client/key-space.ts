@@ -2,7 +2,7 @@
 import { isUtf8 } from 'node:buffer';
 import { invalidArgument } from './flotilla-error.ts';
 import type { Key, ScanOptions } from './options.ts';
-import { bytesOf } from './request-parts.ts';
+import { bytesOf, ownBytes } from './request-parts.ts';
 
 export class KeySpace {
   static readonly root = new KeySpace(Buffer.alloc(0));
@@ -21,9 +21,9 @@ export class KeySpace {
     return new KeySpace(Buffer.concat([this.#prefix, bytes]));
   }
 
-  /** The stored key. An empty key stays empty, so that it is rejected as it is outside a namespace. */
+  /** The stored key, as a copy. An empty key stays empty, so that it is rejected as it is outside a namespace. */
   key(key: Key, what = 'key'): Key {
-    if (this === KeySpace.root) return key;
+    if (this === KeySpace.root) return ownBytes(key);
     const stored = this.#join(key, what);
     return key.length === 0 ? key : stored;
   }

@@ -25,6 +25,24 @@ export function bytesOf(text: string | Uint8Array, what: string): Buffer {
   return Buffer.from(wellFormed(text, what));
 }
 
+/** The latest large copy. A burst that stores one buffer under many keys would otherwise hold a copy per call. */
+let lastCopy: WeakRef<Buffer> | undefined;
+const sharedCopyBytesMin = 16 * 1024;
+
+/**
+ * An argument as it is now: the application may reuse its buffer as soon as a call has returned its promise. Calls may
+ * share the result, so it must be neither changed nor handed to the application.
+ */
+export function ownBytes<Given extends string | Uint8Array>(given: Given): Given | Buffer {
+  if (!(given instanceof Uint8Array)) return given;
+  if (given.length < sharedCopyBytesMin) return Buffer.from(given);
+  const last = lastCopy?.deref();
+  if (last?.equals(given) === true) return last;
+  const copy = Buffer.from(given);
+  lastCopy = new WeakRef(copy);
+  return copy;
+}
+
 /** Text if JSON carries it well, and otherwise the bytes, for base64. JSON would write each zero byte as six. */
 export function textOrBytes(given: string | Uint8Array, what: string): string | Buffer {
   if (typeof given === 'string' && !given.includes('\0')) return wellFormed(given, what);

@@ -51,7 +51,7 @@ import type {
   WriteOptions,
 } from './options.ts';
 import { abortRestore, abortTimeoutMsDefault, restore } from './restore.ts';
-import { bytesOf } from './request-parts.ts';
+import { bytesOf, ownBytes } from './request-parts.ts';
 import { scanPages } from './scan.ts';
 import { runOptimistic } from './optimistic.ts';
 import { prepareTransaction } from './txn.ts';
@@ -106,8 +106,8 @@ export class Store {
    * Reads any number of keys and returns their entries in order, with undefined for a missing key. Without `atomic` it is
    * not a snapshot, and `timeoutMs` applies to each read. Fails if any read fails.
    */
-  async getMany(keys: Iterable<Key> & object, options: GetManyOptions = {}): Promise<(Entry | undefined)[]> {
-    optionCheckers.getMany.check(options);
+  async getMany(keys: Iterable<Key> & object, given: GetManyOptions = {}): Promise<(Entry | undefined)[]> {
+    const options = optionCheckers.getMany.copyOf(given);
     if (options.atomic === true) {
       return getAtomically(keys, options, (gets) =>
         this.#connection.operations.transaction(prepareTransaction(gets, this.#keys), this.#connection.limits(options)),
@@ -141,8 +141,8 @@ export class Store {
    */
   update(key: Key, updater: Updater<Value>, options?: UpdateOptions): Promise<Entry>;
   update(key: Key, updater: Updater, options?: UpdateOptions): Promise<Entry | undefined>;
-  async update(key: Key, updater: Updater, options: UpdateOptions = {}): Promise<Entry | undefined> {
-    optionCheckers.update.check(options);
+  async update(key: Key, updater: Updater, given: UpdateOptions = {}): Promise<Entry | undefined> {
+    const options = optionCheckers.update.copyOf(given);
     const limits = this.#connection.limits(options);
     return new Update(this.#connection.operations, this.#keys.key(key), options, limits).run(updater);
   }
@@ -273,9 +273,9 @@ export class Store {
    * Keeps a local, read-only map of the keys with this prefix; `''` selects all keys. Resolves once the map holds every
    * write acknowledged before the call. Close the mirror, or the store, when it is no longer needed.
    */
-  async mirror(prefix: Key, options: MirrorOptions = {}): Promise<Mirror> {
-    optionCheckers.mirror.check(options);
-    const watched = { prefix: bytesOf(prefix, 'prefix'), initial: true, bookmarks: true };
+  async mirror(prefix: Key, given: MirrorOptions = {}): Promise<Mirror> {
+    const options = optionCheckers.mirror.copyOf(given);
+    const watched = { prefix: ownBytes(bytesOf(prefix, 'prefix')), initial: true, bookmarks: true };
     const { timeoutMs } = this.#connection.limits(options);
     const watch = (signal: AbortSignal): AsyncIterable<WatchEvent> => this.watch({ ...watched, timeoutMs, signal });
     return Mirror.open({ watch, timeoutMs, signal: options.signal });
@@ -305,14 +305,12 @@ export class Store {
    * with `lease_lost` if the cluster cannot be reached for about `ttl`.
    */
   async lock(name: string, options: LockOptions = {}): Promise<Lock> {
-    optionCheckers.lock.check(options);
-    return waitForLock(this.#connection, this.#keys, name, options);
+    return waitForLock(this.#connection, this.#keys, name, optionCheckers.lock.copyOf(options));
   }
 
   /** Takes a lock if it is free, and otherwise returns undefined. */
   async tryLock(name: string, options: TryLockOptions = {}): Promise<Lock | undefined> {
-    optionCheckers.tryLock.check(options);
-    return takeLock(this.#connection, this.#keys, name, options, 0);
+    return takeLock(this.#connection, this.#keys, name, optionCheckers.tryLock.copyOf(options), 0);
   }
 
   /** Runs `work` while holding a lock, and returns its result. Fails with `lock_lost` if the lock was lost meanwhile. */
@@ -354,8 +352,8 @@ export class Store {
    * Yields the bytes of a backup file with all keys of the cluster, whatever the namespace, as of one instant. It starts
    * on the first iteration, and `timeoutMs` applies until the first byte. If it throws, discard what it has yielded.
    */
-  backup(options: BackupOptions = {}): AsyncIterable<Uint8Array> {
-    optionCheckers.backup.check(options);
+  backup(given: BackupOptions = {}): AsyncIterable<Uint8Array> {
+    const options = optionCheckers.backup.copyOf(given);
     return this.#connection.backups.download(options, this.#connection.limits(options));
   }
 
