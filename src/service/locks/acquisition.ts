@@ -5,11 +5,13 @@
 import type { ServicePorts } from '../backend.ts';
 import { timeoutOf, type RequestContext } from '../context.ts';
 import { formatLeaseId, type Lease, type LeaseId, type Leases } from '../leases/leases.ts';
+import type { Renewals } from '../leases/renewals.ts';
 import { isRefusal, refusal, rejections, type Refusal } from '../refusal.ts';
 import { Contender } from './contender.ts';
 import { contenderKey, lockPrefix } from './names.ts';
 import type { LockQueue, Place } from './queue.ts';
 import type { LockQueues } from './queues.ts';
+import { held, lagging, overdue, removed, stillQueued } from './refusals.ts';
 
 export interface Grant {
   readonly type: 'granted';
@@ -22,6 +24,7 @@ export interface Grant {
 export interface AcquisitionOptions {
   readonly ports: ServicePorts;
   readonly leases: Leases;
+  readonly renewals: Renewals;
   readonly queues: LockQueues;
   readonly context: RequestContext;
   readonly name: string;
@@ -35,11 +38,6 @@ export interface AcquisitionOptions {
 }
 
 const retryMs = 100;
-const held = refusal('lock_held', 'Another contender holds the lock. Try again, or pass a longer wait.');
-const stillQueued = refusal('lock_held', 'Another contender holds the lock. Repeat the request to keep waiting.');
-const removed = refusal('lock_held', 'The contender was removed from the queue, by a release or a write to its key.');
-const lagging = refusal('no_leader', 'This node could not catch up with the lock in time. Try another node.');
-const overdue = refusal('no_leader', 'The lease is past its deadline. Renew it, then repeat the request.');
 
 export class Acquisition {
   /** The time spent behind other contenders. */
@@ -53,7 +51,6 @@ export class Acquisition {
   /** Set while the contender is known to have joined the queue and not to have left it. */
   #queued: { readonly place: Place; readonly queue: LockQueue } | undefined;
   #resume: (() => void) | undefined;
-  #cancelRenewal: (() => void) | undefined;
 
   constructor(options: AcquisitionOptions) {
     const { ports, context, name, lease, waitUntil } = options;
@@ -65,7 +62,8 @@ export class Acquisition {
   }
 
   async run(): Promise<Grant | Refusal> {
-    this.#planRenewal();
+    const { renewals, lease, ownTtlMs } = this.#options;
+    const stopRenewing = ownTtlMs === undefined ? undefined : renewals.add(lease, ownTtlMs);
     try {
       let outcome = await this.#attempt();
       while (isRefusal(outcome) && isTransient(outcome) && this.#now() + retryMs < this.#waitUntil) {
@@ -74,7 +72,7 @@ export class Acquisition {
       }
       return isRefusal(outcome) ? await this.#cleanUp(outcome) : outcome;
     } finally {
-      this.#cancelRenewal?.();
+      stopRenewing?.();
     }
   }
 
@@ -97,7 +95,7 @@ export class Acquisition {
       // The copy is synced first, so that it cannot miss both the creation of the key and its deletion.
       while (!queue.synced && this.#obstacle(queue) === undefined) await this.#sleepUntil(this.#deadlineAt);
       for (let outdated: number | undefined; ;) {
-        const place = this.#obstacle(queue) ?? (await this.#contender.enqueue(lease, value, outdated));
+        const place = this.#obstacle(queue) ?? (await this.#join(queue, outdated));
         if (isRefusal(place)) return place;
         this.#queued = { place, queue };
         const outcome = (await this.#waitForTurn(place, queue)) ?? (await this.#confirm(place, queue));
@@ -108,6 +106,15 @@ export class Acquisition {
       unsubscribe();
       release();
     }
+  }
+
+  /** A repeated request finds its place by reading, so that waiting commits nothing. */
+  async #join(queue: LockQueue, outdated: number | undefined): Promise<Place | Refusal> {
+    const { lease, value } = this.#options;
+    const contender = this.#contender;
+    const isRepeated = outdated === undefined && queue.has(contender.key);
+    const found = isRepeated ? await contender.find(lease, (place) => queue.isVerified(place)) : undefined;
+    return found ?? contender.enqueue(lease, value, outdated);
   }
 
   /** Returns undefined once no other contender is ahead. */
@@ -127,7 +134,10 @@ export class Acquisition {
   /** Returns undefined if the contender became first before it could leave. */
   async #giveUp(place: Place, queue: LockQueue): Promise<Refusal | undefined> {
     const { stay, ownTtlMs } = this.#options;
-    if (stay) return stillQueued;
+    if (stay) {
+      queue.markVerified(place);
+      return stillQueued;
+    }
     if (ownTtlMs !== undefined) return held;
     const outcome = await this.#contender.leave(place, queue.ahead(place));
     if (outcome === 'first') return undefined;
@@ -187,16 +197,6 @@ export class Acquisition {
     const advice =
       'The contender may still be in the queue, or hold the lock. Repeat the request, or release the lock.';
     return refusal('outcome_unknown', `${advice} ${failure.detail}`);
-  }
-
-  #planRenewal(): void {
-    const { ports, leases, context, lease, ownTtlMs } = this.#options;
-    if (ownTtlMs === undefined) return;
-    this.#cancelRenewal = ports.clock.after(ownTtlMs / 3, () => {
-      this.#planRenewal();
-      // If the renewals fail, the lease ends, and the deletion of its key ends the wait.
-      void leases.keepAlive([lease], context);
-    });
   }
 
   #obstacle(queue: LockQueue): Refusal | undefined {

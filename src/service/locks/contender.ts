@@ -28,7 +28,7 @@ export class Contender {
   readonly key: Buffer;
   readonly #ports: ServicePorts;
   readonly #deadlineAt: () => number;
-  /** The leader that applied this contender's latest transaction. */
+  /** The leader that served this contender's latest transaction, or found its place. */
   #lastLeader: Origin | undefined;
 
   /** `deadlineAt` gives the deadline of a step that starts now. */
@@ -63,6 +63,19 @@ export class Contender {
     }
   }
 
+  /** The place of an earlier request, if it is usable. `isVerified` says that a place is known to belong to the lease. */
+  async find(lease: LeaseId, isVerified: (place: Place) => boolean): Promise<Place | Refusal | undefined> {
+    const { key } = this;
+    const found = await this.#send({ type: 'read', key });
+    if (found.type !== 'value') return refusalOf(found);
+    if (found.record === undefined) return undefined;
+    this.#lastLeader = found.origin;
+    const place = { key, revision: found.record.revision };
+    const isUsable = isVerified(place) || (await this.#isLeased(found.record, lease));
+    if (typeof isUsable !== 'boolean') return isUsable;
+    return isUsable ? place : undefined;
+  }
+
   /**
    * Safety: a forced recovery can bring back a contender that had finished, after a later one was granted the lock. Its
    * token is then too low, so only a key of the partition's current incarnation is present.
@@ -83,8 +96,8 @@ export class Contender {
    * Returns the lease if this node's own state shows that the place is present and the lease is live, which saves a
    * hand-off its round of reads. Undefined proves nothing. No other contender is ahead from `firstSince`, a revision.
    *
-   * Safety: this replica applied the contender's latest transaction, which was committed during this request. So its
-   * applied state was the partition's latest at some moment of the request, even if the replica has been deposed since.
+   * Safety: this replica served a transaction or a linearizable read of this request. So its applied state was the
+   * partition's latest at some moment of the request, even if the replica has been deposed since.
    */
   confirmLocally(place: Place, id: LeaseId, firstSince: number): Lease | undefined {
     const state = this.#ports.backend.appliedRead(place.key, id);
@@ -103,9 +116,9 @@ export class Contender {
    * Safety: the key is deleted only while another is before it. Once it is first, a retry of this request may have been
    * granted the lock on another node, and its client would lose the lock without knowing.
    */
-  async leave(place: Place, ahead: readonly Place[]): Promise<'left' | 'first' | Refusal> {
+  async leave(place: Place, ahead: Iterable<Place>): Promise<'left' | 'first' | Refusal> {
     const { key } = this;
-    for (const other of ahead.toReversed()) {
+    for (const other of ahead) {
       const applied = await this.#transact([place, other], [this.#delete()], [{ type: 'get', key }]);
       if (isRefusal(applied)) return applied;
       const [result] = applied.results;

@@ -11,6 +11,7 @@ import { formatScanCursor } from '../scan/cursor.ts';
 import { readPage, type PageOutcome, type ScanRequest } from '../scan/delivery.ts';
 import type { ScanItem, ScanQuery } from '../scan/merge.ts';
 import { closing, lockPrefix, nameOf, namesPrefix } from './names.ts';
+import { namingLock } from './refusals.ts';
 
 export interface LockState {
   readonly type: 'lock';
@@ -48,7 +49,7 @@ export async function inspectLock(inspection: Inspection, name: string): Promise
   let contenders = 0;
   for (let more = true; more;) {
     const page = await read(inspection, { query, limit: inspection.ports.limits.scanKeysMax });
-    if (isRefusal(page)) return page;
+    if (isRefusal(page)) return namingLock(name, page);
     for (const item of page.items) if (item.record.revision < (first?.record.revision ?? Infinity)) first = item;
     contenders += page.items.length;
     more = page.more;

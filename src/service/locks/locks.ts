@@ -7,7 +7,8 @@ import { featureRefusal } from '../../base/feature-levels.ts';
 import type { KeyAccess } from '../access.ts';
 import type { ServicePorts } from '../backend.ts';
 import { deadlineOf, type RequestContext } from '../context.ts';
-import type { LeaseId, Leases } from '../leases/leases.ts';
+import { checkLeaseTtl, type LeaseId, type Leases } from '../leases/leases.ts';
+import { Renewals } from '../leases/renewals.ts';
 import { checkKey, checkScanLimit, checkValue } from '../limits.ts';
 import type { MemoryBudget } from '../memory-budget.ts';
 import { isRefusal, refusal, type Refusal } from '../refusal.ts';
@@ -17,7 +18,9 @@ import { Acquisition, type Grant } from './acquisition.ts';
 import { Contender } from './contender.ts';
 import { inspectLock, listLocks, locksQuery, type LockPage, type LockState } from './inspection.ts';
 import { checkName, contenderKey, lockPrefix } from './names.ts';
+import { probe } from './probe.ts';
 import { LockQueues } from './queues.ts';
+import { namingLock } from './refusals.ts';
 
 export interface AcquireRequest {
   readonly name: string;
@@ -50,6 +53,7 @@ export class Locks {
   readonly #leases: Leases;
   readonly #memory: MemoryBudget;
   readonly #queues: LockQueues;
+  readonly #renewals: Renewals;
 
   constructor(ports: ServicePorts, access: KeyAccess, leases: Leases, memory: MemoryBudget) {
     this.#ports = ports;
@@ -57,6 +61,7 @@ export class Locks {
     this.#leases = leases;
     this.#memory = memory;
     this.#queues = new LockQueues(ports, memory);
+    this.#renewals = new Renewals(ports);
   }
 
   /** Repeating a request with the same lease keeps its place and its value, and returns the same grant. */
@@ -70,7 +75,8 @@ export class Locks {
     this.waiters += 1;
     try {
       const outcome = await this.#contend(request, context);
-      if (outcome.type === 'granted') this.grants += 1;
+      if (isRefusal(outcome)) return namingLock(request.name, outcome);
+      this.grants += 1;
       return outcome;
     } finally {
       this.waiters -= 1;
@@ -84,12 +90,13 @@ export class Locks {
   ): Promise<Refusal | undefined> {
     const key = contenderKey(name, lease);
     const deadlineAt = deadlineOf(this.#ports, context);
-    return (
+    const refused =
       this.#checkName(name) ??
       checkKey(key, this.#ports.limits.keyBytesMax) ??
-      this.#access.authorize(context.principal, 'write', key) ??
-      new Contender(this.#ports, key, () => deadlineAt).release(token)
-    );
+      this.#access.authorize(context.principal, 'write', key);
+    if (refused !== undefined) return refused;
+    const failure = await new Contender(this.#ports, key, () => deadlineAt).release(token);
+    return failure && namingLock(name, failure);
   }
 
   async get(name: string, context: RequestContext): Promise<LockState | Refusal> {
@@ -118,13 +125,18 @@ export class Locks {
     const { name, value, stay, waitMs } = request;
     const [ports, leases, queues] = [this.#ports, this.#leases, this.#queues];
     const waitUntil = ports.clock.monotonicMs() + waitMs;
+    if (waitMs === 0 && !stay) {
+      const lease = 'ttlMs' in request.lease ? undefined : request.lease;
+      const refused = await probe({ ports, leases, queues, context, name, lease });
+      if (refused !== undefined) return refused;
+    }
     const granted =
       'ttlMs' in request.lease
         ? await leases.grant({ ttlMs: request.lease.ttlMs, near: lockPrefix(name) }, context)
         : { id: request.lease, ttlMs: undefined };
     if (isRefusal(granted)) return granted;
     const contender = { name, value, stay, waitUntil, lease: granted.id, ownTtlMs: granted.ttlMs };
-    const acquisition = new Acquisition({ ports, leases, queues, context, ...contender });
+    const acquisition = new Acquisition({ ports, leases, renewals: this.#renewals, queues, context, ...contender });
     const recheck = (): void => {
       const denied = this.#mayContend(name, context);
       if (denied !== undefined) acquisition.stop(denied);
@@ -163,5 +175,5 @@ function checkAcquire({ lease, value, waitMs, stay }: AcquireRequest): Refusal |
   if (waitMs > lockLimits.waitMsMax) {
     return refusal('invalid_request', 'wait must be at most 1 hour. To wait longer, repeat the request with stay.');
   }
-  return checkValue(value, lockLimits.valueBytesMax);
+  return checkValue(value, lockLimits.valueBytesMax) ?? ('ttlMs' in lease ? checkLeaseTtl(lease.ttlMs) : undefined);
 }

@@ -30,12 +30,17 @@ export type Standing = 'unseen' | 'waiting' | 'first' | 'gone';
 const context: RequestContext = { principal: anonymous, timeoutMs: undefined, idempotencyKey: undefined };
 
 export class LockQueue {
+  #onStarted: (() => void) | undefined;
   /** Whether the initial listing is complete. */
   synced = false;
   /** Why the copy is no longer updated. */
   failure: Refusal | undefined;
+  /** Resolves when the copy is synced or has failed. */
+  readonly started = new Promise<void>((resolve) => (this.#onStarted = resolve));
   /** Revisions by key in Latin-1. Once synced, in ascending order. */
   #revisions = new Map<string, number>();
+  /** The keys whose current version a request has seen to belong to its lease. */
+  readonly #verified = new Set<string>();
   #newestRevision = 0;
   readonly #waiters = new Map<string, Set<() => void>>();
   readonly #onClose: () => void;
@@ -67,6 +72,7 @@ export class LockQueue {
     this.failure = failure;
     this.#closeWatch?.();
     this.#onClose();
+    this.#onStarted?.();
     this.#wakeAll();
   }
 
@@ -92,15 +98,43 @@ export class LockQueue {
     return this.#newestRevision < revision ? 'unseen' : 'gone';
   }
 
-  /** The places before `place`, in order. */
-  ahead(place: Place): Place[] {
+  has(key: Buffer): boolean {
+    return this.#revisions.has(key.toString('latin1'));
+  }
+
+  firstKey(): Buffer | undefined {
+    const name = this.#first();
+    return name === undefined ? undefined : Buffer.from(name, 'latin1');
+  }
+
+  /** Saves the contender's next request the check of its key. The place must be waiting. */
+  markVerified({ key }: Place): void {
+    this.#verified.add(key.toString('latin1'));
+  }
+
+  isVerified({ key, revision }: Place): boolean {
+    const name = key.toString('latin1');
+    return this.#verified.has(name) && this.#revisions.get(name) === revision;
+  }
+
+  /**
+   * The places before `place`, except those that leave the copy during the iteration. The caller looks for one that still
+   * exists, at the cost of a commit each. They come from both ends in turn, because the front changes quickly on a busy
+   * lock, and the back when many waiters give up together.
+   */
+  *ahead(place: Place): Generator<Place> {
     const own = place.key.toString('latin1');
-    const places: Place[] = [];
+    const entries: (readonly [string, number])[] = [];
     for (const [name, revision] of this.#revisions) {
       if (revision > place.revision || (revision === place.revision && name === own)) break;
-      places.push({ key: Buffer.from(name, 'latin1'), revision });
+      entries.push([name, revision]);
     }
-    return places;
+    for (let front = 0, back = entries.length, fromBack = true; front < back;) {
+      const [name, revision] = entries[fromBack ? --back : front++] as readonly [string, number];
+      if (this.#revisions.get(name) !== revision) continue;
+      yield { key: Buffer.from(name, 'latin1'), revision };
+      fromBack = !fromBack;
+    }
   }
 
   #sink(): WatchSink {
@@ -109,6 +143,7 @@ export class LockQueue {
       synced: () => {
         this.#revisions = new Map([...this.#revisions].sort(([, one], [, other]) => one - other));
         this.synced = true;
+        this.#onStarted?.();
         this.#wakeAll();
       },
       end: (end) => this.close(failureOf(end)),
@@ -122,6 +157,7 @@ export class LockQueue {
     const name = asBuffer(key).toString('latin1');
     const first = this.#first();
     this.#revisions.delete(name);
+    this.#verified.delete(name);
     if (type === 'put') this.#revisions.set(name, revision);
     this.#newestRevision = Math.max(this.#newestRevision, revision);
     this.#wake(name);
