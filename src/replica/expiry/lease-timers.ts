@@ -116,6 +116,8 @@ export class LeaseTimers {
     const name = formatLeaseId(record.id);
     const timer = leading.timers.get(name) ?? { record, dueAt: 0, busy: false };
     timer.record = record;
+    // A lease that was renewed just in time must not wait for the cleanups that were handed out with it.
+    if (record.state === 'active' && !isStub(record)) timer.busy = false;
     leading.timers.set(name, timer);
     this.#schedule(leading, timer);
   }
@@ -172,7 +174,8 @@ export class LeaseTimers {
     };
     for await (const { name } of walk(this.#options, 'attachments', { from: 0, through: Infinity })) {
       if (this.#leading !== leading) return;
-      if (!isAttached(state, name, now())) page.add(name);
+      // A locked key would hold up its whole page, so it is left for the next round.
+      if (!isAttached(state, name, now()) && !state.transactions().isLocked(name)) page.add(name);
       if (page.isFull) await flush();
     }
     if (page.keys.length > 0 && this.#leading === leading) await flush();

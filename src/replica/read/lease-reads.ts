@@ -1,6 +1,7 @@
 /** Reads a partition's lease tables. The caller has confirmed leadership. */
 import { ByteReader } from '../../kv/byte-reader.ts';
 import { readLeaseId, type LeaseId, type LeaseQuery, type LeaseRecord } from '../../kv/leases.ts';
+import { lockName } from '../../kv/transaction-table.ts';
 import { isDue, type CommandResult, type StateReader } from '../../kv/types.ts';
 import { asBuffer } from '../../base/bytes.ts';
 import type { PartitionId } from '../../ports/ids.ts';
@@ -40,20 +41,31 @@ export async function listRecords(
   return records;
 }
 
+/**
+ * A cleanup, which asks with `includeObsolete`, deletes each page in one command, and that waits for every locked key in
+ * it. Locked keys therefore come last, in one page per transaction. The newest is first, as the least likely to be stalled.
+ */
 async function readKeys(
   tables: LeaseTables,
   { ids, includeObsolete }: Extract<LeaseQuery, { type: 'keys' }>,
   logTime: number,
 ): Promise<CommandResult> {
   const page = new KeyPage();
+  let locked = { revision: -1, page: new KeyPage() };
+  let count = 0;
   for (const { revision } of recordsOf(tables, ids)) {
     for await (const { name } of walk(tables, 'attachments', { from: revision, through: revision })) {
       if (!includeObsolete && !isAttached(tables.state, name, logTime)) continue;
       if (page.isFull) return { type: 'keys', keys: page.keys, more: true };
-      page.add(name);
+      count += 1;
+      const intent = includeObsolete ? tables.state.transactions().holderOf(lockName(name)) : undefined;
+      if (intent === undefined) page.add(name);
+      else if (intent.revision > locked.revision) locked = { revision: intent.revision, page: new KeyPage() };
+      if (intent?.revision === locked.revision && !locked.page.isFull) locked.page.add(name);
     }
   }
-  return { type: 'keys', keys: page.keys, more: false };
+  const { keys } = page.keys.length > 0 ? page : locked.page;
+  return { type: 'keys', keys, more: keys.length < count };
 }
 
 /** Whether the key's current value belongs to a lease. */
