@@ -15,7 +15,7 @@ const files = readdirSync(`${root}/test`, { recursive: true, encoding: 'utf8' })
 /** `npm run test:faults` runs these, and `npm test` runs all others. */
 const long = [
   /^process\/(?!(smoke|takeover|minority)$)/,
-  /^release\/(install|rolling-upgrade)$/,
+  /^release\/(install|rolling-upgrade.*)$/,
   /^(rooms$|seeded-)/,
   /^cli\/(installed|launcher)$/,
   /^sim\/(simulation|checkers\/raft-judge-walk|world\/disk)$/,

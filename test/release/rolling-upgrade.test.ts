@@ -1,67 +1,20 @@
-/** A released cluster is upgraded one node at a time while the released client and the current one write to it. */
+/** A cluster of d795091 is upgraded one node at a time while the released client and the current one write to it. */
 import { mkdtempSync, readdirSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
-import { connect, type Store } from '../../src/client/connect.ts';
+import { connect } from '../../src/client/connect.ts';
 import { startCluster, type TestCluster, type TestNode } from '../../src/testing/cluster.ts';
-import type { NodeProcess } from '../../src/testing/node-process.ts';
 import { freePorts } from '../../src/testing/ports.ts';
 import { ClientWorkload } from '../process/support/client-workload.ts';
 import { sharedRequests } from '../process/support/shared-requests.ts';
 import { readFiles } from '../storage/directories.ts';
-import { buildCommit, launch, load, workingTree } from './support/builds.js';
+import { buildCommit, launch, workingTree } from './support/builds.js';
+import { replacer, startReleased, startWriter } from './support/upgrade.ts';
 
 const release = mkdtempSync(join(tmpdir(), 'flotilla-release-'));
 beforeAll(() => buildCommit('d795091', release), 600_000);
 afterAll(() => rmSync(release, { recursive: true }));
-
-/** Every write is conditional, so one that is lost or applied twice fails. A watch collects the counter's values. */
-function startWriter(store: Store, name: string) {
-  const writer = { store, name, rounds: 0, watched: [] as number[], stopped: false, errors: [] as unknown[] };
-  const write = async () => {
-    let { etag } = await store.set(name, '0');
-    for (; !writer.stopped; writer.rounds += 1) {
-      ({ etag } = await store.set(name, String(writer.rounds + 1), { ifMatch: etag }));
-      const put = { op: 'put', value: name, ifNoneMatch: '*', ttl: '1h' } as const;
-      const results = await store.batch(
-        [0, 1, 2].map((index) => ({ ...put, key: `${name}/${writer.rounds}/${index}` })),
-      );
-      expect(results).toMatchObject(Array(3).fill({ type: 'put', created: true }));
-    }
-  };
-  const watch = async () => {
-    for await (const change of store.watch({ key: name })) {
-      if (change.type === 'put') writer.watched.push(Number(change.text()));
-    }
-  };
-  void watch().catch((error: unknown) => writer.errors.push(error));
-  return Object.assign(writer, { done: write().catch((error: unknown) => writer.errors.push(error)) });
-}
-
-async function startReleased() {
-  const testing = (await load(release, 'testing/cluster.js')) as { startCluster: typeof startCluster };
-  const client = (await load(release, 'client/connect.js')) as { connect: typeof connect };
-  const cluster = await testing.startCluster();
-  onTestFinished(() => cluster.close());
-  return { cluster, client, urls: cluster.nodes.map(({ url }) => url) };
-}
-
-/** Returns a function that restarts a member on another build. It awaits `keepWriting` after the stop and the start. */
-function replacer(cluster: TestCluster, keepWriting: () => Promise<unknown>) {
-  const running = new Map<TestNode, NodeProcess>();
-  return async (member: TestNode, build: string) => {
-    await (running.get(member) ?? member).kill('SIGTERM');
-    await keepWriting();
-    const config = JSON.parse(readFileSync(`${member.dataDir}.json`, 'utf8')) as object;
-    const { node, ready } = await launch(build, cluster.dataRoot, config);
-    running.set(member, node);
-    onTestFinished(() => node.kill());
-    await ready;
-    await expect.poll(async () => (await cluster.request('GET', '/readyz', { node: member })).status).toBe(200);
-    await keepWriting();
-  };
-}
 
 function finalize(cluster: TestCluster) {
   return cluster.request('POST', '/v1/cluster/upgrade/finalize', {
@@ -72,7 +25,7 @@ function finalize(cluster: TestCluster) {
 }
 
 test('a rolling upgrade, a rollback and finalizing fail no write, lose none and repeat none', async () => {
-  const { cluster, client, urls } = await startReleased();
+  const { cluster, client, urls } = await startReleased(release);
   const writers = [
     startWriter(client.connect(urls, { timeoutMs: 30_000 }), 'released'),
     startWriter(connect(urls, { timeoutMs: 30_000 }), 'current'),
@@ -136,7 +89,7 @@ test('a rolling upgrade, a rollback and finalizing fail no write, lose none and 
 }, 600_000);
 
 test('concurrent calls of both clients are linearizable on a released, mixed, upgraded and finalized cluster', async () => {
-  const { cluster, client, urls } = await startReleased();
+  const { cluster, client, urls } = await startReleased(release);
   // Each client also retries the other's writes with their idempotency keys.
   const [released, current] = [client.connect(urls), connect(urls)];
   const shared = { callers: 24, increments: false };

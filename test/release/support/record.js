@@ -1,7 +1,7 @@
 /**
  * Pins a release: `node test/release/support/record.js BUILD OUT`, where BUILD is a built checkout of the released
- * commit. Writes its public surface, the data directories of a cluster it ran, and what that cluster acknowledged.
- * Run it once per release; a recorded release never changes.
+ * commit. Writes its public surface, the data directories of a cluster it ran, what that cluster acknowledged, and a
+ * backup and an export of it. Run it once per release; a recorded release never changes.
  */
 import { execFileSync } from 'node:child_process';
 import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
@@ -9,6 +9,7 @@ import { tmpdir } from 'node:os';
 import { join, resolve } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { launch, load } from './builds.js';
+import * as level2 from './record-level-2.js';
 import { surfaces } from './surface.js';
 
 const [build, out] = process.argv.slice(2).map((path) => resolve(path));
@@ -19,24 +20,36 @@ for (const [name, describe] of Object.entries(surfaces)) {
 
 // Addresses are stored with the data. These ports lie below the range from which test clusters choose.
 const member = (n) => ({ nodeId: `n${n}`, http: `http://127.0.0.1:${14700 + n}`, peer: `127.0.0.1:${14800 + n}` });
-const bootstrap = { partitions: 4, replicationFactor: 3, nodes: [1, 2, 3].map(member) };
+const bootstrap = { partitions: 4, replicationFactor: 1, nodes: [1, 2, 3].map(member) };
 const configOf = (n) => ({
   nodeId: `n${n}`,
   http: { port: 14700 + n },
   peer: { port: 14800 + n },
   // Short logs, so that they are compacted and the new node is filled by snapshots.
   raft: { logKeepEntries: 10, compactEntriesMin: 10, compactEntriesMax: 20 },
+  storage: { logStore: n === 4 ? 'leveldb' : 'wal' },
   ...(n <= 3 ? { bootstrap } : { join: [member(1).http] }),
 });
 
 const directory = mkdtempSync(join(tmpdir(), 'flotilla-release-'));
-const start = async (n) => {
-  const { node, ready } = await launch(build, directory, configOf(n));
+const stallable = level2.stallableCopy(build, directory);
+const start = async (n, settings = {}) => {
+  const { node, ready } = await launch(stallable.build, directory, { ...configOf(n), ...settings });
   await ready;
   return node;
 };
-const [n1, n2, n3] = await Promise.all([1, 2, 3].map(start));
-const store = (await load(build, 'client/connect.js')).connect(member(1).http, { timeoutMs: 60_000 });
+const { connect } = await load(build, 'client/connect.js');
+const url = member(1).http;
+const open = (token) => connect(url, { timeoutMs: 60_000, token });
+
+// The first run forgets idempotency records early, which gives a partition a session horizon.
+const firstRun = await Promise.all([1, 2, 3].map((n) => start(n, { state: { idempotencyRetentionMs: 1000 } })));
+await level2.restoreAndReplicate(build, open());
+const tokens = await level2.createTokens(open());
+const expiredSession = await level2.expireSession(url, tokens.admin);
+await Promise.all(firstRun.map((node) => node.kill('SIGTERM')));
+const [n1, n2, n3] = await Promise.all([1, 2, 3].map((n) => start(n)));
+const store = open(tokens.admin);
 
 const hex = (data) => Buffer.from(data).toString('hex');
 const entries = new Map();
@@ -57,12 +70,16 @@ const writeEveryKind = async (phase) => {
 };
 
 await writeEveryKind('before-move');
+// Written before the move, so that snapshots carry these records to n4.
+const { lease, lock } = await level2.holdLeaseAndLock(open(tokens.app));
+const session = await level2.useSession(url, tokens.admin);
 for (let index = 0; index < 200; index += 1) await put(`overwritten/${index % 20}`, `value ${index}`);
 
 const n4 = await start(4);
 await store.cluster.removeNode('n3');
 while ((await store.status()).nodes.find(({ nodeId }) => nodeId === 'n3').state !== 'removed') await sleep(200);
 await n3.kill();
+await store.auth.enable({ insecure: true });
 await writeEveryKind('after-move');
 
 // A restart makes LevelDB write table files.
@@ -80,13 +97,33 @@ batch.operations.forEach(({ key, value }, index) => {
 await writeEveryKind('before-crash');
 await n2.kill('SIGKILL');
 await writeEveryKind('after-crash');
-await store.close();
-await Promise.all([n1.kill('SIGTERM'), n4.kill('SIGTERM')]);
+
+await level2.useOperations(store);
+const transactions = await level2.openAccounts(store);
+for await (const { key } of store.scan()) {
+  const { value, etag, contentType, expiresAt } = await store.get(key);
+  const options = { contentType, ...(expiresAt && { ttl: 86_400 }) };
+  if (!entries.has(hex(key))) entries.set(hex(key), { key: hex(key), value: hex(value), etag, options });
+}
+for (const [command, ...words] of [
+  ['backup', join(out, 'backup.ndjson.gz'), '--credentials'],
+  ['export', '--output', join(out, 'export.ndjson')],
+]) {
+  execFileSync(process.execPath, [join(build, 'dist/flotilla.js'), command, ...words, '--server', url], {
+    env: { ...process.env, FLOTILLA_TOKEN: tokens.admin },
+  });
+}
+const cursor = await store.watchCursor({ prefix: 'account/' });
+await level2.stallTransactions(store, transactions, stallable);
+await Promise.all([n1.kill('SIGKILL'), n4.kill('SIGKILL')]);
 
 execFileSync('tar', ['--numeric-owner', '-czf', join(out, 'data.tar.gz'), '-C', directory, 'n1', 'n2', 'n4']);
 const sorted = [...entries.keys()].sort().map((key) => entries.get(key));
+const stored = { tokens, lease, lock, session, expiredSession, transactions, cursor };
 writeFileSync(
   join(out, 'data.json'),
-  JSON.stringify({ clusterId, configs: [1, 2, 4].map(configOf), batch, entries: sorted }),
+  JSON.stringify({ clusterId, configs: [1, 2, 4].map(configOf), batch, entries: sorted, ...stored }),
 );
 rmSync(directory, { recursive: true });
+// Closing the stores would try to revoke their leases.
+process.exit(0);

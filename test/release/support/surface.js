@@ -10,7 +10,7 @@ import ts from 'typescript';
 import { load } from './builds.js';
 
 /** @type {Record<string, (build: string) => Promise<string[]>>} */
-export const surfaces = { openapi, errors, exports: packageExports, commands, settings, metrics };
+export const surfaces = { openapi, errors, exports: packageExports, commands, settings, defaults, metrics };
 
 async function openapi(build) {
   const document = (await load(build, 'api/openapi/document.js')).openApiDocument();
@@ -142,6 +142,11 @@ async function settings(build) {
   return [...configKeys].flatMap(([path, { check }]) =>
     (check.enum ?? [check.type]).map((accepted) => `${path} ${environmentName(path)} ${accepted}`),
   );
+}
+
+async function defaults(build) {
+  const { configKeys } = await load(build, 'config/schema.js');
+  return [...configKeys].map(([path, setting]) => `${path} = ${JSON.stringify(setting.default)}`);
 }
 
 /** Names, types and label names, scraped from every node of a running cluster. */

@@ -1,0 +1,111 @@
+/** A cluster of ead60f5 is upgraded one node at a time while its client and the current one use every feature. */
+import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
+import { connect, type Entry, type Store } from '../../src/client/connect.ts';
+import type { TestNode } from '../../src/testing/cluster.ts';
+import { ClientWorkload } from '../process/support/client-workload.ts';
+import { buildCommit, workingTree } from './support/builds.js';
+import { replacer, startReleased, startWriter } from './support/upgrade.ts';
+
+const release = mkdtempSync(join(tmpdir(), 'flotilla-release-'));
+beforeAll(() => buildCommit('ead60f5', release), 600_000);
+afterAll(() => rmSync(release, { recursive: true }));
+
+const { version } = JSON.parse(readFileSync(join(workingTree, 'package.json'), 'utf8')) as { version: string };
+const accounts = ['bank/a', 'bank/b', 'bank/c', 'bank/d'];
+const numberIn = (entry: Entry | undefined) => Number(entry?.text() ?? 0);
+
+/** Each round makes a transfer, checks the total, counts under a lock, and revokes a lease with keys. */
+function startUser(store: Store, name: string) {
+  const user = { rounds: 0, stopped: false, errors: [] as unknown[] };
+  const run = async () => {
+    for (; !user.stopped; user.rounds += 1) {
+      const [from, to] = [accounts[user.rounds % 4]!, accounts[(user.rounds + 1) % 4]!];
+      await store.transaction(async (tx) => {
+        tx.set(from, String(numberIn(await tx.get(from)) - user.rounds));
+        tx.set(to, String(numberIn(await tx.get(to)) + user.rounds));
+      });
+      const balances = await store.getMany(accounts, { atomic: true });
+      expect(balances.reduce((total, entry) => total + numberIn(entry), 0)).toBe(0);
+
+      await store.withLock('count', async (lock) => lock.set('count', String(numberIn(await store.get('count')) + 1)), {
+        ttl: '1m',
+      });
+
+      const lease = await store.lease({ ttl: '1m' });
+      const keys = [0, 1, 2].map((index) => `leased/${name}/${user.rounds}/${index}`);
+      await Promise.all(keys.map((key) => store.set(key, name, { lease })));
+      await lease.revoke();
+    }
+  };
+  return Object.assign(user, { done: run().catch((error: unknown) => user.errors.push(error)) });
+}
+
+test('a rolling upgrade and a rollback disturb no write, watch, transaction, lease or lock', async () => {
+  const { cluster, client, urls } = await startReleased(release);
+  const stores = Object.entries({
+    released: client.connect(urls, { timeoutMs: 30_000 }),
+    current: connect(urls, { timeoutMs: 30_000 }),
+  });
+  for (const [, store] of stores) onTestFinished(() => store.close());
+  const writers = stores.map(([name, store]) => startWriter(store, name));
+  const users = stores.map(([name, store]) => startUser(store, name));
+  const mirrors = await Promise.all(stores.map(([, store]) => store.mirror('bank/')));
+  const leases = await Promise.all(stores.map(([, store]) => store.lease({ ttl: '30s' })));
+  for (const [index, [name, store]] of stores.entries()) await store.set(`kept/${name}`, '', { lease: leases[index]! });
+
+  const replace = replacer(cluster, async () => {
+    for (const worker of [...writers, ...users]) {
+      const goal = worker.rounds + 3;
+      await expect.poll(() => worker.rounds >= goal || worker.errors.length > 0, { timeout: 60_000 }).toBe(true);
+      expect(worker.errors).toEqual([]);
+    }
+  });
+  const [first, second, third] = cluster.nodes as [TestNode, TestNode, TestNode];
+  const { store } = writers[1]!;
+  const versions = async () => (await store.cluster.stats()).map((node) => node.version);
+
+  await replace(first, workingTree);
+  await replace(second, workingTree);
+  expect(version).not.toBe('0.1.0');
+  await expect.poll(versions).toEqual([version, version, '0.1.0']);
+  await replace(third, workingTree);
+  await replace(second, release);
+  await replace(second, workingTree);
+
+  for (const worker of [...writers, ...users]) worker.stopped = true;
+  await Promise.all([...writers, ...users].map(({ done }) => done));
+  expect([...writers, ...users].flatMap(({ errors }) => errors)).toEqual([]);
+  for (const { name, rounds, watched } of writers) {
+    await expect.poll(() => watched.at(-1)).toBe(rounds);
+    expect(watched).toEqual(watched.map((_, index) => watched[0]! + index));
+    expect(await store.get(`kept/${name}`)).toBeDefined();
+  }
+  expect(numberIn(await store.get('count'))).toBe(users[0]!.rounds + users[1]!.rounds);
+  expect(await store.scan('leased/')[Symbol.asyncIterator]().next()).toMatchObject({ done: true });
+  const etags = (await store.getMany(accounts)).map((entry) => entry?.etag);
+  for (const mirror of mirrors) await expect.poll(() => accounts.map((key) => mirror.get(key)?.etag)).toEqual(etags);
+  for (const node of cluster.nodes) expect(node.stderr()).not.toMatch(/"level":60|quarantin|set aside|corrupt/i);
+}, 600_000);
+
+test('concurrent calls of both clients are linearizable on a released, mixed and upgraded cluster', async () => {
+  const { cluster, client, urls } = await startReleased(release);
+  // Each client also retries the other's writes with their idempotency keys.
+  const shared = { callers: 24, increments: true, aborts: true };
+  const workloads = [
+    new ClientWorkload({ ...shared, prefix: 'old/', store: client.connect(urls), otherStore: connect(urls) }),
+    new ClientWorkload({ ...shared, prefix: 'new/', store: connect(urls), otherStore: client.connect(urls) }),
+  ];
+  for (const workload of workloads) onTestFinished(() => workload.stop());
+  const keepWriting = () => Promise.all(workloads.map((workload) => workload.progress(300)));
+  const replace = replacer(cluster, keepWriting);
+
+  await keepWriting();
+  for (const member of cluster.nodes) await replace(member, workingTree);
+  for (const workload of workloads) {
+    await workload.finish();
+    expect(workload.seen.retriedElsewhere).toBeGreaterThan(0);
+  }
+}, 600_000);

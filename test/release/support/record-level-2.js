@@ -1,0 +1,143 @@
+/** The steps of `record.js` that create the records of feature level 2. Each returns what the data test needs. */
+import assert from 'node:assert/strict';
+import { appendFileSync, cpSync, existsSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { load } from './builds.js';
+
+async function until(condition) {
+  const deadline = performance.now() + 300_000;
+  while (!(await condition())) {
+    assert(performance.now() < deadline, `timed out waiting for ${condition}`);
+    await sleep(200);
+  }
+}
+
+/**
+ * A copy of the build whose nodes never send the transaction steps given to `stall`, like a coordinator that has
+ * crashed. The code that stores data is unchanged.
+ */
+export function stallableCopy(build, directory) {
+  const copy = join(directory, 'build');
+  for (const part of ['dist', 'package.json']) cpSync(join(build, part), join(copy, part), { recursive: true });
+  symlinkSync(join(build, 'node_modules'), join(copy, 'node_modules'));
+  rmSync(join(copy, 'dist/flotilla.js'));
+  const list = join(directory, 'stalled-steps');
+  const withheld = join(directory, 'withheld-');
+  writeFileSync(list, '');
+  appendFileSync(
+    join(copy, 'dist/service/transactions/resolver.js'),
+    `
+    import { readFileSync, writeFileSync } from 'node:fs';
+    const { send } = Resolver.prototype;
+    Resolver.prototype.send = function (partition, step, ...rest) {
+      if (!readFileSync(${JSON.stringify(list)}, 'utf8').includes(step.step)) return send.call(this, partition, step, ...rest);
+      writeFileSync(${JSON.stringify(withheld)} + step.step, '');
+      return new Promise(() => {});
+    };`,
+  );
+  return {
+    build: copy,
+    stall: (step) => appendFileSync(list, `${step}\n`),
+    hasWithheld: (step) => existsSync(withheld + step),
+  };
+}
+
+/** Stores a restore record, a second generation and a changed replication factor. */
+export async function restoreAndReplicate(build, store) {
+  const source = await (await load(build, 'testing/cluster.js')).startCluster({ nodes: 1, partitions: 1 });
+  const client = (await load(build, 'client/connect.js')).connect(source.nodes[0].url);
+  await client.set('restored', 'from a backup');
+  await store.restore(client.backup());
+  await source.close();
+  await store.cluster.setReplicas(3);
+  await until(async () => {
+    const { partitions } = await store.status();
+    return partitions.every(({ replicas }) => replicas.length === 3) && (await store.cluster.operations()).length === 0;
+  });
+}
+
+export async function createTokens(store) {
+  await store.auth.putRole('app', { read: ['app/', 'locks/'], write: ['app/', 'locks/'] });
+  const create = async (name, role) => (await store.auth.createToken({ name, roles: [role] })).token;
+  const tokens = { admin: await create('admin', 'admin'), app: await create('app', 'app') };
+  const revoked = await create('revoked', 'app');
+  await store.auth.revokeToken(revoked);
+  return { ...tokens, revoked };
+}
+
+/** Sends request `sequence` of a session. The data test repeats such requests. */
+export async function sendInSession(url, token, { id, key }, sequence) {
+  const response = await globalThis.fetch(`${url}/v1/kv/${key}?route=forward`, {
+    method: 'PUT',
+    headers: { Authorization: `Bearer ${token}`, 'Idempotency-Key': `flotilla-session:${id}:0:${sequence}` },
+    body: `request ${sequence}`,
+  });
+  await response.arrayBuffer();
+  return { status: response.status, etag: response.headers.get('ETag') };
+}
+
+/** Makes two requests. The second releases the result of the first. */
+export async function useSession(url, token, key = 'session/current') {
+  const headers = { Authorization: `Bearer ${token}` };
+  const { id } = await (await globalThis.fetch(`${url}/v1/sessions`, { method: 'POST', headers })).json();
+  await sendInSession(url, token, { id, key }, 1);
+  const latest = await sendInSession(url, token, { id, key }, 2);
+  assert.equal(latest.status, 200);
+  return { id, key, latest };
+}
+
+/** Takes about two minutes, the shortest life of a session's record. */
+export async function expireSession(url, token) {
+  const session = await useSession(url, token, 'session/expired');
+  await until(async () => (await sendInSession(url, token, session, 2)).status === 410);
+  return session;
+}
+
+/** A lease with keys in every partition, and a lock with a holder and a waiter. The store must stay open. */
+export async function holdLeaseAndLock(store) {
+  const { id } = await store.leases.grant({ ttl: '24h' });
+  const keys = Array.from({ length: 16 }, (_, index) => `app/leased/${String(index).padStart(2, '0')}`);
+  for (const key of [...keys, 'app/detached']) await store.set(key, 'leased', { lease: id });
+  await store.set('app/detached', 'outlives the lease');
+
+  const { token } = await store.lock('report', { ttl: '24h', value: 'holder' });
+  store.lock('report', { ttl: '24h', value: 'waiter' }).catch(() => undefined);
+  await until(async () => (await store.locks.get('report')).waiters === 1);
+  return { lease: { id, keys }, lock: { name: 'report', token } };
+}
+
+export async function useOperations(store) {
+  await store.increment('counter', 41);
+  await store.increment('counter');
+  await store.set('touched', 'first', { ttl: '1h' });
+  await store.touch('touched', '24h');
+  await store.set('touched', 'second', { keepTtl: true });
+}
+
+/** For each state in which a transaction can be left, two keys of different partitions that hold "before". */
+export async function openAccounts(store) {
+  const transactions = {};
+  for (const state of ['finished', 'decided', 'prepared']) {
+    const byPartition = new Map();
+    for (let index = 0; byPartition.size < 2; index += 1) {
+      const key = `account/${state}/${index}`;
+      byPartition.set((await store.cluster.locate(key)).partition, key);
+    }
+    transactions[state] = [...byPartition.values()];
+    for (const key of transactions[state]) await store.set(key, 'before');
+  }
+  return transactions;
+}
+
+/** Starts three transactions that write "after", and stops each before another step. */
+export async function stallTransactions(store, transactions, { stall, hasWithheld }) {
+  stall('abort');
+  for (const [state, step] of Object.entries({ finished: 'forget', decided: 'finish', prepared: 'decide' })) {
+    stall(step);
+    const running = store.txn({ then: transactions[state].map((key) => ({ op: 'put', key, value: 'after' })) });
+    if (state === 'prepared') running.catch(() => undefined);
+    else await running;
+    await until(() => hasWithheld(step));
+  }
+}

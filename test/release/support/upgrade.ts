@@ -1,0 +1,54 @@
+/** What the rolling upgrade tests of all releases share. */
+import { readFileSync } from 'node:fs';
+import { expect, onTestFinished } from 'vitest';
+import type { connect, Store } from '../../../src/client/connect.ts';
+import type { startCluster, TestCluster, TestNode } from '../../../src/testing/cluster.ts';
+import type { NodeProcess } from '../../../src/testing/node-process.ts';
+import { launch, load } from './builds.js';
+
+/** Every write is conditional, so one that is lost or applied twice fails. A watch collects the counter's values. */
+export function startWriter(store: Store, name: string) {
+  const writer = { store, name, rounds: 0, watched: [] as number[], stopped: false, errors: [] as unknown[] };
+  const write = async () => {
+    let { etag } = await store.set(name, '0');
+    for (; !writer.stopped; writer.rounds += 1) {
+      ({ etag } = await store.set(name, String(writer.rounds + 1), { ifMatch: etag }));
+      const put = { op: 'put', value: name, ifNoneMatch: '*', ttl: '1h' } as const;
+      const results = await store.batch(
+        [0, 1, 2].map((index) => ({ ...put, key: `${name}/${writer.rounds}/${index}` })),
+      );
+      expect(results).toMatchObject(Array(3).fill({ type: 'put', created: true }));
+    }
+  };
+  const watch = async () => {
+    for await (const change of store.watch({ key: name })) {
+      if (change.type === 'put') writer.watched.push(Number(change.text()));
+    }
+  };
+  void watch().catch((error: unknown) => writer.errors.push(error));
+  return Object.assign(writer, { done: write().catch((error: unknown) => writer.errors.push(error)) });
+}
+
+export async function startReleased(release: string) {
+  const testing = (await load(release, 'testing/cluster.js')) as { startCluster: typeof startCluster };
+  const client = (await load(release, 'client/connect.js')) as { connect: typeof connect };
+  const cluster = await testing.startCluster();
+  onTestFinished(() => cluster.close());
+  return { cluster, client, urls: cluster.nodes.map(({ url }) => url) };
+}
+
+/** Returns a function that restarts a member on another build. It awaits `keepWriting` after the stop and the start. */
+export function replacer(cluster: TestCluster, keepWriting: () => Promise<unknown>) {
+  const running = new Map<TestNode, NodeProcess>();
+  return async (member: TestNode, build: string) => {
+    await (running.get(member) ?? member).kill('SIGTERM');
+    await keepWriting();
+    const config = JSON.parse(readFileSync(`${member.dataDir}.json`, 'utf8')) as object;
+    const { node, ready } = await launch(build, cluster.dataRoot, config);
+    running.set(member, node);
+    onTestFinished(() => node.kill());
+    await ready;
+    await expect.poll(async () => (await cluster.request('GET', '/readyz', { node: member })).status).toBe(200);
+    await keepWriting();
+  };
+}
