@@ -31,6 +31,7 @@ const benches = {
   transfers: async () => (await import('./transfers.js')).transfers(args),
   locks: async () => (await import('./locks.js')).locks(args),
   watch: async () => (await import('./watch.js')).watch(args),
+  cliffs: async () => (await import('./cliffs.js')).cliffs(args),
   overload: async () => (await import('./overload.js')).overload(args),
   crowd: async () => (await import('./crowd.js')).crowd(args),
   elastic: async () => (await import('./elastic.js')).elastic(args),
