@@ -1,4 +1,4 @@
-# From the repository root: docker build -f config/deploy/Dockerfile -t flotilla:0.1.0 .
+# From the repository root: docker build -f config/deploy/Dockerfile -t flotilla:0.2.0 .
 FROM node:24-slim AS build
 WORKDIR /source
 COPY . .
