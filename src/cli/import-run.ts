@@ -19,6 +19,7 @@ export async function runImport(path: string, words: ImportWords): Promise<void>
       file = await InputFile.open(path);
       const dump = await check(file, cluster, words);
       if (dump.problems.length > 0) return refuse(path, dump);
+      for (const warning of dump.warnings) printNotice(`Warning: ${warning}`);
       const counts = await write(file, store, dump, words);
       for (const note of notes(dump)) printNotice(note);
       const summary = { format: dump.format, dryRun: words.dryRun === true, ...counts, dropped: dump.dropped };

@@ -1,8 +1,9 @@
 /** Detects the format of a dump from its first object, decodes its records, and checks that none is missing. */
 import { formatName as backupFormatName } from '../backup/format.ts';
 import type { Fields } from '../rpc/shapes.ts';
+import { checkEtcdShape, isEtcdResponse, nestedField } from './etcd-response.ts';
 import { encodingCheck, exportFormatName, exportFormatVersion } from './export-format.ts';
-import { InputError, unknownFormat, type Place } from './input-error.ts';
+import { InputError, quoted, unknownFormat, type Place } from './input-error.ts';
 import type { JsonObjectText } from './json-splitter.ts';
 import { decoders, type DecodedRecord, type RecordFormat } from './records.ts';
 
@@ -23,10 +24,15 @@ export class DumpParser {
   format: RecordFormat | undefined;
   /** A backup has Flotilla's records, and a checksum that the caller must verify. */
   isBackup = false;
+  /** What may be wrong with a dump that can be imported. Complete after `end`. */
+  readonly warnings = new Set<string>();
   readonly #options: DumpOptions;
   /** Records since the last header, trailer or etcd response, including bad ones. Dumps may be concatenated. */
   #records = 0;
-  #hasValues = false;
+  /** Records since the last etcd response, by their value. */
+  #values = { empty: 0, filled: 0 };
+  #hasRecords = false;
+  #allLookEncoded = true;
   #awaitsTrailer = false;
 
   constructor(options: DumpOptions) {
@@ -42,7 +48,12 @@ export class DumpParser {
       this.format ??= detect(fields, parent);
       if (this.#readFrame(fields)) return undefined;
       const record = decoders[this.format](fields);
-      this.#hasValues ||= record.value.length > 0;
+      this.#values[record.value.length > 0 ? 'filled' : 'empty'] += 1;
+      this.#hasRecords = true;
+      this.#allLookEncoded &&= looksEncoded(fields);
+      if (this.format === 'consul' && typeof fields['value'] !== 'string') {
+        this.warnings.add('Some records have no "value", which Consul always writes. Their keys get an empty one.');
+      }
       return { ...record, place };
     } catch (error) {
       if (!(error instanceof InputError)) throw error;
@@ -50,8 +61,19 @@ export class DumpParser {
     }
   }
 
-  /** Throws an `InputError` if an export lacks its last line. */
+  /** Throws an `InputError` if the dump is incomplete. */
   end(): void {
+    this.#checkNotTruncated();
+    if (this.format === 'etcd') this.#checkEtcdValues();
+    if (!this.#hasRecords) this.warnings.add('The input has no keys. Check the command that wrote it, and its prefix.');
+    else if (this.#allLookEncoded && this.format === 'flotilla' && this.#options.format === undefined) {
+      this.warnings.add(
+        'All keys and values look like base64, but are imported as text. If they come from etcd, pass --format etcd.',
+      );
+    }
+  }
+
+  #checkNotTruncated(): void {
     if (!this.#awaitsTrailer || this.#options.allowPartial === true) return;
     throw new InputError(
       `The export is truncated: its last line, {"end":true,…}, is missing. Export or copy it again. ${partialAdvice}`,
@@ -68,11 +90,14 @@ export class DumpParser {
     if (this.format === 'etcd') this.#checkEtcdResponse(fields, records);
     else if ('format' in fields) this.#readHeader(fields);
     else if ('end' in fields) this.#checkTrailer(fields, records);
+    const nested = this.format === 'etcd' || this.isBackup ? undefined : nestedField(fields);
+    if (nested !== undefined) throw new InputError(`Unknown field ${quoted(nested)}. Each record needs its own line.`);
     return true;
   }
 
   #readHeader({ format, version }: Fields): void {
-    this.end();
+    this.#checkNotTruncated();
+    this.#allLookEncoded = false;
     this.#awaitsTrailer = true;
     if (format === backupFormatName) this.isBackup = true;
     else if (format !== exportFormatName) throw unknownFormat('the header names another one');
@@ -97,18 +122,34 @@ export class DumpParser {
   }
 
   #checkEtcdResponse(fields: Fields, records: number): void {
-    const { count = records, more } = fields;
-    if ((more === true || Number(count) !== records) && this.#options.allowPartial !== true) {
-      throw new InputError(
-        `The dump has only ${records} of etcd's ${Number(count)} keys. Run etcdctl without --limit. ${partialAdvice}`,
-      );
+    checkEtcdShape(fields, records);
+    const count = Number(fields['count'] ?? records);
+    if (this.#options.allowPartial !== true) {
+      if (count < records) throw new InputError(`The dump declares ${count} keys but has ${records}. ${partialAdvice}`);
+      if (count > records || fields['more'] === true) {
+        const flag = records === 0 ? '--count-only' : '--limit';
+        throw new InputError(
+          `The dump has only ${records} of etcd's ${count} keys. Run etcdctl without ${flag}. ${partialAdvice}`,
+        );
+      }
     }
-    // Such a dump looks valid, and would overwrite every value.
-    if (records > 1 && !this.#hasValues && this.#options.format === undefined) {
+    this.#checkEtcdValues();
+  }
+
+  /** etcd omits empty values, so a dump made with --keys-only looks valid, and would overwrite every value. */
+  #checkEtcdValues(): void {
+    const { empty, filled } = this.#values;
+    this.#values = { empty: 0, filled: 0 };
+    if (empty === 0 || filled > 0 || this.#options.format !== undefined) return;
+    if (empty > 1) {
       throw new InputError(
         'No key has a value. Run etcdctl without --keys-only, or pass --format etcd if all values really are empty.',
       );
     }
+    this.warnings.add(
+      'The only key of an etcd dump has no value, so it gets an empty one. If etcdctl ran with --keys-only, ' +
+        'run it again without, and import that dump.',
+    );
   }
 }
 
@@ -136,6 +177,10 @@ function detect(fields: Fields, parent: JsonObjectText['parent']): RecordFormat 
   return 'flotilla';
 }
 
-function isEtcdResponse(fields: Fields): boolean {
-  return 'header' in fields || 'kvs' in fields;
+/** Whether a record could be etcd's, reduced to its key and value. Base64 of a text key seldom occurs by chance. */
+function looksEncoded({ key, value, ...others }: Fields): boolean {
+  const isBase64 = (text: unknown): text is string =>
+    typeof text === 'string' && Buffer.from(text, 'base64').toString('base64') === text;
+  if (Object.keys(others).length > 0 || !isBase64(key) || !isBase64(value)) return false;
+  return /^[\x20-\x7e]+$/.test(Buffer.from(key, 'base64').toString('latin1'));
 }

@@ -23,6 +23,8 @@ export interface CheckedDump {
   /** The first problems, in the order of the input. Nothing may be written unless this is empty. */
   readonly problems: readonly InputError[];
   readonly moreProblems: number;
+  /** Doubts that do not prevent the import. */
+  readonly warnings: readonly string[];
 }
 
 /** What became of each record. The last three kinds were skipped. */
@@ -61,7 +63,8 @@ export async function checkDump(read: Rereadable, cluster: ClusterCheck, options
   problems.push(...(await cluster.oversized()));
   const lineOf = ({ place }: InputError): number => place?.line ?? Number.MAX_SAFE_INTEGER;
   problems.sort((one, other) => lineOf(one) - lineOf(other));
-  return { format: parser.isBackup ? 'backup' : parser.format, records, dropped, problems, moreProblems };
+  const format = parser.isBackup ? 'backup' : parser.format;
+  return { format, records, dropped, problems, moreProblems, warnings: [...parser.warnings] };
 }
 
 /**

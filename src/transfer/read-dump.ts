@@ -13,9 +13,11 @@ export type Rereadable = () => ByteSource;
 export async function* readDump(read: Rereadable, parser: DumpParser): AsyncGenerator<ImportRecord | InputError> {
   const splitter = new JsonSplitter();
   let isBlank = true;
+  let hasJson = false;
   try {
     for await (const text of decodeStream(decompress(read()))) {
       isBlank &&= text.trim() === '';
+      hasJson ||= /[{[]/.test(text);
       for (const object of splitter.push(text)) {
         const record = parser.parse(object);
         if (record instanceof InputError && parser.format === undefined) throw record;
@@ -28,6 +30,7 @@ export async function* readDump(read: Rereadable, parser: DumpParser): AsyncGene
   }
   // A failed command before the pipe leaves just this.
   if (isBlank) throw new InputError('The input is empty. Check the command that wrote it.');
+  if (!hasJson) throw unknownFormat('the input has no JSON object or array');
   splitter.end();
   parser.end();
 }

@@ -247,3 +247,48 @@ it.each(['/app/name\nvalue\n', '{"name":"package"}', '[1]', Buffer.of(0xed, 0xda
   'another kind of file is refused with the list of formats: %j',
   async (input) => expect(await problemsOf(input)).toMatch(/^\d? Unknown format.*-w json/),
 );
+
+describe('JSON of another shape', () => {
+  const kv = '{"key":"YQ==","value":"Yg==","mod_revision":2}';
+  const bare = '{"key":"YQ==","mod_revision":2}';
+  const response = (...kvs: string[]): string => `{"header":{"revision":3},"kvs":[${kvs.join()}]}\n`;
+
+  it.each([
+    [`{"header":{"revision":3,"kvs":[${kv}]}}`, '"header" contains "kvs"'],
+    [`[${response(kv)}]`, "jq '.[]'"],
+    [`{"header":{"revision":3},"kvs":{"0":${kv}}}`, '"kvs" must be an array'],
+    [`{"header":{"revision":3},"responses":[${response(kv)}]}`, 'Unknown field "responses"'],
+    ['{"header":{"revision":3},"deleted":4}', 'Unknown field "deleted"'],
+    ['{"header":"Report"}', 'no etcd response'],
+    ['{"header":{"title":"Report"}}', 'no etcd response'],
+    ['{"header":{"revision":3},"count":6}', '--count-only'],
+    [`{"kvs":[${kv}],"count":"many"}`, '"count" must be a number'],
+    [`{"kvs":[${kv},${kv}],"count":1}`, 'declares 1 keys but has 2'],
+    ['{"end":true,"keys":0,"data":[{"key":"a","value":"b"}]}', 'Unknown field "data"'],
+    [',\n', 'no JSON'],
+    [response(kv) + response(bare, bare), '--keys-only'],
+    [`${bare}\n${bare}`, '--keys-only'],
+  ])('is refused with the cause: %s', async (input, cause) => expect(await problemsOf(input)).toContain(cause));
+
+  async function warningsOf(input: string, options: DumpOptions = {}): Promise<string> {
+    const parser = new DumpParser(options);
+    for await (const item of readDump(() => [Buffer.from(input)], parser)) expect(item).not.toBeInstanceOf(InputError);
+    return [...parser.warnings].join('\n');
+  }
+
+  it.each([
+    [response(bare), '--keys-only'],
+    [bare, '--keys-only'],
+    ['[{"key":"a","flags":0}]', 'no "value"'],
+    ['{"key":"L2FwcC9h","value":"Yg=="}', '--format etcd'],
+    ['[]', 'no keys'],
+    [fixture('etcd-empty.json'), 'no keys'],
+  ])('warns if it is ambiguous: %s', async (input, warning) => expect(await warningsOf(input)).toContain(warning));
+
+  it('does not warn of complete dumps, or of a format that was named', async () => {
+    for (const input of [...Object.values(dumps), response(kv), '{"key":"name","value":"abcd"}']) {
+      expect(await warningsOf(input)).toBe('');
+    }
+    expect(await warningsOf(response(bare), { format: 'etcd' })).toBe('');
+  });
+});
