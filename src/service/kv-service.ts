@@ -26,7 +26,7 @@ import { deletePrefix, type PrefixDeleteOutcome, type PrefixDeleteRequest } from
 import { isRefusal, refusal, type Refusal } from './refusal.ts';
 import { readPage, streamScan, type PageOutcome, type ScanEvent, type ScanRequest } from './scan/delivery.ts';
 import { prefixBounds } from './scan/merge.ts';
-import { checkSession, issueSession, type IssuedSession } from './sessions.ts';
+import { checkSession, issueSession, withBoundedSession, type IssuedSession } from './sessions.ts';
 import { readOrFallBack, readStale, type Consistency } from './stale-reads.ts';
 import { Transactions, type TransactionOutcome } from './transactions/transactions.ts';
 import type { WatchCall, WatchOutcome } from './watch/hub.ts';
@@ -123,7 +123,8 @@ export class KvService {
       checkSession(this.#ports, context.idempotencyKey) ??
       this.#withLeases([...then, ...otherwise], context, (checked, rest) => {
         const branches = { then: checked.slice(0, then.length), otherwise: checked.slice(then.length) };
-        return this.transactions.run({ ...transaction, ...branches }, rest);
+        const run = (named: RequestContext) => this.transactions.run({ ...transaction, ...branches }, named);
+        return withBoundedSession(this.#ports, transaction, rest, run);
       })
     );
   }
