@@ -106,6 +106,7 @@ export function createComponents(options: ReplicaOptions, wake: () => void): Com
   });
   const sweeper = new Sweeper({
     partition,
+    state: reader,
     storage,
     clock,
     limits,

@@ -7,11 +7,15 @@
  * time. It skips the rest for items that are long overdue; otherwise the backlog could grow without bound. It remembers
  * how far it has swept and when the next item expires, so it reads nothing until then.
  *
+ * A key that a transaction has locked cannot expire. The sweeper passes over it, and returns when the lock has ended.
+ *
  * The sweeper also checkpoints the log clock of an idle partition that holds leases or keys with a TTL.
  */
 import { encodeCommand } from '../../kv/command.ts';
 import type { SweepCommand } from '../../kv/commands/sweep.ts';
-import type { DueKey, MachineState, RememberedAt, StateWrite } from '../../kv/types.ts';
+import type { Intent } from '../../kv/intents.ts';
+import { lockName } from '../../kv/transaction-table.ts';
+import type { DueKey, MachineState, RememberedAt, StateReader, StateWrite } from '../../kv/types.ts';
 import type { ReplicaOutcome } from '../options.ts';
 import type { StateConfig } from '../../config/config.ts';
 import type { Clock } from '../../ports/clock.ts';
@@ -25,6 +29,7 @@ export type SweepLimits = Pick<
 
 export interface SweeperOptions {
   readonly partition: PartitionId;
+  readonly state: Pick<StateReader, 'transactions'>;
   readonly storage: Pick<Storage, 'dueKeys' | 'rememberedResults'>;
   readonly clock: Pick<Clock, 'monotonicMs'>;
   readonly limits: SweepLimits;
@@ -47,6 +52,8 @@ export class Sweeper {
   readonly #options: SweeperOptions;
   readonly #due = new Order();
   readonly #remembered = new Order();
+  /** The intents whose expired keys were passed over, each with the earliest of their expiry times. */
+  readonly #skipped = new Map<Intent, number>();
   #busy = false;
   #stopped = false;
   /** Monotonic, ms: unless there is hurry. */
@@ -76,9 +83,25 @@ export class Sweeper {
 
   isDue(state: MachineState, logTime: number): boolean {
     if (this.#busy) return false;
+    if (this.#skipped.size > 0) this.#revisitUnlocked();
     const needsCheckpoint =
       logTime - state.logTime >= clockCheckpointMs && (state.expiring > 0 || this.#options.hasLeases());
     return needsCheckpoint || this.#hasItemsToSweep(state, logTime);
+  }
+
+  #revisitUnlocked(): void {
+    const table = this.#options.state.transactions();
+    for (const [intent, expiresAt] of this.#skipped) {
+      if (table.find(intent.id)?.record === intent) continue;
+      this.#skipped.delete(intent);
+      this.#due.added(expiresAt);
+    }
+  }
+
+  #maybeSkip({ key, expiresAt }: DueKey): boolean {
+    const holder = this.#options.state.transactions().holderOf(lockName(key));
+    if (holder !== undefined) this.#skipped.set(holder, Math.min(expiresAt, this.#skipped.get(holder) ?? Infinity));
+    return holder !== undefined;
   }
 
   #hasItemsToSweep(state: MachineState, logTime: number): boolean {
@@ -129,18 +152,21 @@ export class Sweeper {
       limit: limit - due.length,
       placeOf: placeOfRemembered,
     });
-    if (this.#stopped || due.length + old.length === 0) {
+    const unlocked = this.#stopped ? [] : due.filter((item) => !this.#maybeSkip(item));
+    if (this.#stopped || unlocked.length + old.length === 0) {
+      this.#due.gone(due.map(placeOfDue));
       this.#busy = false;
       return;
     }
-    propose(encodeCommand(sweepOf(due, old)), (outcome) => {
+    propose(encodeCommand(sweepOf(unlocked, old)), (outcome) => {
       this.#busy = false;
       const now = clock.monotonicMs();
       this.#restsUntil = now + (now - startedAt) * (100 / sweepPercent - 1);
       // Whatever else became of it: what is left is found again by the next look.
       if (outcome.type !== 'result') return;
-      // A locked key was skipped, and must be found again.
-      if (outcome.result.type === 'swept' && outcome.result.expired === due.length) this.#due.gone(due.map(placeOfDue));
+      // A key that was locked in the meantime is still there, and must be found again.
+      if (outcome.result.type === 'swept' && outcome.result.expired === unlocked.length)
+        this.#due.gone(due.map(placeOfDue));
       this.#remembered.gone(old.map(placeOfRemembered));
     });
   }
