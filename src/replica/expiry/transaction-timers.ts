@@ -22,8 +22,8 @@ const resolvingMax = 64;
 export class TransactionTimers {
   readonly #options: TransactionTimersOptions;
   readonly #retryAt = new WeakMap<TransactionRecord, number>();
-  /** By home partition, so that an unavailable one does not delay the others. */
-  readonly #resolving = new Map<number, number>();
+  /** By `partitionsNeeded`, so that an unavailable partition delays only the records that need it. */
+  readonly #resolving = new Map<string, number>();
 
   constructor(options: TransactionTimersOptions) {
     this.#options = options;
@@ -36,7 +36,7 @@ export class TransactionTimers {
     const now = this.#options.now();
     for (const record of table.records()) {
       const isDue = now >= (this.#retryAt.get(record) ?? record.at + record.timeoutMs);
-      if (isDue && (this.#resolving.get(record.id.home) ?? 0) < resolvingMax) {
+      if (isDue && (this.#resolving.get(partitionsNeeded(record)) ?? 0) < resolvingMax) {
         this.#resolve(record).catch(this.#options.onFailure);
       }
     }
@@ -44,12 +44,22 @@ export class TransactionTimers {
 
   async #resolve(record: TransactionRecord): Promise<void> {
     const { partition, onTransactionOverdue, now } = this.#options;
-    const count = (change: number): void =>
-      void this.#resolving.set(record.id.home, (this.#resolving.get(record.id.home) ?? 0) + change);
+    const needed = partitionsNeeded(record);
+    const count = (change: number): void => {
+      const resolving = (this.#resolving.get(needed) ?? 0) + change;
+      if (resolving === 0) this.#resolving.delete(needed);
+      else this.#resolving.set(needed, resolving);
+    };
     this.#retryAt.set(record, Infinity);
     count(1);
     await onTransactionOverdue(partition, record);
     count(-1);
     this.#retryAt.set(record, now() + retryMs);
   }
+}
+
+/** An intent is resolved by asking its home, and a commit by telling its participants. */
+function partitionsNeeded(record: TransactionRecord): string {
+  if (record.type === 'intent') return String(record.id.home);
+  return record.decision.participants.map(({ partition }) => partition).join();
 }
