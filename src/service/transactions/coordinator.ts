@@ -18,6 +18,9 @@
  *
  * An attempt waits for locks only in ascending order of partitions, so no cycle forms. With several other partitions, the
  * first attempt prepares them in parallel and does not wait.
+ *
+ * The deadline never leaves keys locked. The coordinator releases the intents that it knows of. If the response to a prepare
+ * is late, the intent's timeout ends with the deadline, and its leader releases it.
  */
 import type { KvOutcome } from '../../cluster/routing/requests.ts';
 import { transactionReadBytesMax } from '../../kv/commands/transaction.ts';
@@ -35,6 +38,7 @@ export interface SpanningTransaction {
   readonly shares: readonly Share[];
   readonly dedup: Dedup | undefined;
   readonly deadlineAt: number;
+  readonly failOnStall?: boolean | undefined;
 }
 
 interface Attempt extends SpanningTransaction {
@@ -49,6 +53,15 @@ type Done = Extract<KvOutcome, { type: 'done' }>;
 interface Retry {
   readonly type: 'retry';
   readonly outcome: KvOutcome;
+  /** A key that it could not wait for within the timeout of its locks. */
+  readonly lockedKey?: Uint8Array | undefined;
+}
+
+interface Prepared {
+  readonly type: 'share';
+  readonly share: PreparedShare;
+  readonly outcome: Done;
+  readonly tookMs: number;
 }
 
 /** It bounds how long a dead coordinator keeps keys locked. An attempt that outlives it is followed by a longer one. */
@@ -56,11 +69,17 @@ const firstTimeoutMs = 2000;
 const retryDelayMs = 10;
 /** An attempt needs at least this long. */
 const attemptMsMin = 150;
+/** An intent outlasts the deadline by this long, so that a decision made just in time still finds it. */
+const timeoutSlackMs = 50;
+/** A decision gets at least this long, even beyond the deadline. Giving up on it would leave the outcome unknown. */
+const decideMsMin = 150;
 
 export class Coordinator {
   readonly counts = { committed: 0, retried: 0, failed: 0, unknown: 0 };
   readonly resolver: Resolver;
   readonly #ports: ServicePorts;
+  /** A moving average of how long a decision takes. */
+  #decideMs: number | undefined;
 
   constructor(ports: ServicePorts) {
     this.#ports = ports;
@@ -69,20 +88,29 @@ export class Coordinator {
 
   /** Has the outcomes of a transaction in one partition. */
   async run(transaction: SpanningTransaction): Promise<KvOutcome> {
-    const { clock } = this.#ports;
+    const { backend, clock } = this.#ports;
+    const { deadlineAt, failOnStall } = transaction;
     let timeoutMs = firstTimeoutMs;
     for (let isParallel = transaction.shares.length > 2; ; isParallel = false) {
       const startedAt = clock.monotonicMs();
       const ended = await this.#attempt({ isParallel, timeoutMs, ...transaction });
-      if (ended.type !== 'retry' || clock.monotonicMs() + attemptMsMin >= transaction.deadlineAt) {
-        const outcome = ended.type === 'retry' ? ended.outcome : ended;
-        this.counts[kindOf(outcome)] += 1;
-        return outcome;
-      }
+      if (ended.type !== 'retry') return this.#counted(ended);
+      if (clock.monotonicMs() + attemptMsMin >= deadlineAt) return this.#counted(ended.outcome);
+      const key = ended.lockedKey;
+      if (key !== undefined || clock.monotonicMs() - startedAt > timeoutMs / 2) timeoutMs *= 2;
+      if (key !== undefined) {
+        // A read waits for the key while this transaction holds no lock.
+        const options = { route: 'forward', hops: 0, deadlineAt } as const;
+        const read = await backend.execute({ type: 'read', key, failOnStall }, options);
+        if (read.type !== 'value') return this.#counted(read.type === 'conflict' ? read : ended.outcome);
+      } else if (!isParallel) await new Promise<void>((resolve) => void clock.after(retryDelayMs, resolve));
       this.counts.retried += 1;
-      if (clock.monotonicMs() - startedAt > timeoutMs / 2) timeoutMs *= 2;
-      if (!isParallel) await new Promise<void>((resolve) => void clock.after(retryDelayMs, resolve));
     }
+  }
+
+  #counted(outcome: KvOutcome): KvOutcome {
+    this.counts[kindOf(outcome)] += 1;
+    return outcome;
   }
 
   async #attempt(attempt: Attempt): Promise<KvOutcome | Retry> {
@@ -97,6 +125,7 @@ export class Coordinator {
     const id = { home: home.partition, revision: first.share.result.revision };
     const prepared = [first.share];
     const waits = !attempt.isParallel;
+    let stepMs = first.tookMs;
     let unreadBytes = readBytesMax - bytesOf(first.share);
     for (const round of waits ? others.map((share) => [share]) : [others]) {
       const step = { id, readBytesMax: Math.floor(unreadBytes / round.length), waits, request: undefined };
@@ -105,6 +134,7 @@ export class Coordinator {
       for (const end of ends) {
         if (end.type === 'share') {
           unreadBytes -= bytesOf(end.share);
+          stepMs = Math.min(stepMs, end.tookMs);
           prepared.push(end.share);
         } else if (failure === undefined || failure.type === 'retry') failure = end;
       }
@@ -118,22 +148,40 @@ export class Coordinator {
       );
       return failure;
     }
-    return this.#decide(attempt, id, prepared);
+    // The prepares may have waited for locks, and the average may be out of date, so the smaller one counts.
+    const neededMs = 2 * Math.min(stepMs, this.#decideMs ?? Infinity);
+    if (this.#ports.clock.monotonicMs() + neededMs < attempt.deadlineAt) return this.#decide(attempt, id, prepared);
+    void this.resolver.release(
+      id,
+      prepared.map(({ partition }) => partition),
+    );
+    const detail =
+      'Too little time was left to commit the transaction. Retry it, with a longer timeout if this recurs.';
+    return { type: 'no_leader', partition: home.partition, detail };
   }
 
   async #prepare(
-    { shares, timeoutMs, deadlineAt }: Attempt,
+    { shares, timeoutMs: timeoutMsMax, deadlineAt, failOnStall }: Attempt,
     share: Share,
     step: Pick<Prepare, 'id' | 'readBytesMax' | 'waits' | 'request'>,
-  ): Promise<{ readonly type: 'share'; readonly share: PreparedShare; readonly outcome: Done } | KvOutcome | Retry> {
+  ): Promise<Prepared | KvOutcome | Retry> {
+    const { clock } = this.#ports;
+    const sentAt = clock.monotonicMs();
+    const leftMs = Math.max(0, Math.ceil(deadlineAt - sentAt));
+    const timeoutMs = Math.min(timeoutMsMax, leftMs + timeoutSlackMs);
     const { partition, transaction } = share;
     const failsEarly = shares.every((one) => one.transaction.otherwise.length === 0);
     const prepare = { step: 'prepare', ...step, timeoutMs, failsEarly, share: transaction } as const;
-    const outcome = await this.resolver.send(partition, prepare, deadlineAt);
-    if (outcome.type === 'conflict') return { type: 'retry', outcome };
+    const outcome = await this.resolver.send(partition, prepare, { deadlineAt, failOnStall });
+    if (outcome.type === 'conflict' && outcome.stalled !== true) {
+      if (!step.waits) return { type: 'retry', outcome };
+      // A participant waits no longer than the timeout. Any other conflict means that the deadline is too near.
+      if (step.id.revision !== 0 && timeoutMs < leftMs) return { type: 'retry', outcome, lockedKey: outcome.key };
+    }
     if (outcome.type === 'unknown' || outcome.type === 'in_progress') {
       // Nothing commits without a decision.
-      return { type: 'retry', outcome: { type: 'no_leader', partition, detail: outcome.detail } };
+      const detail = `Partition ${partition} did not prepare the transaction in the ${leftMs} ms that were left: ${outcome.detail}`;
+      return { type: 'retry', outcome: { type: 'no_leader', partition, detail } };
     }
     if (outcome.type !== 'done') return outcome;
     const { result, logTime } = outcome;
@@ -141,7 +189,8 @@ export class Coordinator {
       return {
         type: 'share',
         outcome,
-        share: { result, clockOffsetMs: logTime - this.#ports.clock.monotonicMs(), ...share },
+        share: { result, clockOffsetMs: logTime - clock.monotonicMs(), ...share },
+        tookMs: clock.monotonicMs() - sentAt,
       };
     }
     // Parallel prepares divide the read limit evenly, which may leave one of them too little.
@@ -152,7 +201,10 @@ export class Coordinator {
 
   async #decide(attempt: Attempt, id: TransactionId, prepared: readonly PreparedShare[]): Promise<KvOutcome | Retry> {
     const { resolver } = this;
-    const { dedup, deadlineAt } = attempt;
+    const { clock } = this.#ports;
+    const { dedup } = attempt;
+    const sentAt = clock.monotonicMs();
+    const deadlineAt = Math.max(attempt.deadlineAt, sentAt + decideMsMin);
     const result = combineShares(prepared);
     const decision: Decision = {
       branch: result.type === 'aborted' ? 'neither' : result.succeeded ? 'then' : 'otherwise',
@@ -163,8 +215,14 @@ export class Coordinator {
     };
     // Without an idempotency key the home need not know the results.
     const recorded = dedup === undefined && result.type === 'transaction' ? { ...result, results: [] } : result;
-    const outcome = await resolver.send(id.home, { step: 'decide', id, decision, result: recorded }, deadlineAt, dedup);
+    const outcome = await resolver.send(
+      id.home,
+      { step: 'decide', id, decision, result: recorded },
+      { deadlineAt, dedup },
+    );
     const done = outcome.type === 'done' ? outcome : undefined;
+    const tookMs = clock.monotonicMs() - sentAt;
+    if (done !== undefined) this.#decideMs = (7 * (this.#decideMs ?? tookMs) + tookMs) / 8;
     if (done?.replayed === false && done.result.type === result.type) {
       void resolver.finish(id, decision);
       return { ...done, result };

@@ -12,6 +12,12 @@ import type { ServicePorts } from '../backend.ts';
 
 type Settled = Extract<KvOutcome, { type: 'done' }> & { readonly result: Extract<CommandResult, { type: 'settled' }> };
 
+interface StepOptions {
+  readonly deadlineAt?: number | undefined;
+  readonly dedup?: Dedup | undefined;
+  readonly failOnStall?: boolean | undefined;
+}
+
 /** Finished transactions of one home are collected for this long and forgotten in one entry. Nobody waits for it. */
 const forgetDelayMs = 250;
 const forgetIdsMax = 1000;
@@ -25,9 +31,10 @@ export class Resolver {
   }
 
   /** Sends a step once. */
-  send(partition: number, step: TwoPhaseStep, deadlineAt = this.#deadline(), dedup?: Dedup): Promise<KvOutcome> {
+  send(partition: number, step: TwoPhaseStep, options: StepOptions = {}): Promise<KvOutcome> {
+    const { deadlineAt = this.#deadline(), dedup, failOnStall } = options;
     const body = encodeCommand({ type: 'two_phase', ...step }, dedup);
-    const request = { type: 'write', partition: partition as PartitionId, body } as const;
+    const request = { type: 'write', partition: partition as PartitionId, body, failOnStall } as const;
     return this.#ports.backend.execute(request, { route: 'forward', hops: 0, deadlineAt });
   }
 
@@ -57,7 +64,7 @@ export class Resolver {
   }
 
   async #abortUnlessCommitted(id: TransactionId, deadlineAt?: number): Promise<Settled | undefined> {
-    const outcome = await this.send(id.home, { step: 'abort', id }, deadlineAt);
+    const outcome = await this.send(id.home, { step: 'abort', id }, { deadlineAt });
     return outcome.type === 'done' && outcome.result.type === 'settled'
       ? { ...outcome, result: outcome.result }
       : undefined;

@@ -61,7 +61,8 @@ export class Transactions {
   ): Promise<KvOutcome> | Refusal {
     const ports = this.#ports;
     const body = encodeCommand(transaction, dedup);
-    return this.#checkSize(body.length) ?? ports.backend.execute({ type: 'write', key, body }, routed(ports, context));
+    const request = { type: 'write', key, body, failOnStall: context.failOnStall } as const;
+    return this.#checkSize(body.length) ?? ports.backend.execute(request, routed(ports, context));
   }
 
   #span(
@@ -83,7 +84,12 @@ export class Transactions {
     const keyBytes = anyCommand.keys(transaction).reduce((bytes, key) => bytes + 2 + key.length, 0);
     return (
       this.#checkSize(anyCommand.bytes(transaction) + keyBytes + prepareOverheadBytes) ??
-      this.coordinator.run({ shares, dedup, deadlineAt: deadlineOf(this.#ports, context) })
+      this.coordinator.run({
+        shares,
+        dedup,
+        deadlineAt: deadlineOf(this.#ports, context),
+        failOnStall: context.failOnStall,
+      })
     );
   }
 
