@@ -2,7 +2,7 @@
 import { assert, unreachable } from '../base/assert.ts';
 import type { KvOutcome } from '../cluster/routing/requests.ts';
 import type { KeyOutcome } from '../service/kv-service.ts';
-import { lockedDetail } from '../service/refusal.ts';
+import { lockedDetailOf } from '../service/refusal.ts';
 import { failure, refusalFailure, type Failure } from './failure.ts';
 
 const retryAfter = ['Retry-After', '1'] as const;
@@ -21,9 +21,12 @@ export function outcomeFailure(outcome: KeyOutcome, kind: 'read' | 'write', targ
     case 'partition_stopped':
     case 'disk_full':
       return unavailable(outcome.type, outcome.detail, outcome.partition);
-    case 'conflict':
+    case 'conflict': {
       // Clients of the first release retry reads only on the codes that they know.
-      return unavailable(kind === 'read' ? 'no_leader' : 'txn_conflict', lockedDetail, outcome.partition);
+      const code = kind === 'read' ? 'no_leader' : 'txn_conflict';
+      const locked = unavailable(code, lockedDetailOf(outcome.key), outcome.partition);
+      return outcome.stalled === true ? { ...locked, stalled: true } : locked;
+    }
     case 'restoring':
       return unavailable(outcome.type, restoringDetail, outcome.partition);
     case 'overloaded':

@@ -137,8 +137,8 @@ export type ReplicaOutcome =
   | { readonly type: 'not_leader' }
   /** A read found the partition closed for a restore, after confirming leadership. */
   | { readonly type: 'restoring' }
-  /** A transaction kept the keys locked until the deadline. */
-  | { readonly type: 'conflict' }
+  /** A transaction has locked `key`, and the request cannot get it in time. See `Waiting.failOnStall` for `stalled`. */
+  | { readonly type: 'conflict'; readonly key?: Uint8Array; readonly stalled?: true }
   | { readonly type: 'overloaded'; readonly detail: string }
   | { readonly type: 'disk_full'; readonly detail: string }
   | { readonly type: 'unknown'; readonly detail: string }

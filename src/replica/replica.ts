@@ -32,6 +32,7 @@ import type { AppliedRead } from './read/applied-read.ts';
 import type { LogByteLimits } from './log-compactor.ts';
 import type { Driven, ReplicaOptions, ReplicaOutcome, ReplicaQueues, StaleRead } from './options.ts';
 import type { ReadQuery } from './pending.ts';
+import type { WriteOptions } from './write/lock-queue.ts';
 import type { WriteHold } from './write/write-hold.ts';
 
 export class Replica implements Driven {
@@ -122,13 +123,13 @@ export class Replica implements Driven {
   // Requests. `answer` is called exactly once, at most a tick after `deadlineAt`.
 
   /** Proposes an encoded command. The log takes ownership of `body`. */
-  propose(body: Buffer, deadlineAt: number, answer: (outcome: ReplicaOutcome) => void): void {
-    this.#parts.locks.write(body, deadlineAt, answer);
+  propose(body: Buffer, deadlineAt: number, answer: (outcome: ReplicaOutcome) => void, options?: WriteOptions): void {
+    this.#parts.locks.write(body, deadlineAt, answer, options);
   }
 
   /** A linearizable read. */
-  read(query: ReadQuery, deadlineAt: number, answer: (outcome: ReplicaOutcome) => void): void {
-    this.#parts.reads.add({ query, deadlineAt, answer });
+  read(query: ReadQuery, deadlineAt: number, answer: (outcome: ReplicaOutcome) => void, failOnStall?: boolean): void {
+    this.#parts.reads.add({ query, deadlineAt, answer, failOnStall });
   }
 
   /** Reads the local state in any role. Undefined if the replica has stopped or has not applied anything yet. */

@@ -1,3 +1,4 @@
+import { quoteKey } from '../base/quote-key.ts';
 import type { Origin } from '../cluster/routing/requests.ts';
 import { touchedBytesMax } from '../kv/commands/touch.ts';
 import { leaseRecordsMax } from '../kv/leases.ts';
@@ -18,8 +19,13 @@ export function refusal(code: Refusal['code'], detail: string): Refusal {
   return { type: 'refused', code, detail };
 }
 
-export const lockedDetail =
-  'Another transaction kept a key of this request locked until the deadline. Retry the request.';
+export const lockedDetail = lockedDetailOf(undefined);
+
+/** Older leaders do not report the key. */
+export function lockedDetailOf(key: Uint8Array | undefined): string {
+  const locked = key === undefined ? 'a key of this request' : `the key ${quoteKey(key)}`;
+  return `Another transaction has locked ${locked}, and this request could not get its turn in time. Retry the request.`;
+}
 
 export const sessionExpired = refusal(
   'session_expired',

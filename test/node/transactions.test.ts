@@ -1,132 +1,17 @@
 /** Transactions across partitions on whole nodes, in virtual time, with chosen steps delayed, repeated or lost. */
 import { describe, expect, test } from 'vitest';
-import type { KvOutcome, KvRequest } from '../../src/cluster/routing/requests.ts';
-import { decodeCommand } from '../../src/kv/command.ts';
+import type { KvOutcome } from '../../src/cluster/routing/requests.ts';
 import type { Operation } from '../../src/kv/commands/table.ts';
-import type { Comparison, TransactionCommand } from '../../src/kv/commands/transaction.ts';
+import type { Comparison } from '../../src/kv/commands/transaction.ts';
 import type { PartitionId } from '../../src/ports/ids.ts';
-import { allowAll, anonymous } from '../../src/service/access.ts';
-import type { KvBackend } from '../../src/service/backend.ts';
-import { KvService, type KeyOutcome } from '../../src/service/kv-service.ts';
+import { anonymous } from '../../src/service/access.ts';
 import { RequestMemory } from '../../src/service/memory-budget.ts';
 import { isRefusal } from '../../src/service/refusal.ts';
-import { linearizable } from '../../src/service/stale-reads.ts';
 import { clientContext } from '../../src/sim/workload/context.ts';
 import type { SimNode } from '../../src/sim/world/sim-node.ts';
 import { del, get, increment, put, touch } from '../kv/partition.ts';
-import { Nodes } from './world.ts';
-
-/** Receives a step such as `prepare 2`, and the function that sends it. */
-type Intercept = (step: string, send: () => Promise<KvOutcome>) => Promise<KvOutcome>;
-
-const never = new Promise<never>(() => undefined);
-const partitions = [1, 2, 3] as PartitionId[];
-
-class Client {
-  intercept: Intercept = (_, send) => send();
-  readonly steps: string[] = [];
-  readonly kv: KvService;
-  readonly node: SimNode;
-  readonly #nodes: Nodes;
-  readonly #backend: KvBackend;
-
-  constructor(nodes: Nodes, name = 'n1') {
-    this.node = nodes.node(name);
-    const ports = this.node.servicePorts();
-    if (ports === undefined) throw new Error(`${name} is down`);
-    const { backend } = ports;
-    const execute: KvBackend['execute'] = (request, options) => {
-      const step = stepOf(request);
-      this.steps.push(step);
-      const copy = (): KvRequest =>
-        request.type === 'write' ? { ...request, body: Buffer.from(request.body) } : request;
-      const send = () => (this.node.servicePorts() === ports ? this.start(backend.execute(copy(), options)) : never);
-      return this.intercept(step, send);
-    };
-    const intercepted = new Proxy(backend, {
-      get: (target, method: keyof KvBackend) => (method === 'execute' ? execute : target[method].bind(target)),
-    });
-    this.kv = new KvService({ ...ports, backend: intercepted }, allowAll);
-    this.#nodes = nodes;
-    this.#backend = backend;
-  }
-
-  start<T>(work: Promise<T>): Promise<T> {
-    this.#nodes.world.scheduler.promisesMove();
-    return this.node.counted(work);
-  }
-
-  async done<T>(work: Promise<T>): Promise<T> {
-    return (await this.#nodes.done(this.start(work), 60_000)).outcome;
-  }
-
-  /** One key of each partition. */
-  keys(prefix = 'k'): [string, string, string] {
-    return partitions.map((partition) => {
-      let n = 0;
-      while (this.#backend.partitionOf(Buffer.from(`${prefix}${n}`)) !== partition) n += 1;
-      return `${prefix}${n}`;
-    }) as [string, string, string];
-  }
-
-  txn(parts: Partial<TransactionCommand>, idempotencyKey?: string, timeoutMs = 5000) {
-    const transaction = { type: 'transaction', compare: [], then: [], otherwise: [], ...parts } as const;
-    return this.start(this.kv.transaction(transaction, clientContext(timeoutMs, idempotencyKey)));
-  }
-
-  write(operation: Parameters<KvService['write']>[0], timeoutMs = 5000): Promise<KeyOutcome> {
-    return this.start(
-      new Promise((answer, fail) => this.kv.write(operation, clientContext(timeoutMs), { answer, fail })),
-    );
-  }
-
-  async read(key: string, timeoutMs = 10_000): Promise<string | undefined> {
-    const outcome = await this.start(
-      new Promise<KeyOutcome>((answer, fail) => {
-        this.kv.get(Buffer.from(key), linearizable, clientContext(timeoutMs), { answer, fail });
-      }),
-    );
-    return outcome.type === 'value' ? outcome.record && Buffer.from(outcome.record.value).toString() : outcome.type;
-  }
-
-  values(keys: readonly string[]): Promise<(string | undefined)[]> {
-    return this.done(Promise.all(keys.map((key) => this.read(key))));
-  }
-
-  /** Delays the first such step until the returned function is called. */
-  hold(held: string): () => void {
-    let resume = (): void => undefined;
-    const resumed = new Promise<void>((resolve) => (resume = resolve));
-    let first = true;
-    this.intercept = (step, send) => {
-      if (step !== held || !first) return send();
-      first = false;
-      return resumed.then(send);
-    };
-    return () => {
-      this.#nodes.world.scheduler.promisesMove();
-      resume();
-    };
-  }
-}
-
-function stepOf(request: KvRequest): string {
-  const command = request.type === 'write' ? decodeCommand(request.body).command : undefined;
-  return command?.type === 'two_phase' && 'partition' in request
-    ? `${command.step} ${request.partition}`
-    : request.type;
-}
-
-async function start(): Promise<{ nodes: Nodes; client: Client; other: Client; keys: [string, string, string] }> {
-  const nodes = await Nodes.start({ partitions: 3 });
-  const client = new Client(nodes);
-  return { nodes, client, other: new Client(nodes, 'n2'), keys: client.keys() };
-}
-
-function unresolved(nodes: Nodes): number {
-  const replicas = nodes.all.flatMap((node) => partitions.flatMap((partition) => node.replica(partition) ?? []));
-  return replicas.flatMap((replica) => replica.unresolvedTransactions()).length;
-}
+import { Client, committed, increments, start, unresolved } from './transaction-world.ts';
+import type { Nodes } from './world.ts';
 
 function compare(key: string, tests: Partial<Comparison>): Comparison {
   return {
@@ -138,9 +23,6 @@ function compare(key: string, tests: Partial<Comparison>): Comparison {
     ...tests,
   };
 }
-
-const increments = (keys: readonly string[]): Operation[] => keys.map((key) => increment(key));
-const committed = { type: 'done', result: { type: 'transaction', succeeded: true } };
 
 test('runs the branch that all comparisons select, and returns results in request order', async () => {
   const { nodes, client, keys } = await start();

@@ -116,6 +116,16 @@ export class WriteAdmission {
     this.#answered += 1;
   }
 
+  /** An admitted write starts to wait for a locked key, which costs the disk nothing. */
+  suspend(): void {
+    this.#underWay -= 1;
+  }
+
+  /** Its wait has ended. Call it before `end`. */
+  resume(): void {
+    this.#underWay += 1;
+  }
+
   /** A turn of the event loop begins. */
   turn(): void {
     this.#turnBeforeAt = this.#turnAt;

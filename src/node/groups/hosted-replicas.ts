@@ -9,6 +9,7 @@ import type { LeaderHint, NodeId, PartitionId } from '../../ports/ids.ts';
 import type { ChangePoint, ChangesOutcome } from '../../replica/change-log.ts';
 import type { ReplicaOutcome, ReplicaQueues, TransferStanding } from '../../replica/options.ts';
 import type { Replica } from '../../replica/replica.ts';
+import type { WriteOptions } from '../../replica/write/lock-queue.ts';
 import { metadataPartition } from '../../cluster/map/records.ts';
 import type { ReplicaStatus } from '../../cluster/admin/status-types.ts';
 import type { LocalOutcome, RoutedReplicas } from '../../cluster/routing/local-replicas.ts';
@@ -19,7 +20,7 @@ import type { LocalChanges } from '../../service/watch/change-source.ts';
 import type { StalledWrites } from '../admission/stalled-writes.ts';
 import type { WriteAdmission } from '../admission/write-admission.ts';
 
-interface Write {
+interface Write extends WriteOptions {
   readonly body: Buffer;
   readonly deadlineAt: number;
   readonly answer: (outcome: ReplicaOutcome) => void;
@@ -124,9 +125,13 @@ export class HostedReplicas implements RoutedReplicas, LocalLeaderships, LocalCh
     const replica = this.#replicas.get(partition);
     if (replica === undefined) return answer({ type: 'not_leader', partition, hint: undefined });
     const settle = (outcome: ReplicaOutcome): void => answer(this.#local(replica, outcome));
-    if (request.type === 'write') this.#write(replica, { body: request.body, deadlineAt, answer: settle });
-    else if (request.type === 'read') replica.read({ type: 'key', key: request.key }, deadlineAt, settle);
-    else replica.read(request, deadlineAt, settle);
+    if (request.type === 'write') {
+      const { body, failOnStall } = request;
+      return this.#write(replica, { body, deadlineAt, answer: settle, failOnStall, load: this.#options.admission });
+    }
+    if (request.type !== 'read')
+      return replica.read(request, deadlineAt, settle, request.type === 'range' && request.failOnStall);
+    replica.read({ type: 'key', key: request.key }, deadlineAt, settle, request.failOnStall);
   }
 
   /** The rejection that a write would certainly get here, known before its body is read. Undefined on a follower. */
@@ -218,11 +223,12 @@ export class HostedReplicas implements RoutedReplicas, LocalLeaderships, LocalCh
   }
 
   /** Proposes an admitted write. */
-  #propose(replica: Replica, { body, deadlineAt, answer }: Write): void {
-    replica.propose(body, deadlineAt, (outcome) => {
+  #propose(replica: Replica, write: Write): void {
+    const settle = (outcome: ReplicaOutcome): void => {
       this.#options.admission.end();
-      answer(outcome);
-    });
+      write.answer(outcome);
+    };
+    replica.propose(write.body, write.deadlineAt, settle, write);
   }
 
   #local(replica: Replica, outcome: ReplicaOutcome): LocalOutcome {
@@ -247,8 +253,9 @@ export class HostedReplicas implements RoutedReplicas, LocalLeaderships, LocalCh
       case 'not_leader':
         return { type: 'not_leader', partition, hint: replica.leader() };
       case 'restoring':
-      case 'conflict':
         return { type, partition };
+      case 'conflict':
+        return { ...outcome, partition };
       case 'overloaded':
         return this.#overloaded(partition, outcome.detail);
       case 'disk_full':

@@ -4,8 +4,12 @@
  * Locks are checked when a command is applied, so this queue is not what keeps writes safe. It keeps them fair: a waiting
  * request claims its keys, and later writes of those keys queue behind it. A request that waits for a stalled transaction
  * claims nothing, so that one unavailable partition does not block keys that no transaction has locked.
+ *
+ * It also keeps a hot key productive. The first waiter of a long queue is the one with the least time left, and a
+ * transaction that locks the key too late to finish wastes the turn. So a write resumes only with enough time left, and is
+ * refused on arrival if the queue ahead of it would use that time up.
  */
-import { decodeCommand, settlesTransaction } from '../../kv/command.ts';
+import { decodeCommand, encodeCommand, settlesTransaction } from '../../kv/command.ts';
 import { anyCommand } from '../../kv/commands/table.ts';
 import type { Intent } from '../../kv/intents.ts';
 import { lockName, type ReadonlyTransactionTable } from '../../kv/transaction-table.ts';
@@ -13,10 +17,11 @@ import type { KeyRange, StateReader, StateWrite } from '../../kv/types.ts';
 import type { Clock } from '../../ports/clock.ts';
 import type { ReplicaLimits, ReplicaOutcome } from '../options.ts';
 import type { Waiting } from '../pending.ts';
+import { KeyQueues, slotsFor, type KeyQueue, type QueueMember } from './key-queues.ts';
 
 export interface LockQueueOptions {
   readonly state: Pick<StateReader, 'transactions'>;
-  readonly clock: Pick<Clock, 'monotonicMs'>;
+  readonly clock: Pick<Clock, 'monotonicMs' | 'after'>;
   /** Log time in ms. */
   readonly now: () => number;
   readonly leads: () => boolean;
@@ -25,9 +30,21 @@ export interface LockQueueOptions {
   readonly propose: (body: Buffer, deadlineAt: number, answer: (outcome: ReplicaOutcome) => void) => void;
 }
 
-type Request = Waiting<ReplicaOutcome>;
+/** The node's count of the writes that wait for its disk. A write leaves it while it waits for a lock. */
+export interface DiskLoad {
+  suspend(): void;
+  resume(): void;
+}
 
+export interface WriteOptions {
+  readonly load?: DiskLoad | undefined;
+  /** See `Waiting`. */
+  readonly failOnStall?: boolean | undefined;
+}
+
+type Request = Waiting<ReplicaOutcome>;
 type KeyBounds = Pick<KeyRange, 'from' | 'to'>;
+type Lock = readonly [name: string, holder: Intent];
 
 /** Lock names with `from` <= name < `to`. */
 interface NameRange {
@@ -35,33 +52,47 @@ interface NameRange {
   readonly to: string | undefined;
 }
 
-interface Waiter extends Request {
+interface Waiter extends Request, WriteOptions, QueueMember {
   readonly arrival: number;
-  /** The transactions that it waits for now. */
-  readonly blockers: (table: ReadonlyTransactionTable) => readonly Intent[];
+  /** The locks that it waits for now. */
+  readonly locks: (table: ReadonlyTransactionTable) => readonly Lock[];
   readonly resume: () => void;
-  /** The keys of a write. It claims them, and yields to the claims of earlier waiters. */
+  /** The keys of a write, sorted. It claims them, and yields to the claims of earlier waiters. */
   readonly names?: readonly string[];
   /** The range of a scan, which claims it against prepares only. */
   readonly range?: NameRange;
-  readonly isPrepare?: boolean;
+  /** The caller did not name the locked key, and may not be allowed to know it. */
+  readonly hidesKey?: boolean;
+  /** Set for a prepare whose transaction holds locks in another partition: how long it may wait. */
+  readonly waitMsMax?: number | undefined;
+  /** The oldest of `locks`, cached for as long as it is held. */
+  lock?: Lock | undefined;
   /** A prepare that was proposed keeps its claim until it is applied. */
   inFlight?: boolean;
 }
 
-const waitersMax = 1024;
-/** A transaction that has held its locks this long counts as stalled. */
-const stalledMs = 500;
+interface Entry {
+  readonly waiter: Waiter;
+  readonly queue: KeyQueue;
+  /** Monotonic ms. It precedes the deadline, at which the router would report an unknown outcome. */
+  readonly waitsUntil: number;
+}
 
-const conflict: ReplicaOutcome = { type: 'conflict' };
+/** A transaction that has held its locks this long counts as stalled, and this long after its timeout as stuck. */
+const stalledMs = 500;
+/** A stuck transaction may last for hours, and each waiter also occupies a request slot of HTTP and of the peer transport. */
+const stuckSlotsMax = 256;
+
 const notLeader: ReplicaOutcome = { type: 'not_leader' };
 
 export class LockQueue {
   readonly #options: LockQueueOptions;
   /** In order of arrival. */
-  #waiters: Waiter[] = [];
+  #entries: Entry[] = [];
+  readonly #queues = new KeyQueues();
   readonly #claimedNames = new Set<string>();
   #claimedRanges: NameRange[] = [];
+  #stuckSlots = 0;
   #arrivals = 0;
 
   constructor(options: LockQueueOptions) {
@@ -69,157 +100,263 @@ export class LockQueue {
   }
 
   /** Proposes a write, and proposes it again for as long as it finds its keys locked. */
-  write(body: Buffer, deadlineAt: number, answer: Request['answer']): void {
+  write(body: Buffer, deadlineAt: number, answer: Request['answer'], options?: WriteOptions): void {
+    const { state, leads, propose } = this.#options;
     const arrival = (this.#arrivals += 1);
-    if (this.#waiters.length > 0 && !settlesTransaction(body)) {
-      const { waiter, waits } = this.#writer(body, { arrival, deadlineAt, answer });
-      if (this.#isBlocked(waiter)) return waits ? this.#enqueue(waiter) : answer(conflict);
+    // A write of a locked key stays out of the log, where it would also fail the writes that share its entry.
+    if ((this.#entries.length > 0 || (leads() && state.transactions().hasLocks)) && !settlesTransaction(body)) {
+      const waiter = this.#writer(body, { arrival, deadlineAt, answer }, options);
+      const name = this.#blockedOn(waiter);
+      if (name !== undefined) return this.#enqueue(waiter, name);
     }
-    this.#options.propose(body, deadlineAt, (outcome) => {
-      if (!isLocked(outcome)) return answer(outcome);
-      const { waiter, waits } = this.#writer(body, { arrival, deadlineAt, answer });
-      if (waits) this.#enqueue(waiter);
-      else answer(conflict);
+    propose(body, deadlineAt, (outcome) => {
+      if (isLocked(outcome)) this.#wait(this.#writer(body, { arrival, deadlineAt, answer }, options));
+      else answer(outcome);
     });
   }
 
   /** Each of the following calls `resume` at a moment when the state may be read, or else responds to `request`. */
   whenUnlocked(key: Uint8Array, request: Request, resume: () => void): void {
     const name = lockName(key);
-    this.#read(request, { resume, blockers: (table) => holdersOf(table, [name]) });
+    this.#read(request, { resume, locks: (table) => locksOn(table, [name]) });
   }
 
   whenRangeUnlocked(keys: KeyBounds, request: Request, resume: () => void): void {
     const range = nameRange(keys);
-    this.#read(request, { resume, blockers: (table) => holdersIn(table, range), range });
+    this.#read(request, { resume, locks: (table) => locksIn(table, range), range });
   }
 
   /** Waits for the intents that exist now, but not for later ones. With `keys`, only for those that lock one of them. */
   afterIntents(request: Request, resume: () => void, keys?: KeyBounds): void {
-    const table = this.#options.state.transactions();
-    const existing =
-      keys === undefined
-        ? table.records().filter((record) => record.type === 'intent')
-        : holdersIn(table, nameRange(keys));
-    const blockers = (): Intent[] =>
-      existing.filter((intent) => this.#options.state.transactions().find(intent.id)?.record === intent);
-    this.#read(request, { resume, blockers });
+    const range = keys === undefined ? { from: '', to: undefined } : nameRange(keys);
+    const existing = locksIn(this.#options.state.transactions(), range);
+    const locks = (table: ReadonlyTransactionTable): Lock[] => existing.filter((lock) => isHeld(table, lock));
+    this.#read(request, { resume, locks, hidesKey: keys === undefined });
   }
 
   /** Called after each entry, so that a read sees its keys unlocked even if the next entry locks them again. */
   applied(writes: readonly StateWrite[]): void {
-    if (this.#waiters.length > 0 && writes.some(({ type }) => type === 'transaction')) this.#advance();
+    if (this.#entries.length > 0 && writes.some(({ type }) => type === 'transaction')) this.#advance();
   }
 
-  /** Responds a little before the deadline, at which the router would report an unknown outcome. */
   tick(): void {
-    if (this.#waiters.length === 0) return;
-    const { clock, limits } = this.#options;
-    const now = clock.monotonicMs() + 2 * limits.tickMs;
-    this.#reject(({ deadlineAt }) => deadlineAt <= now, conflict);
-    this.#advance();
+    if (this.#entries.length > 0) this.#advance();
   }
 
-  /** The replica has stopped or lost its leadership. */
+  /** The replica has stopped or lost its leadership. A write that is in the log gets its response from there. */
   clear(): void {
-    this.#reject(() => true, notLeader);
-    this.#advance();
-  }
-
-  #read(request: Request, waiter: Pick<Waiter, 'blockers' | 'resume' | 'range'>): void {
-    if (waiter.blockers(this.#options.state.transactions()).length === 0) return waiter.resume();
-    this.#enqueue({
-      deadlineAt: request.deadlineAt,
-      answer: request.answer,
-      arrival: (this.#arrivals += 1),
-      ...waiter,
-    });
-  }
-
-  #writer(body: Buffer, request: Request & { readonly arrival: number }): { waiter: Waiter; waits: boolean } {
-    const { command } = decodeCommand(body);
-    const prepare = command.type === 'two_phase' && command.step === 'prepare' ? command : undefined;
-    const names = anyCommand.keys(command).map(lockName);
-    const resume = (): void => {
-      // The log may hold the body of an earlier attempt, and a proposal is stamped in place.
-      this.#options.propose(Buffer.from(body), request.deadlineAt, (outcome) => {
-        if (waiter.inFlight === true) this.#waiters = this.#waiters.filter((other) => other !== waiter);
-        waiter.inFlight = false;
-        if (isLocked(outcome)) this.#insert(waiter);
-        else request.answer(outcome);
-        if (waiter.isPrepare === true) this.#advance();
-      });
-    };
-    const blockers = (table: ReadonlyTransactionTable): Intent[] => holdersOf(table, names);
-    const waiter: Waiter = { ...request, names, isPrepare: prepare !== undefined, blockers, resume };
-    return { waiter, waits: prepare?.waits ?? true };
-  }
-
-  #enqueue(waiter: Waiter): void {
-    this.#options.onWait();
-    if (this.#waiters.length < waitersMax) return this.#insert(waiter);
-    waiter.answer({ type: 'overloaded', detail: `${waitersMax} requests are already waiting for locked keys` });
-  }
-
-  #insert(waiter: Waiter): void {
-    if (!this.#options.leads()) return waiter.answer(notLeader);
-    this.#waiters.splice(this.#waiters.findLastIndex(({ arrival }) => arrival < waiter.arrival) + 1, 0, waiter);
-    // A write that shared its entry with a locked one has nothing to wait for.
-    if (this.#isBlocked(waiter)) this.#claim(waiter);
-    else this.#advance();
-  }
-
-  /** Resumes every waiter that nothing blocks, and rebuilds the claims. */
-  #advance(): void {
+    const waiting = this.#entries.filter(({ waiter }) => waiter.inFlight !== true);
+    this.#entries = this.#entries.filter(({ waiter }) => waiter.inFlight === true);
     this.#claimedNames.clear();
     this.#claimedRanges = [];
+    this.#stuckSlots = 0;
+    for (const entry of waiting) this.#reject(entry, notLeader);
+  }
+
+  #read(request: Request, parts: Pick<Waiter, 'locks' | 'resume' | 'range' | 'hidesKey'>): void {
+    const { deadlineAt, answer, failOnStall } = request;
+    const arrival = (this.#arrivals += 1);
+    this.#wait({ deadlineAt, answer, failOnStall, arrival, slots: 1, isPrepare: false, ...parts });
+  }
+
+  #writer(body: Buffer, request: Request & Pick<Waiter, 'arrival'>, options: WriteOptions | undefined): Waiter {
+    const { clock, limits, propose } = this.#options;
+    const { command, dedup } = decodeCommand(body);
+    const prepare = command.type === 'two_phase' && command.step === 'prepare' ? command : undefined;
+    const names = anyCommand.keys(command).map(lockName).sort();
+    const resume = (): void => {
+      // The log may hold the body of an earlier attempt, and a proposal is stamped in place.
+      if (prepare === undefined) return propose(Buffer.from(body), request.deadlineAt, settle);
+      // The coordinator gives up at the deadline, so a longer timeout would only keep the keys locked.
+      const leftMs = Math.max(0, Math.ceil(request.deadlineAt - clock.monotonicMs()));
+      const timeoutMs = Math.min(prepare.timeoutMs, leftMs + limits.tickMs);
+      propose(encodeCommand({ ...prepare, timeoutMs }, dedup), request.deadlineAt, settle);
+    };
+    const settle = (outcome: ReplicaOutcome): void => {
+      if (waiter.inFlight === true) this.#remove(waiter);
+      if (isLocked(outcome)) this.#wait(waiter, true);
+      else request.answer(outcome);
+      if (waiter.isPrepare) this.#advance();
+    };
+    const waiter: Waiter = {
+      ...request,
+      load: options?.load,
+      failOnStall: options?.failOnStall,
+      names,
+      slots: slotsFor(body),
+      isPrepare: prepare !== undefined,
+      // The home's intent ends after the timeout, so a later turn would be wasted.
+      waitMsMax: prepare?.waits === false ? 0 : prepare?.id.revision === 0 ? undefined : prepare?.timeoutMs,
+      locks: (table) => locksOn(table, names),
+      resume,
+    };
+    return waiter;
+  }
+
+  /** Nothing blocks a write that only shared its entry with a locked one. A write that `hadTurn` keeps its place. */
+  #wait(waiter: Waiter, hadTurn = false): void {
+    const name = this.#blockedOn(waiter);
+    if (name === undefined) waiter.resume();
+    else if (hadTurn && waiter.waitMsMax !== 0) this.#insert(waiter, name);
+    else this.#enqueue(waiter, name);
+  }
+
+  #enqueue(waiter: Waiter, name: string): void {
+    const { clock, onWait } = this.#options;
+    if (waiter.waitMsMax === 0) return waiter.answer(this.#conflict(waiter, name));
+    onWait();
+    const { prepares = 0, holdMs = 0 } = this.#queues.find(name) ?? {};
+    const turnAt = clock.monotonicMs() + prepares * holdMs;
+    const isTooLate = waiter.names !== undefined && turnAt + workMs(waiter, holdMs) > this.#waitsUntil(waiter);
+    if (isTooLate || !this.#queues.hasRoom(name, waiter) || !this.#mayStay(waiter)) {
+      return waiter.answer(this.#conflict(waiter, name));
+    }
+    this.#insert(waiter, name);
+  }
+
+  #insert(waiter: Waiter, name: string): void {
+    const { clock, limits, leads } = this.#options;
+    if (!leads()) return waiter.answer(notLeader);
+    const entry = { waiter, queue: this.#queues.join(name, waiter), waitsUntil: this.#waitsUntil(waiter) };
+    this.#entries.splice(this.#entries.findLastIndex((one) => one.waiter.arrival < waiter.arrival) + 1, 0, entry);
+    waiter.load?.suspend();
+    this.#claim(waiter);
+    // Ticks are too coarse for a short deadline.
+    const waitMs = entry.waitsUntil - clock.monotonicMs();
+    if (waitMs < 2 * limits.tickMs) clock.after(Math.max(0, Math.ceil(waitMs)), () => this.tick());
+  }
+
+  #waitsUntil({ deadlineAt, waitMsMax = Infinity }: Waiter): number {
+    const { clock, limits } = this.#options;
+    const nowMs = clock.monotonicMs();
+    const leftMs = Math.min(deadlineAt - nowMs, waitMsMax);
+    return nowMs + leftMs - Math.min(2 * limits.tickMs, leftMs / 2);
+  }
+
+  /** Resumes every waiter that nothing blocks, refuses those that are out of time, and rebuilds the claims. */
+  #advance(): void {
+    const { state, clock, now } = this.#options;
+    const nowMs = clock.monotonicMs();
+    this.#queues.observe(state.transactions(), now());
+    this.#claimedNames.clear();
+    this.#claimedRanges = [];
+    this.#stuckSlots = 0;
     const ready: Waiter[] = [];
-    this.#waiters = this.#waiters.filter((waiter) => {
-      if (waiter.inFlight !== true && !this.#isBlocked(waiter)) {
-        ready.push(waiter);
-        if (waiter.isPrepare !== true) return false;
-        waiter.inFlight = true;
+    const refused: Entry[] = [];
+    this.#entries = this.#entries.filter((entry) => {
+      const { waiter, queue, waitsUntil } = entry;
+      if (waiter.inFlight !== true) {
+        const isBlocked = this.#blockedOn(waiter) !== undefined;
+        const isTooLate = nowMs + workMs(waiter, queue.holdMs) >= waitsUntil;
+        if (isBlocked ? isTooLate || !this.#mayStay(waiter) : isTooLate && waiter.names !== undefined) {
+          refused.push(entry);
+          return false;
+        }
+        if (!isBlocked) {
+          ready.push(waiter);
+          waiter.load?.resume();
+          if (!waiter.isPrepare) {
+            this.#queues.leave(queue, waiter);
+            return false;
+          }
+          waiter.inFlight = true;
+        }
       }
       this.#claim(waiter);
       return true;
     });
+    for (const entry of refused) this.#reject(entry, this.#conflict(entry.waiter, entry.queue.name));
     for (const waiter of ready) waiter.resume();
   }
 
-  #isBlocked({ names = [], isPrepare, blockers }: Waiter): boolean {
+  /** The key that the waiter must wait for now, if any. Updates `waiter.lock`. */
+  #blockedOn(waiter: Waiter): string | undefined {
+    const table = this.#options.state.transactions();
+    if (waiter.lock === undefined || !isHeld(table, waiter.lock)) waiter.lock = oldest(waiter.locks(table));
     const isClaimed = (name: string): boolean =>
-      this.#claimedNames.has(name) ||
-      (isPrepare === true && this.#claimedRanges.some((range) => contains(range, name)));
-    return names.some(isClaimed) || blockers(this.#options.state.transactions()).length > 0;
+      this.#claimedNames.has(name) || (waiter.isPrepare && this.#claimedRanges.some((range) => contains(range, name)));
+    return waiter.lock?.[0] ?? waiter.names?.find(isClaimed);
   }
 
-  #claim({ names = [], range, blockers }: Waiter): void {
-    const { state, now } = this.#options;
-    if (blockers(state.transactions()).some(({ at }) => now() - at >= stalledMs)) return;
+  /** A transaction that waited for a stuck one would keep its keys in other partitions locked meanwhile. */
+  #mayStay(waiter: Waiter): boolean {
+    if (this.#failsOnStall(waiter)) return false;
+    if (!this.#waitsForStuck(waiter)) return true;
+    return waiter.waitMsMax === undefined && this.#stuckSlots + waiter.slots <= stuckSlotsMax;
+  }
+
+  #failsOnStall(waiter: Waiter): boolean {
+    return waiter.failOnStall === true && this.#waitsForStalled(waiter);
+  }
+
+  #waitsForStalled({ lock }: Waiter): boolean {
+    return lock !== undefined && this.#options.now() - lock[1].at >= stalledMs;
+  }
+
+  #waitsForStuck({ lock }: Waiter): boolean {
+    return lock !== undefined && this.#options.now() - lock[1].at >= lock[1].timeoutMs + stalledMs;
+  }
+
+  #claim(waiter: Waiter): void {
+    const { names = [], range } = waiter;
+    if (this.#waitsForStuck(waiter)) this.#stuckSlots += waiter.slots;
+    if (this.#waitsForStalled(waiter)) return;
     for (const name of names) this.#claimedNames.add(name);
     if (range !== undefined) this.#claimedRanges.push(range);
   }
 
-  /** A write that is in the log gets its response from there. */
-  #reject(selects: (waiter: Waiter) => boolean, outcome: ReplicaOutcome): void {
-    const rejected = new Set(this.#waiters.filter((waiter) => waiter.inFlight !== true && selects(waiter)));
-    this.#waiters = this.#waiters.filter((waiter) => !rejected.has(waiter));
-    for (const waiter of rejected) waiter.answer(outcome);
+  /** Names the lock that the waiter is blocked on, or else `name`. */
+  #conflict(waiter: Waiter, name: string): ReplicaOutcome {
+    return {
+      type: 'conflict',
+      ...(waiter.hidesKey !== true && { key: Buffer.from(waiter.lock?.[0] ?? name, 'latin1') }),
+      ...(this.#failsOnStall(waiter) && { stalled: true }),
+    };
   }
+
+  /** For a prepare that has left the log. */
+  #remove(waiter: Waiter): void {
+    const at = this.#entries.findIndex((entry) => entry.waiter === waiter);
+    for (const { queue } of this.#entries.splice(at, 1)) this.#queues.leave(queue, waiter);
+    waiter.inFlight = false;
+  }
+
+  /** `entry` is no longer in the list. */
+  #reject({ waiter, queue }: Entry, outcome: ReplicaOutcome): void {
+    this.#queues.leave(queue, waiter);
+    waiter.load?.resume();
+    waiter.answer(outcome);
+  }
+}
+
+/** The time that a waiter needs once it resumes. A transaction holds a key for at least two commits. */
+function workMs({ isPrepare, names }: Waiter, holdMs: number): number {
+  return holdMs * (isPrepare ? 1.5 : names === undefined ? 0 : 0.5);
 }
 
 function isLocked(outcome: ReplicaOutcome): boolean {
   return outcome.type === 'result' && outcome.result.type === 'locked';
 }
 
-function holdersOf(table: ReadonlyTransactionTable, names: readonly string[]): Intent[] {
-  return names.flatMap((name) => table.holderOf(name) ?? []);
+function isHeld(table: ReadonlyTransactionTable, [name, holder]: Lock): boolean {
+  return table.holderOf(name) === holder;
 }
 
-function holdersIn(table: ReadonlyTransactionTable, range: NameRange): Intent[] {
-  const holders = new Set<Intent>();
-  for (const [name, holder] of table.locks()) if (contains(range, name)) holders.add(holder);
-  return [...holders];
+function oldest(locks: readonly Lock[]): Lock | undefined {
+  return locks.reduce((one, other) => (one === undefined || other[1].at < one[1].at ? other : one), locks[0]);
+}
+
+function locksOn(table: ReadonlyTransactionTable, names: readonly string[]): Lock[] {
+  const locks: Lock[] = [];
+  for (const name of names) {
+    const holder = table.holderOf(name);
+    if (holder !== undefined) locks.push([name, holder]);
+  }
+  return locks;
+}
+
+function locksIn(table: ReadonlyTransactionTable, range: NameRange): Lock[] {
+  return [...table.locks()].filter(([name]) => contains(range, name));
 }
 
 function nameRange({ from, to }: KeyBounds): NameRange {
