@@ -6,6 +6,7 @@ import { ClusterCalls } from './cluster.ts';
 import { LeaseKeeper } from './leases/keeper.ts';
 import type { LeaseState } from './leases/lease-state.ts';
 import { SpareLeases } from './leases/spare-leases.ts';
+import { WaitingLines } from './leases/waiting-lines.ts';
 import { leaseLimits } from './leases/limits.ts';
 import { clientLimits } from './limits.ts';
 import { Operations, type WriteSettings } from './operations.ts';
@@ -27,6 +28,7 @@ export class Connection {
   readonly auth: AuthCalls;
   readonly keeper: LeaseKeeper;
   readonly spareLeases = new SpareLeases((lease) => this.discardLease(lease));
+  readonly waitingLines = new WaitingLines();
   readonly #timeoutMs: number | undefined;
   #closing = Promise.resolve();
 

@@ -110,9 +110,25 @@ it('a keepalive without a response is repeated on another node after a tenth of 
   expect(second!.node).not.toBe(first!.node);
 });
 
+it('an unavailable partition does not hold up the renewals of the others', async () => {
+  const { store, of } = await cluster({
+    'POST /v1/leases': (_, count) => ok({ id: `${count}-1`, ttlMs }),
+    'POST /v1/leases/keepalive': (request) => (idsOf(request).includes('1-1') ? 'never' : renewed(request)),
+  });
+  await store.lease();
+  await store.lease();
+  nowMs = 400;
+  await vi.waitUntil(() => of('POST /v1/leases/keepalive').length >= 1, patience);
+  nowMs = 500;
+  await vi.waitUntil(() => of('POST /v1/leases/keepalive').length >= 3, patience);
+  expect(of('POST /v1/leases/keepalive').map(idsOf).toSorted()).toEqual([['1-1'], ['1-1', '2-1'], ['2-1']]);
+});
+
 it('a waiter whose lease ran out is not given the lock, even if a node says so', async () => {
   const { store, of } = await cluster({ 'POST /v1/locks/a': () => ((nowMs = 900), granted) });
-  await expect(store.lock('a')).rejects.toMatchObject({ code: 'lease_lost' });
+  const waiting = store.lock('a');
+  await expect(waiting).rejects.toMatchObject({ code: 'lease_lost' });
+  await expect(waiting).rejects.toThrow('Lock "a"');
   await vi.waitUntil(() => of('DELETE /v1/leases/L1').length === 1, patience);
 });
 

@@ -105,6 +105,13 @@ describe('a lock', () => {
     expect(await store.tryLock(name, { ttl })).toBeDefined();
   });
 
+  it('times out for more waiters than keep a request open', async () => {
+    await store.lock('crowd', { ttl });
+    const waiting = Array.from({ length: 30 }, () => store.lock('crowd', { ttl, timeoutMs: 3500 }));
+    expect(await Promise.allSettled(waiting)).toMatchObject(waiting.map(() => ({ reason: { code: 'lock_held' } })));
+    await waiters('crowd', 0);
+  });
+
   it('is released when the function throws', async () => {
     await expect(store.withLock('throws', () => Promise.reject(new Error('mine')))).rejects.toThrow('mine');
     expect((await store.locks.get('throws')).holder).toBeUndefined();

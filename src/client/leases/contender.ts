@@ -13,10 +13,17 @@ import type { LeaseState } from './lease-state.ts';
 import type { LockName } from './lock-names.ts';
 import type { LockOptions } from './options.ts';
 import { change, hasCode } from './requests.ts';
+import type { Ticket } from './waiting-lines.ts';
 
 export interface Grant {
   readonly token: number;
   readonly key: string;
+}
+
+interface Wait {
+  readonly ticket: Ticket;
+  readonly untilMs: number;
+  readonly limits: CallLimits & { readonly signal: AbortSignal };
 }
 
 export class Contender {
@@ -60,17 +67,19 @@ export class Contender {
     this.lease.onEnd = () => stop.abort();
     const stopListening = signal && onAbort(signal, () => stop.abort());
     if (signal?.aborted === true) stop.abort();
+    const ticket = this.#connection.waitingLines.enter(this.name.path);
     try {
-      const grant = await this.#wait(value, untilMs, { ...limits, signal: stop.signal });
+      const grant = await this.#wait(value, { ticket, untilMs, limits: { ...limits, signal: stop.signal } });
       if (grant === undefined) await this.#finish(this.#connection.limits({})).catch(() => undefined);
       return grant;
     } catch (error) {
       if (hasCode(error, 'lease_not_found')) this.lease.lose('expired or was revoked during the wait.', error);
-      const reason = signal?.aborted === true ? new FlotillaError(abortedRefusal(signal)) : this.lease.check();
+      const reason = signal?.aborted === true ? new FlotillaError(abortedRefusal(signal)) : this.#leaseError();
       // The caller does not wait for this, because the cluster may be down.
       this.#connection.discardLease(this.lease);
       throw reason ?? error;
     } finally {
+      ticket.leave();
       stopListening?.();
     }
   }
@@ -92,12 +101,17 @@ export class Contender {
   }
 
   /** Repeats bounded requests, so that a frozen node is noticed. The contender keeps its place between them. */
-  async #wait(value: string | undefined, untilMs: number, limits: CallLimits): Promise<Grant | undefined> {
-    for (;;) {
+  async #wait(value: string | undefined, { ticket, untilMs, limits }: Wait): Promise<Grant | undefined> {
+    const { waitingLines } = this.#connection;
+    for (let mayRest = true; ;) {
       const leftMs = Math.max(0, Math.ceil(untilMs - performance.now()));
-      const stay = leftMs > leaseLimits.lockWaitMs;
+      const openMax = this.hasUnconfirmedLease ? leaseLimits.openRequestsWithSpareMax : leaseLimits.openRequestsMax;
+      const onlyJoins = mayRest && leftMs > 0 && waitingLines.openRequests >= openMax;
+      const stay = onlyJoins || leftMs > leaseLimits.lockWaitMs;
+      const waitMs = onlyJoins ? 0 : Math.min(leftMs, leaseLimits.lockWaitMs);
+      mayRest = false;
       try {
-        const grant = await this.#request({ value, stay, waitMs: Math.min(leftMs, leaseLimits.lockWaitMs) }, limits);
+        const grant = await this.#request({ value, stay, waitMs }, limits);
         // The response may have been delayed, or this process paused, for longer than the lease lasts.
         const ended = this.lease.check();
         if (ended !== undefined) throw ended;
@@ -108,6 +122,7 @@ export class Contender {
         if (error.code === 'lock_held') {
           this.hasUnconfirmedLease = false;
           if (!stay) return undefined;
+          if (ticket.isLineLong) mayRest = await this.#rest({ ticket, untilMs, limits });
         } else if (isTransient(error) && performance.now() < untilMs) {
           // The lease bounds these retries: it is lost if the outage lasts.
           await new Promise((resolve) => setTimeout(resolve, leaseLimits.lockRetryMs));
@@ -116,17 +131,47 @@ export class Contender {
     }
   }
 
+  /** Waits while other contenders of this store are ahead. Returns true if the line lost its order meanwhile. */
+  async #rest({ ticket, untilMs, limits }: Wait): Promise<boolean> {
+    const key = Buffer.concat([this.name.prefix, Buffer.from(this.lease.id)]);
+    const read = this.#connection.operations.get(key, {}, limits).then(
+      (entry) => ticket.setRevision(entry?.revision),
+      () => undefined,
+    );
+    // A contender that has a place only checks it, which must not delay a hand-off.
+    if (!ticket.hasPlace) await read;
+    const hadPlace = ticket.hasPlace;
+    await ticket.rest(untilMs, limits.signal);
+    return hadPlace && !ticket.hasPlace;
+  }
+
   async #request(
     { value, stay, waitMs }: { readonly value: string | undefined; readonly stay: boolean; readonly waitMs: number },
     limits: CallLimits,
   ): Promise<Grant> {
+    const { caller, waitingLines } = this.#connection;
     const json = { lease: this.lease.id, value, wait: waitMs === 0 ? 0 : `${waitMs}ms`, stay };
     const call = { ...change('POST', this.name.path, json), key: this.name.prefix, ...limits };
-    // Waiters must not use up the connections that the holder needs to finish.
-    const answer = await this.#connection.caller.call(waitMs === 0 ? call : { ...call, waitMs, unqueued: true });
-    if (answer.resent === true) this.#hasStrayRequest = true;
-    const { token, key } = jsonOf(answer, 'unknown') as Grant;
-    return { token, key };
+    const waits = waitMs > 0;
+    waitingLines.openRequests += Number(waits);
+    try {
+      // Waiters must not use up the connections that the holder needs to finish.
+      const answer = await caller.call(waits ? { ...call, waitMs, unqueued: true } : call);
+      if (answer.resent === true) this.#hasStrayRequest = true;
+      const { token, key } = jsonOf(answer, 'unknown') as Grant;
+      return { token, key };
+    } finally {
+      waitingLines.openRequests -= Number(waits);
+    }
+  }
+
+  /** Adds the lock's name to the loss of the lease. */
+  #leaseError(): FlotillaError | undefined {
+    const reason = this.lease.check();
+    if (reason?.code !== 'lease_lost') return reason;
+    const { code, outcome, retryable, cause } = reason;
+    const detail = `Lock ${JSON.stringify(this.name.given)} was not acquired. ${reason.detail}`;
+    return new FlotillaError({ code, detail, outcome, retryable, cause });
   }
 
   #canKeepLease(): boolean {

@@ -112,7 +112,9 @@ export class LeaseKeeper {
       // Leases that are nearly due go along, so that leases granted at different times come to share requests. Sorting
       // keeps those with a short TTL out of requests that may take long.
       const due = leases.filter((lease) => isNearlyDue(lease, nowMs)).sort((one, other) => one.ttlMs - other.ttlMs);
-      while (due.length > 0) void this.#renew(due.splice(0, leaseLimits.keepAliveIdsMax), nowMs);
+      for (const group of groupsOf(due)) {
+        while (group.length > 0) void this.#renew(group.splice(0, leaseLimits.keepAliveIdsMax), nowMs);
+      }
     }
     this.#wakeBy(leases.reduce((atMs, lease) => Math.min(atMs, lease.renewAtMs, lease.lostAtMs), Infinity));
   }
@@ -164,6 +166,21 @@ export class LeaseKeeper {
   #learnNodes(except?: string): void {
     this.#caller.learnNodes(this.#caller.nodes.any(new Set(except === undefined ? [] : [except])));
   }
+}
+
+/**
+ * A node responds only when every partition of a request has succeeded or timed out. Retries therefore go by partition,
+ * which an id starts with, so that an unavailable one does not cost the leases of the others.
+ */
+function groupsOf(leases: readonly LeaseState[]): Iterable<LeaseState[]> {
+  const groups = new Map<string | undefined, LeaseState[]>();
+  for (const lease of leases) {
+    const name = lease.attemptedAtMs > lease.renewedAtMs ? (/^\d+-/.exec(lease.id)?.[0] ?? '') : undefined;
+    const group = groups.get(name);
+    if (group === undefined) groups.set(name, [lease]);
+    else group.push(lease);
+  }
+  return groups.values();
 }
 
 function isNearlyDue({ renewAtMs, renewedAtMs, attemptedAtMs }: LeaseState, nowMs: number): boolean {

@@ -20,4 +20,12 @@ export const leaseLimits = {
   /** One request for a lock waits this long. A frozen node can delay a hand-off by this plus its share of the timeout. */
   lockWaitMs: 3000,
   lockRetryMs: 100,
+  /** A store's waiters for one lock that keep a request open. With several, a hand-off never waits for a request. */
+  activeWaiters: 8,
+  /**
+   * A waiting request has a connection of its own. With this many open, a contender first joins the queue in a request that
+   * does not wait. The limit is higher for one with a spare lease: it follows a release, so it is not part of a burst.
+   */
+  openRequestsMax: 32,
+  openRequestsWithSpareMax: 512,
 } as const;
