@@ -1,8 +1,11 @@
 /** Leases and locks next to a key that a stalled transaction has locked, on five whole nodes in virtual time. */
 import { expect, test } from 'vitest';
+import { keyHash } from '../../src/cluster/map/hash.ts';
 import type { LeaseId } from '../../src/kv/leases.ts';
 import type { PartitionId } from '../../src/ports/ids.ts';
-import type { Lease } from '../../src/service/leases/leases.ts';
+import { formatLeaseId, type Lease } from '../../src/service/leases/leases.ts';
+import type { Grant } from '../../src/service/locks/acquisition.ts';
+import { lockPrefix } from '../../src/service/locks/names.ts';
 import { RequestMemory } from '../../src/service/memory-budget.ts';
 import { put } from '../kv/partition.ts';
 import { Client, context } from './lease-world.ts';
@@ -80,4 +83,21 @@ test('a lease with keys in an unavailable partition is renewed, and loses its ot
   expect(await client.done(kv.leases.keepAlive([id], context))).toMatchObject([{ type: 'lease' }]);
   await nodes.run(4500);
   expect(keyCount()).toBe(0);
+});
+
+test('an unrelated lock is acquired, inspected, waited for and released', async () => {
+  const { nodes, client, kv, healthy, stall } = await start();
+  const [name] = client.keysIn(healthy);
+  await stall([name]);
+  await nodes.run(3000);
+  const request = { name, lease: { ttlMs: 60_000 }, value: Buffer.alloc(0), waitMs: 0, stay: false };
+  const first = (await client.done(kv.locks.acquire(request, context))) as Grant;
+  expect(first).toMatchObject({ type: 'granted' });
+  expect(nodes.world.map.partitionOf(keyHash(lockPrefix(name))).id).toBe(healthy);
+  const waiting = client.start(kv.locks.acquire({ ...request, waitMs: 60_000 }, context));
+  await nodes.run(30_000);
+  expect(await client.done(kv.locks.get(name, context))).toMatchObject({ holder: { token: first.token }, waiters: 1 });
+  const release = { name, lease: formatLeaseId(first.lease.id), token: first.token };
+  expect(await client.done(kv.locks.release(release, context))).toBeUndefined();
+  expect(await client.done(waiting)).toMatchObject({ type: 'granted' });
 });
