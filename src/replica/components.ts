@@ -140,6 +140,7 @@ export function createComponents(options: ReplicaOptions, wake: () => void): Com
     now: () => logClock.now(),
     limits,
     term: () => leadership.term,
+    leads: (): boolean => reads.isServing,
     point,
     locks,
     propose: (body, deadlineAt, answer) => proposals.admit(body, deadlineAt, answer),

@@ -81,7 +81,7 @@ export const raft = section(description, {
   rangeReadsMax: integer({
     default: 64,
     range: [1, 65_536],
-    description: 'Concurrent range reads from disk. Further reads get 429.',
+    description: 'Concurrent range reads from disk. Further reads wait for their turn.',
   }),
   readiesPerTurnMax: integer({
     default: 8,

@@ -4,9 +4,10 @@ import { prefixEnd } from '../../base/bytes.ts';
 import type { Config } from '../../config/config.ts';
 import { failure, refusalFailure, type Failure } from '../failure.ts';
 import { parseQuery, parseSwitch, parseTimeout } from './key-options.ts';
+import type { Page } from '../../service/scan/delivery.ts';
 import type { ScanQuery } from '../../service/scan/merge.ts';
 import { checkScanLimit } from '../../service/limits.ts';
-import { formatScanCursor, resumeScan } from '../../service/scan/cursor.ts';
+import { formatPageCursor, formatScanCursor, resumeScan } from '../../service/scan/cursor.ts';
 
 export interface ScanCall {
   readonly type: 'scan';
@@ -16,6 +17,8 @@ export interface ScanCall {
   readonly timeoutMs: number;
   /** The cursor that continues the scan after `key`. */
   readonly cursorAfter: (key: Uint8Array) => string;
+  /** Undefined after the last page. */
+  readonly cursorAfterPage: (page: Page) => string | undefined;
 }
 
 type Limits = Config['limits'];
@@ -75,7 +78,14 @@ export function parseScan(
   const cursor = values.get('cursor');
   const rest = cursor === undefined ? whole : resumeScan(whole, cursor);
   if ('type' in rest) return refusalFailure(rest);
-  return { type: 'scan', query: rest, limit, timeoutMs, cursorAfter: (key) => formatScanCursor(whole, key) };
+  return {
+    type: 'scan',
+    query: rest,
+    limit,
+    timeoutMs,
+    cursorAfter: (key) => formatScanCursor(whole, key),
+    cursorAfterPage: (page) => formatPageCursor(whole, page),
+  };
 }
 
 interface Bounds {

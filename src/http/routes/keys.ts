@@ -37,14 +37,13 @@ async function answerScan(context: FrontContext, exchange: Exchange, memory: Req
     if (scan.type === 'refused') return exchange.problem(refusalFailure(scan));
     return streamLines(context, exchange, call, scan.events);
   }
-  const page = await context.kv.scanPage(call, requestContext, memory);
+  const page = await context.kv.scanPage({ ...call, mayBeEmpty: true }, requestContext, memory);
   if (page.type === 'refused') return exchange.problem(refusalFailure(page));
   if (page.type === 'failed') return exchange.problem(outcomeFailure(page.outcome, 'read', ''));
   const inJson = (item: ScanItem): object => itemInJson(context, call, item);
   const items = page.items.filter(({ folder }) => folder === undefined).map(inJson);
   const prefixes = call.query.folding && page.items.filter(({ folder }) => folder !== undefined).map(inJson);
-  const cursor = page.more ? cursorAfter(call, page.items.at(-1)) : undefined;
-  exchange.json(200, { items, prefixes, cursor }, [...scanHeaders]);
+  exchange.json(200, { items, prefixes, cursor: call.cursorAfterPage(page) }, [...scanHeaders]);
 }
 
 /** Lines are buffered up to this length before they are sent. */

@@ -18,7 +18,7 @@ export function markLeased(state: StateReader, page: RangePage, range: KeyRange)
     if (bytes > range.bytesMax && values.length > 0) return { values, moreAfter: values.at(-1)?.key };
     values.push(item);
   }
-  return { values, moreAfter: page.moreAfter };
+  return { ...page, values };
 }
 
 function current(state: StateReader, { key, record: found }: KeyValue, { keysOnly }: KeyRange): KeyValue | undefined {

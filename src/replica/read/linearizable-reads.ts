@@ -44,6 +44,11 @@ export class LinearizableReads {
     return this.#pending.size + this.#asking;
   }
 
+  /** Whether this replica leads and has not stopped. */
+  get isServing(): boolean {
+    return !this.#stopped && this.#options.leads();
+  }
+
   /** Whether any waits for this group, whose ticks then watch over its deadline. */
   get hasPending(): boolean {
     return this.#pending.size > 0;

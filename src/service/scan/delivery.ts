@@ -1,5 +1,5 @@
 /** Delivers a scan as one page or as a stream, within its deadline and the memory budget. */
-import { prefixEnd } from '../../base/bytes.ts';
+import { prefixEnd, successor } from '../../base/bytes.ts';
 import { throughTag } from '../../cluster/map/hash.ts';
 import type { KvOutcome } from '../../cluster/routing/requests.ts';
 import type { PartitionId } from '../../ports/ids.ts';
@@ -8,12 +8,22 @@ import { deadlineOf, forwarded, type RequestContext } from '../context.ts';
 import { bytesToEncode, type RequestMemory } from '../memory-budget.ts';
 import type { Refusal } from '../refusal.ts';
 import { ScanMemory } from './memory.ts';
-import { scan, ScanFailure, type ScanItem, type ScanPorts, type ScanQuery } from './merge.ts';
+import {
+  scan,
+  ScanFailure,
+  startingAt,
+  type ScanItem,
+  type ScanPorts,
+  type ScanProgress,
+  type ScanQuery,
+} from './merge.ts';
 
 export interface ScanRequest {
   readonly query: ScanQuery;
   /** The most items to return. Undefined is `limits.scanKeysDefault` for a page, and no limit for a stream. */
   readonly limit: number | undefined;
+  /** The caller handles `Page.passed`, and so a page without items that is not the last. */
+  readonly mayBeEmpty?: boolean;
 }
 
 export interface PageRequest extends ScanRequest {
@@ -21,54 +31,99 @@ export interface PageRequest extends ScanRequest {
   readonly partitions?: readonly PartitionId[];
 }
 
-export type PageOutcome =
-  /** `more`: the range has keys after the last item, or with folders, may have. */
-  | { readonly type: 'page'; readonly items: readonly ScanItem[]; readonly more: boolean }
-  | { readonly type: 'failed'; readonly outcome: KvOutcome }
-  | Refusal;
+export interface Page {
+  readonly type: 'page';
+  readonly items: readonly ScanItem[];
+  /** The range may have keys after the last item. It certainly has, unless it has folders, expired or locked keys. */
+  readonly more: boolean;
+  /** Set if the page ends among expired keys. The next one starts after this key. */
+  readonly passed?: Uint8Array | undefined;
+}
+
+export type PageOutcome = Page | { readonly type: 'failed'; readonly outcome: KvOutcome } | Refusal;
 
 /** A stream yields items, and then exactly one `end` or `failed`. */
 export type ScanEvent =
   | { readonly type: 'items'; readonly items: readonly ScanItem[] }
-  /** `more`: the limit was reached, and the range has keys after the last item. */
+  /** `more`: the limit was reached, and the range may have keys after the last item. */
   | { readonly type: 'end'; readonly more: boolean }
   /** A refusal means that the caller has lost access. */
   | { readonly type: 'failed'; readonly outcome: KvOutcome | Refusal };
 
 /**
  * A page ends at its limit or at `limits.scanPageBytesMax`. One deadline covers all of it. A folder can cost a seek in
- * every partition, so a page with folders also ends once half its time is used: it could otherwise fail on every retry.
+ * every partition, and expired keys must be removed first. A page with folders or many expired keys therefore also ends
+ * once half its time is used: it could otherwise fail on every retry.
+ *
+ * A page that needs a key of a stalled transaction drops all that it has read, waits for that key, and starts again.
  */
 export async function readPage(
   ports: ServicePorts,
-  { query, limit = ports.limits.scanKeysDefault, partitions = partitionsOf(ports, query) }: PageRequest,
+  request: PageRequest,
   context: RequestContext,
   memory: RequestMemory,
 ): Promise<PageOutcome> {
   const { scanBytesMax, scanPageBytesMax } = ports.limits;
+  const { query, partitions = partitionsOf(ports, query) } = request;
   const deadlineAt = deadlineOf(ports, context);
-  const endEarlyAt = query.folding === undefined ? Infinity : (ports.clock.monotonicMs() + deadlineAt) / 2;
+  const halfTimeAt = (ports.clock.monotonicMs() + deadlineAt) / 2;
   const readAhead = new ScanMemory(memory, scanBytesMax + scanPageBytesMax);
-  const source = { ...scanPorts(ports, context, readAhead, deadlineAt), partitions };
-  const items: ScanItem[] = [];
-  const page = (more: boolean): PageOutcome => {
-    const responseBytes = items.reduce((sum, { key, record }) => sum + key.length + bytesToEncode(record.value), 0);
-    return memory.maybeReserve(responseBytes) ? { type: 'page', items, more } : memory.refusal;
-  };
-  let bytes = 0;
+  const isLate = (): boolean => ports.clock.monotonicMs() > halfTimeAt;
+  const base = scanPorts(ports, context, readAhead, deadlineAt);
+  const source = { ...base, read: explainingTimeouts(base.read, isLate), partitions, stopsAtLock: true };
   try {
-    for await (const found of scan(query, source, limit + 1)) {
-      for (const item of found) {
-        bytes += item.key.length + item.record.value.length;
-        if (items.length > 0 && (items.length === limit || bytes > scanPageBytesMax)) return page(true);
-        items.push(item);
+    for (;;) {
+      const page = await fillPage(ports, request, source, isLate);
+      if (page.type === 'page') {
+        const bytes = page.items.reduce((sum, { key, record }) => sum + key.length + bytesToEncode(record.value), 0);
+        return memory.maybeReserve(bytes) ? page : memory.refusal;
       }
-      if (ports.clock.monotonicMs() > endEarlyAt) return page(true);
+      readAhead.release();
+      await waitForKey(source, page);
     }
-    return page(false);
   } catch (error) {
     return failedBy(error);
   }
+}
+
+type Lock = NonNullable<ScanProgress['lock']>;
+
+async function fillPage(
+  { limits }: ServicePorts,
+  { query, limit = limits.scanKeysDefault, mayBeEmpty = false }: PageRequest,
+  source: ScanPorts,
+  isLate: () => boolean,
+): Promise<Page | ({ readonly type: 'locked' } & Lock)> {
+  const items: ScanItem[] = [];
+  const progress: ScanProgress = {};
+  /** The page so far, if it makes progress. */
+  const shortPage = (): Page | undefined => {
+    const passed = mayBeEmpty ? progress.passed : undefined;
+    return items.length > 0 || passed !== undefined ? { type: 'page', items, more: true, passed } : undefined;
+  };
+  let bytes = 0;
+  try {
+    for await (const found of scan(query, source, limit + 1, progress)) {
+      for (const item of found) {
+        bytes += item.key.length + item.record.value.length;
+        const isFull = items.length > 0 && (items.length === limit || bytes > limits.scanPageBytesMax);
+        if (isFull) return { type: 'page', items, more: true };
+        items.push(item);
+      }
+      const isSlow = query.folding !== undefined || progress.isSlow === true;
+      const endsHere = (isSlow && isLate()) || (items.length === limit && progress.passed !== undefined);
+      const page = endsHere ? shortPage() : undefined;
+      if (page !== undefined) return page;
+    }
+  } catch (error) {
+    const isOutOfTime = error instanceof ScanFailure && error.outcome.type === 'overloaded' && isLate();
+    const page = isOutOfTime && progress.isSlow === true ? shortPage() : undefined;
+    if (page === undefined) throw error;
+    return page;
+  }
+  const { lock } = progress;
+  if (lock !== undefined && items.length < limit) return { type: 'locked', ...lock };
+  return { type: 'page', items, more: lock !== undefined };
 }
 
 /** Reads only as fast as the caller consumes. Each read from a partition has a deadline, but the stream has none. */
@@ -79,23 +134,48 @@ export async function* streamScan(
   memory: RequestMemory,
 ): AsyncGenerator<ScanEvent> {
   const readAhead = new ScanMemory(memory, ports.limits.scanBytesMax);
-  const source = { ...scanPorts(ports, context, readAhead), partitions: partitionsOf(ports, query) };
+  const partitions = partitionsOf(ports, query);
+  // A single partition waits by itself, so that a range that fits one read is still read at one instant.
+  const source = { ...scanPorts(ports, context, readAhead), partitions, stopsAtLock: partitions.length > 1 };
   let left = limit;
   try {
-    for await (const items of scan(query, source, limit + 1)) {
-      if (items.length > left) {
-        yield { type: 'items', items: items.slice(0, left) };
-        yield { type: 'end', more: true };
-        return;
+    for (let rest = query; ;) {
+      const progress: ScanProgress = {};
+      for await (const items of scan(rest, source, left + 1, progress)) {
+        if (items.length > 0) yield { type: 'items', items: items.length > left ? items.slice(0, left) : items };
+        if (items.length > left) return yield { type: 'end', more: true };
+        left -= items.length;
+        readAhead.consumed(items);
       }
-      yield { type: 'items', items };
-      left -= items.length;
-      readAhead.consumed(items);
+      const { lock } = progress;
+      if (lock === undefined || left === 0) return yield { type: 'end', more: lock !== undefined };
+      readAhead.release();
+      await waitForKey(source, lock);
+      rest = startingAt(rest, lock.key);
     }
-    yield { type: 'end', more: false };
   } catch (error) {
     yield failedBy(error);
   }
+}
+
+/** Throws a ScanFailure if the key is still locked at the deadline. */
+async function waitForKey(source: ScanPorts, { partition, key }: Lock): Promise<void> {
+  const range = { from: key, to: successor(key), reverse: false, keysOnly: true, limit: 1, bytesMax: 0 };
+  const outcome = await source.read(partition, range);
+  if (outcome.type !== 'values') throw new ScanFailure(outcome);
+}
+
+/** A leader that has responded to this page is not to blame for a read that started with little time left. */
+function explainingTimeouts(read: ScanPorts['read'], isLate: () => boolean): ScanPorts['read'] {
+  const responded = new Set<PartitionId>();
+  return async (partition, range) => {
+    const startedLate = isLate();
+    const outcome = await read(partition, range);
+    if (outcome.type === 'values') responded.add(partition);
+    if (outcome.type !== 'no_leader' || !startedLate || !responded.has(partition)) return outcome;
+    const detail = 'the page was not complete within the timeout; lower its limit or raise the timeout';
+    return { type: 'overloaded', partition, detail, retryAfterMs: 0 };
+  };
 }
 
 /** A range whose keys all have the same tag lies in one partition. */
@@ -120,7 +200,9 @@ function scanPorts(
     frameBytesMax,
     read: async (partition, range) => {
       const options = forwarded(context, deadlineAt ?? deadlineOf(ports, context));
-      return memory.admit(await backend.execute({ type: 'range', partition, range }, options));
+      return memory.admit(
+        await backend.execute({ type: 'range', partition, range, failOnStall: context.failOnStall }, options),
+      );
     },
   };
 }

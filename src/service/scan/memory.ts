@@ -29,6 +29,13 @@ export class ScanMemory {
     return outcome;
   }
 
+  /** Everything that was read has been dropped. */
+  release(): void {
+    this.#memory.maybeReserve(-this.#reservedBytes);
+    this.#bufferedBytes = 0;
+    this.#reservedBytes = 0;
+  }
+
   consumed(items: readonly KeyValue[]): void {
     this.#bufferedBytes -= bytesOf(items);
   }

@@ -8,10 +8,13 @@
  * Memory: a partition holds at most one page and a quarter. A value larger than a page is *oversized*. Once oversized
  * values total `scanBytesMax`, partitions fetch only their next key, and the value when the merge reaches that key.
  *
+ * A partition's page can be empty because all its keys had expired. Its last key then takes part in the merge as a *gap*,
+ * so the caller learns how far the scan has come, and can end its own page there.
+ *
  * Folders: with a delimiter, a partition returns one key of each folder, and the merge delivers each folder once. A node
  * of an earlier version ignores the delimiter and returns every key. The result is the same, only slower.
  */
-import { prefixEnd, successor } from '../../base/bytes.ts';
+import { asBuffer, prefixEnd, successor } from '../../base/bytes.ts';
 import type { KvOutcome } from '../../cluster/routing/requests.ts';
 import { afterFolder, afterKey, folderOf, isEmptyRange, isInFolder } from '../../kv/folders.ts';
 import type { Folding, KeyRange, KeyValue } from '../../kv/types.ts';
@@ -32,9 +35,11 @@ export interface ScanQuery {
 
 export interface ScanPorts {
   readonly partitions: readonly PartitionId[];
-  read(partition: PartitionId, range: KeyRange): Promise<KvOutcome>;
+  readonly read: (partition: PartitionId, range: KeyRange) => Promise<KvOutcome>;
   /** Receives the items that were read but are not delivered, because their folder already was. */
   discard?(item: ScanItem): void;
+  /** The scan ends at a key that a stalled transaction has locked, instead of waiting. See `ScanProgress.lock`. */
+  readonly stopsAtLock?: boolean;
   readonly limits: ScanLimits;
   /** What another node answers comes in one frame. */
   readonly frameBytesMax: number;
@@ -58,6 +63,16 @@ export interface ScanItem extends KeyValue {
   readonly folder: Buffer | undefined;
 }
 
+/** The state of a scan as of the items that it has yielded. */
+export interface ScanProgress {
+  /** Set if expired keys follow the last item: every key up to and including this one is done. */
+  passed?: Uint8Array | undefined;
+  /** The scan has met more expired keys than a partition removes at once. */
+  isSlow?: boolean;
+  /** Set if the scan has ended at this locked key. Every key before it is done. */
+  lock?: { readonly partition: PartitionId; readonly key: Uint8Array };
+}
+
 /** A partition did not answer: the scan goes no further. */
 export class ScanFailure extends Error {
   override readonly name = 'ScanFailure';
@@ -76,19 +91,22 @@ const pieceBytesMin = 16 * 1024;
 const valueFieldsBytes = 64;
 
 /**
- * In the order asked for, as many at a time as are at hand: to wait for each by itself would cost more than all else. `wanted`: how many
- * will be taken, if that is known. Throws a ScanFailure.
+ * Yields the items in order, as many at a time as are available, and none after a gap. `wanted` is how many the caller
+ * will take, if that is known. Updates `progress`. Throws a ScanFailure.
  */
 export async function* scan(
   query: ScanQuery,
   ports: ScanPorts,
   wanted = Infinity,
+  progress: ScanProgress = {},
 ): AsyncGenerator<readonly ScanItem[]> {
   if (isEmptyRange(query)) return;
   const { partitions, limits } = ports;
   const size = pieceSize(ports, wanted);
   const oversized = { bytes: 0 };
-  const streams = partitions.map((partition) => new Stream(partition, query, { ports, oversized, wanted, ...size }));
+  const streams = partitions.map(
+    (partition) => new Stream(partition, query, { ports, oversized, wanted, progress, ...size }),
+  );
   const heap = new KeyHeap<{ readonly key: Uint8Array; readonly stream: Stream }>(query.reverse);
   const add = (stream: Stream): void => {
     const key = stream.nextKey();
@@ -105,10 +123,16 @@ export async function* scan(
     else if (item !== undefined) {
       ready.push(item);
       folder = item.folder;
+      progress.passed = undefined;
+    } else if (folder !== undefined && isInFolder(head.key, folder)) stream.skip(folder);
+    else if (stream.placeholder === 'gap') progress.passed = head.key;
+    else if (stream.placeholder === 'lock') {
+      progress.lock = { partition: stream.partition, key: head.key };
+      break;
     }
     if (stream.isDry()) {
       // Deliver first: a caller that has enough must not wait for another read.
-      if (ready.length > 0) yield ready;
+      if (ready.length > 0 || stream.placeholder === 'gap') yield ready;
       ready = [];
       if (item === undefined) await stream.readPage();
       else await readAhead(streams, limits.scanPiecesAtOnce);
@@ -152,26 +176,33 @@ type PieceSize = Pick<KeyRange, 'limit' | 'bytesMax'> & { readonly limitMax: num
 interface StreamOptions extends PieceSize {
   readonly ports: ScanPorts;
   readonly wanted: number;
+  readonly progress: ScanProgress;
   /** Shared by all streams of a scan. */
   readonly oversized: { bytes: number };
 }
 
+/** A key whose value was not fetched, the last of some expired keys, or a locked key. */
+interface Placeholder {
+  readonly type: 'deferred' | 'gap' | 'lock';
+  readonly key: Uint8Array;
+}
+
 /** One partition's keys, page by page. */
 class Stream {
-  readonly #partition: PartitionId;
+  readonly partition: PartitionId;
   readonly #options: StreamOptions;
   #range: KeyRange;
   /** In reverse order: the next item is the last. */
   #items: ScanItem[] = [];
   #bytes = 0;
-  /** The next key, if only the key was fetched. `#items` is then empty. */
-  #deferredKey: Uint8Array | undefined;
+  /** Stands in for the next item. `#items` is then empty. */
+  #placeholder: Placeholder | undefined;
   #ended = false;
   #itemsRead = 0;
 
   constructor(partition: PartitionId, query: ScanQuery, options: StreamOptions) {
     const { from, to, reverse, keysOnly, folding, metadata = false } = query;
-    this.#partition = partition;
+    this.partition = partition;
     this.#options = options;
     const { limit, bytesMax } = options;
     this.#range = {
@@ -183,19 +214,31 @@ class Stream {
       bytesMax,
       ...(folding && { folding }),
       ...(metadata && { markLeased: true }),
+      ...(options.ports.stopsAtLock === true && { stopsAtLock: true }),
     };
+  }
+
+  get placeholder(): Placeholder['type'] | undefined {
+    return this.#placeholder?.type;
   }
 
   /** After a read, undefined only at the end. */
   nextKey(): Uint8Array | undefined {
-    return this.#deferredKey ?? this.#items.at(-1)?.key;
+    return this.#placeholder?.key ?? this.#items.at(-1)?.key;
   }
 
-  /** Undefined if the next value was deferred. */
+  /** Undefined at a placeholder. */
   take(): ScanItem | undefined {
     const item = this.#items.pop();
     if (item !== undefined) this.#account(item, -1);
     return item;
+  }
+
+  /** At a placeholder in a folder that is already listed: continues after the folder. */
+  skip(folder: Buffer): void {
+    this.#placeholder = undefined;
+    this.#range = afterFolder(this.#range, folder);
+    this.#ended = isEmptyRange(this.#range);
   }
 
   /** Nothing is buffered, and the partition may have more. */
@@ -204,7 +247,7 @@ class Stream {
   }
 
   isLow(): boolean {
-    if (this.#ended || this.#deferredKey !== undefined) return false;
+    if (this.#ended || this.#placeholder !== undefined) return false;
     return this.#items.length <= this.#options.limit / 4 && this.#bytes <= this.#options.bytesMax / 4;
   }
 
@@ -218,7 +261,6 @@ class Stream {
     const items = await this.#read({});
     for (const item of items) this.#account(item, 1);
     this.#items = [...items.reverse(), ...this.#items];
-    this.#deferredKey = undefined;
     this.#itemsRead += items.length;
     if (items.filter(({ folder }) => folder !== undefined).length > items.length / 2) this.#askForTheRest();
   }
@@ -237,30 +279,38 @@ class Stream {
     const [item] = await this.#read({ keysOnly: true, limit: 1 });
     if (item === undefined) return;
     // Copied, because the key may be a view of a larger buffer.
-    this.#deferredKey = Buffer.from(item.key);
-    this.#range = startingAt(this.#range, this.#deferredKey);
+    const key = Buffer.from(item.key);
+    this.#placeholder = { type: 'deferred', key };
+    this.#range = startingAt(this.#range, key);
     this.#ended = false;
   }
 
-  /** Empty only at the end. Skips pages that hold nothing but expired keys. */
+  /** Sets a placeholder if the partition has more, but no item is available. */
   async #read(overrides: Partial<KeyRange>): Promise<ScanItem[]> {
-    while (!this.#ended) {
-      const outcome = await this.#options.ports.read(this.#partition, { ...this.#range, ...overrides });
-      if (outcome.type !== 'values') throw new ScanFailure(outcome);
-      const { values, moreAfter } = outcome.page;
-      const { logTime } = outcome;
-      const items = values.map(({ key, record, leased }) => ({
-        key,
-        record,
-        leased,
-        logTime,
-        folder: folderOf(key, this.#range.folding),
-      }));
-      if (moreAfter !== undefined) this.#range = startingAfter(this.#range, moreAfter, items.at(-1)?.folder);
-      this.#ended = moreAfter === undefined || isEmptyRange(this.#range);
-      if (items.length > 0) return items;
+    const outcome = await this.#options.ports.read(this.partition, { ...this.#range, ...overrides });
+    if (outcome.type !== 'values') throw new ScanFailure(outcome);
+    const { values, moreAfter, lockedAt } = outcome.page;
+    const { logTime } = outcome;
+    const items = values.map(({ key, record, leased }) => ({
+      key,
+      record,
+      leased,
+      logTime,
+      folder: folderOf(key, this.#range.folding),
+    }));
+    const last = items.at(-1);
+    let next: Placeholder | undefined;
+    if (lockedAt !== undefined) {
+      this.#range = startingAt(this.#range, lockedAt);
+      next = { type: 'lock', key: lockedAt };
+    } else if (moreAfter !== undefined) {
+      this.#range = startingAfter(this.#range, moreAfter, last?.folder);
+      next = { type: 'gap', key: moreAfter };
+      if (last === undefined || Buffer.compare(last.key, moreAfter) !== 0) this.#options.progress.isSlow = true;
     }
-    return [];
+    this.#ended = next === undefined || isEmptyRange(this.#range);
+    this.#placeholder = last === undefined && this.#items.length === 0 && !this.#ended ? next : undefined;
+    return items;
   }
 
   #account({ key, record }: ScanItem, sign: 1 | -1): void {
@@ -270,8 +320,9 @@ class Stream {
   }
 }
 
-function startingAt(range: KeyRange, key: Uint8Array): KeyRange {
-  return range.reverse ? { ...range, to: successor(key) } : { ...range, from: key };
+/** The rest of a range from `key` on, in the direction of reading. */
+export function startingAt<Range extends KeyRange | ScanQuery>(range: Range, key: Uint8Array): Range {
+  return range.reverse ? { ...range, to: successor(key) } : { ...range, from: asBuffer(key) };
 }
 
 /** Safety: only a folder that is `listed` is skipped. `key` may be an expired or deleted key of the next folder. */

@@ -137,13 +137,13 @@ describe('a range', () => {
     expect(await rangeOf(world, 'n1', { reverse: true })).toBe('c=stays … b');
   });
 
-  test('is refused when too many are being read', async () => {
+  test('waits when too many are being read', async () => {
     const world = await ledByN1({ rangeReadsMax: 2 });
     world.put('n1', 'a', 'x');
     await world.settle();
     const asked = [world.range('n1'), world.range('n1'), world.range('n1')];
     for (const one of asked) await settled(world, one);
-    expect(asked.map(shown).sort()).toEqual(['a=x', 'a=x', 'overloaded']);
+    expect(asked.map(shown).sort()).toEqual(['a=x', 'a=x', 'a=x']);
     expect(await rangeOf(world)).toBe('a=x');
   });
 });
