@@ -219,7 +219,25 @@ describe('a reader that takes nothing', () => {
     const closing = front.server.close(60_000);
     closed = true;
     await closing;
-    expect(front.node.watchesClosed).toBe(1);
+    // A socket reports that it has closed just after the server does.
+    await expect.poll(() => front.node.watchesClosed).toBe(1);
     client.leave();
+  });
+
+  it('shares one copy of a large value with other readers, and is counted until its connection closes', async () => {
+    await start();
+    const clients = [await open(), await open()];
+    for (const client of clients) client.answer.pause();
+    const sinks = [sinkAt(0), sinkAt(1)];
+    for (const sink of sinks) {
+      for (let at = 0; at < 48; at += 1) sink.event({ ...large }, onePartition, `c${at}`);
+      sink.end({ type: 'shutting_down' });
+      expect(sink.queuedBytes()).toBeGreaterThan(1024 * 1024);
+    }
+    const bodies = () => new Set(sinks.flatMap((sink) => [...(sink.connection?.sharedBodies() ?? [])]));
+    expect(bodies().size).toBe(1);
+    for (const client of clients) client.leave();
+    await expect.poll(() => sinks.map((sink) => sink.queuedBytes())).toEqual([0, 0]);
+    expect(bodies().size).toBe(0);
   });
 });

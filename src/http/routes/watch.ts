@@ -1,20 +1,17 @@
-/** Changes as they happen: server-sent events (WHATWG HTML, section 9.2), or the same as lines of JSON. */
-import { formatETag } from '../../api/etag.ts';
+/** The routes that start a watch or return a cursor. */
 import { problem } from '../../api/errors.ts';
 import type { WatchEnd, WatchSink } from '../../service/watch/watcher.ts';
 import type { WatchOutcome } from '../../service/watch/hub.ts';
 import type { Refusal } from '../../service/refusal.ts';
-import type { Change } from '../../kv/changes.ts';
-import type { AnswerStream } from '../server/answer-stream.ts';
 import type { Exchange } from '../server/exchange.ts';
 import { failure, refusalFailure, type Failure } from '../failure.ts';
 import type { FrontContext } from '../front-context.ts';
 import { outcomeFailure } from '../outcome-failure.ts';
 import { plainContext } from '../parse/key-options.ts';
 import { splitTarget } from '../parse/target.ts';
-import { asText } from '../parse/utf8.ts';
 import { parseWatch } from '../parse/watch-query.ts';
 import { eventStream, ndjson, refuse } from '../watch-resume.ts';
+import { asEvents, asLines, SharedBodies, sinkOf } from '../watch-sink.ts';
 import type { Route } from './route.ts';
 
 export const watchRoute: Route = {
@@ -64,13 +61,13 @@ async function answerWatch(context: FrontContext, exchange: Exchange): Promise<v
   const { headers, url = '' } = exchange.request;
   const call = parseWatch({ headers, query: splitTarget(url).query }, config.limits);
   if (call.type === 'failure') return exchange.problem(call);
-  const format = headers.accept?.includes(ndjson) === true ? asLine : asEvent;
+  const format = headers.accept?.includes(ndjson) === true ? asLines : asEvents;
   const { target, from, initial, timeoutMs } = call;
   const { connection } = exchange;
   // What comes behind it on the connection would wait for its end.
   connection.closing = true;
   const begin = (): WatchSink => {
-    const type = format === asLine ? ndjson : eventStream;
+    const type = format === asLines ? ndjson : eventStream;
     // Proxies are not to gather it, nor to keep it.
     const stream = exchange.stream([
       'Content-Type',
@@ -85,16 +82,26 @@ async function answerWatch(context: FrontContext, exchange: Exchange): Promise<v
     exchange.detach();
     // Its client knows that it has begun, whatever comes first and when.
     exchange.node.response.flushHeaders();
-    if (format === asEvent) stream.send(`retry: ${retryMs}\n\n`);
-    return sinkOf(stream, format, exchange.requestId());
+    if (format === asEvents) stream.send(`retry: ${retryMs}\n\n`);
+    const requestId = exchange.requestId();
+    const problemOf = (end: WatchEnd): object => problem({ ...failureOf(end), requestId });
+    return sinkOf({ exchange, stream, format, bodies: bodiesOf(context), problemOf });
   };
   const outcome = await kv.watch({ target, from, initial, begin }, plainContext(exchange, timeoutMs));
   if (outcome.type !== 'watching') return refuse(context, exchange, refusalOf(outcome));
   connection.whenClosed(outcome.close);
 }
 
-/** So long a browser waits before it comes back. */
+/** How long a browser waits before it reconnects. */
 const retryMs = 500;
+
+const bodiesByNode = new WeakMap<FrontContext, SharedBodies>();
+
+function bodiesOf(context: FrontContext): SharedBodies {
+  const bodies = bodiesByNode.get(context) ?? new SharedBodies();
+  bodiesByNode.set(context, bodies);
+  return bodies;
+}
 
 function refusalOf(outcome: Exclude<WatchOutcome, { type: 'watching' }> | Refusal): Failure {
   switch (outcome.type) {
@@ -118,45 +125,6 @@ function expired(detail: string): Failure {
       'Discard your copy and watch with initial=true, or take a new cursor (GET /v1/watch/cursor), read the keys, ' +
       'then watch from that cursor.',
   );
-}
-
-/** One thing that is told; without a cursor for what is no place to go on from. */
-type Format = (event: string, cursor: string | undefined, data: object | undefined) => string;
-
-const asEvent: Format = (event, cursor, data) => {
-  const id = cursor === undefined ? '' : `id: ${cursor}\n`;
-  // An event without data is not told to anybody.
-  return `${id}event: ${event}\ndata: ${JSON.stringify(data ?? {})}\n\n`;
-};
-
-const asLine: Format = (event, cursor, data) => `${JSON.stringify({ event, cursor, data })}\n`;
-
-function sinkOf(stream: AnswerStream, format: Format, requestId: string): WatchSink {
-  return {
-    event: (change, partition, cursor) => stream.send(format(change.type, cursor, changeInJson(change, partition))),
-    bookmark: (cursor) => stream.send(format('bookmark', cursor, undefined)),
-    synced: (cursor) => stream.send(format('synced', cursor, undefined)),
-    end: (end) => stream.end(format('end', undefined, problem({ ...failureOf(end), requestId }))),
-    queuedBytes: () => stream.queuedBytes,
-    drained: () => stream.drained(),
-  };
-}
-
-function changeInJson(change: Change, partition: number): object {
-  const { incarnation, revision } = change;
-  const key = asText(change.key);
-  const value = change.type === 'put' ? asText(change.value) : undefined;
-  const contentType = change.type === 'put' && change.contentType !== '' ? change.contentType : undefined;
-  return {
-    key: key.text,
-    keyBase64: key.base64,
-    value: value?.text,
-    valueBase64: value?.base64,
-    contentType,
-    revision,
-    etag: formatETag(incarnation, revision),
-    partition,
-  };
 }
 
 function failureOf(end: WatchEnd): Failure {

@@ -1,21 +1,24 @@
-/**
- * The changes of one partition as they happen, for all watchers of this node together: read once, told to each. It runs while anybody watches.
- */
-import type { ChangePoint } from '../../replica/change-log.ts';
+/** Reads a partition's changes once for all watchers of this node, and delivers each to those that it concerns. */
+import type { ChangePoint, ChangesOutcome } from '../../replica/change-log.ts';
 import type { Clock } from '../../ports/clock.ts';
 import type { PartitionId } from '../../ports/ids.ts';
+import type { WatchBuffers } from './buffers.ts';
+import type { CatchUpReads } from './catch-up-reads.ts';
 import type { ChangeSource } from './change-source.ts';
+import { WatcherIndex } from './watcher-index.ts';
 import type { Watcher } from './watcher.ts';
 
 export interface FeedOptions {
   readonly partition: PartitionId;
   readonly source: Pick<ChangeSource, 'poll'>;
+  readonly catchUp: CatchUpReads;
+  readonly buffers: WatchBuffers;
   readonly clock: Clock;
   readonly pollMs: number;
-  /** Nobody could be asked, or it is too far behind: it is tried again after so long. */
+  /** The delay after a read that no replica could serve. */
   readonly retryMs: number;
-  /** Whether a watcher has as much untaken as it may. */
-  readonly isFull: (watcher: Watcher) => boolean;
+  /** Its last poll has returned without a watcher left. The feed must not be used again. */
+  readonly onFinished: () => void;
 }
 
 /** Polls of the leader are short, because the local replica is not read while a frozen leader fails to answer one. */
@@ -24,6 +27,7 @@ const leaderPollMs = 500;
 export class Feed {
   readonly #options: FeedOptions;
   readonly #watchers = new Set<Watcher>();
+  readonly #index = new WatcherIndex();
   #position: ChangePoint;
   /** What the partition's leader had when it was last asked. */
   #goal: ChangePoint | undefined;
@@ -34,6 +38,7 @@ export class Feed {
   readonly #fromLeader = new Set<Watcher>();
   /** Identifies the loop that polls. A loop ends when it is no longer this one. */
   #loop: symbol | undefined;
+  #isPollingLeader = false;
 
   /** `position`: of the first who watches. */
   constructor(options: FeedOptions, position: ChangePoint) {
@@ -43,6 +48,10 @@ export class Feed {
 
   get partition(): PartitionId {
     return this.#options.partition;
+  }
+
+  get position(): ChangePoint {
+    return this.#position;
   }
 
   get watchers(): ReadonlySet<Watcher> {
@@ -55,14 +64,17 @@ export class Feed {
 
   add(watcher: Watcher): void {
     this.#watchers.add(watcher);
-    if (!this.#catchesUp(watcher)) void this.#follow(watcher);
-    // The first watcher that needs the leader cannot wait for a poll of the local replica to end.
-    const changesSource = watcher.fromLeader && this.#fromLeader.add(watcher).size === 1;
-    if (this.#loop === undefined || changesSource) void this.#run();
+    this.#index.add(watcher);
+    if (!this.#maybeFollow(watcher)) void this.#catchUp(watcher);
+    if (watcher.fromLeader) this.#fromLeader.add(watcher);
+    // A watcher that needs the leader cannot wait for a poll of the local replica to end.
+    if (this.#loop === undefined || (watcher.fromLeader && !this.#isPollingLeader)) void this.#run();
   }
 
   remove(watcher: Watcher): void {
-    this.#watchers.delete(watcher);
+    if (!this.#watchers.delete(watcher)) return;
+    watcher.fallBehind(this.partition);
+    this.#index.delete(watcher);
     this.#fromLeader.delete(watcher);
     if (this.isIdle) this.#settle();
   }
@@ -89,82 +101,91 @@ export class Feed {
     this.#distrustLocal = true;
   }
 
+  /** A poll cannot be canceled. So the feed outlives its last watcher until the poll returns, and new watchers reuse it. */
   async #run(): Promise<void> {
-    const { source, partition, pollMs, retryMs, clock, isFull } = this.#options;
+    const { source, partition, pollMs, onFinished } = this.#options;
     const loop = (this.#loop = Symbol());
     while (!this.isIdle && this.#loop === loop) {
-      const fromLeader = this.#fromLeader.size > 0;
+      const fromLeader = (this.#isPollingLeader = this.#fromLeader.size > 0);
       const found = await source.poll(partition, this.#position, {
         waitMs: fromLeader ? Math.min(pollMs, leaderPollMs) : pollMs,
         distrustLocal: fromLeader || this.#distrustLocal,
       });
       if (this.#loop !== loop) return;
-      if (found.type === 'changes') {
-        const from = this.#position;
-        this.#position = found.through;
-        for (const watcher of this.#watchers) {
-          if (watcher.behind.has(partition)) continue;
-          const keepsUp = watcher.at(partition).index >= from.index && !isFull(watcher);
-          if (!keepsUp || !watcher.tell(partition, found.entries, found.through, isFull)) void this.#follow(watcher);
-        }
-        if (this.#goal !== undefined && this.#isAt(this.#goal)) this.#settle();
-        continue;
-      }
       if (found.type === 'too_old') this.#lost(found.detail);
-      await new Promise<void>((resolve) => void clock.after(retryMs, resolve));
+      if (found.type === 'changes') this.#deliver(found);
+      else await this.#pause();
     }
-    if (this.#loop === loop) this.#loop = undefined;
+    if (this.#loop === loop) onFinished();
   }
 
-  /** No log reaches back to where this is: who is further on, or comes anew, is told from there. */
+  /** Safety: the position advances last. A watcher that has no room leaves the feed first, and so skips nothing. */
+  #deliver({ entries, through }: Extract<ChangesOutcome, { type: 'changes' }>): void {
+    const { partition, buffers } = this.#options;
+    for (const watcher of this.#index.candidatesFor(entries)) {
+      if (watcher.ended || watcher.isBehind(partition)) continue;
+      if (!watcher.tell(partition, entries, through, buffers)) void this.#catchUp(watcher);
+    }
+    this.#position = through;
+    if (this.#goal !== undefined && this.#isAt(this.#goal)) this.#settle();
+  }
+
+  /** No log reaches back to the feed's position. It continues from the lowest position of the watchers beyond it. */
   #lost(detail: string): void {
+    const { partition } = this;
     let next: ChangePoint | undefined;
     for (const watcher of [...this.#watchers]) {
-      const at = watcher.at(this.partition);
+      const at = watcher.at(partition);
       if (at.incarnation === this.#position.incarnation && at.index <= this.#position.index)
         watcher.end({ type: 'too_old', detail });
       else if (next === undefined || at.index < next.index) next = at;
     }
-    if (next !== undefined) this.#position = next;
+    if (next === undefined) return;
+    const following = [...this.#watchers].filter((watcher) => !watcher.isBehind(partition));
+    for (const watcher of following) watcher.fallBehind(partition);
+    this.#position = next;
+    for (const watcher of following) if (!watcher.ended && !this.#maybeFollow(watcher)) void this.#catchUp(watcher);
   }
 
-  /** Whether it is where the others are: told with them from now on. */
-  #catchesUp(watcher: Watcher): boolean {
+  /** Lets the watcher follow this feed if it has reached its position. */
+  #maybeFollow(watcher: Watcher): boolean {
     const { index, incarnation } = watcher.at(this.partition);
-    if (incarnation === this.#position.incarnation && index >= this.#position.index) {
-      watcher.behind.delete(this.partition);
-      return true;
-    }
-    watcher.behind.add(this.partition);
-    return false;
+    if (incarnation !== this.#position.incarnation || index < this.#position.index) return false;
+    watcher.follow(this.partition, this);
+    return true;
   }
 
-  /** Takes a watcher through the log, as fast as it takes what it is told, until it is where the others are. */
-  async #follow(watcher: Watcher): Promise<void> {
-    const { source, partition, retryMs, clock, isFull } = this.#options;
-    watcher.behind.add(partition);
-    // There is something to tell, so a replica here that has nothing is behind itself.
-    let elsewhere = false;
+  /** Takes a watcher through the log, as fast as it reads, until it has reached the feed's position. */
+  async #catchUp(watcher: Watcher): Promise<void> {
+    const { partition, buffers } = this.#options;
+    watcher.fallBehind(partition);
+    // The feed has read further, so a local replica that returns nothing is lagging.
+    let isLocalLagging = false;
     for (;;) {
-      await watcher.sink.drained();
-      if (this.#isOver(watcher) || this.#catchesUp(watcher)) return;
-      if (!isFull(watcher)) {
-        const distrustLocal = this.#distrustLocal || elsewhere;
-        const found = await source.poll(partition, watcher.at(partition), { waitMs: 0, distrustLocal });
-        if (this.#isOver(watcher)) return;
-        if (found.type === 'too_old') return watcher.end(found);
-        // Those of other partitions come at the same time, and may have filled it: then this is read again later.
-        if (found.type === 'changes' && !isFull(watcher)) {
-          if (found.through.index > watcher.at(partition).index) {
-            watcher.tell(partition, found.entries, found.through, isFull);
-            watcher.assuredAt = clock.monotonicMs();
-            continue;
-          }
-          elsewhere = true;
-        }
-      }
-      await new Promise<void>((resolve) => void clock.after(retryMs, resolve));
+      await buffers.room(watcher);
+      if (this.#isOver(watcher) || this.#maybeFollow(watcher)) return;
+      const step = await this.#catchUpOnePage(watcher, this.#distrustLocal || isLocalLagging);
+      if (step === 'empty') isLocalLagging = true;
+      if (step !== 'read') await this.#pause();
     }
+  }
+
+  /** A function of its own, so that the page is not retained while the watcher waits. */
+  async #catchUpOnePage(watcher: Watcher, distrustLocal: boolean): Promise<'read' | 'empty' | 'failed'> {
+    const { partition, catchUp, buffers, clock } = this.#options;
+    const found = await catchUp.read(partition, watcher.at(partition), distrustLocal);
+    if (this.#isOver(watcher)) return 'read';
+    if (found.type === 'too_old') watcher.end(found);
+    if (found.type !== 'changes') return 'failed';
+    if (found.through.index <= watcher.at(partition).index) return 'empty';
+    watcher.tell(partition, found.entries, found.through, buffers);
+    watcher.assuredAt = clock.monotonicMs();
+    return 'read';
+  }
+
+  #pause(): Promise<void> {
+    const { clock, retryMs } = this.#options;
+    return new Promise((resolve) => void clock.after(retryMs, resolve));
   }
 
   #isOver(watcher: Watcher): boolean {

@@ -11,12 +11,15 @@ import type { PartitionMap } from '../../cluster/map/partition-map.ts';
 import type { KvOutcome } from '../../cluster/routing/requests.ts';
 import type { KeyBounds } from '../../kv/key-bounds.ts';
 import { BookmarkRound } from './bookmarks.ts';
+import { WatchBuffers } from './buffers.ts';
+import { CatchUpReads } from './catch-up-reads.ts';
 import type { ChangeSource } from './change-source.ts';
 import { keysOf, type Positions, type WatchCursor, type WatchPosition, type WatchTarget } from './cursor.ts';
 import { Feed } from './feed.ts';
 import type { ReadListingPage } from './listing-page.ts';
 import { Listing } from './listing.ts';
 import { mayLackWrites, type AskPoint } from './positions.ts';
+import { ReadSlots } from './read-slots.ts';
 import { SharedPoints } from './shared-points.ts';
 import { Watcher, type WatchSink } from './watcher.ts';
 
@@ -61,12 +64,16 @@ export type WatchOutcome =
   | { readonly type: 'too_many'; readonly detail: string }
   | { readonly type: 'failed'; readonly outcome: KvOutcome };
 
-const recountMs = 10;
+/** The pages of all listings together. They also count against the node's memory budget, of which this leaves most. */
+const listingBytesMax = 32 * 1024 * 1024;
 
 export class WatchHub {
   readonly #options: WatchHubOptions;
   /** For watches that begin. */
   readonly #points: SharedPoints;
+  readonly #buffers: WatchBuffers;
+  readonly #catchUp: CatchUpReads;
+  readonly #listingSlots: ReadSlots;
   readonly #feeds = new Map<PartitionId, Feed>();
   readonly #watchers = new Set<Watcher>();
   /** The watchers that are being sent their initial listing, and have not joined the feeds. */
@@ -75,12 +82,14 @@ export class WatchHub {
   #admitted = 0;
   #cancelRound: () => void = () => undefined;
   #rounds = false;
-  #queued = { bytes: 0, countedAt: -Infinity };
   #stopped = false;
 
   constructor(options: WatchHubOptions) {
     this.#options = options;
-    const { point: ask, clock, limits } = options;
+    const { point: ask, source, clock, limits } = options;
+    this.#buffers = new WatchBuffers(clock, limits);
+    this.#catchUp = new CatchUpReads(source, clock);
+    this.#listingSlots = new ReadSlots(clock, listingBytesMax);
     this.#points = new SharedPoints({ ask, clock, waitMs: limits.sharedQuestionMs });
   }
 
@@ -88,9 +97,9 @@ export class WatchHub {
     return this.#watchers.size;
   }
 
-  /** Told to all watchers and not taken by them, as it was a moment ago. */
+  /** The memory held by unread events and by the pages of listings. */
   get queuedBytes(): number {
-    return this.#queuedBytes();
+    return this.#buffers.measure() + this.#listingSlots.heldBytes;
   }
 
   async watch(call: WatchCall): Promise<WatchOutcome> {
@@ -169,13 +178,14 @@ export class WatchHub {
   }
 
   async #list(watcher: Watcher, read: ReadListingPage): Promise<void> {
-    const { map, source, clock, limits } = this.#options;
+    const { map, clock, limits } = this.#options;
     this.#listing.add(watcher);
     await new Listing(watcher, {
-      ...{ read, source, clock, limits },
+      ...{ read, clock, limits, catchUp: this.#catchUp, buffers: this.#buffers },
+      // A lock's queue is consumed at once, and must not wait for the listings of slow clients.
+      slots: watcher.fromLeader ? undefined : this.#listingSlots,
       point: (partition, deadlineAt) => this.#points.ask(partition, deadlineAt),
       partitionOf: (key) => map.partitionOf(keyHash(key)).id,
-      isFull: () => this.#isFull(watcher),
     }).run();
     this.#listing.delete(watcher);
     if (watcher.ended) return this.#close(watcher);
@@ -205,7 +215,7 @@ export class WatchHub {
 
   /** Looked at before anything is answered: later it could only be broken off. */
   async #tooOld(partition: PartitionId, from: WatchPosition): Promise<WatchOutcome | undefined> {
-    const found = await this.#options.source.poll(partition, from, { waitMs: 0, distrustLocal: false });
+    const found = await this.#catchUp.read(partition, from, false);
     return found.type === 'too_old' ? found : undefined;
   }
 
@@ -220,7 +230,9 @@ export class WatchHub {
         clock,
         pollMs: limits.pollMs,
         retryMs: limits.retryMs,
-        isFull: (watcher) => this.#isFull(watcher),
+        catchUp: this.#catchUp,
+        buffers: this.#buffers,
+        onFinished: () => this.#feeds.delete(partition),
       },
       position,
     );
@@ -228,33 +240,12 @@ export class WatchHub {
     return feed;
   }
 
-  /** One holds no more than its share, and all together no more than the node can give. */
-  #isFull({ sink }: Watcher): boolean {
-    const { bufferBytesMax, buffersBytesMax } = this.#options.limits;
-    const queued = sink.queuedBytes();
-    if (queued === 0) return false;
-    return queued > bufferBytesMax || this.#queuedBytes() > buffersBytesMax;
-  }
-
-  /** Told to all watchers and not taken by them; added up now and then, as it is asked for with every change. */
-  #queuedBytes(): number {
-    const now = this.#options.clock.monotonicMs();
-    if (now - this.#queued.countedAt < recountMs) return this.#queued.bytes;
-    let bytes = 0;
-    for (const { sink } of this.#watchers) bytes += sink.queuedBytes();
-    this.#queued = { bytes, countedAt: now };
-    return bytes;
-  }
-
   #close(watcher: Watcher): void {
     if (!this.#watchers.delete(watcher)) return;
     this.#admitted -= 1;
     watcher.ended = true;
-    for (const partition of watcher.partitions()) {
-      const feed = this.#feeds.get(partition);
-      feed?.remove(watcher);
-      if (feed?.isIdle === true) this.#feeds.delete(partition);
-    }
+    this.#buffers.remove(watcher);
+    for (const partition of watcher.partitions()) this.#feeds.get(partition)?.remove(watcher);
   }
 
   #startRounds(): void {
@@ -266,7 +257,7 @@ export class WatchHub {
 
   async #round(): Promise<void> {
     const round = new BookmarkRound(this.#options);
-    await Promise.all([...this.#feeds.values()].map((feed) => round.confirm(feed)));
+    await Promise.all([...this.#feeds.values()].filter(({ isIdle }) => !isIdle).map((feed) => round.confirm(feed)));
     if (this.#stopped) return;
     for (const watcher of [...this.#watchers]) {
       if (this.#listing.has(watcher)) continue;

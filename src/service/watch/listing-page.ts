@@ -74,6 +74,10 @@ export class ListingPage {
     return undefined;
   }
 
+  get bytes(): number {
+    return [...this.#entries.values()].reduce((sum, put) => sum + bytesOf(put), 0);
+  }
+
   /** The entries as puts, in key order. */
   puts(): readonly Change[] {
     return [...this.#entries].sort(([one], [other]) => (one < other ? -1 : 1)).map(([, put]) => put);

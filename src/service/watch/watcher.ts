@@ -1,6 +1,6 @@
 /**
- * One who watches: where it is in each partition, and what it is told. It never holds anything up: whoever takes changes more slowly than they come
- * goes its own way through the log until it has caught up, and is cut off, with the cursor of what it was told last, when it takes nothing at all.
+ * One watch: its position in each partition, and the delivery of its events. A slow watcher never delays others. It leaves
+ * the partition's feed and reads the log at its own pace until it has caught up.
  */
 import { successor } from '../../base/bytes.ts';
 import type { Change } from '../../kv/changes.ts';
@@ -26,10 +26,31 @@ export interface WatchSink {
   /** The initial listing is complete. */
   synced(cursor: string): void;
   end(end: WatchEnd): void;
-  /** Bytes that were told and not taken. */
+  /** The bytes that the reader has not taken, including shared bodies. */
   queuedBytes(): number;
-  /** Resolves once most of it is taken, or when nobody is there any more. */
+  /** Resolves once most of them are taken, or the reader has gone. */
   drained(): Promise<void>;
+  /** Absent for a watcher inside this process. */
+  readonly connection?: SinkConnection;
+}
+
+export interface SinkConnection {
+  /** The queued values that other connections may be sending too. */
+  sharedBodies(): Iterable<Uint8Array>;
+  /** Grows whenever the reader takes something, even part of an event. */
+  sentBytes(): number;
+  /** Closes the connection and drops what is queued. */
+  abort(): void;
+}
+
+/** Decides whether an event fits into the buffers, and counts it if so. */
+export interface Admission {
+  maybeAdmit(watcher: Watcher, change: Change): boolean;
+}
+
+/** A feed, as a watcher sees it. Every change up to `position` has been offered to the watchers that follow it. */
+interface Followed {
+  readonly position: ChangePoint;
 }
 
 export class Watcher {
@@ -41,9 +62,8 @@ export class Watcher {
   readonly #name: Uint8Array;
   readonly #cluster: number;
   readonly #positions: Map<PartitionId, WatchPosition>;
-  /** Partitions in which it goes its own way. */
-  readonly behind = new Set<PartitionId>();
-  /** Monotonic ms: so far it was certain that it was told everything. */
+  readonly #feeds = new Map<PartitionId, Followed>();
+  /** When it was last certain that no change is missing, in monotonic ms. */
   assuredAt: number;
   ended = false;
   #unlisted: Uint8Array | undefined;
@@ -83,11 +103,23 @@ export class Watcher {
     return this.#position(partition);
   }
 
+  /** Whether it reads the partition's log by itself, instead of following the feed. */
   isBehind(partition: PartitionId): boolean {
-    return this.behind.has(partition);
+    return !this.#feeds.has(partition);
+  }
+
+  /** From now on its position advances with the feed's, which must first `tell` it every change that concerns it. */
+  follow(partition: PartitionId, feed: Followed): void {
+    this.#feeds.set(partition, feed);
+  }
+
+  fallBehind(partition: PartitionId): void {
+    this.#position(partition);
+    this.#feeds.delete(partition);
   }
 
   cursor(): string {
+    for (const partition of this.#feeds.keys()) this.#position(partition);
     const unlistedSuffix = this.#unlisted?.subarray(this.target.bytes.length);
     return formatCursor(this.#name, { cluster: this.#cluster, positions: this.#positions, unlistedSuffix });
   }
@@ -106,24 +138,16 @@ export class Watcher {
 
   /**
    * Delivers the changes that are new to this watcher, then advances to `through`. Returns false if it stopped early
-   * because the buffer filled: every event carries a cursor, so one page of the log can become many megabytes.
+   * because an event did not fit: every event carries a cursor, so one page of the log can become many megabytes.
    */
-  tell(
-    partition: PartitionId,
-    entries: readonly EntryChanges[],
-    through: ChangePoint,
-    isFull?: (watcher: Watcher) => boolean,
-  ): boolean {
-    let delivered = false;
+  tell(partition: PartitionId, entries: readonly EntryChanges[], through: ChangePoint, buffers?: Admission): boolean {
     for (const { index, changes } of entries) {
       const { index: told, done, incarnation } = this.#position(partition);
       if (index <= told) continue;
       for (const [at, change] of changes.entries()) {
         if (index === told + 1 && at < done) continue;
         if (!this.#concerns(change.key) || isReplaced(change, changes[at + 1])) continue;
-        if (delivered && isFull?.(this) === true) return false;
-        delivered = true;
-        // Behind the last one there is nothing of the entry to come back for.
+        if (buffers?.maybeAdmit(this, change) === false) return false;
         const isLast = at === changes.length - 1;
         this.#positions.set(
           partition,
@@ -151,8 +175,14 @@ export class Watcher {
     return this.#unlisted === undefined || Buffer.compare(key, this.#unlisted) < 0;
   }
 
+  /** Advances to the feed's position first, if that is later. */
   #position(partition: PartitionId): WatchPosition {
-    return this.#positions.get(partition) ?? { incarnation: 0, index: 0, done: 0 };
+    const own = this.#positions.get(partition) ?? { incarnation: 0, index: 0, done: 0 };
+    const shared = this.#feeds.get(partition)?.position;
+    if (shared?.incarnation !== own.incarnation || shared.index <= own.index) return own;
+    const position = { incarnation: own.incarnation, index: shared.index, done: 0 };
+    this.#positions.set(partition, position);
+    return position;
   }
 }
 

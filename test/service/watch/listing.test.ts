@@ -5,6 +5,8 @@ import { defaults } from '../../../src/config/config.ts';
 import type { Change } from '../../../src/kv/changes.ts';
 import type { PartitionId } from '../../../src/ports/ids.ts';
 import { MemoryBudget } from '../../../src/service/memory-budget.ts';
+import { WatchBuffers } from '../../../src/service/watch/buffers.ts';
+import { CatchUpReads } from '../../../src/service/watch/catch-up-reads.ts';
 import type { Polled } from '../../../src/service/watch/change-source.ts';
 import { ListingPage } from '../../../src/service/watch/listing-page.ts';
 import { Listing } from '../../../src/service/watch/listing.ts';
@@ -48,10 +50,11 @@ async function list(polled: Polled, incarnation = 1): Promise<string[]> {
     clock,
     limits: defaults.watch,
     read: () => Promise.resolve(page),
-    source: { poll: () => Promise.resolve(polled) },
+    catchUp: new CatchUpReads({ poll: () => Promise.resolve(polled) }, clock),
     point: () => Promise.resolve({ type: 'point', point: { incarnation, index: 20 } } as KvOutcome),
     partitionOf: () => partition,
-    isFull: () => false,
+    buffers: new WatchBuffers(clock, defaults.watch),
+    slots: undefined,
   }).run();
   await clock.advance(2 * defaults.watch.contactMs);
   await done;
