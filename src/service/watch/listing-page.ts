@@ -27,12 +27,12 @@ export function listingReader(
   return async (from) => {
     const query = { from: asBuffer(from), to, reverse: false, keysOnly: false };
     const partitions = type === 'key' ? { partitions: [ports.backend.partitionOf(bytes)] } : {};
-    const request = { query, limit: ports.limits.scanKeysMax, ...partitions };
+    const request = { query, limit: ports.limits.scanKeysMax, mayBeEmpty: true, ...partitions };
     const readAhead = new RequestMemory(budget);
     const found = await readPage(ports, request, pageContext, readAhead).finally(() => readAhead.finish(0));
     if (found.type !== 'page') return found;
-    const last = found.more ? found.items.at(-1) : undefined;
-    const page = new ListingPage(from, last === undefined ? to : successor(last.key), found.more, budget);
+    const last = found.more ? (found.passed ?? found.items.at(-1)?.key) : undefined;
+    const page = new ListingPage(from, last === undefined ? to : successor(last), found.more, budget);
     for (const { key, record } of found.items) {
       const { value, contentType, revision, incarnation } = record;
       const refused = page.apply({ type: 'put', key, value, contentType, revision, incarnation });
