@@ -19,8 +19,6 @@ export function refusal(code: Refusal['code'], detail: string): Refusal {
   return { type: 'refused', code, detail };
 }
 
-export const lockedDetail = lockedDetailOf(undefined);
-
 /** Older leaders do not report the key. */
 export function lockedDetailOf(key: Uint8Array | undefined): string {
   const locked = key === undefined ? 'a key of this request' : `the key ${quoteKey(key)}`;

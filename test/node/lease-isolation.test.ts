@@ -7,6 +7,7 @@ import { formatLeaseId, type Lease } from '../../src/service/leases/leases.ts';
 import type { Grant } from '../../src/service/locks/acquisition.ts';
 import { lockPrefix } from '../../src/service/locks/names.ts';
 import { RequestMemory } from '../../src/service/memory-budget.ts';
+import type { Refusal } from '../../src/service/refusal.ts';
 import { put } from '../kv/partition.ts';
 import { Client, context } from './lease-world.ts';
 import { Nodes } from './world.ts';
@@ -71,7 +72,9 @@ test('a revocation deletes the keys that follow many locked ones, and reports th
   const puts = keys.slice(1000).map((key) => put(key, '', { lease: id }));
   await client.done(kv.batch(puts, context, new RequestMemory(kv.memory)));
   await stall(keys.slice(0, 999));
-  expect(await client.done(kv.leases.revoke(id, context))).toMatchObject({ code: 'outcome_unknown' });
+  const { code, detail } = (await client.done(kv.leases.revoke(id, context))) as Refusal;
+  expect(code).toBe('outcome_unknown');
+  expect(detail).toMatch(/locked the key "k\d+"/);
   expect(keyCount()).toBe(999);
 });
 

@@ -8,7 +8,7 @@ import { revisionOf } from '../../kv/revision.ts';
 import type { CommandResult } from '../../kv/types.ts';
 import type { PartitionId } from '../../ports/ids.ts';
 import type { ServicePorts } from '../backend.ts';
-import { isRefusal, lockedDetail, refusal, rejections, type Refusal } from '../refusal.ts';
+import { isRefusal, lockedDetailOf, refusal, rejections, type Refusal } from '../refusal.ts';
 
 export interface Records {
   readonly type: 'leases';
@@ -120,7 +120,7 @@ export function byPartition<Item>(
 export function refusalOf(outcome: KvOutcome): Refusal {
   if (outcome.type === 'shutting_down')
     return refusal('shutting_down', 'This node is shutting down. Try another node.');
-  if (outcome.type === 'conflict') return refusal('txn_conflict', lockedDetail);
+  if (outcome.type === 'conflict') return refusal('txn_conflict', lockedDetailOf(outcome.key));
   if (outcome.type === 'restoring')
     return refusal('restoring', 'A backup is being restored. Retry when it has finished.');
   assert(outcome.type === 'not_leader' || 'detail' in outcome, 'the outcome is a failure');
