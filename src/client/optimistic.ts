@@ -7,16 +7,18 @@
  */
 import { operationsMax } from '../api/limits.ts';
 import { optionCheckers } from './arguments.ts';
+import type { CallLimits } from './caller.ts';
 import { ConflictRetries } from './conflict-retries.ts';
 import type { Connection } from './connection.ts';
 import { FlotillaError, invalidArgument } from './flotilla-error.ts';
 import { keyList } from './get-many.ts';
 import { putOf } from './key-operation.ts';
 import type { KeySpace } from './key-space.ts';
+import { KeyTurns } from './key-turns.ts';
+import type { Operations } from './operations.ts';
 import type {
   BatchOperation,
   CallOptions,
-  Comparison,
   Entry,
   Key,
   Transaction,
@@ -36,7 +38,7 @@ export interface OptimisticSource {
 }
 
 export async function runOptimistic<Result>(
-  { connection, keys, commit }: OptimisticSource,
+  source: OptimisticSource,
   run: TransactionFunction<Result>,
   options: CallOptions,
 ): Promise<Result> {
@@ -46,70 +48,121 @@ export async function runOptimistic<Result>(
       'transaction takes a function, as in transaction(async (tx) => { … }). For a list of operations, call txn.',
     );
   }
-  const retries = new ConflictRetries('transaction', options.timeoutMs, connection.limits(options));
-  const read = (key: Key): Promise<Entry | undefined> => connection.operations.get(keys.key(key), {}, retries.limits());
+  const { timeoutMs } = options;
+  const turns = KeyTurns.of(source.connection.operations);
+  const retries = new ConflictRetries({
+    call: 'transaction',
+    timeoutMs,
+    limits: source.connection.limits(options),
+    turns,
+  });
+  let succeeded = false;
+  try {
+    const result = await attemptUntilDone(source, run, retries);
+    succeeded = true;
+    return result;
+  } finally {
+    retries.end(succeeded);
+  }
+}
+
+async function attemptUntilDone<Result>(
+  { connection, keys, commit }: OptimisticSource,
+  run: TransactionFunction<Result>,
+  retries: ConflictRetries,
+): Promise<Result> {
+  let earlier: Versions = new Map();
   for (;;) {
-    const attempt = new Attempt(keys, read);
-    const [ran] = await Promise.allSettled([(async () => run(attempt))()]);
-    const { compare, writes } = await attempt.end();
+    const attempt = new Attempt(keys, connection.operations, retries);
+    const [ran] = await Promise.allSettled([retries.run(() => run(attempt))]);
+    const { versions, writes } = await attempt.end();
     const then = ran.status === 'fulfilled' ? writes : [];
+    const compare = [...versions].map(([name, etag]) => ({ key: bytesNamed(name), etag }));
+    const rewritten = then.map(({ key }) => nameOf(key)).filter((name) => versions.has(name));
+    const stored = (name: string): string => storedName(keys, name);
+    let verdict: Verdict = { isValid: true };
     // A single read is a snapshot by itself.
-    const isValid = (then.length === 0 && compare.length <= 1) || (await tryCommit(commit, { compare, then }, retries));
-    if (isValid && ran.status === 'fulfilled') return ran.value;
-    if (isValid && ran.status === 'rejected') throw ran.reason;
-    await retries.backOff();
+    if (then.length > 0 || compare.length > 1) {
+      // A commit may queue behind others, and giving up on it would leave its outcome unknown.
+      const limits = retries.maybeWrite(rewritten.map(stored), Infinity);
+      verdict = limits === undefined ? { isValid: false } : await tryCommit(commit, { compare, then }, limits, retries);
+    }
+    if (verdict.isValid && ran.status === 'fulfilled') return ran.value;
+    if (verdict.isValid && ran.status === 'rejected') throw ran.reason;
+    // A failed commit does not say which comparison failed, but the reads of two attempts show it.
+    const read = [...versions.keys()];
+    const changed = read.filter((name) => earlier.has(name) && earlier.get(name) !== versions.get(name));
+    earlier = versions;
+    const suspects = changed.length > 0 ? changed : read;
+    await retries.retry({ read: read.map(stored), suspects: suspects.map(stored), cause: verdict.cause });
   }
 }
 
 async function tryCommit(
   commit: OptimisticSource['commit'],
   transaction: Required<Pick<Transaction, 'compare' | 'then'>>,
+  { timeoutMs, signal }: CallLimits,
   retries: ConflictRetries,
-): Promise<boolean> {
-  // A commit may queue behind others, and giving up on it would leave its outcome unknown.
-  const { timeoutMs, signal } = retries.limits(Infinity);
+): Promise<Verdict> {
   try {
-    return (await commit(transaction, signal === undefined ? { timeoutMs } : { timeoutMs, signal })).succeeded;
+    return {
+      isValid: (await commit(transaction, signal === undefined ? { timeoutMs } : { timeoutMs, signal })).succeeded,
+    };
   } catch (error) {
     if (!(error instanceof FlotillaError)) throw error;
     if (error.outcome === 'unknown' && transaction.then.length > 0) throw retries.undecided(error);
-    if (error.code === 'txn_conflict') return false;
+    if (error.code === 'txn_conflict') return { isValid: false, cause: error };
     throw error;
   }
 }
+
+interface Verdict {
+  readonly isValid: boolean;
+  readonly cause?: FlotillaError;
+}
+
+/** The ETag of each key that was read, or null if it was absent. */
+type Versions = ReadonlyMap<string, string | null>;
 
 type Write = Extract<BatchOperation, { op: 'put' | 'delete' }>;
 
 /** One run of the function. Keys are named by their bytes in Latin-1, so that a string and its UTF-8 are one key. */
 class Attempt implements Tx {
   readonly #keys: KeySpace;
-  readonly #read: (key: Key) => Promise<Entry | undefined>;
+  readonly #operations: Operations;
+  readonly #retries: ConflictRetries;
   readonly #reads = new Map<string, Promise<Entry | undefined>>();
   readonly #writes = new Map<string, Write>();
   #ended = false;
 
-  constructor(keys: KeySpace, read: (key: Key) => Promise<Entry | undefined>) {
+  constructor(keys: KeySpace, operations: Operations, retries: ConflictRetries) {
     this.#keys = keys;
-    this.#read = read;
+    this.#operations = operations;
+    this.#retries = retries;
   }
 
   async get(key: Key): Promise<Entry | undefined> {
     const name = this.#nameOf(key);
     const write = this.#writes.get(name);
     if (write !== undefined) return write.op === 'put' ? uncommitted(write) : undefined;
-    if (!this.#reads.has(name)) this.#add(this.#reads, name, () => this.#read(key));
+    if (!this.#reads.has(name)) this.#add(this.#reads, name, () => this.#read(name));
     return this.#reads.get(name);
   }
 
   async getMany(keys: Iterable<Key> & object): Promise<(Entry | undefined)[]> {
-    return Promise.all(keyList(keys).map((key) => this.get(key)));
+    const list = keyList(keys);
+    const unseen = list
+      .map((key) => this.#nameOf(key))
+      .filter((name) => !this.#writes.has(name) && !this.#reads.has(name));
+    this.#retries.willRead(unseen.map((name) => storedName(this.#keys, name)));
+    return Promise.all(list.map((key) => this.get(key)));
   }
 
   set(key: Key, value: Value, options: TxSetOptions = {}): void {
     optionCheckers.txSet.check(options);
     const name = this.#nameOf(key);
     // Copies, because the caller may reuse its buffers before the commit.
-    const put = putOf(Buffer.from(name, 'latin1'), Buffer.from(bytesOf(value, 'value')), options);
+    const put = putOf(bytesNamed(name), Buffer.from(bytesOf(value, 'value')), options);
     this.#add(this.#writes, name, () => put as Write);
   }
 
@@ -120,25 +173,27 @@ class Attempt implements Tx {
 
   delete(key: Key): void {
     const name = this.#nameOf(key);
-    this.#add(this.#writes, name, () => ({ op: 'delete', key: Buffer.from(name, 'latin1') }) as const);
+    this.#add(this.#writes, name, () => ({ op: 'delete', key: bytesNamed(name) }) as const);
   }
 
   /** Rejects if a read failed, even one that the function caught: it would have acted on a key that it did not see. */
-  async end(): Promise<{ readonly compare: Comparison[]; readonly writes: Write[] }> {
+  async end(): Promise<{ readonly versions: Versions; readonly writes: Write[] }> {
     this.#ended = true;
-    const compare = await Promise.all(
-      [...this.#reads].map(async ([name, read]) => ({
-        key: Buffer.from(name, 'latin1'),
-        etag: (await read)?.etag ?? null,
-      })),
+    const versions = await Promise.all(
+      [...this.#reads].map(async ([name, read]) => [name, (await read)?.etag ?? null] as const),
     );
-    return { compare, writes: [...this.#writes.values()] };
+    return { versions: new Map(versions), writes: [...this.#writes.values()] };
+  }
+
+  #read(name: string): Promise<Entry | undefined> {
+    const stored = storedName(this.#keys, name);
+    return this.#retries.read(stored, (limits) => this.#operations.get(bytesNamed(stored), {}, limits));
   }
 
   #nameOf(key: Key): string {
     if (this.#ended) throw invalidArgument('This transaction has ended. Use tx only until its function returns.');
     keyBytes(this.#keys.key(key));
-    return bytesOf(key, 'key').toString('latin1');
+    return nameOf(key);
   }
 
   #add<Item>(items: Map<string, Item>, name: string, create: () => Item): void {
@@ -147,6 +202,19 @@ class Attempt implements Tx {
     }
     items.set(name, create());
   }
+}
+
+function nameOf(key: Key): string {
+  return bytesOf(key, 'key').toString('latin1');
+}
+
+function bytesNamed(name: string): Buffer {
+  return Buffer.from(name, 'latin1');
+}
+
+/** With the prefix of the namespace. */
+function storedName(keys: KeySpace, name: string): string {
+  return nameOf(keys.key(bytesNamed(name)));
 }
 
 function uncommitted({ value, contentType = 'application/octet-stream' }: Extract<Write, { op: 'put' }>): Entry {

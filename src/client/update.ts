@@ -1,17 +1,19 @@
 /**
  * Read, modify, write: the write is conditional on the version that was read, and a conflict starts over.
  *
- * Safety: the function runs again only after `precondition_failed`. The log decides that result for every attempt of the
- * write (`outcome.ts`), so the write was not applied and never will be. Any other error ends the update.
+ * Safety: the function runs again only if its write was not sent, or after `precondition_failed`. The log decides that
+ * result for every attempt of the write (`outcome.ts`), so it was not applied and never will be. Any other error ends the
+ * update.
  */
 import { isBytes } from './arguments.ts';
 import type { CallLimits } from './caller.ts';
 import { ConflictRetries } from './conflict-retries.ts';
 import { FlotillaError, invalidArgument } from './flotilla-error.ts';
 import { leaseIdOf } from './key-operation.ts';
+import { KeyTurns } from './key-turns.ts';
 import type { Operations } from './operations.ts';
 import type { Entry, Key, UpdateOptions, Updater, Value } from './options.ts';
-import { bytesOf } from './request-parts.ts';
+import { bytesOf, keyBytes } from './request-parts.ts';
 import { contentOf } from './values.ts';
 
 export class Update {
@@ -24,30 +26,45 @@ export class Update {
     this.#operations = operations;
     this.#key = key;
     this.#options = options;
-    this.#retries = new ConflictRetries('update', options.timeoutMs, limits);
+    const turns = KeyTurns.of(operations);
+    this.#retries = new ConflictRetries({ call: 'update', timeoutMs: options.timeoutMs, limits, turns });
   }
 
   async run(updater: Updater): Promise<Entry | undefined> {
     if (typeof updater !== 'function')
       throw invalidArgument('update takes a function, as in update(key, (entry) => value).');
+    let succeeded = false;
+    try {
+      const entry = await this.#attemptUntilDone(updater);
+      succeeded = true;
+      return entry;
+    } finally {
+      this.#retries.end(succeeded);
+    }
+  }
+
+  async #attemptUntilDone(updater: Updater): Promise<Entry | undefined> {
+    const retries = this.#retries;
+    const name = keyBytes(this.#key).toString('latin1');
     for (;;) {
-      const entry = await this.#operations.get(this.#key, {}, this.#retries.limits());
-      const value = await updater(entry);
+      const entry = await retries.read(name, (limits) => this.#operations.get(this.#key, {}, limits));
+      const value = await retries.run(() => updater(entry));
       if (value === undefined) return entry;
       if (value !== null && !isBytes(value)) {
         throw invalidArgument(
           'The function must return a string, a Uint8Array, null to delete, or undefined to do nothing.',
         );
       }
+      const limits = retries.maybeWrite([name]);
       try {
-        const limits = this.#retries.limits();
-        return await (value === null ? this.#delete(entry, limits) : this.#put(entry, value, limits));
+        if (limits !== undefined)
+          return await (value === null ? this.#delete(entry, limits) : this.#put(entry, value, limits));
       } catch (error) {
         if (!(error instanceof FlotillaError)) throw error;
-        if (error.outcome === 'unknown') throw this.#retries.undecided(error);
+        if (error.outcome === 'unknown') throw retries.undecided(error);
         if (error.code !== 'precondition_failed') throw error;
       }
-      await this.#retries.backOff();
+      await retries.retry({ read: [name], suspects: [name] });
     }
   }
 
@@ -59,7 +76,8 @@ export class Update {
 
   async #put(entry: Entry | undefined, value: Value, limits: CallLimits): Promise<Entry> {
     const { ttl, keepTtl = ttl === undefined, contentType = entry?.contentType ?? defaultType } = this.#options;
-    const bytes = bytesOf(value, 'value');
+    // A copy, because the function may reuse its buffer while the write is queued.
+    const bytes = Buffer.from(bytesOf(value, 'value'));
     const condition = entry === undefined ? { ifNoneMatch: '*' } : { ifMatch: entry.etag };
     const lease = leaseIdOf(this.#options.lease);
     const put = { op: 'put', key: this.#key, value: bytes, contentType, lease, ...condition } as const;

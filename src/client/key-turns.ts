@@ -1,0 +1,153 @@
+/**
+ * Lets the updates and transactions of one store take turns on a contended key. Of the attempts that read the same version
+ * only one can succeed, so running them together wastes all the others.
+ *
+ * Turns affect only progress: the cluster still checks every write. They cannot deadlock. A ticket joins all its queues at
+ * once, so the queues agree on the order of tickets, and a turn that takes too long lets everything after it run.
+ */
+import { performance } from 'node:perf_hooks';
+
+/** Keys are named by their stored bytes in Latin-1. */
+export interface TicketRequest {
+  readonly names: readonly string[];
+  /** The call has lost an attempt already. Any other may turn out to only read the keys. */
+  readonly isRetry: boolean;
+  /** Whether the application's function is running, as opposed to waiting for the store. */
+  readonly isInFunction: () => boolean;
+  /** The call may go on, with or without the turn. */
+  readonly wake: () => void;
+}
+
+export interface Ticket extends TicketRequest {
+  readonly queues: readonly Queue[];
+  state: 'waiting' | 'holding' | 'ended';
+  timer?: NodeJS.Timeout;
+}
+
+/** It exists only while it has tickets. */
+interface Queue {
+  readonly name: string;
+  /** In order of arrival. */
+  readonly tickets: Set<Ticket>;
+  /** How long the last attempt took. */
+  attemptMs: number;
+  succeededAtMs: number;
+  /** Consecutive turns that were lost to other clients. */
+  losses: number;
+}
+
+export interface FinishedAttempt {
+  readonly tookMs: number;
+  /** The keys that it wrote, or tried to. */
+  readonly written: readonly string[];
+  readonly succeeded: boolean;
+}
+
+/** Bounds how long a slow function, a nested call or a locked key can hold up the other calls. */
+const turnMsMax = 1000;
+const turnMsMin = 100;
+
+const byOwner = new WeakMap<object, KeyTurns>();
+
+export class KeyTurns {
+  readonly #queues = new Map<string, Queue>();
+
+  /** The turns of the calls that share `owner`: a store, its namespaces and its locks. */
+  static of(owner: object): KeyTurns {
+    const turns = byOwner.get(owner) ?? new KeyTurns();
+    byOwner.set(owner, turns);
+    return turns;
+  }
+
+  hasQueue(name: string): boolean {
+    return this.#queues.has(name);
+  }
+
+  /** False while the holder's function runs. A call that comes then may be its own, and must not wait for it. */
+  isBusy(name: string): boolean {
+    const first = firstOf(this.#queues.get(name));
+    return first !== undefined && !(first.state === 'holding' && first.isInFunction());
+  }
+
+  join(request: TicketRequest): Ticket {
+    const queues = request.names.map((name) => this.#queueOf(name));
+    const ticket: Ticket = { ...request, queues, state: 'waiting' };
+    for (const { tickets } of queues) tickets.add(ticket);
+    this.#maybeGrant(ticket);
+    return ticket;
+  }
+
+  leave(ticket: Ticket): void {
+    if (ticket.state !== 'ended') this.#end([ticket]);
+  }
+
+  /** Ends a turn. Calls that only read a key would keep its queue alive, so such a turn lets the untried calls run. */
+  finish(ticket: Ticket, { tookMs, written, succeeded }: FinishedAttempt): void {
+    if (ticket.state !== 'holding') return this.leave(ticket);
+    for (const queue of ticket.queues) {
+      queue.attemptMs = tookMs;
+      if (!succeeded) continue;
+      queue.succeededAtMs = performance.now();
+      queue.losses = 0;
+    }
+    const writes = new Set(written);
+    const unwritten = ticket.queues.filter(({ name }) => !writes.has(name));
+    this.#end([ticket, ...ticketsOf(unwritten).filter(({ isRetry }) => !isRetry)]);
+  }
+
+  /**
+   * The holder has lost to another client, and keeps the turn while it backs off. The store then competes as one caller,
+   * however many it has. Returns the number of consecutive losses.
+   */
+  lose(ticket: Ticket): number {
+    clearTimeout(ticket.timer);
+    return Math.min(...ticket.queues.map((queue) => (queue.losses += 1)));
+  }
+
+  #queueOf(name: string): Queue {
+    const queue = this.#queues.get(name) ?? {
+      name,
+      tickets: new Set(),
+      attemptMs: 0,
+      succeededAtMs: -Infinity,
+      losses: 0,
+    };
+    this.#queues.set(name, queue);
+    return queue;
+  }
+
+  #maybeGrant(ticket: Ticket | undefined): void {
+    if (ticket?.state !== 'waiting' || !ticket.queues.every((queue) => firstOf(queue) === ticket)) return;
+    ticket.state = 'holding';
+    ticket.timer = setTimeout(() => this.#end(ticketsOf(ticket.queues)), turnMsOf(ticket));
+    ticket.wake();
+  }
+
+  #end(ended: readonly Ticket[]): void {
+    const queues = new Set(ended.flatMap((ticket) => ticket.queues));
+    for (const ticket of ended) {
+      if (ticket.state === 'waiting') ticket.wake();
+      ticket.state = 'ended';
+      clearTimeout(ticket.timer);
+      for (const { tickets } of ticket.queues) tickets.delete(ticket);
+    }
+    for (const queue of queues) {
+      if (queue.tickets.size === 0) this.#queues.delete(queue.name);
+      else this.#maybeGrant(firstOf(queue));
+    }
+  }
+}
+
+/** An untried call may be about to read a key that stays locked, so it gets only a few times what others took. */
+function turnMsOf({ isRetry, queues }: Ticket): number {
+  if (isRetry) return turnMsMax;
+  return Math.min(turnMsMax, Math.max(turnMsMin, ...queues.map(({ attemptMs }) => 4 * attemptMs)));
+}
+
+function firstOf(queue: Queue | undefined): Ticket | undefined {
+  return queue?.tickets.values().next().value;
+}
+
+function ticketsOf(queues: readonly Queue[]): Ticket[] {
+  return [...new Set(queues.flatMap(({ tickets }) => [...tickets]))];
+}
