@@ -27,6 +27,8 @@ export interface LevelDatabase extends StateDatabase {
    * is written meanwhile and spans the range, and merges nothing else until there is none.
    */
   mergeRange(from: Buffer, to: Buffer): Promise<void>;
+  /** Like `mergeRange`, but also rewrites the range's deepest tables, which no table above them may overlap. */
+  rewriteRange(from: Buffer, to: Buffer): Promise<void>;
   /** Merges the tables that wait now, and none that come while it does. */
   mergeWaiting(): Promise<void>;
   /** Deletes compacted tables that an iterator had kept. LevelDB itself does so only at its next compaction. */
@@ -99,6 +101,7 @@ function databaseOf(opened: Opened, config: StorageConfig): LevelDatabase {
     snapshot: () => openSnapshot(opened),
     approximateBytes: (from, to) => level.approximateSize(from, to),
     mergeRange: (from, to) => level.compactRange(from, to),
+    rewriteRange: (from, to) => rewriteRange(level, from, to),
     mergeWaiting: () => mergeWaiting(level),
     deleteObsolete: async () => {
       if (tables.hasObsolete) await level.compactRange(behindAllKeys, behindAllKeys);
@@ -119,6 +122,20 @@ function databaseOf(opened: Opened, config: StorageConfig): LevelDatabase {
 async function mergeWaiting(level: Opened['level']): Promise<void> {
   await level.del(behindAllKeys);
   await level.compactRange(behindAllKeys, behindAllKeys);
+}
+
+/**
+ * LevelDB can flush a memtable straight to the deepest level, with its tombstones and the records that they delete, and
+ * a manual compaction never starts from that level. So the memtable is flushed first, and then two more tombstones span
+ * the range. On their way down they are merged with every table in it.
+ *
+ * Safety: those two delete nothing. They are longer than any record's key, which is at most 64 KiB and a prefix.
+ */
+async function rewriteRange(level: Opened['level'], from: Buffer, to: Buffer): Promise<void> {
+  const [first, last] = [from, to].map((key) => Buffer.concat([key, Buffer.alloc(0x10100)])) as [Buffer, Buffer];
+  await level.compactRange(behindAllKeys, behindAllKeys);
+  await level.batch([first, last].map((key) => ({ type: 'del', key })));
+  await level.compactRange(from, last);
 }
 
 interface Opened {

@@ -6,6 +6,7 @@ import { databaseFiles } from '../directory/layout.ts';
 import { openLevelDatabase, type LevelDatabase, type LevelDatabaseOptions } from './level-database.ts';
 import { SpaceReclaimer } from './space-reclaimer.ts';
 import { checkTables, type CheckedTables } from './table-check.ts';
+import { TombstoneCompactor } from './tombstone-compactor.ts';
 
 export interface LevelStoreOptions extends LevelDatabaseOptions {
   /** See `TableTrust.before`. */
@@ -28,9 +29,15 @@ export async function openLevelStore(options: LevelStoreOptions): Promise<LevelS
   // A compaction of corrupt tables would copy the corruption into new ones, or abort the process.
   const checked = await checkTables(directory, options.trustedBefore);
   const level = await openLevelDatabase({ ...options, mayCreate });
-  const space = new SpaceReclaimer({ database: level, config, after, nowMs: () => performance.now(), onFailure });
+  const upkeep = { database: level, config, after, nowMs: () => performance.now(), onFailure };
+  const space = new SpaceReclaimer(upkeep);
+  const tombstones = new TombstoneCompactor(upkeep);
+  const close = async (): Promise<void> => {
+    await Promise.all([space.stop(), tombstones.stop()]);
+    await level.close();
+  };
   return {
-    database: { ...space.noticing(level), close: () => space.stop().then(() => level.close()) },
+    database: { ...tombstones.observing(space.noticing(level)), close },
     checked,
     saveSpace(isLow) {
       if (isLow) space.requestFullPass();

@@ -8,7 +8,7 @@
 import type { LevelDatabase } from './level-database.ts';
 
 /** LevelDB's `kL0_CompactionTrigger`. */
-const tablesToMerge = 4;
+export const tablesToMerge = 4;
 
 export interface MergeCycleOptions {
   readonly database: Pick<LevelDatabase, 'tablesWaiting' | 'mergeWaiting'>;

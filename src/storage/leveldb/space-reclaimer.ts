@@ -165,7 +165,7 @@ function include(ranges: Map<string, Range>, key: Buffer): void {
 }
 
 /** About half-way between its ends, taken as fractions; undefined where nothing so short lies between them. */
-function middleOf({ from, to, keyBytes }: Piece): Buffer | undefined {
+export function middleOf({ from, to, keyBytes }: Omit<Piece, 'isHalf'>): Buffer | undefined {
   const fraction = (key: Buffer): bigint => BigInt(`0x${key.toString('hex').padEnd(2 * keyBytes, '0')}`);
   const half = (fraction(from) + fraction(to)) / 2n;
   const middle = Buffer.from(half.toString(16).padStart(2 * keyBytes, '0'), 'hex');
