@@ -104,3 +104,11 @@ test('an unrelated lock is acquired, inspected, waited for and released', async 
   expect(await client.done(kv.locks.release(release, context))).toBeUndefined();
   expect(await client.done(waiting)).toMatchObject({ type: 'granted' });
 });
+
+test('grants avoid an unavailable partition', async () => {
+  const { nodes, client, kv, healthy, stall } = await start();
+  await stall(client.keysIn(healthy));
+  const grant = () => nodes.done(client.start(kv.leases.grant({ ttlMs: 1000 }, context)));
+  for (let count = 0; count < 4; count += 1) expect((await grant()).outcome.type).toBe('lease');
+  for (let count = 0; count < 4; count += 1) expect((await grant()).tookMs).toBeLessThan(100);
+});

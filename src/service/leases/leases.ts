@@ -8,10 +8,11 @@ import type { Operation } from '../../kv/commands/table.ts';
 import { formatLeaseId, isStub, unknownLease, type LeaseId, type LeaseRecord } from '../../kv/leases.ts';
 import type { KeyAccess } from '../access.ts';
 import type { ServicePorts } from '../backend.ts';
-import { deadlineOf, type RequestContext } from '../context.ts';
+import { deadlineOf, timeoutOf, type RequestContext } from '../context.ts';
 import { checkCount, checkKey } from '../limits.ts';
 import { isRefusal, refusal, rejections, type Refusal } from '../refusal.ts';
 import { cleanUp } from './cleanup.ts';
+import { Homes } from './homes.ts';
 import { byPartition, LeasePartitions } from './partitions.ts';
 import { Stubs, type Target } from './stubs.ts';
 
@@ -58,12 +59,13 @@ export class Leases {
   readonly #ports: ServicePorts;
   readonly #access: KeyAccess;
   readonly #stubs: Stubs;
-  #grants = 0;
+  readonly #homes: Homes;
 
   constructor(ports: ServicePorts, access: KeyAccess) {
     this.#ports = ports;
     this.#access = access;
     this.#stubs = new Stubs(ports.clock);
+    this.#homes = new Homes(ports);
   }
 
   /** With `near`, the lease lives in that key's partition and needs no stub there. */
@@ -74,10 +76,12 @@ export class Leases {
     const { backend, limits } = this.#ports;
     const refused = checkLeaseTtl(ttlMs) ?? (near && checkKey(near, limits.keyBytesMax)) ?? this.#admit(context);
     if (refused !== undefined) return refused;
-    const all = backend.partitions();
-    const home = near === undefined ? (all[this.#grants++ % all.length] as number) : backend.partitionOf(near);
-    const step = { step: 'grant', home, ttlMs, owner: context.principal.id } as const;
-    const granted = await this.#partitions(context).write(home, step);
+    const partitions = this.#partitions(context);
+    const grantIn = (home: number) =>
+      partitions.write(home, { step: 'grant', home, ttlMs, owner: context.principal.id });
+    const granted = await (near === undefined
+      ? this.#homes.grant(timeoutOf(this.#ports, context), grantIn)
+      : grantIn(backend.partitionOf(near)));
     return isRefusal(granted) ? granted : leaseOf(granted.records[0] as LeaseRecord, granted.logTime);
   }
 
