@@ -1,5 +1,6 @@
 /** What waiting for a lock costs, on whole nodes in virtual time. */
 import { expect, test, vi } from 'vitest';
+import { lockLimits } from '../../src/api/limits.ts';
 import type { LeaseId } from '../../src/service/leases/leases.ts';
 import { context, start, type Request } from './lock-world.ts';
 
@@ -102,4 +103,10 @@ test('a refusal names the lock', async () => {
   const { kv, done } = await held(0);
   const request = { name: 'l', lease: { ttlMs: 5000 }, value: Buffer.alloc(0), waitMs: 10, stay: false };
   expect(JSON.stringify(await done(kv().locks.acquire(request, context)))).toContain('Lock \\"l\\"');
+});
+
+test('a node that is full of waiters still grants another lock', async () => {
+  const { kv, ask } = await held(0);
+  kv().locks.waiters = lockLimits.waitersMax;
+  expect(await ask({ ttlMs: 5000 }, { name: 'other' }).done()).toEqual(expect.any(Number));
 });

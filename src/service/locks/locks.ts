@@ -44,6 +44,9 @@ export interface ListLocksRequest {
   readonly cursor: string | undefined;
 }
 
+/** Beyond the limit, for locks that have no request yet. The waiters of one lock must not shut out all others. */
+const reservedWaiters = 256;
+
 export class Locks {
   /** The requests in flight that try or wait for a lock. */
   waiters = 0;
@@ -54,6 +57,7 @@ export class Locks {
   readonly #memory: MemoryBudget;
   readonly #queues: LockQueues;
   readonly #renewals: Renewals;
+  readonly #waitersByName = new Map<string, number>();
 
   constructor(ports: ServicePorts, access: KeyAccess, leases: Leases, memory: MemoryBudget) {
     this.#ports = ports;
@@ -68,18 +72,20 @@ export class Locks {
   async acquire(request: AcquireRequest, context: RequestContext): Promise<Grant | Refusal> {
     const refused = checkAcquire(request) ?? this.#checkName(request.name) ?? this.#mayContend(request.name, context);
     if (refused !== undefined) return refused;
-    if (this.waiters >= lockLimits.waitersMax) {
-      const detail = `${lockLimits.waitersMax} requests are already waiting for locks on this node. Try another node.`;
-      return refusal('overloaded', detail);
+    const { name } = request;
+    const own = this.#waitersByName.get(name) ?? 0;
+    if (this.waiters >= lockLimits.waitersMax + (own === 0 ? reservedWaiters : 0)) {
+      const detail = `${this.waiters} requests are already waiting for locks on this node. Try another node.`;
+      return namingLock(name, refusal('overloaded', detail));
     }
-    this.waiters += 1;
+    this.#count(name, 1);
     try {
       const outcome = await this.#contend(request, context);
-      if (isRefusal(outcome)) return namingLock(request.name, outcome);
+      if (isRefusal(outcome)) return namingLock(name, outcome);
       this.grants += 1;
       return outcome;
     } finally {
-      this.waiters -= 1;
+      this.#count(name, -1);
     }
   }
 
@@ -119,6 +125,13 @@ export class Locks {
       this.#access.authorize(context.principal, 'read', whole) ??
       listLocks({ ports: this.#ports, memory: this.#memory, context }, { whole, rest, limit })
     );
+  }
+
+  #count(name: string, change: number): void {
+    const own = (this.#waitersByName.get(name) ?? 0) + change;
+    this.waiters += change;
+    if (own === 0) this.#waitersByName.delete(name);
+    else this.#waitersByName.set(name, own);
   }
 
   async #contend(request: AcquireRequest, context: RequestContext): Promise<Grant | Refusal> {
