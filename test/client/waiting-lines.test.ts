@@ -5,12 +5,12 @@ import { leaseLimits } from '../../src/client/leases/limits.ts';
 import { ok, refusal, startStub, type StubAnswer } from './stub-node.ts';
 import { closeAll, storeOf, toClose } from './watch-stub.ts';
 
-const { activeWaiters, openRequestsMax } = leaseLimits;
+const { activeWaiters, joinsAtOnce, openRequestsMax } = leaseLimits;
 const patience = { timeout: 30_000, interval: 5 };
 afterEach(closeAll);
 
 /** The lease `N` gets the revision N when it joins. */
-async function start() {
+async function start({ isStuck = false } = {}) {
   const open = new Map<number, ServerResponse>();
   const revisions = new Map<number, number>();
   const counts = { grants: 0, reads: 0, openMax: 0 };
@@ -26,7 +26,7 @@ async function start() {
     const request = JSON.parse(body) as { lease: string; wait: unknown };
     const lease = Number(request.lease);
     revisions.set(lease, revisions.get(lease) ?? lease);
-    if (request.wait === 0) return refusal('lock_held');
+    if (request.wait === 0 && !isStuck) return refusal('lock_held');
     return (response) => void (counts.openMax = Math.max(counts.openMax, open.set(lease, response).size));
   });
   const store = storeOf(stub.url, { autoBatch: false, timeoutMs: 60_000 });
@@ -50,6 +50,17 @@ it('a burst of waiters opens a bounded number of connections', async () => {
   for (let n = 0; n < count; n += 1) store.lock('a').catch(ignore);
   await vi.waitUntil(() => revisions.size === count, patience);
   expect(counts.openMax).toBeLessThanOrEqual(2 * openRequestsMax);
+});
+
+it('the waiters of a stuck lock leave connections for other calls, and can be aborted', async () => {
+  const { store, counts } = await start({ isStuck: true });
+  const stop = new AbortController();
+  const waiting = Promise.allSettled(Array.from({ length: 200 }, () => store.lock('a', { signal: stop.signal })));
+  await vi.waitUntil(() => counts.grants === 200 && counts.openMax >= openRequestsMax + joinsAtOnce, patience);
+  await store.leases.grant();
+  expect(counts.openMax).toBe(openRequestsMax + joinsAtOnce);
+  stop.abort();
+  expect(await waiting).toMatchObject(Array(200).fill({ reason: { code: 'aborted' } }));
 });
 
 /** Each waiter learns its place before the next one starts. The last one rests. */

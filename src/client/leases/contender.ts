@@ -102,16 +102,15 @@ export class Contender {
 
   /** Repeats bounded requests, so that a frozen node is noticed. The contender keeps its place between them. */
   async #wait(value: string | undefined, { ticket, untilMs, limits }: Wait): Promise<Grant | undefined> {
-    const { waitingLines } = this.#connection;
-    for (let mayRest = true; ;) {
+    for (let isNew = true; ;) {
       const leftMs = Math.max(0, Math.ceil(untilMs - performance.now()));
-      const openMax = this.hasUnconfirmedLease ? leaseLimits.openRequestsWithSpareMax : leaseLimits.openRequestsMax;
-      const onlyJoins = mayRest && leftMs > 0 && waitingLines.openRequests >= openMax;
+      const onlyJoins = isNew && leftMs > 0 && !limits.signal.aborted && this.#isCrowded(ticket);
       const stay = onlyJoins || leftMs > leaseLimits.lockWaitMs;
       const waitMs = onlyJoins ? 0 : Math.min(leftMs, leaseLimits.lockWaitMs);
-      mayRest = false;
+      const request = (): Promise<Grant> => this.#request({ value, stay, waitMs }, limits);
       try {
-        const grant = await this.#request({ value, stay, waitMs }, limits);
+        const grant = await (onlyJoins ? ticket.join(untilMs, limits.signal, request) : request());
+        if (grant === undefined) continue;
         // The response may have been delayed, or this process paused, for longer than the lease lasts.
         const ended = this.lease.check();
         if (ended !== undefined) throw ended;
@@ -122,13 +121,19 @@ export class Contender {
         if (error.code === 'lock_held') {
           this.hasUnconfirmedLease = false;
           if (!stay) return undefined;
-          if (ticket.isLineLong) mayRest = await this.#rest({ ticket, untilMs, limits });
+          isNew = ticket.isLineLong && (await this.#rest({ ticket, untilMs, limits }));
         } else if (isTransient(error) && performance.now() < untilMs) {
           // The lease bounds these retries: it is lost if the outage lasts.
           await new Promise((resolve) => setTimeout(resolve, leaseLimits.lockRetryMs));
         } else throw error;
       }
     }
+  }
+
+  #isCrowded(ticket: Ticket): boolean {
+    const { openRequests } = this.#connection.waitingLines;
+    if (this.hasUnconfirmedLease) return openRequests >= leaseLimits.openRequestsWithSpareMax;
+    return openRequests >= leaseLimits.openRequestsMax || ticket.hasJoiners;
   }
 
   /** Waits while other contenders of this store are ahead. Returns true if the line lost its order meanwhile. */

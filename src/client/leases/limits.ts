@@ -28,4 +28,6 @@ export const leaseLimits = {
    */
   openRequestsMax: 32,
   openRequestsWithSpareMax: 512,
+  /** Such requests in flight for one lock. */
+  joinsAtOnce: 16,
 } as const;

@@ -17,6 +17,9 @@ interface Line {
   contenders: number;
   /** The places that are known, by ascending revision. */
   readonly places: Place[];
+  /** The requests in flight that only join the queue, and the contenders that wait to send one, in order. */
+  joins: number;
+  readonly joiners: Set<() => void>;
 }
 
 const timerMsMax = 2 ** 31 - 1;
@@ -28,7 +31,7 @@ export class WaitingLines {
 
   /** Call `leave` on the ticket when the wait ends. */
   enter(lock: string): Ticket {
-    const line = this.#lines.get(lock) ?? { contenders: 0, places: [] };
+    const line = this.#lines.get(lock) ?? { contenders: 0, places: [], joins: 0, joiners: new Set() };
     this.#lines.set(lock, line);
     line.contenders += 1;
     return new Ticket(line, () => {
@@ -53,6 +56,10 @@ export class Ticket {
     return this.#line.contenders > leaseLimits.activeWaiters;
   }
 
+  get hasJoiners(): boolean {
+    return this.#line.joiners.size > 0;
+  }
+
   get hasPlace(): boolean {
     return this.#place !== undefined && this.#line.places.includes(this.#place);
   }
@@ -75,12 +82,30 @@ export class Ticket {
   async rest(untilMs: number, signal: AbortSignal): Promise<void> {
     const place = this.#place;
     if (place === undefined || signal.aborted || this.#line.places.indexOf(place) < leaseLimits.activeWaiters) return;
-    const wake = (): void => place.wake?.();
-    const timer = setTimeout(wake, Math.min(Math.max(1, Math.ceil(untilMs - performance.now())), timerMsMax));
-    const stopListening = onAbort(signal, wake);
-    await new Promise<void>((resolve) => (place.wake = resolve));
-    clearTimeout(timer);
-    stopListening();
+    await pause(untilMs, signal, (wake) => (place.wake = wake));
+  }
+
+  /**
+   * Runs a request that only joins the queue. Few run at once, so that the waiters of a stuck lock do not use up the
+   * store's connections. Returns undefined without running it at `untilMs`, or when `signal` aborts.
+   */
+  async join<Result>(untilMs: number, signal: AbortSignal, run: () => Promise<Result>): Promise<Result | undefined> {
+    const line = this.#line;
+    if (line.joins < leaseLimits.joinsAtOnce) line.joins += 1;
+    else {
+      if (signal.aborted) return undefined;
+      let wake = (): void => undefined;
+      await pause(untilMs, signal, (own) => line.joiners.add((wake = own)));
+      // A request that ends takes the next contender out of the set, and leaves its slot to it.
+      if (line.joiners.delete(wake)) return undefined;
+    }
+    try {
+      return await run();
+    } finally {
+      const [next] = line.joiners;
+      if (next !== undefined && line.joiners.delete(next)) next();
+      else line.joins -= 1;
+    }
   }
 
   leave(): void {
@@ -91,4 +116,16 @@ export class Ticket {
     this.#onLeave?.();
     this.#onLeave = undefined;
   }
+}
+
+/** Resolves when the function passed to `register` is called, at `untilMs`, or when `signal` aborts. */
+async function pause(untilMs: number, signal: AbortSignal, register: (wake: () => void) => void): Promise<void> {
+  let wake = (): void => undefined;
+  const woken = new Promise<void>((resolve) => (wake = resolve));
+  const timer = setTimeout(wake, Math.min(Math.max(1, Math.ceil(untilMs - performance.now())), timerMsMax));
+  const stopListening = onAbort(signal, wake);
+  register(wake);
+  await woken;
+  clearTimeout(timer);
+  stopListening();
 }
