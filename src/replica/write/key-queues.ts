@@ -9,7 +9,7 @@ export interface KeyQueue {
   slots: number;
   /** Prepares lock the key in turn. Other waiters all resume together. */
   prepares: number;
-  /** How long one transaction holds the key, at best. 0 until it is known. */
+  /** How long one transaction typically holds the key. 0 until it is known. */
   holdMs: number;
   holder: Intent | undefined;
   /** The latest times for which the key was held, in ms. */
@@ -63,14 +63,18 @@ export class KeyQueues {
     if (queue.slots === 0) this.#queues.delete(queue.name);
   }
 
-  /** Measures the locks that have ended. The estimate is a minimum, so that one slow holder gets no request refused. */
+  /** Measures the locks that have ended. The estimate is a median, so that one slow holder gets no request refused. */
   observe(table: ReadonlyTransactionTable, logTime: number): void {
     for (const queue of this.#queues.values()) {
       const { holder, samples } = queue;
       queue.holder = table.holderOf(queue.name);
       if (holder === undefined || holder === queue.holder || logTime - holder.at >= holder.timeoutMs) continue;
       if (samples.push(logTime - holder.at) > samplesMax) samples.shift();
-      if (samples.length >= samplesMin) queue.holdMs = Math.min(...samples);
+      if (samples.length >= samplesMin) queue.holdMs = lowerMedian(samples);
     }
   }
+}
+
+function lowerMedian(samples: readonly number[]): number {
+  return samples.toSorted((one, other) => one - other)[(samples.length - 1) >> 1] ?? 0;
 }

@@ -71,17 +71,25 @@ interface Waiter extends Request, WriteOptions, QueueMember {
   inFlight?: boolean;
 }
 
-interface Entry {
-  readonly waiter: Waiter;
-  readonly queue: KeyQueue;
+interface WaitLimits {
   /** Monotonic ms. It precedes the deadline, at which the router would report an unknown outcome. */
   readonly waitsUntil: number;
+  /** The earlier limit that applies once transactions are seen to take turns on the key. */
+  readonly queuesUntil: number;
+}
+
+interface Entry extends WaitLimits {
+  readonly waiter: Waiter;
+  readonly queue: KeyQueue;
 }
 
 /** A transaction that has held its locks this long counts as stalled, and this long after its timeout as stuck. */
-const stalledMs = 500;
+export const stalledMs = 500;
 /** A stuck transaction may last for hours, and each waiter also occupies a request slot of HTTP and of the peer transport. */
 const stuckSlotsMax = 256;
+
+/** The share of its time that a write keeps in reserve in a moving queue, for steps that are slower than usual. */
+const reserveShare = 0.35;
 
 const notLeader: ReplicaOutcome = { type: 'not_leader' };
 
@@ -207,7 +215,8 @@ export class LockQueue {
     onWait();
     const { prepares = 0, holdMs = 0 } = this.#queues.find(name) ?? {};
     const turnAt = clock.monotonicMs() + prepares * holdMs;
-    const isTooLate = waiter.names !== undefined && turnAt + workMs(waiter, holdMs) > this.#waitsUntil(waiter);
+    const isTooLate =
+      waiter.names !== undefined && turnAt + workMs(waiter, holdMs) > this.#limitsOf(waiter).queuesUntil;
     if (isTooLate || !this.#queues.hasRoom(name, waiter) || !this.#mayStay(waiter)) {
       return waiter.answer(this.#conflict(waiter, name));
     }
@@ -217,7 +226,7 @@ export class LockQueue {
   #insert(waiter: Waiter, name: string): void {
     const { clock, limits, leads } = this.#options;
     if (!leads()) return waiter.answer(notLeader);
-    const entry = { waiter, queue: this.#queues.join(name, waiter), waitsUntil: this.#waitsUntil(waiter) };
+    const entry = { waiter, queue: this.#queues.join(name, waiter), ...this.#limitsOf(waiter) };
     this.#entries.splice(this.#entries.findLastIndex((one) => one.waiter.arrival < waiter.arrival) + 1, 0, entry);
     waiter.load?.suspend();
     this.#claim(waiter);
@@ -226,11 +235,12 @@ export class LockQueue {
     if (waitMs < 2 * limits.tickMs) clock.after(Math.max(0, Math.ceil(waitMs)), () => this.tick());
   }
 
-  #waitsUntil({ deadlineAt, waitMsMax = Infinity }: Waiter): number {
+  #limitsOf({ deadlineAt, names, waitMsMax = Infinity }: Waiter): WaitLimits {
     const { clock, limits } = this.#options;
     const nowMs = clock.monotonicMs();
     const leftMs = Math.min(deadlineAt - nowMs, waitMsMax);
-    return nowMs + leftMs - Math.min(2 * limits.tickMs, leftMs / 2);
+    const waitsUntil = nowMs + leftMs - Math.min(2 * limits.tickMs, leftMs / 2);
+    return { waitsUntil, queuesUntil: waitsUntil - (names === undefined ? 0 : reserveShare * (waitsUntil - nowMs)) };
   }
 
   /** Resumes every waiter that nothing blocks, refuses those that are out of time, and rebuilds the claims. */
@@ -244,10 +254,10 @@ export class LockQueue {
     const ready: Waiter[] = [];
     const refused: Entry[] = [];
     this.#entries = this.#entries.filter((entry) => {
-      const { waiter, queue, waitsUntil } = entry;
+      const { waiter, queue, waitsUntil, queuesUntil } = entry;
       if (waiter.inFlight !== true) {
         const isBlocked = this.#blockedOn(waiter) !== undefined;
-        const isTooLate = nowMs + workMs(waiter, queue.holdMs) >= waitsUntil;
+        const isTooLate = nowMs + workMs(waiter, queue.holdMs) >= (queue.holdMs > 0 ? queuesUntil : waitsUntil);
         if (isBlocked ? isTooLate || !this.#mayStay(waiter) : isTooLate && waiter.names !== undefined) {
           refused.push(entry);
           return false;
