@@ -11,9 +11,12 @@ export interface Load {
   readonly draining: boolean;
   /** The verdict of the service's load shedder. */
   readonly overload: Refusal | undefined;
+  /** In flight, including the new one. */
+  readonly requests: number;
 }
 
 const monitoringUrl = /^\/(?:livez|readyz|metrics)\/?(?:\?|$)/;
+const renewalUrl = /^\/v1\/leases\/(?:[^/?]+\/)?keepalive(?:\?|$)/;
 
 /** Sheds load on arrival. Health checks and metrics are exempt, so that a busy or draining node does not look dead. */
 export function checkAdmission(limits: Config['limits'], exchange: Exchange, load: Load): Failure | undefined {
@@ -25,7 +28,12 @@ function checkLoad(limits: Config['limits'], exchange: Exchange, load: Load): Fa
   if (load.draining) {
     return failure('shutting_down', 'This node is shutting down. Try another node.', { headers: ['Retry-After', '1'] });
   }
-  if (load.overload !== undefined) return refusalFailure(load.overload);
+  if (load.overload !== undefined) {
+    // Shedding renewals would cost clients their leases and locks, so they have a reserve of their own.
+    const { method, url = '' } = exchange.request;
+    const isReserved = method === 'POST' && renewalUrl.test(url) && load.requests <= 2 * limits.requestsMax;
+    if (!isReserved) return refusalFailure(load.overload);
+  }
   if (exchange.connection.unanswered >= limits.pipelinedRequestsMax) {
     return overloaded(
       `More than ${limits.pipelinedRequestsMax} requests are pipelined on this connection. Send fewer at once.`,

@@ -335,7 +335,8 @@ class Front implements ExchangeHost {
   #accept(carrier: NodeCarrier | DirectCarrier, connection: Connection | undefined, awaitsContinue: boolean): void {
     const exchange = this.#begin(carrier, connection, awaitsContinue);
     if (exchange === undefined) return;
-    const load = { draining: this.#draining, overload: this.#shedder.check(this.#requests) };
+    const requests = this.#requests;
+    const load = { draining: this.#draining, overload: this.#shedder.check(requests), requests };
     const refusal = checkAdmission(this.#context.config.limits, exchange, load);
     if (refusal === undefined) exchange.connection.enter(exchange);
     else refuse(this.#context, exchange, refusal);
