@@ -75,7 +75,10 @@ export class KvService {
     const refused = this.#admitKey(context, 'read', key);
     if (refused !== undefined) return caller.answer(refused);
     const { level } = consistency;
-    if (level === 'linearizable') return ports.backend.perform({ type: 'read', key }, routed(ports, context), caller);
+    if (level === 'linearizable') {
+      const { failOnStall } = context;
+      return ports.backend.perform({ type: 'read', key, failOnStall }, routed(ports, context), caller);
+    }
     const read = level === 'stale' ? readStale : readOrFallBack;
     read(ports, key, consistency, context).then(caller.answer, caller.fail);
   }
@@ -245,10 +248,10 @@ export class KvService {
 
 function writeRequest(
   operation: PutOperation | DeleteOperation,
-  { idempotencyKey, principal }: RequestContext,
+  { idempotencyKey, principal, failOnStall }: RequestContext,
 ): KvRequest {
   const dedup = idempotencyKey === undefined ? undefined : dedupFor(idempotencyKey, principal.id)(operation);
-  return { type: 'write', key: operation.key, body: encodeCommand(operation, dedup) };
+  return { type: 'write', key: operation.key, body: encodeCommand(operation, dedup), failOnStall };
 }
 
 /**

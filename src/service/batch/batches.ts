@@ -34,6 +34,7 @@ export class Batches {
       commandBytesMax: limits.commandBytesMax,
       readBytesMax: limits.batchReadBytesMax,
       readSlots: this.#readSlots,
+      failOnStall: context.failOnStall === true,
     });
     // Clients retry a refused request, but not single operations. Only a batch without writes can still be refused.
     const outOfMemory = results.some((result) => result.type === 'failure' && result.cause.type === 'out_of_memory');

@@ -4,6 +4,9 @@
  * Safety: the operations on one key take effect in request order, across any retries with the same idempotency key. An
  * operation is sent only after the log has recorded its predecessors on that key, so the recorded operations of a key
  * are always a prefix of those requested. A retry replays that prefix and continues after it.
+ *
+ * A key that a stalled transaction has locked holds up no other key: its operations are put off, in their order, until
+ * the rest of the partition's have run.
  */
 import { assert } from '../../base/assert.ts';
 import { encodeCommand } from '../../kv/command.ts';
@@ -11,7 +14,7 @@ import type { Operation } from '../../kv/commands/table.ts';
 import type { OperationResult } from '../../kv/types.ts';
 import type { PartitionId } from '../../ports/ids.ts';
 import type { DedupOf } from '../idempotency.ts';
-import { planOperations, planSteps, type PlannedOperation } from './plan.ts';
+import { planOperations, planSteps, type BatchStep, type PlannedOperation } from './plan.ts';
 import { ReadQueue, type ReadSlots } from './reads.ts';
 import type { KvOutcome, KvRequest } from '../../cluster/routing/requests.ts';
 
@@ -47,6 +50,8 @@ export interface BatchPorts {
   /** The limit on the total size of the values returned. */
   readonly readBytesMax: number;
   readonly readSlots: ReadSlots;
+  /** Fails the operations that were put off, instead of waiting for their keys. */
+  readonly failOnStall: boolean;
 }
 
 /** Returns one result per operation, in request order. */
@@ -80,6 +85,10 @@ class Batch {
   readonly #blocked = new Map<string, BatchFailure>();
   /** Partitions that had no leader in their current step. Queued reads fail at once instead of waiting in turn. */
   readonly #leaderless = new Map<PartitionId, KvOutcome>();
+  /** Keys that a stalled transaction has locked, with the conflict that showed it. */
+  readonly #stalled = new Map<string, KvOutcome>();
+  /** Partitions that have only such keys left, and now wait for them. */
+  readonly #waiting = new Set<PartitionId>();
   #readRefusal: ReadRefusal | undefined;
 
   constructor(ports: BatchPorts) {
@@ -88,13 +97,38 @@ class Batch {
   }
 
   async run(partition: PartitionId, part: readonly PlannedOperation[]): Promise<void> {
+    await this.#runSteps(partition, part);
+    if (this.#stalled.size === 0) return;
+    const putOff = part.filter(({ position }) => this.results[position] === undefined);
+    this.#waiting.add(partition);
+    if (!this.#ports.failOnStall) await this.#runSteps(partition, putOff);
+    for (const { keyId, position } of putOff) {
+      this.results[position] ??= { type: 'failure', partition, cause: this.#stalled.get(keyId) as KvOutcome };
+    }
+  }
+
+  async #runSteps(partition: PartitionId, part: readonly PlannedOperation[]): Promise<void> {
+    const isWaiting = this.#waiting.has(partition);
     for (const { type, operations } of planSteps(part, this.#ports.commandBytesMax)) {
-      const ready = operations.filter((planned) => !this.#maybeSkip(planned));
+      const ready = operations.filter((one) => (isWaiting || !this.#stalled.has(one.keyId)) && !this.#maybeSkip(one));
       if (ready.length === 0) continue;
-      if (type === 'write') await this.#write(partition, ready);
+      if (isWaiting) {
+        if (!(await this.#runWaiting(partition, { type, operations: ready }))) return;
+      } else if (type === 'write') await this.#write(partition, ready);
       else await Promise.all(ready.map((get) => this.#queueRead(partition, get)));
       this.#leaderless.delete(partition);
     }
+  }
+
+  /** Reads go one at a time, and take none of the node's read slots. Returns false if a key stayed locked. */
+  async #runWaiting(partition: PartitionId, { type, operations }: BatchStep): Promise<boolean> {
+    for (const some of type === 'write' ? [operations] : operations.map((get) => [get])) {
+      const [first] = some as [PlannedOperation];
+      await (type === 'write' ? this.#write(partition, some) : this.#read(partition, first));
+      const result = this.results[first.position];
+      if (result?.type === 'failure' && result.cause.type === 'conflict') return false;
+    }
+    return true;
   }
 
   #maybeSkip({ operation, dedup, keyId, position }: PlannedOperation): boolean {
@@ -105,12 +139,18 @@ class Batch {
   }
 
   async #write(partition: PartitionId, writes: readonly PlannedOperation[]): Promise<void> {
-    const outcome = await this.#propose(writes);
+    const outcome = await this.#propose(partition, writes);
     if (outcome.type === 'done' && outcome.result.type === 'batch') {
       const { logTime } = outcome;
       for (const [i, result] of outcome.result.results.entries()) {
         this.results[(writes[i] as PlannedOperation).position] = { type: 'result', partition, result, logTime };
       }
+      return;
+    }
+    if (isStalled(outcome) && writes.length > 1) {
+      // None of them was applied. Halving finds the locked keys without an entry for each of the others.
+      const half = writes.length >>> 1;
+      await Promise.all([writes.slice(0, half), writes.slice(half)].map((some) => this.#write(partition, some)));
       return;
     }
     // A full disk still accepts deletes. The keys of a step are distinct, so they overtake no put of their key.
@@ -129,8 +169,7 @@ class Batch {
     const obstacle = this.#readRefusal ?? this.#leaderless.get(partition);
     if (obstacle?.type === 'reads_too_large' && get.dedup !== undefined) return this.#omit(partition, get);
     if (obstacle !== undefined) return this.#fail(partition, get, obstacle);
-    const { key } = get.operation;
-    const outcome = await (get.dedup === undefined ? this.#ports.execute({ type: 'read', key }) : this.#record(get));
+    const outcome = await (get.dedup === undefined ? this.#readKey(partition, get) : this.#record(partition, get));
     if (outcome.type !== 'value' && outcome.type !== 'done') {
       if (outcome.type === 'no_leader') this.#leaderless.set(partition, outcome);
       return this.#fail(partition, get, outcome);
@@ -144,19 +183,19 @@ class Batch {
   }
 
   /** A recorded get has an entry to itself, because the result of an entry must fit into one peer message. */
-  async #record(get: PlannedOperation): Promise<KvOutcome> {
-    const recorded = await this.#propose([get]);
+  async #record(partition: PartitionId, get: PlannedOperation): Promise<KvOutcome> {
+    const recorded = await this.#propose(partition, [get]);
     if (recorded.type !== 'disk_full') return recorded;
-    const read = await this.#ports.execute({ type: 'read', key: get.operation.key });
+    const read = await this.#readKey(partition, get);
     if (read.type !== 'value') return read;
     // Safety: if the placeholder is the first record of this get, no attempt had sent its successors before the read.
-    const placed = await this.#recordPlaceholder(get);
+    const placed = await this.#recordPlaceholder(partition, get);
     return placed.type === 'done' && !placed.replayed && placed.result.type === 'condition_failed' ? read : placed;
   }
 
   /** Fails a get beyond the read limit without holding up the writes after it. */
   async #omit(partition: PartitionId, get: PlannedOperation): Promise<void> {
-    const placed = await this.#recordPlaceholder(get);
+    const placed = await this.#recordPlaceholder(partition, get);
     this.#fail(partition, get, placed.type === 'done' ? { type: 'reads_too_large' } : placed);
   }
 
@@ -164,9 +203,9 @@ class Batch {
    * Records a get without its value, as a delete whose condition cannot hold. A retry finds that result and fails the
    * get, instead of reading what the batch wrote afterwards.
    */
-  #recordPlaceholder({ operation: { key }, dedup }: PlannedOperation): Promise<KvOutcome> {
+  #recordPlaceholder(partition: PartitionId, { operation: { key }, dedup }: PlannedOperation): Promise<KvOutcome> {
     const body = encodeCommand({ type: 'delete', key, conditions: { match: 'any', noneMatch: 'any' } }, dedup);
-    return this.#ports.execute({ type: 'write', key, body });
+    return this.#ports.execute({ type: 'write', key, body, failOnStall: !this.#waiting.has(partition) });
   }
 
   #admit(value: Uint8Array): ReadRefusal | undefined {
@@ -176,13 +215,19 @@ class Batch {
     return this.#readRefusal;
   }
 
-  #propose(items: readonly PlannedOperation[]): Promise<KvOutcome> {
+  #readKey(partition: PartitionId, { operation: { key } }: PlannedOperation): Promise<KvOutcome> {
+    return this.#ports.execute({ type: 'read', key, failOnStall: !this.#waiting.has(partition) });
+  }
+
+  #propose(partition: PartitionId, items: readonly PlannedOperation[]): Promise<KvOutcome> {
     const { key } = (items[0] as PlannedOperation).operation;
-    return this.#ports.execute({ type: 'write', key, body: encodeCommand({ type: 'batch', items }) });
+    const body = encodeCommand({ type: 'batch', items });
+    return this.#ports.execute({ type: 'write', key, body, failOnStall: !this.#waiting.has(partition) });
   }
 
   #fail(partition: PartitionId, planned: PlannedOperation, cause: BatchFailure['cause']): void {
     const { operation, dedup, keyId, position } = planned;
+    if (isStalled(cause) && !this.#waiting.has(partition)) return void this.#stalled.set(keyId, cause as KvOutcome);
     const failure: BatchFailure = { type: 'failure', partition, cause };
     this.results[position] = failure;
     // These gets are recorded, so their place in the order is settled.
@@ -192,6 +237,10 @@ class Batch {
       this.#blocked.set(keyId, { ...failure, blockedBy: position });
     }
   }
+}
+
+function isStalled(cause: BatchFailure['cause']): boolean {
+  return cause.type === 'conflict' && cause.stalled === true;
 }
 
 function isDelete({ operation }: PlannedOperation): boolean {
