@@ -1,11 +1,14 @@
 /** What a node's answer means: a result, a way to the leader, or a refusal. */
 import type { IncomingHttpHeaders } from 'node:http';
-import type { Outcome, Problem } from '../api/errors.ts';
+import { asSentence, type Outcome, type Problem } from '../api/errors.ts';
 import { FlotillaError, type FlotillaErrorDetails } from './flotilla-error.ts';
 import type { HttpAnswer } from './http-exchange.ts';
 
 /** The error that a refusal becomes, unless something better comes of another attempt. */
-export type Refusal = FlotillaErrorDetails;
+export interface Refusal extends FlotillaErrorDetails {
+  /** A stalled transaction holds a key of the request. */
+  readonly stalled?: true | undefined;
+}
 
 export type Verdict =
   | { readonly type: 'result' }
@@ -51,12 +54,32 @@ export function noFreeConnection(
   return { code: 'deadline_exceeded', detail, outcome: 'not_applied', retryable: true };
 }
 
+/** A call could not be sent in time, because of the calls ahead of it. */
+export function queuedTooLong(node: string, timeoutMs: number): Refusal {
+  const detail =
+    `The call could not finish within ${timeoutMs} ms, so it was not sent: it was queued behind earlier calls to ` +
+    `${node}. Make fewer concurrent calls, or omit timeoutMs.`;
+  return { code: 'deadline_exceeded', detail, outcome: 'not_applied', retryable: true };
+}
+
+/** These describe one node, or something that is not a node, and say nothing about the partition. */
+const localCodes: ReadonlySet<string> = new Set(['shutting_down', 'not_leader', 'unexpected_answer']);
+
+/** The failure that says more about why a call failed, or the later one of two equals. */
+export function moreInformative(earlier: Refusal | undefined, later: Refusal): Refusal {
+  const rank = ({ status, code }: Refusal): number =>
+    status === undefined ? Number(code !== 'unreachable') : localCodes.has(code) ? 2 : 3;
+  return earlier !== undefined && rank(earlier) > rank(later) ? earlier : later;
+}
+
 /** What is said when nobody is asked any more. `tried`: those that failed, and why. */
 export function gaveUp(
   last: Refusal | undefined,
   { tried, timeoutMs }: { readonly tried: string; readonly timeoutMs: number },
 ): Refusal {
-  if (last !== undefined && last.detail !== '') return last;
+  if (last !== undefined && last.detail !== '') {
+    return tried === '' ? last : { ...last, detail: `${asSentence(last.detail)} Nodes that failed: ${tried}.` };
+  }
   const detail =
     last?.code === 'unreachable'
       ? `No node can be reached (${tried}). Check the addresses and that the nodes are running.`
@@ -84,7 +107,7 @@ export function dateHeader(headers: IncomingHttpHeaders, name: string): Date | u
 
 /** Throws a FlotillaError when the body is none: a node does not send that. */
 export function jsonOf(answer: HttpAnswer, outcome: Outcome): unknown {
-  const value = parse(answer.body);
+  const value = parseJson(answer.body);
   if (value !== undefined) return value;
   const detail = 'The response is not valid JSON. Check whether a proxy is modifying responses.';
   throw new FlotillaError({
@@ -94,16 +117,16 @@ export function jsonOf(answer: HttpAnswer, outcome: Outcome): unknown {
 
 /** A problem from within a batch, or from a body. */
 export function refusalOf(problem: Problem, headers: IncomingHttpHeaders = {}): Refusal {
-  const { code, detail, outcome, retryable, status, requestId, revision } = problem;
+  const { code, detail, outcome, retryable, status, requestId, revision, stalled } = problem;
   const etag = headers.etag;
   const retryAfterS = numberHeader(headers, 'retry-after');
   const retryAfterMs = retryAfterS === undefined ? undefined : retryAfterS * 1000;
-  return { code, detail, outcome, retryable, status, requestId, revision, etag, retryAfterMs };
+  return { code, detail, outcome, retryable, status, requestId, revision, etag, retryAfterMs, stalled };
 }
 
 function problemOf({ headers, body }: HttpAnswer): Problem | undefined {
   if (headers['content-type']?.startsWith('application/problem+json') !== true) return undefined;
-  const value = parse(body) as Partial<Problem> | null | undefined;
+  const value = parseJson(body) as Partial<Problem> | null | undefined;
   return typeof value?.code === 'string' && typeof value.detail === 'string' ? (value as Problem) : undefined;
 }
 
@@ -127,7 +150,8 @@ function originOf(location: string | undefined): string | undefined {
   return protocol === 'http:' || protocol === 'https:' ? origin : undefined;
 }
 
-function parse(body: Buffer): unknown {
+/** Undefined if the body is not JSON. */
+export function parseJson(body: Buffer): unknown {
   try {
     return JSON.parse(body.toString()) as unknown;
   } catch {

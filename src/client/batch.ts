@@ -1,9 +1,10 @@
 /** Operations sent as JSON: a batch of them, or a single one that has no route of its own. */
 import type { Problem } from '../api/errors.ts';
 import { parseSessionKey } from '../api/session-keys.ts';
-import { jsonOf, refusalOf } from './answers.ts';
+import { abortedRefusal } from './abort.ts';
+import { closedRefusal, jsonOf, parseJson, refusalOf } from './answers.ts';
 import type { Caller, CallPolicy } from './caller.ts';
-import { invalidArgument } from './flotilla-error.ts';
+import { FlotillaError, invalidArgument } from './flotilla-error.ts';
 import type { HttpAnswer } from './http-exchange.ts';
 import type { KeyOperation } from './key-operation.ts';
 import type { BatchResult } from './options.ts';
@@ -25,17 +26,43 @@ export interface JsonResult {
 
 const headers = { 'Content-Type': 'application/json' };
 
-/** The server derives each operation's idempotency record from the batch's key and the operation's position. */
+/**
+ * The server derives each operation's idempotency record from the batch's key and the operation's position. If a stalled
+ * transaction holds one of its keys, the batch is sent again until the deadline, and the other writes are replayed.
+ */
 export async function runBatch(
   caller: Caller,
   operations: readonly KeyOperation[],
   writing: CallPolicy,
 ): Promise<BatchResult[]> {
   const body = Buffer.from(JSON.stringify({ ops: operations.map(operationInJson) }));
-  const answer = await caller.call({ method: 'POST', path: '/v1/batch', headers, body, ...writing });
-  const { results } = jsonOf(answer, 'unknown') as { readonly results: readonly JsonResult[] };
-  const resent = answer.resent === true;
+  let results: readonly JsonResult[] = [];
+  const problemIn = (answer: HttpAnswer): Problem | undefined => {
+    if (answer.headers['flotilla-node'] === undefined) return undefined;
+    const latest = (parseJson(answer.body) as { readonly results?: readonly JsonResult[] } | undefined)?.results;
+    results = latest?.map((result, i) => combined(results[i], result)) ?? results;
+    return latest?.find(({ error }) => error?.stalled === true)?.error;
+  };
+  let resent: boolean;
+  try {
+    const answer = await caller.call({ method: 'POST', path: '/v1/batch', headers, body, problemIn, ...writing });
+    if (results.length === 0) jsonOf(answer, 'unknown');
+    resent = answer.resent === true;
+  } catch (error) {
+    if (results.length === 0 || !(error instanceof FlotillaError)) throw error;
+    // Safety: an earlier response has applied writes, so the batch must not fail as `not_applied`.
+    if (error.code === 'aborted') throw labelledError(abortedRefusal(writing.signal as AbortSignal), writing, true);
+    if (error.code === 'closed') throw labelledError(closedRefusal, writing, true);
+    resent = error.outcome === 'unknown' && !error.retryable;
+  }
   return operations.map((operation, i) => resultOf(operation, results[i] as JsonResult, writing, resent));
+}
+
+/** Safety: a later attempt that fails does not undo what an earlier one did, or may have done. */
+function combined(earlier: JsonResult | undefined, later: JsonResult): JsonResult {
+  const isOpen = ({ error }: JsonResult): boolean => error !== undefined && !isDecided(error.code);
+  if (earlier === undefined || !isOpen(later)) return later;
+  return isOpen(earlier) && earlier.error?.outcome === 'not_applied' ? later : earlier;
 }
 
 /**

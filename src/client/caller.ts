@@ -6,103 +6,53 @@
  */
 import type { Agent } from 'node:http';
 import { performance } from 'node:perf_hooks';
-import type { Problem } from '../api/errors.ts';
 import { abortedRefusal, onAbort } from './abort.ts';
 import { usesTls } from './addresses.ts';
 import {
   closedRefusal,
   gaveUp,
   judge,
-  noFreeConnection,
+  moreInformative,
   numberHeader,
   refusedWith,
   tlsRefusal,
   type Refusal,
+  type Verdict,
 } from './answers.ts';
+import {
+  leftMsOf,
+  type Call,
+  type CallLimits,
+  type CallPolicy,
+  type CallResult,
+  type Journey,
+  type SingleAttempt,
+} from './call.ts';
 import { ClusterPin } from './cluster-pin.ts';
 import type { FlotillaError } from './flotilla-error.ts';
+import { hasLargeBody, type Flow } from './flows.ts';
 import { HttpExchanger, type HttpAnswer, type HttpFailure } from './http-exchange.ts';
 import { clientLimits } from './limits.ts';
 import { Nodes } from './nodes.ts';
-import { changesState, labelledError, type RetryPolicy } from './outcome.ts';
+import { changesState, labelledError } from './outcome.ts';
 import { Routing, type Target } from './routing.ts';
 import { createAgents } from './tls.ts';
 import { TokenGuard, type TokenOptions } from './token-guard.ts';
+import { Turns } from './turns.ts';
+import { patienceOf } from './wait-queue.ts';
 
-export interface CallLimits {
-  readonly timeoutMs: number;
-  /**
-   * The application set no timeout. The time that it takes to make a burst of calls then does not count, nor does time
-   * spent queued behind the store's own calls as long as those succeed. A burst of any size therefore completes.
-   */
-  readonly defaultTimeout?: boolean | undefined;
-  readonly signal?: AbortSignal | undefined;
-  /** Set for a call that has already spent some of its time, on the clock of `performance.now`. */
-  readonly deadlineAtMs?: number | undefined;
-}
-
-export type CallPolicy = CallLimits & RetryPolicy;
-
-export interface Call extends CallPolicy {
-  readonly method: 'GET' | 'PUT' | 'DELETE' | 'POST';
-  readonly path: string;
-  readonly headers?: Readonly<Record<string, string>>;
-  readonly body?: Uint8Array;
-  /** A streamed body, for a call with `once`. The timeout applies until the node asks for it. */
-  readonly upload?: AsyncIterable<Uint8Array>;
-  /** Leads to its partition's leader. Without it any node will do. */
-  readonly key?: Uint8Array;
-  /** Older nodes lack the route, so `route_not_found` is final only when no other node is left to try. */
-  readonly newRoute?: true;
-  /** Finds an error inside a successful response, to be retried like an error response. */
-  readonly problemIn?: (answer: HttpAnswer) => Problem | undefined;
-  /** How long a node may hold the request on purpose. It is added to the timeout of the call and of each attempt. */
-  readonly waitMs?: number;
-  /** Neither waits for one of the `connectionsPerNode` nor uses one up. */
-  readonly unqueued?: true;
-  /** A node to try last. */
-  readonly avoid?: string | undefined;
-  /** Called before each attempt is sent. */
-  readonly onAttempt?: (node: string) => void;
-}
-
-export interface CallResult extends HttpAnswer {
-  /** An attempt before the successful one may also have taken effect. */
-  readonly resent?: true;
-}
-
-/** A request that is sent once, to a given node. */
-export interface SingleAttempt {
-  readonly path: string;
-  /** JSON. */
-  readonly body: Uint8Array;
-  /** The timeout of the calls that it carries, of which it gets its share. */
-  readonly timeoutMs: number;
-  readonly onLine: (line: string) => void;
-}
-
-/** One call under way. */
-interface Journey {
-  readonly call: Call;
-  deadlineAtMs: number;
-  target: Target;
-  redirects: number;
-  attempts: number;
-  /** It was sent once on a connection that was just being closed. */
-  metOldConnection: boolean;
-  mayApply: boolean;
-  /** An attempt awaits its response. */
-  sending: boolean;
-  /** Nodes that refused since the last wait. */
-  readonly refusedBy: Set<string>;
-  last: Refusal | undefined;
-}
+export type { Call, CallLimits, CallPolicy, CallResult };
 
 /** What to do next: a wait of so many ms comes first, and `look` means to choose a node anew. */
 type Next = { readonly type: 'follow' } | { readonly type: 'look'; readonly waitMs: number };
 
-/** The others would only send us back to the one that has too much to do or no room, or that still works at the first sending. */
-const refusedByLeader: ReadonlySet<string> = new Set(['overloaded', 'disk_full', 'request_in_progress']);
+/** Another node would only pass the request on to the same leader. */
+const refusedByLeader: ReadonlySet<string> = new Set([
+  'overloaded',
+  'disk_full',
+  'request_in_progress',
+  'txn_conflict',
+]);
 
 export interface CallerOptions extends TokenOptions {
   readonly servers: readonly string[];
@@ -121,8 +71,7 @@ export class Caller {
   readonly routing: Routing;
   readonly #exchanger: HttpExchanger;
   readonly #nodes: Nodes;
-  /** When each node last served a call. */
-  readonly #servedAtMs = new Map<string, number>();
+  readonly #turns: Turns;
   readonly #failFast: boolean;
   readonly #sleepers = new Set<() => void>();
   #closed = false;
@@ -133,6 +82,7 @@ export class Caller {
     const guard = new TokenGuard(servers, options);
     const agents = createAgents(servers.some(usesTls), ca);
     this.#exchanger = new HttpExchanger(connectionsPerNode, { ...agents, calls: agent ?? agents.calls });
+    this.#turns = new Turns(this.#exchanger.connections);
     this.#nodes = new Nodes(servers, nowMs);
     this.pin = new ClusterPin(this.#exchanger, this.#nodes, guard, clusterId);
     this.routing = new Routing({ pin: this.pin, guard, exchanger: this.#exchanger, nodes: this.#nodes });
@@ -171,21 +121,28 @@ export class Caller {
       journey.deadlineAtMs = performance.now() + timeoutMs + waitMs;
     }
     for (;;) {
+      const wasStalled = journey.isStalled;
+      if (wasStalled && !this.#closed && signal?.aborted !== true) await this.#waitForKey(journey);
       if (this.#closed) throw this.#error(journey, closedRefusal);
       if (signal?.aborted === true) throw this.#error(journey, abortedRefusal(signal));
-      let leftMs = leftMsOf(journey);
-      if (leftMs <= 0) throw this.#giveUp(journey);
-      const isFree = unqueued === true || this.#exchanger.connections.maybeTake(journey.target.node);
-      if (!isFree) leftMs = await this.#waitForConnection(journey);
+      if (leftMsOf(journey) <= 0) throw this.#giveUp(journey);
+      const flow = unqueued === true ? undefined : (this.#maybeTakeTurn(journey) ?? (await this.#takeTurn(journey)));
       const { node } = journey.target;
-      if (!isFree && journey.call.signal?.aborted === true) {
-        this.#exchanger.connections.giveBack(node);
-        continue;
-      }
+      const [sentAtMs, leftMs] = [performance.now(), leftMsOf(journey)];
       journey.sending = true;
       const answer = await this.#send(journey, leftMs);
       journey.sending = false;
-      const next = answer.type === 'failure' ? this.#failed(journey, answer, leftMs) : this.#answered(journey, answer);
+      const response = answer.type === 'failure' ? undefined : { answer, verdict: verdictOf(journey, answer) };
+      const served = response && isFinal(response.verdict) ? response.answer : undefined;
+      if (flow !== undefined) {
+        if (answer.type === 'failure' ? answer.timedOut : answer.status === 429) flow.congested();
+        this.#turns.end(flow, journey, served && { bytes: served.body.length, tookMs: performance.now() - sentAtMs });
+      }
+      if (wasStalled && served !== undefined) this.#turns.keyReleased(journey);
+      const next =
+        response === undefined
+          ? this.#failed(journey, answer as HttpFailure, leftMs)
+          : this.#answered(journey, response);
       if (next === 'result') {
         const result = answer as HttpAnswer;
         return journey.mayApply ? { ...result, resent: true } : result;
@@ -204,11 +161,16 @@ export class Caller {
    */
   async attempt(
     node: string,
-    { path, body, timeoutMs: callTimeoutMs, onLine }: SingleAttempt,
+    { path, body, timeoutMs: callTimeoutMs, deadlineAtMs, onLine }: SingleAttempt,
   ): Promise<{ readonly mayApply: boolean; readonly status?: number }> {
     const timeoutMs = this.#nodes.count === 1 ? callTimeoutMs : callTimeoutMs * clientLimits.attemptShare;
-    if (this.#closed || !(await this.#exchanger.connections.take(node, timeoutMs))) return { mayApply: false };
-    const headers = { 'Content-Type': 'application/json', 'Flotilla-Timeout-Ms': nodeTimeout(timeoutMs) };
+    if (this.#closed || !(await this.#exchanger.connections.take(node, patienceOf(timeoutMs))))
+      return { mayApply: false };
+    const silenceMs = Math.min(timeoutMs, silenceMsOf({ timeoutMs: callTimeoutMs }));
+    const headers = {
+      'Content-Type': 'application/json',
+      ...waitHeaders(Math.min(silenceMs, deadlineAtMs - performance.now())),
+    };
     const { connectTimeoutMs } = clientLimits;
     const answer = await this.pin.send({
       method: 'POST',
@@ -217,6 +179,7 @@ export class Caller {
       headers,
       body,
       timeoutMs,
+      silenceMs,
       connectTimeoutMs,
       onLine,
     });
@@ -235,6 +198,7 @@ export class Caller {
   /** Calls under way fail with `closed`. */
   close(): void {
     this.#closed = true;
+    this.#turns.close();
     this.#exchanger.close();
     for (const wake of this.#sleepers) wake();
   }
@@ -250,7 +214,8 @@ export class Caller {
       mayApply: call.sentBefore === true,
       sending: false,
       refusedBy: new Set(),
-      last: undefined,
+      last: call.earlier,
+      isStalled: call.earlier?.stalled === true,
     };
     if (call.avoid !== undefined) journey.refusedBy.add(call.avoid);
     journey.target = this.#choose(journey);
@@ -264,37 +229,59 @@ export class Caller {
       : routing.choose(routing.leaders.partitionOf(call.key), refusedBy);
   }
 
-  /** Returns how much of the call's time is left then, in ms; throws when that is over. Nobody was asked: it says nothing of the node. */
-  async #waitForConnection(journey: Journey): Promise<number> {
-    const { connections } = this.#exchanger;
+  async #waitForKey(journey: Journey): Promise<void> {
+    journey.isStalled = false;
+    // A wait that ends without a turn has used up the call's time, which the timer may see a little early.
+    if (!(await this.#turns.waitForKey(journey))) journey.deadlineAtMs = -Infinity;
+    journey.refusedBy.clear();
+    journey.target = this.#choose(journey);
+  }
+
+  #maybeTakeTurn(journey: Journey): Flow | undefined {
+    const flow = this.#turns.flowOf(journey);
+    if (journey.last !== undefined && this.#turns.isTooLate(flow, journey)) throw this.#giveUp(journey);
+    return this.#turns.maybeTake(flow, journey) ? flow : undefined;
+  }
+
+  /** Throws if the call cannot be sent in time. No node was asked, so that says nothing about the node. */
+  async #takeTurn(journey: Journey): Promise<Flow> {
+    const { signal } = journey.call;
     for (;;) {
-      const { node } = journey.target;
-      const isTaken = await connections.take(node, leftMsOf(journey));
-      if (journey.call.defaultTimeout === true && journey.attempts === 0) {
-        const servedAtMs = this.#servedAtMs.get(node) ?? -Infinity;
-        journey.deadlineAtMs = Math.max(journey.deadlineAtMs, servedAtMs + journey.call.timeoutMs);
-      }
-      const leftMs = leftMsOf(journey);
-      if (!isTaken && !this.#closed && leftMs >= 1) continue;
-      const isWanted = isTaken && !this.#closed && leftMs > 0;
-      // Those before it may have found that the node does not answer.
-      if (isWanted && !(this.#nodes.isCooling(node) && this.#nodes.hasRested(journey.refusedBy))) return leftMs;
-      if (isTaken) connections.giveBack(node);
-      if (this.#closed) throw this.#error(journey, closedRefusal);
-      const { timeoutMs } = journey.call;
-      if (!isWanted) throw this.#error(journey, noFreeConnection(node, { perNode: connections.perNode, timeoutMs }));
-      journey.target = this.#choose(journey);
+      const flow = this.#turns.flowOf(journey);
+      const isTaken = await this.#turns.take(flow, journey);
+      const isWanted = isTaken && !this.#closed && signal?.aborted !== true && !this.#turns.isTooLate(flow, journey);
+      const better = isWanted ? this.#betterTarget(journey) : undefined;
+      if (isWanted && better === undefined) return flow;
+      const refusal = journey.last === undefined && !isWanted ? this.#turns.refusal(journey) : undefined;
+      if (isTaken) this.#turns.giveBack(flow, journey);
+      if (signal?.aborted === true) throw this.#error(journey, abortedRefusal(signal));
+      if (better === undefined) throw refusal && !this.#closed ? this.#error(journey, refusal) : this.#giveUp(journey);
+      journey.target = better;
     }
   }
 
-  #send({ call, target }: Journey, leftMs: number): Promise<HttpAnswer | HttpFailure> {
-    const { connectTimeoutMs } = clientLimits;
-    // With nobody else to ask, or no second asking, there is nothing to keep time for.
-    const timeoutMs = this.#nodes.count === 1 || call.once === true ? leftMs : Math.min(leftMs, attemptMsOf(call));
-    const headers: Record<string, string> = {
-      ...call.headers,
-      'Flotilla-Timeout-Ms': nodeTimeout(timeoutMs),
-    };
+  /** The calls ahead of this one may have found that the node does not respond, or which node leads. */
+  #betterTarget(journey: Journey): Target | undefined {
+    const { target, call, redirects, refusedBy } = journey;
+    if (this.#nodes.isCooling(target.node) && this.#nodes.hasRested(refusedBy)) return this.#choose(journey);
+    if (call.key === undefined || redirects > 0) return undefined;
+    const now = this.#choose(journey);
+    return now.node === target.node && now.leaderless === target.leaderless ? undefined : now;
+  }
+
+  /**
+   * A pooled connection may be dead. With several nodes, an attempt has only a share of the time anyway. With one, so has
+   * the first attempt on such a connection. A request that may need all its time, or cannot be resent, avoids those that
+   * have been idle.
+   */
+  #send({ call, target, attempts }: Journey, leftMs: number): Promise<HttpAnswer | HttpFailure> {
+    const { connectTimeoutMs, trustedIdleMs } = clientLimits;
+    const isOnlyNode = this.#nodes.count === 1;
+    const hasOneChance = call.once === true || (isOnlyNode && hasLargeBody(call));
+    if (hasOneChance) this.#exchanger.pooled.discardIdle(performance.now() - trustedIdleMs, target.node);
+    const timeoutMs = isOnlyNode || hasOneChance ? leftMs : Math.min(leftMs, attemptMsOf(call));
+    const silenceMs = hasOneChance || attempts > 0 ? timeoutMs : Math.min(timeoutMs, silenceMsOf(call));
+    const headers: Record<string, string> = { ...call.headers, ...waitHeaders(silenceMs) };
     if (target.forward) headers['Flotilla-Route'] = 'forward';
     if (call.idempotencyKey !== undefined) headers['Idempotency-Key'] = call.idempotencyKey;
     const { method, path, body, upload, unqueued } = call;
@@ -307,6 +294,7 @@ export class Caller {
       body,
       upload,
       timeoutMs,
+      silenceMs,
       connectTimeoutMs,
       unqueued,
     });
@@ -337,23 +325,21 @@ export class Caller {
     this.routing.leaders.dropNode(node);
     if (this.#nodes.blockedByTls()) throw this.#error(journey, tlsRefusal(this.#nodes.describe(), cause));
     const code = timedOut && !neverSent ? 'deadline_exceeded' : 'unreachable';
-    // What a node said tells more than that another one said nothing.
-    if (timedOut && journey.last?.status !== undefined) return { type: 'look', waitMs: 0 };
-    journey.last = { code, detail: '', outcome: 'not_applied', retryable: true, cause };
+    const refusal: Refusal = { code, detail: '', outcome: 'not_applied', retryable: true, cause };
+    journey.last = moreInformative(journey.last, refusal);
     return { type: 'look', waitMs: 0 };
   }
 
-  #answered(journey: Journey, answer: HttpAnswer): Next | 'result' {
+  #answered(
+    journey: Journey,
+    { answer, verdict }: { readonly answer: HttpAnswer; readonly verdict: Verdict },
+  ): Next | 'result' {
     const { node } = journey.target;
-    const { key, problemIn } = journey.call;
-    const problem = answer.status === 200 ? problemIn?.(answer) : undefined;
-    const verdict = problem === undefined ? judge(answer, node) : refusedWith(problem);
+    const { key } = journey.call;
     const { headers } = answer;
     if (headers['flotilla-node'] !== undefined) this.#nodes.answered(node);
     if (verdict.type === 'redirect') return this.#redirected(journey, verdict, headers);
-    const final = verdict.type === 'result' || !verdict.again;
-    if (final) this.#servedAtMs.set(node, performance.now());
-    if (final && key !== undefined) this.routing.learn(node, key, headers);
+    if (isFinal(verdict) && key !== undefined) this.routing.learn(node, key, headers);
     if (verdict.type === 'result') return 'result';
     const { refusal, again } = verdict;
     const isOldNode = journey.call.newRoute === true && refusal.code === 'route_not_found';
@@ -363,7 +349,9 @@ export class Caller {
       throw this.#error(journey, refusal);
     if (changesState(journey.call) && refusal.outcome === 'unknown') journey.mayApply = true;
     if (journey.call.once === true && journey.mayApply) throw this.#error(journey, refusal);
-    journey.last = refusal;
+    journey.last = moreInformative(journey.last, refusal);
+    journey.isStalled = refusal.stalled === true;
+    if (journey.isStalled) return { type: 'follow' };
     const retryAfterMs = refusal.retryAfterMs ?? 0;
     if (refusal.code === 'shutting_down') this.#nodes.restFor(node, retryAfterMs);
     const elsewhere = !refusedByLeader.has(refusal.code);
@@ -382,10 +370,8 @@ export class Caller {
     journey.redirects += 1;
     if (journey.redirects > clientLimits.redirectsMax) {
       journey.redirects = 0;
-      journey.last = {
-        ...refusal,
-        detail: "Too many redirects: the nodes disagree about this key's leader. Retry shortly.",
-      };
+      const detail = "Too many redirects: the nodes disagree about this key's leader. Retry shortly.";
+      journey.last = moreInformative(journey.last, { ...refusal, detail });
       return { type: 'look', waitMs: refusal.retryAfterMs ?? 0 };
     }
     journey.target = this.routing.redirected(asked, location, headers);
@@ -426,18 +412,31 @@ export class Caller {
   }
 }
 
-/** The timeout for the node, which gives up a little earlier so that its reason still arrives. */
-function nodeTimeout(timeoutMs: number): string {
-  return String(Math.max(1, Math.floor(timeoutMs * clientLimits.answerReturnShare)));
+function verdictOf({ call, target }: Journey, answer: HttpAnswer): Verdict {
+  const problem = answer.status === 200 ? call.problemIn?.(answer) : undefined;
+  return problem === undefined ? judge(answer, target.node) : refusedWith(problem);
+}
+
+function isFinal(verdict: Verdict): boolean {
+  return verdict.type === 'result' || (verdict.type === 'refused' && !verdict.again);
+}
+
+/** How long the node may hold a request. It gives up a little before the client, so that its reason still arrives. */
+function waitHeaders(timeoutMs: number): Record<string, string> {
+  const nodeTimeoutMs = Math.max(1, Math.floor(timeoutMs * clientLimits.answerReturnShare));
+  return { 'Flotilla-Timeout-Ms': String(nodeTimeoutMs), 'Flotilla-Fail-On-Stall': 'true' };
+}
+
+type Timeouts = Pick<Call, 'timeoutMs' | 'waitMs'>;
+
+/** After this long without a response, a pooled connection counts as dead. */
+function silenceMsOf(call: Timeouts): number {
+  return Math.max(attemptMsOf(call), clientLimits.pooledSilenceMsMin);
 }
 
 /** The time that one node gets while others could be tried. */
-function attemptMsOf({ timeoutMs, waitMs = 0 }: Call): number {
+function attemptMsOf({ timeoutMs, waitMs = 0 }: Timeouts): number {
   return timeoutMs * clientLimits.attemptShare + waitMs;
-}
-
-function leftMsOf({ deadlineAtMs }: Journey): number {
-  return deadlineAtMs - performance.now();
 }
 
 function backOffMs(attempts: number): number {

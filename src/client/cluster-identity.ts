@@ -14,11 +14,14 @@ export type Identity =
 
 /** Never rejects. */
 export async function identify(exchanger: HttpExchanger, node: string, timeoutMs: number): Promise<Identity> {
-  const { connectTimeoutMs } = clientLimits;
+  const { connectTimeoutMs, pooledSilenceMsMin: silenceMs } = clientLimits;
   const request = { method: 'GET', node, headers: {}, body: undefined, timeoutMs, connectTimeoutMs };
-  const health = await exchanger.probe({ ...request, path: '/livez' });
-  // Each such retry discards one dead connection of the pool, so the retries end.
-  if (health.type === 'failure') return health.onOldConnection ? identify(exchanger, node, timeoutMs) : health;
+  const health = await exchanger.probe({ ...request, path: '/livez', silenceMs });
+  if (health.type === 'failure') {
+    // Such a failure discards the idle connections, so the retries end.
+    const leftMs = health.wasSilent === true ? timeoutMs - silenceMs : health.onOldConnection ? timeoutMs : 0;
+    return leftMs > 0 ? identify(exchanger, node, leftMs) : health;
+  }
   const refused = plaintextRefused(health);
   if (refused !== undefined) return refused;
   const header = health.headers['flotilla-cluster'];

@@ -49,7 +49,7 @@ export class ClusterPin {
   /** Like `HttpExchanger.send`: returns the connection that the caller took, and never rejects. */
   async send(request: HttpRequest): Promise<HttpAnswer | HttpFailure> {
     const { node } = request;
-    const isVerified = this.#exchanger.sessionWith(node)?.verified === true && this.#guard.allows(node);
+    const isVerified = this.#exchanger.pooled.sessionWith(node)?.verified === true && this.#guard.allows(node);
     const admitted = isVerified ? request : await this.#admit(request);
     if ('type' in admitted) {
       // Deferred, so that the caller records the failure before a queued call chooses its node.
@@ -95,7 +95,7 @@ export class ClusterPin {
   async #checkAddress({ node, timeoutMs }: HttpRequest): Promise<Rejection | undefined> {
     const identity = await identify(this.#exchanger, node, identifyTimeoutMs);
     if (identity.type === 'failure' || identity.type === 'answer') return identity;
-    const session = this.#exchanger.sessionWith(node);
+    const session = this.#exchanger.pooled.sessionWith(node);
     if (identity.type === 'unidentified') {
       if (!this.#possibleProxies.has(node)) return notANode(identity.status);
     } else if (identity.clusterId === '') {
@@ -127,7 +127,7 @@ export class ClusterPin {
   /** After any failure but a slow response, the address must identify itself again. */
   #failed(node: string, failure: HttpFailure): HttpFailure {
     if (failure.timedOut && !failure.neverSent) return failure;
-    const session = this.#exchanger.sessionWith(node);
+    const session = this.#exchanger.pooled.sessionWith(node);
     if (session !== undefined) session.verified = false;
     return failure;
   }

@@ -1,14 +1,12 @@
 /**
- * Which connections to a node are free, and who waits for one. Node's own agent has such a queue, too; but nobody can leave that before it is
- * his turn, and what waits there was given its time limit and its headers too early.
+ * Limits the requests in flight to each node. Node's agent has such a queue too, but a request cannot leave that early,
+ * and has its timeout and headers fixed before it waits.
  */
+import { WaitQueue, type Patience } from './wait-queue.ts';
 
 interface Pool {
   taken: number;
-  /** Each is told whether it has one now. Those that came first stand first. */
-  readonly waiting: Set<(isFree: boolean) => void>;
-  /** Goes on where it stopped: from the front of a set anew, it would pass by all that have left each time. */
-  next: Iterator<(isFree: boolean) => void, undefined>;
+  readonly waiting: WaitQueue<true>;
 }
 
 export class FreeConnections {
@@ -19,7 +17,11 @@ export class FreeConnections {
     this.perNode = perNode;
   }
 
-  /** Returns whether one was free. Whoever takes one gives it back. */
+  isAnyFree(node: string): boolean {
+    return this.#poolOf(node).taken < this.perNode;
+  }
+
+  /** Returns whether one was free. The caller must give it back. */
   maybeTake(node: string): boolean {
     const pool = this.#poolOf(node);
     if (pool.taken === this.perNode) return false;
@@ -27,46 +29,24 @@ export class FreeConnections {
     return true;
   }
 
-  /** Resolves to false when none is free within `waitMs`, or all are closed. Whoever has waited longest gets the next. */
-  take(node: string, waitMs: number): Promise<boolean> {
-    if (this.maybeTake(node)) return Promise.resolve(true);
-    const { waiting } = this.#poolOf(node);
-    return new Promise((resolve) => {
-      const end = (isFree: boolean): void => {
-        clearTimeout(timer);
-        waiting.delete(end);
-        resolve(isFree);
-      };
-      const timer = setTimeout(() => end(false), waitMs);
-      waiting.add(end);
-    });
+  /** Resolves to false if none became free in time, or the store was closed. */
+  take(node: string, patience: Patience): Promise<boolean> {
+    return this.maybeTake(node) ? Promise.resolve(true) : this.#poolOf(node).waiting.wait(true, patience);
   }
 
   giveBack(node: string): void {
     const pool = this.#poolOf(node);
-    if (pool.waiting.size === 0) {
-      pool.taken -= 1;
-      return;
-    }
-    let first = pool.next.next().value;
-    if (first === undefined) {
-      // Once at the end, it stays there.
-      pool.next = pool.waiting.values();
-      first = pool.next.next().value;
-    }
-    first?.(true);
+    if (pool.waiting.wakeNext() === undefined) pool.taken -= 1;
   }
 
-  /** Nobody waits any more. */
   close(): void {
-    for (const { waiting } of this.#pools.values()) for (const end of waiting) end(false);
+    for (const { waiting } of this.#pools.values()) waiting.clear();
   }
 
   #poolOf(node: string): Pool {
     const known = this.#pools.get(node);
     if (known !== undefined) return known;
-    const waiting: Pool['waiting'] = new Set();
-    const pool = { taken: 0, waiting, next: waiting.values() };
+    const pool = { taken: 0, waiting: new WaitQueue<true>() };
     this.#pools.set(node, pool);
     return pool;
   }

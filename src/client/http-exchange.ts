@@ -9,10 +9,12 @@ import {
   type IncomingHttpHeaders,
   type IncomingMessage,
 } from 'node:http';
-import type { Socket } from 'node:net';
+import { performance } from 'node:perf_hooks';
 import type { TLSSocket } from 'node:tls';
 import { portOf } from './addresses.ts';
 import { FreeConnections } from './free-connections.ts';
+import { clientLimits } from './limits.ts';
+import { PooledConnections } from './pooled-connections.ts';
 import { handshakeFailure, type Agents } from './tls.ts';
 import { Upload } from './upload.ts';
 
@@ -27,6 +29,8 @@ export interface HttpRequest {
   /** Sent in place of `body`. It needs the header `Expect: 100-continue`. */
   readonly upload?: AsyncIterable<Uint8Array> | undefined;
   readonly timeoutMs: number;
+  /** On a pooled connection, the response must begin within this time. The default is `timeoutMs`. */
+  readonly silenceMs?: number | undefined;
   readonly connectTimeoutMs: number;
   /** The sender has taken no connection from `FreeConnections`, so none is given back. */
   readonly unqueued?: true | undefined;
@@ -55,14 +59,9 @@ export interface HttpFailure {
   readonly tlsFailed?: boolean;
   /** On a connection from an earlier request, which the node may have closed just then: it says little about the node. */
   readonly onOldConnection: boolean;
+  /** It timed out on such a connection, before any response. */
+  readonly wasSilent?: boolean;
   readonly cause: Error;
-}
-
-/** Lasts while at least one connection to an address is open. */
-export interface Session {
-  sockets: number;
-  /** The address has passed the identity check of `ClusterPin`. */
-  verified: boolean;
 }
 
 /** Owns the connections: a pool for each node. */
@@ -71,14 +70,15 @@ export class HttpExchanger {
   readonly connections: FreeConnections;
   /** For streams, which have connections of their own. */
   readonly streamAgent: Agent;
+  readonly pooled: PooledConnections;
   readonly #agents: Agents;
   readonly #open = new Set<ClientRequest>();
-  readonly #sessions = new Map<string, Session>();
   #closed = false;
 
   constructor(connectionsPerNode: number, agents: Agents) {
     this.#agents = agents;
     this.streamAgent = agents.streams;
+    this.pooled = new PooledConnections([agents.calls, agents.keys]);
     this.connections = new FreeConnections(connectionsPerNode);
   }
 
@@ -92,20 +92,6 @@ export class HttpExchanger {
     return this.#exchange(request, false);
   }
 
-  sessionWith(node: string): Session | undefined {
-    return this.#sessions.get(node);
-  }
-
-  #track(node: string, socket: Socket): void {
-    const session = this.#sessions.get(node) ?? { sockets: 0, verified: false };
-    this.#sessions.set(node, session);
-    session.sockets += 1;
-    socket.once('close', () => {
-      session.sockets -= 1;
-      if (session.sockets === 0) this.#sessions.delete(node);
-    });
-  }
-
   #exchange(request: HttpRequest, givesBack: boolean): Promise<HttpAnswer | HttpFailure> {
     if (this.#closed) return Promise.resolve({ ...failureOf('the store was closed'), neverSent: true });
     return new Promise((resolve) => {
@@ -114,18 +100,28 @@ export class HttpExchanger {
         request,
         request.path.startsWith('/v1/kv/') ? this.#agents.keys : this.#agents.calls,
       );
-      const attempt = new Attempt(outgoing, request);
+      const sentAtMs = performance.now();
+      // A request that bypasses the queue may be a long poll, whose silence means nothing.
+      const suspect = request.unqueued === true ? undefined : () => this.pooled.discardIdle(sentAtMs, request.node);
+      const attempt = new Attempt(outgoing, request, suspect);
+      const failed = (error: Error): HttpFailure => {
+        const failure = attempt.failure(error);
+        if (failure.wasSilent === true) this.pooled.discardIdle(sentAtMs);
+        if (failure.wasSilent === true || failure.onOldConnection) this.pooled.discardIdle(Infinity, request.node);
+        return failure;
+      };
       this.#open.add(outgoing);
-      if (!outgoing.reusedSocket) outgoing.once('socket', (socket) => this.#track(request.node, socket));
+      if (!outgoing.reusedSocket) outgoing.once('socket', (socket) => this.pooled.opened(request.node, socket));
       outgoing.on('close', () => {
         this.#open.delete(outgoing);
         if (givesBack) this.connections.giveBack(request.node);
       });
       outgoing.on('response', (incoming) => {
+        this.pooled.used(incoming.socket);
         const chunks: Buffer[] = [];
         if (request.onLine !== undefined && isExpectedStream(request, incoming)) readLines(incoming, request.onLine);
         else incoming.on('data', (chunk: Buffer) => chunks.push(chunk));
-        incoming.on('error', (error) => resolve(attempt.failure(error)));
+        incoming.on('error', (error) => resolve(failed(error)));
         incoming.on('end', () => {
           attempt.end();
           const { statusCode = 0, headers: answered } = incoming;
@@ -133,7 +129,7 @@ export class HttpExchanger {
         });
       });
       const upload = request.upload && new Upload(outgoing, request.upload, () => attempt.end());
-      outgoing.on('error', (error) => resolve({ ...attempt.failure(error), noEffect: upload?.started === false }));
+      outgoing.on('error', (error) => resolve({ ...failed(error), noEffect: upload?.started === false }));
       if (upload === undefined) outgoing.end(body);
     });
   }
@@ -181,17 +177,20 @@ export function beginRequest(request: HttpRequest, agent: Agent): ClientRequest 
   });
 }
 
-/** How far a request has come, and its two time limits. */
+/** How far a request has come, and its time limits. */
 export class Attempt {
   readonly #outgoing: ClientRequest;
   readonly #timers: NodeJS.Timeout[] = [];
   #ended = false;
   #sent = false;
+  #responded = false;
   /** The socket, from its connection until the end of its TLS handshake. */
   #handshaking: TLSSocket | undefined;
   #timedOut: string | undefined;
 
-  constructor(outgoing: ClientRequest, { timeoutMs, connectTimeoutMs }: HttpRequest) {
+  /** `onSuspect` is called if a pooled connection stays silent for a while. */
+  constructor(outgoing: ClientRequest, request: HttpRequest, onSuspect?: () => void) {
+    const { timeoutMs, silenceMs = timeoutMs, connectTimeoutMs } = request;
     this.#outgoing = outgoing;
     const limit = (ms: number, reason: string, isMet: () => boolean): NodeJS.Timeout => {
       const stop = (): void => {
@@ -204,9 +203,21 @@ export class Attempt {
       this.#timers.push(timer);
       return timer;
     };
+    const hasResponse = (): boolean => this.#responded || this.#ended;
+    outgoing.once('response', () => (this.#responded = true));
     outgoing.on('socket', (socket) => {
       // Not before: a process that begins thousands of calls in one go sends none of them until it has begun the last.
       limit(timeoutMs, `no response within ${Math.round(timeoutMs)} ms`, () => this.#ended);
+      if (outgoing.reusedSocket) {
+        const { suspectSilenceMs } = clientLimits;
+        const suspect = (): void => {
+          if (hasResponse()) return;
+          onSuspect?.();
+          const reason = `no response within ${Math.round(silenceMs)} ms`;
+          if (silenceMs < timeoutMs) limit(Math.max(1, silenceMs - suspectSilenceMs), reason, hasResponse);
+        };
+        this.#timers.push(setTimeout(() => setImmediate(suspect), suspectSilenceMs));
+      }
       if (!socket.connecting) {
         this.#sent = true;
         return;
@@ -245,6 +256,7 @@ export class Attempt {
       neverSent: !this.#sent,
       timedOut,
       onOldConnection: this.#outgoing.reusedSocket && !timedOut,
+      wasSilent: this.#outgoing.reusedSocket && timedOut && !this.#responded,
       cause: error,
     };
   }

@@ -8,6 +8,8 @@ export const clientLimits = {
   connectTimeoutMs: 1000,
   /** One node may use up this part of a call's time before another is asked: a frozen one answers nothing. */
   attemptShare: 0.4,
+  /** A write is not sent with less than this part of its timeout left: it would end `unknown`. */
+  attemptShareMin: 0.05,
   /** The node gives up a little before we do, so that its reason still reaches us. */
   answerReturnShare: 0.95,
   /** The wait before another attempt doubles from the first to the second, and half of it is chance. */
@@ -20,6 +22,20 @@ export const clientLimits = {
   coolDownMsMax: 15_000,
   /** Open to one node at a time; further calls wait their turn. */
   connectionsPerNodeDefault: 64,
+  /** The part of them that one kind of call may use for partitions without a known leader. */
+  leaderlessConnectionShare: 0.25,
+  /** The window of one kind of call to one node. */
+  flowBytesMin: 256 * 1024,
+  flowBytesMax: 4 * 1024 * 1024,
+  /** A pooled connection that is silent for this long makes the idle ones suspect. They are closed. */
+  suspectSilenceMs: 500,
+  /** It counts as dead after its share of the timeout, but not before this. */
+  pooledSilenceMsMin: 1000,
+  /** A request that has only one attempt does not use a connection that has been idle for longer. */
+  trustedIdleMs: 1000,
+  /** Calls that wait for a stalled transaction poll at this interval in all, and at least at the second for each key. */
+  stallPollMs: 50,
+  stallPollMsMax: 1000,
   /** The map is asked for at most so often, however many answers do not agree with it. */
   mapIntervalMs: 1000,
   mapTimeoutMs: 2000,
@@ -37,6 +53,8 @@ export const clientLimits = {
   /** A lane starts with this many calls in flight, and grows while its batches take less than this part of a timeout. */
   laneWindowMin: 32,
   quickBatchShare: 0.1,
+  /** In a lane's window, a call counts once for every so many bytes that it sends or is expected to read. */
+  laneCallBytes: 2048,
   /** Requests in flight for one partition's reads or writes, so that a stalled partition takes few connections. */
   laneRequestsMax: 4,
   /** A transaction may wait for another partition or for a lock, and a few that do must not hold up their lane. */

@@ -6,6 +6,7 @@ import { clientLimits } from './limits.ts';
 import type { Nodes } from './nodes.ts';
 import type { NodeStatus, PartitionStatus } from './options.ts';
 import type { TokenGuard } from './token-guard.ts';
+import { patienceOf } from './wait-queue.ts';
 
 interface Parts {
   readonly exchanger: HttpExchanger;
@@ -60,7 +61,7 @@ export class MapLoader {
     const { mapTimeoutMs: timeoutMs, connectTimeoutMs } = clientLimits;
     const request = { method: 'GET', node, path, headers: {}, body: undefined, timeoutMs, connectTimeoutMs };
     const { exchanger, pin } = this.#parts;
-    if (!(await exchanger.connections.take(node, timeoutMs))) return undefined;
+    if (!(await exchanger.connections.take(node, patienceOf(timeoutMs)))) return undefined;
     const answer = await pin.send(request);
     return answer.type === 'answer' && answer.status === 200 ? parse(answer) : undefined;
   }

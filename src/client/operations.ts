@@ -22,8 +22,6 @@ export class Operations {
   readonly #sessions: Sessions;
   readonly #sender: Sender;
   readonly #batcher: Batcher | undefined;
-  /** A moving average of the sizes of the values read. */
-  #readBytes = 0;
 
   constructor(caller: Caller, autoBatch: boolean) {
     this.#caller = caller;
@@ -35,12 +33,12 @@ export class Operations {
   async get(key: Key, options: GetOptions, limits: CallLimits): Promise<Entry | undefined> {
     const bytes = keyBytes(key);
     const isPlain = options.consistency !== 'stale' && (options.maxStalenessMs ?? options.fallback) === undefined;
-    const batcher = isPlain && this.#readBytes <= clientLimits.sharedValueBytesMax ? this.#batcher : undefined;
+    const batcher = isPlain && this.#batcher?.sharesReads === true ? this.#batcher : undefined;
     const entry =
       batcher === undefined
         ? await readKey(this.#caller, bytes, options, limits)
         : ((await batcher.run({ op: 'get', key }, bytes, limits)) as Extract<Success, { type: 'get' }>).entry;
-    this.#readBytes += ((entry?.value.length ?? 0) - this.#readBytes) / 8;
+    this.#batcher?.countRead(entry?.value.length ?? 0);
     return entry;
   }
 

@@ -20,6 +20,8 @@ export interface Target {
   readonly node: string;
   /** The node is not the leader, and is asked to forward the request. */
   readonly forward: boolean;
+  /** The partition is known, but it has no leader that could be asked. */
+  readonly leaderless?: true;
 }
 
 interface Parts {
@@ -54,7 +56,9 @@ export class Routing {
   choose(partition: number | undefined, except = none): Target {
     const { nodes } = this.#parts;
     const leader = partition === undefined ? undefined : this.leaders.leaderOf(partition);
-    if (leader === undefined || except.has(leader)) return { node: nodes.any(except), forward: false };
+    if (partition === undefined) return { node: nodes.any(except), forward: false };
+    if (leader === undefined || except.has(leader))
+      return { node: nodes.any(except), forward: false, leaderless: true };
     if (nodes.isUsable(leader)) return { node: leader, forward: false };
     const node = nodes.any(except);
     if (node !== leader) this.#probe(leader);

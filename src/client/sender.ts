@@ -66,8 +66,8 @@ export class Sender {
   }
 }
 
-function limitsOf({ timeoutMs, defaultTimeout, signal, deadlineAtMs }: WriteSettings): CallLimits {
-  return { timeoutMs, defaultTimeout, signal, deadlineAtMs };
+function limitsOf({ timeoutMs, defaultTimeout, signal, deadlineAtMs, earlier, onStall }: WriteSettings): CallLimits {
+  return { timeoutMs, defaultTimeout, signal, deadlineAtMs, earlier, onStall };
 }
 
 /** The session was refused before any attempt could take effect, so the write may go under another key. */

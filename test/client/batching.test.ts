@@ -166,6 +166,89 @@ describe('a write that a shared request leaves open', () => {
   });
 });
 
+describe('a key that a stalled transaction has locked', () => {
+  const [locked, other] = keysIn(1, 2) as [string, string];
+  const conflict = problem({ code: 'txn_conflict', detail: 'Locked.', requestId: 'r', stalled: true });
+  const headers = { 'Flotilla-Node': 'n1', 'Content-Type': 'application/problem+json' };
+
+  /** Like a node, holds a request for the key unless it asks to fail. */
+  async function withLock(options: ConnectOptions) {
+    const all = await started({ timeoutMs: 60_000, connectionsPerNode: 2, ...options });
+    const lock = { isHeld: true };
+    const isLocked = (key: string) => lock.isHeld && key === locked;
+    const resultOf = (key: string) => (isLocked(key) ? { status: 409, error: conflict } : stored);
+    const scripts: Record<string, Script> = {
+      '/v1/batches': lines(resultOf),
+      '/v1/batch': ({ body }) => ok({ results: (JSON.parse(body) as SentBatch).ops.map(({ key }) => resultOf(key)) }),
+      [`/v1/kv/${locked}`]: () => (lock.isHeld ? { status: 409, headers, body: JSON.stringify(conflict) } : written),
+    };
+    for (const [path, script] of Object.entries(scripts)) {
+      all.scripts[path] = (request, count) =>
+        request.headers['flotilla-fail-on-stall'] === 'true' ? script(request, count) : 'never';
+    }
+    return { ...all, lock };
+  }
+
+  it('holds up no other key, and its calls continue when it is released', async () => {
+    const { store, lock, sent } = await withLock({});
+    const waiting: Promise<unknown>[] = [];
+    for (let n = 0; n < 8; n += 1) {
+      waiting.push(store.get(locked), store.set(locked, 'v'), store.batch([{ op: 'delete', key: locked }]));
+      await Promise.all([store.get(other, { timeoutMs: 40_000 }), store.set(other, 'v', { timeoutMs: 40_000 })]);
+      waiting.push(store.get(locked));
+      await store.get(other);
+    }
+    expect(sent('/v1/batches').length).toBeGreaterThan(0);
+    lock.isHeld = false;
+    await Promise.all(waiting);
+  });
+
+  it('is polled by one of its calls at a time', async () => {
+    const { store, sent, setAll } = await withLock({});
+    const beganAtMs = performance.now();
+    const calls = setAll(Array<string>(200).fill(locked)).map(errorOf);
+    await expect.poll(() => sent('/v1/kv').length, { timeout: 30_000 }).toBeGreaterThan(2);
+    expect(sent('/v1/kv').length).toBeLessThan(5 + (performance.now() - beganAtMs) / clientLimits.stallPollMs);
+    await store.close();
+    expect(new Set((await Promise.all(calls)).map(({ code }) => code))).toEqual(new Set(['closed']));
+  });
+
+  it('fails its calls at their deadline, and a batch keeps its other results', async () => {
+    const { store } = await withLock({});
+    const options = { timeoutMs: 2000 };
+    const deletes = [locked, other].map((key) => ({ op: 'delete', key }) as const);
+    const failure = { code: 'txn_conflict', outcome: 'not_applied' };
+    expect(await Promise.all([errorOf(store.set(locked, 'v', options)), store.batch(deletes, options)])).toMatchObject([
+      failure,
+      [{ error: failure }, { deleted: true }],
+    ]);
+  });
+
+  it('leaves an aborted batch unknown, because its other writes were applied', async () => {
+    const { store, sent } = await withLock({});
+    const controller = new AbortController();
+    const deletes = [locked, other].map((key) => ({ op: 'delete', key }) as const);
+    const call = errorOf(store.batch(deletes, { signal: controller.signal }));
+    await expect.poll(() => sent('/v1/batch').length, { timeout: 30_000 }).toBeGreaterThan(1);
+    controller.abort();
+    expect(await call).toMatchObject({ code: 'aborted', outcome: 'unknown' });
+    expect(new Set(sent('/v1/batch').map(keyOf)).size).toBe(1);
+  });
+});
+
+it('puts with a lease share a batch only with those whose lease has the same home', async () => {
+  const { store, sent } = await started();
+  const leases = [undefined, '3-7', '3-8', '4-7'];
+  await Promise.all(keysIn(1, 4).map((key, n) => store.set(key, 'v', leases[n] ? { lease: leases[n] } : {})));
+  expect(batchesOf(sent('/v1/batches')[0]!).map(({ ops }) => ops.length)).toEqual([1, 2, 1]);
+});
+
+it('a partition has few large values in flight at first', async () => {
+  const { store, sent } = await started();
+  await Promise.all(keysIn(2, 32).map((key) => store.set(key, 'v'.repeat(30_000))));
+  expect(sent('/v1/batches')[0]!.body.length).toBeLessThan(100_000);
+});
+
 describe('concurrent transactions', () => {
   const putting = (keys: string[]) => ({ then: keys.map((key) => ({ op: 'put', key, value: 'v' }) as const) });
   const [one, two] = [putting(keysIn(1, 1)), putting([...keysIn(2, 1), ...keysIn(1, 1)])];

@@ -188,6 +188,23 @@ describe('a node that refuses', () => {
   });
 });
 
+describe('a cluster without a quorum', () => {
+  it('is reported in the words of the node that is left, whichever node was tried last', async () => {
+    const dead = (await freePorts(2)).map((port) => `127.0.0.1:${port}`);
+    const left = await stub((_, count) => (count === 1 ? refusal('no_leader') : 'never'));
+    const error = await errorOf(storeOf([left.url, ...dead], { timeoutMs: 2000 }).get('k'));
+    expect(error).toMatchObject({ code: 'no_leader', status: 503 });
+    expect(error.detail).toContain(`${dead[1]}: connection refused`);
+  });
+
+  it('is not hidden by a node that is shutting down', async () => {
+    const left = await stub(() => refusal('no_leader'));
+    const leaving = await stub(() => refusal('shutting_down', { 'Retry-After': '120' }));
+    const error = await errorOf(storeOf([left.url, leaving.url], { timeoutMs: 2000 }).get('k'));
+    expect(error.code).toBe('no_leader');
+  });
+});
+
 describe('a node that says nothing', () => {
   it('uses up a part of the time only: another is asked', async () => {
     const frozen = await stub(() => 'never');

@@ -28,7 +28,7 @@ const kinds = 3 * 33;
 export class Batcher {
   readonly #parts: SharedRequestParts;
   readonly #sender: Sender;
-  readonly #lanes = new Map<number, Lane>();
+  readonly #lanes = new Map<number | string, Lane>();
   readonly #starting = new Lane(undefined, 0);
   /** Lanes that may have something to send. */
   readonly #ready = new Set<Lane>();
@@ -39,10 +39,21 @@ export class Batcher {
   #burst: Burst = { endedAtMs: -Infinity };
   #isScheduled = false;
   #closed = false;
+  /** A moving average of the sizes of the values read. */
+  #readBytes = 0;
 
   constructor(caller: Caller, sessions: Sessions, sender: Sender) {
-    this.#parts = { caller, sessions, wake: (lane) => this.#wake(lane) };
+    this.#parts = { caller, sessions, wake: (lane) => this.#wake(lane), detach: (call) => this.#detach(call) };
     this.#sender = sender;
+  }
+
+  /** Large values are read in requests of their own. */
+  get sharesReads(): boolean {
+    return this.#readBytes <= clientLimits.sharedValueBytesMax;
+  }
+
+  countRead(bytes: number): void {
+    this.#readBytes += (bytes - this.#readBytes) / 8;
   }
 
   run(operation: SharedCall, key: Buffer, limits: CallLimits): Promise<SharedResult> {
@@ -86,15 +97,19 @@ export class Batcher {
 
   /**
    * Reads, writes and transactions do not wait for each other. Timeouts within a lane differ by less than a factor of
-   * two, so that the timeout of one request suits all its calls.
+   * two, so that the timeout of one request suits all its calls. A batch that names a lease depends on that lease's
+   * home partition, whose number begins the id, so each home has its own lanes.
    */
   #laneOf(partition: number, { operation, limits }: Pending): Lane {
     const { op } = operation;
     const kind = 3 * Math.clz32(limits.timeoutMs) + (op === 'get' ? 0 : op === 'txn' ? 2 : 1);
-    let lane = this.#lanes.get(partition * kinds + kind);
+    const lease = op === 'put' ? operation.lease : undefined;
+    const number = partition * kinds + kind;
+    const name = lease === undefined ? number : `${number} ${/^\d{0,4}/.exec(lease)?.[0] ?? ''}`;
+    let lane = this.#lanes.get(name);
     if (lane === undefined) {
       lane = new Lane(partition, kind, op === 'txn' ? clientLimits.transactionLaneRequestsMax : undefined);
-      this.#lanes.set(partition * kinds + kind, lane);
+      this.#lanes.set(name, lane);
     }
     return lane;
   }
@@ -141,36 +156,54 @@ export class Batcher {
 
   /** `blocked`: the node has enough recent requests. `more`: this flush's request for the node is full. */
   #flushLane(lane: Lane, loads: Map<string, Load>): 'done' | 'blocked' | 'more' {
-    const { recentRequestsMax, sharedCallsMax, sharedBytesMax } = clientLimits;
+    const { recentRequestsMax, sharedCallsMax, sharedBytesMax, laneCallBytes } = clientLimits;
     const { routing } = this.#parts.caller;
+    if (!this.sharesReads) this.#detachReads(lane);
     while (this.#closed || lane.requestsInFlight < lane.requestsMax) {
       const call = lane.retries.shift() ?? (this.#canShare() ? undefined : lane.waiting.shift());
       if (call === undefined) break;
       void this.#sendAlone(lane, call);
     }
     lane.window = Math.min(lane.window, callsInFlightMax(routing.leaders.partitionCount));
-    const room = lane.window - lane.callsInFlight;
+    let room = lane.window - lane.callsInFlight;
     if (lane.requestsInFlight >= lane.requestsMax || room <= 0 || lane.waiting.peek() === undefined) return 'done';
     const { node } = routing.choose(lane.partition);
     const gate = `${lane.kind} ${node}`;
     if ((this.#recent.get(gate) ?? 0) >= recentRequestsMax) return 'blocked';
     const load = loads.get(gate) ?? { node, shares: new Map<Lane, Pending[]>(), calls: 0, operations: 0, bytes: 0 };
     const share: Pending[] = [];
-    while (share.length < room && load.bytes < sharedBytesMax) {
+    const nowMs = performance.now();
+    while (room > 0 && load.bytes < sharedBytesMax) {
       const call = lane.waiting.peek();
       if (call === undefined || load.operations + call.size > sharedCallsMax) break;
       lane.waiting.shift();
+      if (call.maybeRefuse(nowMs)) continue;
       call.leaveQueue();
+      const bytes = call.bytes + (call.operation.op === 'get' ? this.#readBytes : 0);
+      call.weight = Math.ceil(bytes / laneCallBytes);
+      room -= call.weight;
       share.push(call);
       load.calls += 1;
       load.operations += call.size;
-      load.bytes += call.bytes;
+      load.bytes += bytes;
     }
     if (share.length > 0) {
       load.shares.set(lane, share);
       loads.set(gate, load);
     }
-    return share.length < room && lane.waiting.peek() !== undefined ? 'more' : 'done';
+    return room > 0 && lane.waiting.peek() !== undefined ? 'more' : 'done';
+  }
+
+  /** Reads that were queued before their values turned out to be large. */
+  #detachReads({ retries, waiting }: Lane): void {
+    for (const queue of [retries, waiting]) {
+      while (queue.peek()?.operation.op === 'get') this.#detach(queue.shift() as Pending);
+    }
+  }
+
+  /** The application handles the error, through the call's own promise. */
+  #detach(call: Pending): void {
+    call.handOver((settings) => this.#single(call.operation, settings)).catch(() => undefined);
   }
 
   #send(gate: string, { node, shares, calls }: Load): void {
@@ -192,16 +225,23 @@ export class Batcher {
     void sent.then(release);
   }
 
+  /** The call counts against its lane until it ends, or starts to wait for a stalled transaction's lock. */
   async #sendAlone(lane: Lane, call: Pending): Promise<void> {
+    const place = { isHeld: true };
+    const release = (): void => {
+      if (!place.isHeld) return;
+      place.isHeld = false;
+      lane.requestsInFlight -= 1;
+      this.#wake(lane);
+    };
     lane.requestsInFlight += 1;
     try {
-      await call.handOver((settings) => this.#single(call.operation, settings));
+      await call.handOver((settings) => this.#single(call.operation, { ...settings, onStall: release }));
       lane.succeeded();
     } catch (error) {
-      lane.failed(error);
+      if (place.isHeld) lane.failed(error);
     }
-    lane.requestsInFlight -= 1;
-    this.#wake(lane);
+    release();
   }
 
   #single(operation: SharedCall, settings: WriteSettings): Promise<SharedResult> {

@@ -2,7 +2,9 @@
 import { performance } from 'node:perf_hooks';
 import type { Refusal } from '../answers.ts';
 import { FlotillaError } from '../flotilla-error.ts';
+import { Latency } from '../latency.ts';
 import { clientLimits } from '../limits.ts';
+import { isDecided } from '../outcome.ts';
 import type { Burst, Pending, QueueProgress } from './pending.ts';
 
 export class Lane implements QueueProgress {
@@ -14,9 +16,11 @@ export class Lane implements QueueProgress {
   /** Calls that a shared request did not settle. Each continues in a request of its own. */
   readonly retries = new Queue();
   readonly waiting = new Queue();
+  readonly latency = new Latency();
   requestsInFlight = 0;
+  /** The calls in shared requests, each counted by its `weight`. */
   callsInFlight = 0;
-  /** How many calls may be in flight. */
+  /** The limit of `callsInFlight`. */
   window: number = clientLimits.laneWindowMin;
   succeededAtMs = -Infinity;
   obstacle: Refusal | undefined;
@@ -50,7 +54,7 @@ export class Lane implements QueueProgress {
   failed(error: unknown): void {
     if (!(error instanceof FlotillaError)) return;
     const { code, detail, status, outcome, retryable } = error;
-    if (code === 'precondition_failed') this.succeeded();
+    if (isDecided(code)) this.succeeded();
     else if (outcome === 'not_applied' && retryable) this.obstacle = { code, detail, status, outcome, retryable };
   }
 

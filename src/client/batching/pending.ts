@@ -7,6 +7,7 @@ import { operationInJson } from '../batch.ts';
 import type { CallLimits } from '../caller.ts';
 import type { KeyOperation } from '../key-operation.ts';
 import type { TxnResult } from '../options.ts';
+import type { Latency } from '../latency.ts';
 import { labelledError } from '../outcome.ts';
 import type { WriteSettings } from '../sender.ts';
 import type { Success } from '../single.ts';
@@ -21,6 +22,7 @@ export interface QueueProgress {
   readonly succeededAtMs: number;
   /** Why the calls ahead of this one have failed since then. */
   readonly obstacle: Refusal | undefined;
+  readonly latency: Latency;
 }
 
 /** The calls that are queued between two flushes. None of them can be sent before the last is queued. */
@@ -39,6 +41,10 @@ export class Pending {
    * While it is set, every error is `unknown` and every retry uses it.
    */
   sentAs: string | undefined;
+  /** Why its shared request did not settle it. */
+  earlier: Refusal | undefined;
+  /** How much of its lane's window it uses while it is in a shared request. */
+  weight = 1;
   readonly #resolve: (result: SharedResult | Promise<SharedResult>) => void;
   readonly #reject: (error: unknown) => void;
   readonly #stopListening: (() => void) | undefined;
@@ -88,6 +94,20 @@ export class Pending {
     this.#burst = burst;
   }
 
+  /** The time by which a node must respond. The default timeout sets none, because its share ends first. */
+  get respondByMs(): number {
+    return this.limits.defaultTimeout === true ? Infinity : this.#deadlineAtMs;
+  }
+
+  /** Fails a write that has waited so long that it would end `unknown` if it were sent. Returns whether it did. */
+  maybeRefuse(nowMs: number): boolean {
+    if (this.operation.op === 'get' || this.#queue === undefined) return false;
+    this.#extendDeadline();
+    if (this.#deadlineAtMs - nowMs > this.#queue.latency.neededMs(this.limits.timeoutMs)) return false;
+    this.#fail(this.#queue.obstacle ?? this.#timedOut());
+    return true;
+  }
+
   /** Leaves the queue for a shared request. */
   leaveQueue(): void {
     this.#extendDeadline();
@@ -99,7 +119,7 @@ export class Pending {
   checkDeadline(): number {
     this.#extendDeadline();
     const leftMs = this.#deadlineAtMs - performance.now();
-    if (leftMs <= 0) this.#fail(this.#queue?.obstacle ?? this.#timedOut());
+    if (leftMs <= 0) this.#fail(this.earlier ?? this.#queue?.obstacle ?? this.#timedOut());
     return leftMs;
   }
 
@@ -117,7 +137,12 @@ export class Pending {
   handOver(send: (settings: WriteSettings) => Promise<SharedResult>): Promise<SharedResult> {
     this.#extendDeadline();
     this.#end();
-    const result = send({ ...this.limits, deadlineAtMs: this.#deadlineAtMs, sentAs: this.sentAs });
+    const result = send({
+      ...this.limits,
+      deadlineAtMs: this.#deadlineAtMs,
+      sentAs: this.sentAs,
+      earlier: this.earlier,
+    });
     this.#resolve(result);
     return result;
   }

@@ -35,6 +35,8 @@ export interface SharedRequestParts {
   readonly sessions: Sessions;
   /** The lane has room for more calls, or calls to retry. */
   readonly wake: (lane: Lane) => void;
+  /** Continues a call in a request of its own that does not count against its lane. */
+  readonly detach: (call: Pending) => void;
 }
 
 export class SharedRequest {
@@ -44,7 +46,8 @@ export class SharedRequest {
   readonly #unanswered = new Set<Batch>();
   /** For each lane, how many of its batches are unanswered. */
   readonly #lanes = new Map<Lane, number>();
-  #quickUntilMs = 0;
+  #sentAtMs = 0;
+  #quickMs = 0;
 
   constructor(parts: SharedRequestParts, node: string, shares: ReadonlyMap<Lane, readonly Pending[]>) {
     this.#parts = parts;
@@ -54,17 +57,21 @@ export class SharedRequest {
       this.#batches.push(...groups.map((group) => ({ lane, calls: group, ticket: undefined })));
       this.#lanes.set(lane, groups.length);
       lane.requestsInFlight += 1;
-      lane.callsInFlight += calls.length;
+      lane.callsInFlight += weightOf(calls);
     }
   }
 
   /** Resolves when every call is settled or queued for a retry. Never rejects. */
   async send(timeoutMs: number): Promise<void> {
     const { caller, sessions } = this.#parts;
-    this.#quickUntilMs = performance.now() + timeoutMs * clientLimits.quickBatchShare;
+    this.#sentAtMs = performance.now();
+    this.#quickMs = timeoutMs * clientLimits.quickBatchShare;
+    let deadlineAtMs = Infinity;
+    for (const { calls } of this.#batches)
+      for (const call of calls) deadlineAtMs = Math.min(deadlineAtMs, call.respondByMs);
     const body = Buffer.from(JSON.stringify({ batches: this.#batches.map((batch) => this.#begin(batch)) }));
     const onLine = (text: string): void => this.#receive(text);
-    const attempt = await caller.attempt(this.#node, { path: '/v1/batches', body, timeoutMs, onLine });
+    const attempt = await caller.attempt(this.#node, { path: '/v1/batches', body, timeoutMs, deadlineAtMs, onLine });
     if (attempt.status === 404 || attempt.status === 405) sessions.suspend();
     for (const batch of this.#unanswered) {
       for (const call of batch.calls) this.#retry(batch, call, attempt.mayApply);
@@ -97,17 +104,18 @@ export class SharedRequest {
     const { results, servedBy: [leader] = [] } = line;
     const { lane, calls } = batch;
     if (line.error === undefined && results?.length !== resultCount(batch, line)) return;
-    let succeeded = 0;
-    for (const [position, call] of calls.entries()) if (this.#settle(batch, call, line, position)) succeeded += 1;
-    if (succeeded === calls.length) batch.ticket?.release();
+    let done = 0;
+    for (const [position, call] of calls.entries()) if (this.#settle(batch, call, line, position)) done += 1;
+    if (done === calls.length) batch.ticket?.release();
     if (leader !== undefined && lane.partition !== undefined) {
       lane.succeeded();
+      lane.latency.add(performance.now() - this.#sentAtMs);
       this.#parts.caller.routing.servedBy(lane.partition, leader, this.#node);
     }
     this.#finish(batch);
   }
 
-  /** Returns whether the application received a success, and so will not retry the call. */
+  /** Returns whether the call is done with the batch's idempotency key, so that no retry can use it. */
   #settle(batch: Batch, call: Pending, line: Line, position: number): boolean {
     if (call.isOver) return false;
     const { operation } = call;
@@ -117,8 +125,12 @@ export class SharedRequest {
       const isExpired = error.code === 'session_expired';
       if (isExpired) this.#parts.sessions.suspend();
       // This is the first attempt, so an expired session cannot hide an earlier one.
-      this.#retry(batch, call, error.outcome === 'unknown' && !isExpired);
-      return false;
+      const mayApply = error.outcome === 'unknown' && !isExpired;
+      // Other errors may be the batch's, and not hold for the call by itself.
+      if (error.retryable) call.earlier = refusalOf(error);
+      this.#retry(batch, call, mayApply);
+      // A transaction leaves state under its key even if it is aborted.
+      return error.stalled === true && !mayApply && operation.op !== 'txn';
     }
     const policy = call.sentAs === undefined ? {} : { idempotencyKey: call.sentAs };
     if (operation.op === 'txn') return settleTransaction(call, operation, line, policy);
@@ -130,6 +142,7 @@ export class SharedRequest {
 
   #retry({ lane }: Batch, call: Pending, mayApply: boolean): void {
     if (!mayApply) call.sentAs = undefined;
+    if (call.earlier?.stalled === true) return this.#parts.detach(call);
     call.waitIn(lane);
     lane.retries.push(call);
   }
@@ -139,11 +152,16 @@ export class SharedRequest {
     const left = (this.#lanes.get(lane) ?? 0) - 1;
     this.#unanswered.delete(batch);
     this.#lanes.set(lane, left);
-    lane.callsInFlight -= calls.length;
-    lane.adaptWindow(calls.length, performance.now() < this.#quickUntilMs);
+    const weight = weightOf(calls);
+    lane.callsInFlight -= weight;
+    lane.adaptWindow(weight, performance.now() - this.#sentAtMs < this.#quickMs);
     if (left === 0) lane.requestsInFlight -= 1;
     this.#parts.wake(lane);
   }
+}
+
+function weightOf(calls: readonly Pending[]): number {
+  return calls.reduce((sum, { weight }) => sum + weight, 0);
 }
 
 function resultCount({ calls }: Batch, { succeeded }: Line): number {

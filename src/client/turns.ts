@@ -1,0 +1,122 @@
+/** Makes each attempt of a call wait for its turn: for a locked key, for room in its flow, and for a connection. */
+import { performance } from 'node:perf_hooks';
+import { noFreeConnection, queuedTooLong, type Refusal } from './answers.ts';
+import { leftMsOf, type Call, type Journey } from './call.ts';
+import { Flows, type Flow } from './flows.ts';
+import type { FreeConnections } from './free-connections.ts';
+import { attemptMsMin } from './latency.ts';
+import { changesState } from './outcome.ts';
+import { StalledKeys } from './stalled-keys.ts';
+import type { Patience } from './wait-queue.ts';
+
+export class Turns {
+  readonly #connections: FreeConnections;
+  readonly #flows: Flows;
+  readonly #stalled = new StalledKeys();
+  /** When each node last served a call. */
+  readonly #servedAtMs = new Map<string, number>();
+  #closed = false;
+
+  constructor(connections: FreeConnections) {
+    this.#connections = connections;
+    this.#flows = new Flows(connections.perNode);
+  }
+
+  flowOf({ target, call }: Journey): Flow {
+    return this.#flows.of(target, call);
+  }
+
+  /** Takes a place in the flow and a connection, if both are free. The exchange gives the connection back. */
+  maybeTake(flow: Flow, { target, call }: Journey): boolean {
+    if (!flow.maybeEnter(bodyBytes(call))) return false;
+    if (this.#connections.maybeTake(target.node)) return true;
+    flow.leave(bodyBytes(call));
+    return false;
+  }
+
+  /** Waits for both. Resolves to false, holding neither, if the call's time is up, it is aborted or the store closed. */
+  async take(flow: Flow, journey: Journey): Promise<boolean> {
+    const { call, target } = journey;
+    const bytes = bodyBytes(call);
+    const hasWaited = journey.attempts + journey.redirects > 0 || call.deadlineAtMs !== undefined;
+    if (!flow.maybeEnter(bytes)) {
+      const patience = patienceOf(journey, () => flow.servedAtMs);
+      if (!(await flow.wait(bytes, hasWaited, patience))) return false;
+      patience.leftMs();
+    }
+    const patience = patienceOf(journey, () => this.#servedAtMs.get(target.node) ?? -Infinity);
+    const isTaken = !this.#closed && (await this.#connections.take(target.node, patience));
+    patience.leftMs();
+    if (!isTaken) flow.leave(bytes);
+    return isTaken;
+  }
+
+  /** Gives up a turn without sending. */
+  giveBack(flow: Flow, { target, call }: Journey): void {
+    this.#connections.giveBack(target.node);
+    flow.leave(bodyBytes(call));
+  }
+
+  /** The attempt has ended. `result` is set for a final response. */
+  end(flow: Flow, { target, call }: Journey, result?: Parameters<Flow['served']>[1]): void {
+    if (result !== undefined) {
+      flow.served(call, result);
+      this.#servedAtMs.set(target.node, flow.servedAtMs);
+    }
+    flow.leave(bodyBytes(call));
+  }
+
+  /**
+   * Whether sending the call now would probably turn a failure that is `not_applied` into one that is `unknown`. A retry
+   * does not go by recent latencies, which may include the outage that it is waiting out.
+   */
+  isTooLate(flow: Flow, journey: Journey): boolean {
+    const { call, mayApply, last } = journey;
+    if (mayApply || !changesState(call)) return leftMsOf(journey) <= 0;
+    return leftMsOf(journey) <= (last ? attemptMsMin(call.timeoutMs) : flow.latency.neededMs(call.timeoutMs));
+  }
+
+  /** Why a call was not sent in time. */
+  refusal({ target, call: { timeoutMs } }: Journey): Refusal {
+    return this.#connections.isAnyFree(target.node)
+      ? queuedTooLong(target.node, timeoutMs)
+      : noFreeConnection(target.node, { perNode: this.#connections.perNode, timeoutMs });
+  }
+
+  /** For a call that met a stalled transaction's lock. Resolves to true when it should try again. */
+  waitForKey(journey: Journey): Promise<boolean> {
+    const { call } = journey;
+    call.onStall?.();
+    return this.#stalled.wait(waitName(call), { leftMs: () => leftMsOf(journey), signal: call.signal });
+  }
+
+  keyReleased({ call }: Journey): void {
+    this.#stalled.released(waitName(call));
+  }
+
+  close(): void {
+    this.#closed = true;
+    this.#flows.close();
+    this.#stalled.close();
+  }
+}
+
+/** With the default timeout, the wait does not count up to the last moment at which the queue made progress. */
+function patienceOf(journey: Journey, servedAtMs: () => number): Patience {
+  const { signal, defaultTimeout } = journey.call;
+  const [deadlineAtMs, beganAtMs] = [journey.deadlineAtMs, performance.now()];
+  const leftMs = (): number => {
+    if (defaultTimeout === true) journey.deadlineAtMs = deadlineAtMs + Math.max(0, servedAtMs() - beganAtMs);
+    return leftMsOf(journey);
+  };
+  return { leftMs, signal };
+}
+
+function bodyBytes({ body }: Call): number {
+  return body?.length ?? 0;
+}
+
+/** Calls with the same name probably wait for the same lock. A wrong guess only delays a call's next poll. */
+function waitName({ key, path }: Call): string {
+  return key === undefined ? path : Buffer.from(key).toString('latin1');
+}
