@@ -148,6 +148,7 @@ export class Caller {
         return journey.mayApply ? { ...result, resent: true } : result;
       }
       if (next.type === 'follow') continue;
+      if (flow !== undefined && journey.last?.code === 'no_leader') flow.obstacle = journey.last;
       journey.refusedBy.add(node);
       if (this.#failFast && this.#nodes.allFailed()) throw this.#giveUp(journey);
       await this.#pause(journey, next.waitMs);
@@ -252,7 +253,7 @@ export class Caller {
       const isWanted = isTaken && !this.#closed && signal?.aborted !== true && !this.#turns.isTooLate(flow, journey);
       const better = isWanted ? this.#betterTarget(journey) : undefined;
       if (isWanted && better === undefined) return flow;
-      const refusal = journey.last === undefined && !isWanted ? this.#turns.refusal(journey) : undefined;
+      const refusal = journey.last === undefined && !isWanted ? this.#turns.refusal(flow, journey) : undefined;
       if (isTaken) this.#turns.giveBack(flow, journey);
       if (signal?.aborted === true) throw this.#error(journey, abortedRefusal(signal));
       if (better === undefined) throw refusal && !this.#closed ? this.#error(journey, refusal) : this.#giveUp(journey);

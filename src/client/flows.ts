@@ -6,6 +6,7 @@
  * large requests go one at a time. Kinds have separate flows, so that small calls do not wait behind large ones.
  */
 import { performance } from 'node:perf_hooks';
+import type { Refusal } from './answers.ts';
 import type { Call } from './call.ts';
 import { Latency } from './latency.ts';
 import { clientLimits } from './limits.ts';
@@ -17,23 +18,22 @@ interface Kind {
   readonly name: string;
   readonly fixedCost: number;
   readonly costPerByte: number;
-  /** Whether the response may be large. Its size is then guessed until one has been seen. */
-  readonly reads: boolean;
+  /** The cost of a response, until one has been seen. */
+  readonly guess: number;
 }
 
 /** A request for a range makes the node read every partition. */
 const rangeCost = 64 * 1024;
 /** A byte of operations in JSON costs a node several times as much as a byte of a raw value. */
 const jsonCost = 8;
-const unknownResponseCost = 64 * 1024;
 
 const kinds = {
-  get: { name: 'get', fixedCost: 0, costPerByte: 1, reads: true },
-  scan: { name: 'scan', fixedCost: rangeCost, costPerByte: 1, reads: true },
-  deletePrefix: { name: 'deletePrefix', fixedCost: rangeCost, costPerByte: 1, reads: false },
-  batch: { name: 'batch', fixedCost: 0, costPerByte: jsonCost, reads: true },
-  txn: { name: 'txn', fixedCost: 0, costPerByte: jsonCost, reads: true },
-  other: { name: 'other', fixedCost: 0, costPerByte: 1, reads: false },
+  get: { name: 'get', fixedCost: 0, costPerByte: 1, guess: 64 * 1024 },
+  scan: { name: 'scan', fixedCost: rangeCost, costPerByte: 1, guess: clientLimits.flowBytesMin },
+  deletePrefix: { name: 'deletePrefix', fixedCost: rangeCost, costPerByte: 1, guess: 0 },
+  batch: { name: 'batch', fixedCost: 0, costPerByte: jsonCost, guess: clientLimits.flowBytesMin },
+  txn: { name: 'txn', fixedCost: 0, costPerByte: jsonCost, guess: 64 * 1024 },
+  other: { name: 'other', fixedCost: 0, costPerByte: 1, guess: 0 },
 } as const satisfies Record<string, Kind>;
 
 function kindOf({ method, path }: Call): Kind {
@@ -75,6 +75,8 @@ export class Flow {
   readonly latency = new Latency();
   /** When a request last got a final response. */
   servedAtMs = -Infinity;
+  /** Why requests have failed since then. */
+  obstacle: Refusal | undefined;
   readonly #kind: Kind;
   readonly #requestsMax: number;
   /** The body sizes of new calls, and of those that have already waited elsewhere. The two queues take turns. */
@@ -93,6 +95,10 @@ export class Flow {
 
   /** Returns whether the request may be sent. If so, call `leave` afterwards. */
   maybeEnter(bodyBytes: number): boolean {
+    // The next burst may consist of other requests than the last, so an idle flow starts small again.
+    if (this.#requests === 0 && performance.now() - this.servedAtMs > clientLimits.flowIdleMs) {
+      this.#window = clientLimits.flowBytesMin;
+    }
     if (!this.#hasRoom()) return false;
     this.#add(bodyBytes);
     return true;
@@ -120,6 +126,7 @@ export class Flow {
     const average = this.#responseBytes ?? bytes;
     this.#responseBytes = average + (bytes - average) / 4;
     this.servedAtMs = performance.now();
+    this.obstacle = undefined;
     this.latency.add(tookMs);
     const cost = this.#costOf(1, body?.length ?? 0);
     if (tookMs > Math.min(timeoutMs, timeoutMsDefault) * quickBatchShare) {
@@ -154,8 +161,7 @@ export class Flow {
   }
 
   #costOf(requests: number, bodyBytes: number): number {
-    const { fixedCost, costPerByte, reads } = this.#kind;
-    const guess = reads ? unknownResponseCost : 0;
+    const { fixedCost, costPerByte, guess } = this.#kind;
     const responseCost = this.#responseBytes === undefined ? guess : this.#responseBytes * costPerByte;
     return requests * (fixedCost + responseCost) + bodyBytes * costPerByte;
   }

@@ -27,6 +27,7 @@ export const clientLimits = {
   /** The window of one kind of call to one node. */
   flowBytesMin: 256 * 1024,
   flowBytesMax: 4 * 1024 * 1024,
+  flowIdleMs: 1000,
   /** A pooled connection that is silent for this long makes the idle ones suspect. They are closed. */
   suspectSilenceMs: 500,
   /** It counts as dead after its share of the timeout, but not before this. */

@@ -77,7 +77,8 @@ export class Turns {
   }
 
   /** Why a call was not sent in time. */
-  refusal({ target, call: { timeoutMs } }: Journey): Refusal {
+  refusal({ obstacle }: Flow, { target, call: { timeoutMs } }: Journey): Refusal {
+    if (obstacle !== undefined) return obstacle;
     return this.#connections.isAnyFree(target.node)
       ? queuedTooLong(target.node, timeoutMs)
       : noFreeConnection(target.node, { perNode: this.#connections.perNode, timeoutMs });

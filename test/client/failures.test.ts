@@ -197,6 +197,14 @@ describe('a cluster without a quorum', () => {
     expect(error.detail).toContain(`${dead[1]}: connection refused`);
   });
 
+  it('is also reported by the calls that were queued behind the refused ones', async () => {
+    const left = await stub((_, count) => (count === 1 ? refusal('no_leader') : 'never'));
+    const store = storeOf(left.url, { connectionsPerNode: 1, timeoutMs: 60_000 });
+    store.get('k').catch(() => undefined);
+    await vi.waitFor(() => expect(left.requests).toHaveLength(2), { timeout: 30_000 });
+    expect(await errorOf(store.get('k', { timeoutMs: 50 }))).toMatchObject({ code: 'no_leader' });
+  });
+
   it('is not hidden by a node that is shutting down', async () => {
     const left = await stub(() => refusal('no_leader'));
     const leaving = await stub(() => refusal('shutting_down', { 'Retry-After': '120' }));
