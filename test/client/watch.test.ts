@@ -147,14 +147,14 @@ describe('a watch goes on by itself, at another node', () => {
     vi.advanceTimersByTime(60_000);
     expect((await events.next()).value).toMatchObject({ cursor: 'c2' });
     const third = events.next();
-    // The one that is left is for the silence: the requests for the map have been answered.
-    while (vi.getTimerCount() !== 1) await setImmediate();
+    // The timer for the silence is set before the next turn. Counting timers would also find those of map requests.
+    await setImmediate();
     vi.advanceTimersByTime(14_999);
     for (let turn = 0; turn < 20; turn += 1) await setImmediate();
     expect(asked()).toEqual([undefined, '1 nodes']);
     vi.advanceTimersByTime(1);
     vi.useRealTimers();
-    // The pause was begun with the real clock, or with the one that stands still: then it is let go.
+    // The pause before the next attempt starts in a later turn, and so on the real clock.
     expect((await third).value).toMatchObject({ cursor: 'c3' });
     expect(asked()).toEqual([undefined, 'c2', '2 nodes']);
     await events.return?.();
