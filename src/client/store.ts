@@ -266,7 +266,7 @@ export class Store {
   watch(prefix: Key, options: WatchOptions): AsyncIterable<WatchChange | WatchBookmark>;
   watch(first: Key | WatchOptions = {}, second?: WatchOptions): AsyncIterable<WatchEvent> {
     const options = this.#keys.target(withPrefix(optionCheckers.watch, first, second));
-    return this.#keys.strip(this.#connection.watches.begin(options, this.#connection.limits(options).timeoutMs));
+    return this.#keys.strip(this.#connection.watches.begin(options, this.#connection.limits(options)));
   }
 
   /**
@@ -277,7 +277,7 @@ export class Store {
     const options = optionCheckers.mirror.copyOf(given);
     const watched = { prefix: ownBytes(bytesOf(prefix, 'prefix')), initial: true, bookmarks: true };
     const { timeoutMs } = this.#connection.limits(options);
-    const watch = (signal: AbortSignal): AsyncIterable<WatchEvent> => this.watch({ ...watched, timeoutMs, signal });
+    const watch = (signal: AbortSignal): AsyncIterable<WatchEvent> => this.watch({ ...options, ...watched, signal });
     return Mirror.open({ watch, timeoutMs, signal: options.signal });
   }
 
@@ -289,7 +289,7 @@ export class Store {
   watchCursor(prefix: Key, options?: CallOptions): Promise<string>;
   async watchCursor(first: Key | WatchCursorOptions = {}, second?: WatchCursorOptions): Promise<string> {
     const options = this.#keys.target(withPrefix(optionCheckers.watchCursor, first, second));
-    return this.#connection.watches.cursor(options, this.#connection.limits(options).timeoutMs);
+    return this.#connection.watches.cursor(options, this.#connection.limits(options));
   }
 
   /**

@@ -14,6 +14,7 @@ import type { HttpFailure } from './http-exchange.ts';
 import { clientLimits } from './limits.ts';
 import type { Nodes } from './nodes.ts';
 import type { LineStream } from './stream-exchange.ts';
+import type { ReleaseStart, WatchStarts } from './watch-starts.ts';
 
 /** As nodes write it. */
 export interface WatchLine {
@@ -40,13 +41,18 @@ export interface WatchRequest {
   readonly initial: boolean;
   /** Within which it has to begin. */
   readonly timeoutMs: number;
+  /** As in `CallLimits`. */
+  readonly defaultTimeout: boolean;
+  /** Called when a node first accepts the watch, with what is left of `timeoutMs`. */
+  readonly onBegun?: ((leftMs: number) => void) | undefined;
 }
 
 export class WatchLines {
   readonly #parts: WatchParts;
   readonly #request: WatchRequest;
   readonly #signal: AbortSignal;
-  readonly #deadlineAtMs: number;
+  readonly #starts: WatchStarts;
+  #deadlineAtMs: number;
   /** Of the last line that was given out. */
   #cursor: string | undefined;
   #begun = false;
@@ -56,8 +62,9 @@ export class WatchLines {
   #last: Refusal | undefined;
 
   /** Once `signal` is aborted, its connection is closed and it ends. */
-  constructor(parts: WatchParts, request: WatchRequest, signal: AbortSignal) {
+  constructor(parts: WatchParts, starts: WatchStarts, request: WatchRequest, signal: AbortSignal) {
     this.#parts = parts;
+    this.#starts = starts;
     this.#request = request;
     this.#signal = signal;
     this.#cursor = request.from;
@@ -67,9 +74,16 @@ export class WatchLines {
   /** All but `end`. Throws a FlotillaError for what is not repeated. */
   async *all(): AsyncGenerator<WatchLine, void, undefined> {
     while (!this.#stopped()) {
+      const release = await this.#takeSlot();
+      if (release === undefined && this.#stopped()) return;
+      if (release === undefined) throw this.#giveUp();
       const node = this.#parts.nodes.next(this.#refusedBy);
       const leftMs = this.#begun ? this.#request.timeoutMs : Math.max(1, this.#deadlineAtMs - performance.now());
-      const answer = await this.#open(node, leftMs);
+      const answer = await this.#open(node, leftMs).catch((error: unknown) => {
+        release(false);
+        throw error;
+      });
+      release(answer.type === 'stream');
       let askedMs = 0;
       if (answer.type === 'stream') yield* this.#told(node, answer);
       else if (answer.type === 'failure') this.#failed(node, answer, leftMs);
@@ -78,6 +92,19 @@ export class WatchLines {
       this.#refusedBy.add(node);
       await this.#pause(askedMs);
     }
+  }
+
+  /** Undefined if the watch is stopped, or its deadline passes first. */
+  async #takeSlot(): Promise<ReleaseStart | undefined> {
+    const { path, defaultTimeout } = this.#request;
+    const queuedAtMs = performance.now();
+    // The default timeout does not count the time in the queue up to the last successful start of another watch.
+    const deadlineAtMs = (): number =>
+      this.#deadlineAtMs + (defaultTimeout ? Math.max(0, this.#starts.succeededAtMs - queuedAtMs) : 0);
+    const leftMs = (): number => (this.#begun ? Infinity : deadlineAtMs() - performance.now());
+    const release = await this.#starts.take({ target: path, signal: this.#signal, leftMs });
+    this.#deadlineAtMs = deadlineAtMs();
+    return release;
   }
 
   async #open(
@@ -104,6 +131,7 @@ export class WatchLines {
     if (answer.headers['flotilla-node'] !== undefined) nodes.answered(node);
     if (answer.type === 'stream' && verdict.type === 'result') {
       learnNodes(node);
+      if (!this.#begun) this.#request.onBegun?.(this.#deadlineAtMs - performance.now());
       this.#begun = true;
       return answer;
     }

@@ -2,13 +2,16 @@
 import { isListingCursor } from '../base/watch-cursor.ts';
 import { abortedRefusal, onAbort } from './abort.ts';
 import { closedRefusal } from './answers.ts';
+import type { CallLimits } from './caller.ts';
 import { FlotillaError, invalidArgument } from './flotilla-error.ts';
 import { bytesOf, jsonBytes, keyBytes } from './request-parts.ts';
 import { keyOf, valueOf } from './values.ts';
 import { WatchLines, type WatchLine, type WatchParts, type WatchRequest } from './watch-lines.ts';
 import type { InitialWatchOptions, WatchCursorOptions, WatchEvent } from './watch-options.ts';
+import { WatchStarts } from './watch-starts.ts';
 
 type Options = Partial<InitialWatchOptions>;
+type Limits = CallLimits & Pick<WatchRequest, 'onBegun'>;
 
 /** As nodes write it. */
 interface JsonChange {
@@ -26,6 +29,7 @@ interface JsonChange {
 export class Watches {
   readonly #parts: WatchParts;
   readonly #open = new Set<AbortController>();
+  readonly #starts = new WatchStarts();
   #closed = false;
 
   constructor(parts: WatchParts) {
@@ -33,9 +37,9 @@ export class Watches {
   }
 
   /** It begins when the first event is asked for. */
-  begin(options: Options, timeoutMs: number): AsyncIterableIterator<WatchEvent> {
+  begin(options: Options, limits: Limits): AsyncIterableIterator<WatchEvent> {
     const stop = new AbortController();
-    const events = this.#events(options, timeoutMs, stop);
+    const events = this.#events(options, limits, stop);
     return {
       [Symbol.asyncIterator]() {
         return this;
@@ -50,18 +54,21 @@ export class Watches {
   }
 
   /** The first event of a watch is a bookmark. Unlike `/v1/watch/cursor`, this also works on older nodes. */
-  async cursor(options: WatchCursorOptions, timeoutMs: number): Promise<string> {
+  async cursor(options: WatchCursorOptions, limits: CallLimits): Promise<string> {
     const { signal } = options;
-    const events = this.begin({ ...options, initial: false, bookmarks: true }, timeoutMs);
+    let timer: NodeJS.Timeout | undefined;
     // The watch's own deadline does not cover a node that accepts it and then sends nothing.
-    const timer = setTimeout(() => void events.return?.(), timeoutMs);
+    const onBegun = (leftMs: number): void => {
+      timer = setTimeout(() => void events.return?.(), Math.max(1, leftMs));
+    };
+    const events = this.begin({ ...options, initial: false, bookmarks: true }, { ...limits, onBegun });
     try {
       for await (const { cursor } of events) return cursor;
     } finally {
       clearTimeout(timer);
     }
     if (signal?.aborted === true) throw new FlotillaError(abortedRefusal(signal));
-    const detail = `No node returned a cursor within ${timeoutMs} ms.`;
+    const detail = `No node returned a cursor within ${limits.timeoutMs} ms.`;
     throw new FlotillaError({ code: 'deadline_exceeded', detail, outcome: 'not_applied', retryable: true });
   }
 
@@ -71,20 +78,16 @@ export class Watches {
     for (const stop of this.#open) stop.abort();
   }
 
-  async *#events(
-    options: Options,
-    timeoutMs: number,
-    stop: AbortController,
-  ): AsyncGenerator<WatchEvent, void, undefined> {
+  async *#events(options: Options, limits: Limits, stop: AbortController): AsyncGenerator<WatchEvent, void, undefined> {
     const { signal, bookmarks = false, initial = false } = options;
     const skipped = [bookmarks ? '' : 'bookmark', initial ? '' : 'synced'];
-    const request = requestOf(options, timeoutMs);
+    const request = requestOf(options, limits);
     const abort = (): void => stop.abort();
     if (this.#closed || signal?.aborted === true) abort();
     const stopListening = signal && onAbort(signal, abort);
     this.#open.add(stop);
     try {
-      for await (const line of new WatchLines(this.#parts, request, stop.signal).all()) {
+      for await (const line of new WatchLines(this.#parts, this.#starts, request, stop.signal).all()) {
         const event = eventOf(line);
         if (event !== undefined && !skipped.includes(event.type)) yield event;
         if (stop.signal.aborted) break;
@@ -98,7 +101,7 @@ export class Watches {
   }
 }
 
-function requestOf({ prefix, key, from, initial = false }: Options, timeoutMs: number): WatchRequest {
+function requestOf({ prefix, key, from, initial = false }: Options, limits: Limits): WatchRequest {
   if (prefix !== undefined && key !== undefined) {
     throw invalidArgument('Pass either key or prefix, not both. Omit both to watch all keys.');
   }
@@ -113,7 +116,9 @@ function requestOf({ prefix, key, from, initial = false }: Options, timeoutMs: n
   }
   const what =
     key !== undefined ? jsonBytes('key', keyBytes(key)) : jsonBytes('prefix', bytesOf(prefix ?? '', 'prefix'));
-  return { path: `/v1/watch?${new URLSearchParams(what).toString()}`, from, initial, timeoutMs };
+  const { timeoutMs, defaultTimeout = false, onBegun } = limits;
+  const path = `/v1/watch?${new URLSearchParams(what).toString()}`;
+  return { path, from, initial, timeoutMs, defaultTimeout, onBegun };
 }
 
 /** Undefined for a kind that this version does not know. */
