@@ -14,7 +14,7 @@ import type { WaitingRead } from '../pending.ts';
 import type { Clock } from '../../ports/clock.ts';
 import type { PartitionId } from '../../ports/ids.ts';
 import type { Storage } from '../../ports/storage.ts';
-import type { LockQueue } from '../write/lock-queue.ts';
+import { stalledMs, type LockQueue } from '../write/lock-queue.ts';
 import { removeExpired, type Propose } from './expired-keys.ts';
 import { readLeases } from './lease-reads.ts';
 import { markLeased } from './leased-marks.ts';
@@ -50,9 +50,6 @@ interface TimedRead extends Read {
 type Obstacle =
   | { readonly type: 'expired'; readonly due: readonly DueKey[]; readonly moreAfter: Uint8Array | undefined }
   | { readonly type: 'locked'; readonly range: KeyRange; readonly isStalled: boolean };
-
-/** A lock that is held this long is not worth waiting for, unless the page needs its key. */
-const stalledMs = 500;
 
 const notLeader: ReplicaOutcome = { type: 'not_leader' };
 const restoring: ReplicaOutcome = { type: 'restoring' };
