@@ -37,7 +37,8 @@ export const manyKeysRoutes: readonly RouteDescription[] = [
         answers: [
           {
             status: 200,
-            description: 'A page of keys, with a cursor if more may follow.',
+            description:
+              'A page of keys, with a cursor if more may follow. Among many expired keys, it can be short or empty.',
             headers: ['Flotilla-Scan', 'Flotilla-Consistency'],
             content: { type: 'json', schema: 'scan', lines: 'scanLine' },
           },
