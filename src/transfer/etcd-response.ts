@@ -1,5 +1,5 @@
 /** Checks what remains of an etcd response once its records are read. Keys anywhere else in it would be lost. */
-import { isFields, type Fields } from '../rpc/shapes.ts';
+import type { Fields } from '../rpc/shapes.ts';
 import { InputError, quoted, unknownFormat } from './input-error.ts';
 
 const knownFields = ['header', 'kvs', 'count', 'more'];
@@ -16,7 +16,7 @@ export function checkEtcdShape(fields: Fields, records: number): void {
   if (kvs.length > 0) {
     throw new InputError("This etcd response is nested in an array. Unwrap it, for example with jq '.[]'.");
   }
-  const nested = isFields(header) ? nestedField(header) : undefined;
+  const nested = isNested(header) ? nestedField(header) : undefined;
   if (nested !== undefined) {
     throw new InputError(
       `"header" contains ${quoted(nested)}, which does not belong there. The keys must be in "kvs", next to "header".`,
@@ -28,7 +28,7 @@ export function checkEtcdShape(fields: Fields, records: number): void {
   if (unknown !== undefined) {
     throw new InputError(`Unknown field ${quoted(unknown)}. Import reads the response of "etcdctl get -w json".`);
   }
-  if (!('kvs' in fields) && !(isFields(header) && 'revision' in header)) {
+  if (!('kvs' in fields) && !(isNested(header) && 'revision' in header)) {
     throw unknownFormat('this object has a "header", but is no etcd response');
   }
   if (!Number.isInteger(Number(count ?? 0))) throw new InputError('"count" must be a number.');
@@ -39,6 +39,6 @@ export function nestedField(fields: Fields): string | undefined {
   return Object.keys(fields).find((name) => isNested(fields[name]));
 }
 
-function isNested(value: unknown): boolean {
+function isNested(value: unknown): value is Fields {
   return typeof value === 'object' && value !== null;
 }

@@ -71,9 +71,9 @@ describe('a scan over many expired keys', () => {
     const whole = queryOf('k/', more);
     const pages: string[] = [];
     for (let query: ScanQuery | undefined = whole; query !== undefined;) {
-      const outcome = await done(page(query, 100, 100));
+      const outcome: PageOutcome = await done(page(query, 100, 100));
       pages.push(shown(outcome));
-      const cursor = outcome.type === 'page' ? formatPageCursor(whole, outcome) : undefined;
+      const cursor: string | undefined = outcome.type === 'page' ? formatPageCursor(whole, outcome) : undefined;
       query = cursor === undefined ? undefined : (resumeScan(whole, cursor) as ScanQuery);
     }
     expect(pages.filter((one) => one !== '').join(' ')).toBe(expected);

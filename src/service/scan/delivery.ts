@@ -132,7 +132,7 @@ export async function* streamScan(
   { query, limit = Infinity }: ScanRequest,
   context: RequestContext,
   memory: RequestMemory,
-): AsyncGenerator<ScanEvent> {
+): AsyncGenerator<ScanEvent, void, undefined> {
   const readAhead = new ScanMemory(memory, ports.limits.scanBytesMax);
   const partitions = partitionsOf(ports, query);
   // A single partition waits by itself, so that a range that fits one read is still read at one instant.
