@@ -131,6 +131,11 @@ export class ConflictRetries {
     if (this.#ticket !== undefined) this.#options.turns.finish(this.#ticket, attempt);
   }
 
+  /** The error to throw for a failed write. After conflicts, they are why it had too little time. */
+  explained(error: FlotillaError): FlotillaError {
+    return this.#conflicts > 0 && error.code === 'deadline_exceeded' ? this.#outOfTime(error) : error;
+  }
+
   /** For a write with an unknown outcome. Its own advice, to repeat it with its idempotency key, does not apply here. */
   undecided(cause: FlotillaError): FlotillaError {
     const { code, status, requestId } = cause;
@@ -199,11 +204,11 @@ export class ConflictRetries {
     return this.#deadlineAtMs - neededMs - performance.now();
   }
 
-  #outOfTime(): FlotillaError {
-    const { suspects = [], cause } = this.#obstacle ?? {};
+  #outOfTime(cause = this.#obstacle?.cause): FlotillaError {
+    const suspects = this.#obstacle?.suspects ?? [];
     const keys = suspects.slice(0, keysShownMax).map((name) => quoteKey(Buffer.from(name, 'latin1')));
     const more = suspects.length > keysShownMax ? ` or ${suspects.length - keysShownMax} more` : '';
-    const place = keys.length === 0 || cause !== undefined ? '' : `, on the key ${keys.join(' or ')}${more}`;
+    const place = keys.length === 0 || cause?.code === 'txn_conflict' ? '' : `, on the key ${keys.join(' or ')}${more}`;
     const reason =
       this.#conflicts === 0 && this.#obstacle !== undefined
         ? `It was queued after conflicting calls of this store${place}.`

@@ -112,7 +112,7 @@ async function tryCommit(
     if (!(error instanceof FlotillaError)) throw error;
     if (error.outcome === 'unknown' && transaction.then.length > 0) throw retries.undecided(error);
     if (error.code === 'txn_conflict') return { isValid: false, cause: error };
-    throw error;
+    throw retries.explained(error);
   }
 }
 

@@ -62,7 +62,7 @@ export class Update {
       } catch (error) {
         if (!(error instanceof FlotillaError)) throw error;
         if (error.outcome === 'unknown') throw retries.undecided(error);
-        if (error.code !== 'precondition_failed') throw error;
+        if (error.code !== 'precondition_failed') throw retries.explained(error);
       }
       await retries.retry({ read: [name], suspects: [name] });
     }
