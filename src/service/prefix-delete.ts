@@ -3,7 +3,7 @@
  *
  * The default timeout applies to each step, so one request completes a delete of any size. A timeout set by the client
  * bounds the whole request. With a cursor, the request stops early and returns the position of the first unfinished
- * partition.
+ * partition. Keys that a stalled transaction has locked come last, so that they do not keep the others from being deleted.
  */
 import { successor } from '../base/bytes.ts';
 import type { KvOutcome, KvRequest } from '../cluster/routing/requests.ts';
@@ -102,29 +102,46 @@ interface Removal {
 async function removeAll(partitions: readonly PartitionId[], range: KeyBounds, removal: Removal): Promise<number> {
   const finished = new Set<PartitionId>();
   const waiting = partitions.values();
+  const firstSkipped = new Map<PartitionId, Uint8Array>();
+  const settle = (partition: PartitionId, result: StepFailure | 'finished' | 'stopped'): void => {
+    if (result === 'finished') finished.add(partition);
+    else if (result !== 'stopped') removal.failures.push(result);
+  };
   const work = async (): Promise<void> => {
     for (const partition of waiting) {
-      const result = await removeFrom(partition, range, removal);
-      if (result === 'finished') finished.add(partition);
-      else if (result !== 'stopped') removal.failures.push(result);
+      const skipped: Uint8Array[] = [];
+      const result = await removeFrom(partition, range, removal, skipped);
+      if (skipped[0] === undefined || typeof result !== 'string') settle(partition, result);
+      else firstSkipped.set(partition, skipped[0]);
       if (removal.shouldStop()) return;
     }
   };
   await Promise.all(Array.from({ length: partitionsAtOnce }, work));
+  await Promise.all(
+    [...firstSkipped].map(async ([partition, from]) =>
+      settle(partition, await removeFrom(partition, { ...range, from }, removal)),
+    ),
+  );
   return partitions.findIndex((partition) => !finished.has(partition));
 }
 
+/** With `skipped`, it lists the keys of stalled transactions there instead of waiting for them. */
 async function removeFrom(
   partition: PartitionId,
   { from, to }: KeyBounds,
   removal: Removal,
+  skipped?: Uint8Array[],
 ): Promise<StepFailure | 'finished' | 'stopped'> {
   const { execute } = removal;
   const page = { to, reverse: false, keysOnly: true, limit: keysAtOnce, bytesMax: 1024 * 1024 } as const;
   for (let next = from; ;) {
-    const found = await execute({ type: 'range', partition, range: { ...page, from: next } });
+    const found = await execute({
+      type: 'range',
+      partition,
+      range: { ...page, from: next, ...(skipped && { stopsAtLock: true }) },
+    });
     if (found.type !== 'values') return { kind: 'read', outcome: found };
-    const { values, moreAfter }: typeof found.page = found.page;
+    const { values, moreAfter, lockedAt }: typeof found.page = found.page;
     const [first] = values;
     if (first !== undefined) {
       const items = values.map(({ key }) => ({
@@ -136,8 +153,10 @@ async function removeFrom(
       if (done.type !== 'done' || done.result.type !== 'batch') return { kind: 'write', outcome: done };
       removal.deleted += done.result.results.filter(({ type }) => type === 'deleted').length;
     }
-    if (moreAfter === undefined) return 'finished';
+    if (lockedAt !== undefined) skipped?.push(lockedAt);
+    const last = lockedAt ?? moreAfter;
+    if (last === undefined) return 'finished';
     if (removal.shouldStop()) return 'stopped';
-    next = successor(moreAfter);
+    next = successor(last);
   }
 }

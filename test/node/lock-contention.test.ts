@@ -7,6 +7,7 @@ import { TransactionTable } from '../../src/kv/transaction-table.ts';
 import type { PartitionId } from '../../src/ports/ids.ts';
 import { TransactionTimers } from '../../src/replica/expiry/transaction-timers.ts';
 import type { Replica } from '../../src/replica/replica.ts';
+import { clientContext } from '../../src/sim/workload/context.ts';
 import type { SimNode } from '../../src/sim/world/sim-node.ts';
 import { put } from '../kv/partition.ts';
 import { Client, committed, increments, start, unresolved } from './transaction-world.ts';
@@ -160,6 +161,22 @@ describe('while a transaction is stuck', () => {
       expect(outcome).toMatchObject({ type: 'conflict', stalled: true });
       expect(tookMs).toBeLessThan(request.type === 'read' ? 600 : 10);
     }
+  });
+
+  test('a prefix delete removes the other keys, and waits for its key last', async () => {
+    const { nodes, client, replica, key, release } = await stuck();
+    const others = ['stuck-', 'stuck~'].map((prefix) => client.keys(prefix)[1]);
+    await client.done(client.txn({ then: increments(others) }));
+    await nodes.run(1000);
+    const request = { prefix: Buffer.from('stuck'), cursor: undefined, mayBeAbandoned: () => false };
+    const remove = () => client.start(client.kv.deletePrefix(request, clientContext(1000)));
+    const cause = { outcome: { type: 'conflict', key: Buffer.from(key) } };
+    expect(await client.done(remove())).toMatchObject({ type: 'incomplete', deleted: 2, cause });
+    expect(replica.machineState().keys).toBe(0);
+    const removing = remove();
+    await nodes.run(100);
+    await release();
+    expect(await client.done(removing)).toMatchObject({ type: 'deleted' });
   });
 
   test('its expired keys neither hold up the sweep of others nor cost log entries', async () => {
