@@ -22,7 +22,10 @@ export interface CallLimits {
   readonly onStall?: (() => void) | undefined;
 }
 
-export type CallPolicy = CallLimits & RetryPolicy;
+export interface CallPolicy extends CallLimits, RetryPolicy {
+  /** The partitions of a transaction. Each costs it commits of its own. */
+  readonly partitions?: number;
+}
 
 export interface Call extends CallPolicy {
   readonly method: 'GET' | 'PUT' | 'DELETE' | 'POST';

@@ -26,6 +26,8 @@ interface Kind {
 const rangeCost = 64 * 1024;
 /** A byte of operations in JSON costs a node several times as much as a byte of a raw value. */
 const jsonCost = 8;
+/** For each partition of a transaction beyond the first. */
+const partitionCost = 16 * 1024;
 
 const kinds = {
   get: { name: 'get', fixedCost: 0, costPerByte: 1, guess: 64 * 1024 },
@@ -79,12 +81,13 @@ export class Flow {
   obstacle: Refusal | undefined;
   readonly #kind: Kind;
   readonly #requestsMax: number;
-  /** The body sizes of new calls, and of those that have already waited elsewhere. The two queues take turns. */
-  readonly #queues: [WaitQueue<number>, WaitQueue<number>] = [new WaitQueue(), new WaitQueue()];
+  /** New calls, and those that have already waited elsewhere. The two queues take turns. */
+  readonly #queues: [WaitQueue<Call>, WaitQueue<Call>] = [new WaitQueue(), new WaitQueue()];
   #turn = 0;
   #window: number = clientLimits.flowBytesMin;
   #requests = 0;
-  #bodyBytes = 0;
+  /** The cost of the requests in flight, without their responses. */
+  #requestCost = 0;
   /** A moving average. */
   #responseBytes: number | undefined;
 
@@ -94,24 +97,24 @@ export class Flow {
   }
 
   /** Returns whether the request may be sent. If so, call `leave` afterwards. */
-  maybeEnter(bodyBytes: number): boolean {
+  maybeEnter(call: Call): boolean {
     // The next burst may consist of other requests than the last, so an idle flow starts small again.
     if (this.#requests === 0 && performance.now() - this.servedAtMs > clientLimits.flowIdleMs) {
       this.#window = clientLimits.flowBytesMin;
     }
     if (!this.#hasRoom()) return false;
-    this.#add(bodyBytes);
+    this.#add(call);
     return true;
   }
 
   /** Waits until `maybeEnter` would succeed, and resolves to false if that takes too long. */
-  wait(bodyBytes: number, hasWaited: boolean, patience: Patience): Promise<boolean> {
-    return this.#queues[hasWaited ? 1 : 0].wait(bodyBytes, patience);
+  wait(call: Call, hasWaited: boolean, patience: Patience): Promise<boolean> {
+    return this.#queues[hasWaited ? 1 : 0].wait(call, patience);
   }
 
-  leave(bodyBytes: number): void {
+  leave(call: Call): void {
     this.#requests -= 1;
-    this.#bodyBytes -= bodyBytes;
+    this.#requestCost -= this.#costOf(call);
     while (this.#hasRoom()) {
       this.#turn = 1 - this.#turn;
       const next = this.#queues[this.#turn]?.wakeNext() ?? this.#queues[1 - this.#turn]?.wakeNext();
@@ -121,15 +124,15 @@ export class Flow {
   }
 
   /** A request got its final response. Call it before `leave`. */
-  served({ body, timeoutMs }: Call, { bytes, tookMs }: { readonly bytes: number; readonly tookMs: number }): void {
+  served(call: Call, { bytes, tookMs }: { readonly bytes: number; readonly tookMs: number }): void {
     const { flowBytesMin, flowBytesMax, quickBatchShare, timeoutMsDefault } = clientLimits;
     const average = this.#responseBytes ?? bytes;
     this.#responseBytes = average + (bytes - average) / 4;
     this.servedAtMs = performance.now();
     this.obstacle = undefined;
     this.latency.add(tookMs);
-    const cost = this.#costOf(1, body?.length ?? 0);
-    if (tookMs > Math.min(timeoutMs, timeoutMsDefault) * quickBatchShare) {
+    const cost = this.#costOf(call) + this.#responseCost();
+    if (tookMs > Math.min(call.timeoutMs, timeoutMsDefault) * quickBatchShare) {
       this.#window = Math.max(flowBytesMin, this.#window - cost);
     } else if (this.#queues[0].size + this.#queues[1].size > 0 && this.#isWindowFull()) {
       // A window that was not full has not shown that the node can take more.
@@ -146,9 +149,9 @@ export class Flow {
     for (const queue of this.#queues) queue.clear();
   }
 
-  #add(bodyBytes: number): void {
+  #add(call: Call): void {
     this.#requests += 1;
-    this.#bodyBytes += bodyBytes;
+    this.#requestCost += this.#costOf(call);
   }
 
   #hasRoom(): boolean {
@@ -157,12 +160,15 @@ export class Flow {
 
   /** The last request may exceed the window, so that one of any size is sent. */
   #isWindowFull(): boolean {
-    return this.#costOf(this.#requests, this.#bodyBytes) >= this.#window;
+    return this.#requestCost + this.#requests * this.#responseCost() >= this.#window;
   }
 
-  #costOf(requests: number, bodyBytes: number): number {
-    const { fixedCost, costPerByte, guess } = this.#kind;
-    const responseCost = this.#responseBytes === undefined ? guess : this.#responseBytes * costPerByte;
-    return requests * (fixedCost + responseCost) + bodyBytes * costPerByte;
+  #costOf({ body, partitions = 1 }: Call): number {
+    const { fixedCost, costPerByte } = this.#kind;
+    return fixedCost + (body?.length ?? 0) * costPerByte + Math.max(0, partitions - 1) * partitionCost;
+  }
+
+  #responseCost(): number {
+    return this.#responseBytes === undefined ? this.#kind.guess : this.#responseBytes * this.#kind.costPerByte;
   }
 }

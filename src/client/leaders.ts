@@ -18,6 +18,8 @@ interface Range {
   readonly partition: number;
 }
 
+const spreadGuessMax = 16;
+
 export class Leaders {
   /** Sorted; empty until the map is there. */
   #ranges: readonly Range[] = [];
@@ -44,6 +46,11 @@ export class Leaders {
       else high = middle - 1;
     }
     return this.#ranges[low]?.partition;
+  }
+
+  /** How many partitions the keys belong to. Without the map, it assumes that they are well spread. */
+  spreadOf(keys: readonly Uint8Array[]): number {
+    return this.hasMap ? new Set(keys.map((key) => this.partitionOf(key))).size : Math.min(keys.length, spreadGuessMax);
   }
 
   leaderOf(partition: number): string | undefined {

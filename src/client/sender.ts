@@ -31,9 +31,11 @@ export class Sender {
   }
 
   transaction(prepared: PreparedTransaction, settings: WriteSettings): Promise<TxnResult> {
+    const partitions = this.#caller.routing.leaders.spreadOf(prepared.keys);
+    const send = (policy: CallPolicy): Promise<TxnResult> =>
+      sendTransaction(this.#caller, prepared, { ...policy, partitions });
     // One that only reads needs no idempotency record.
-    if (!prepared.writes) return sendTransaction(this.#caller, prepared, limitsOf(settings));
-    return this.once(settings, (policy) => sendTransaction(this.#caller, prepared, policy));
+    return prepared.writes ? this.once(settings, send) : send(limitsOf(settings));
   }
 
   async batch(operations: readonly KeyOperation[], settings: WriteSettings): Promise<BatchResult[]> {

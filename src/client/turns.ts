@@ -28,33 +28,32 @@ export class Turns {
 
   /** Takes a place in the flow and a connection, if both are free. The exchange gives the connection back. */
   maybeTake(flow: Flow, { target, call }: Journey): boolean {
-    if (!flow.maybeEnter(bodyBytes(call))) return false;
+    if (!flow.maybeEnter(call)) return false;
     if (this.#connections.maybeTake(target.node)) return true;
-    flow.leave(bodyBytes(call));
+    flow.leave(call);
     return false;
   }
 
   /** Waits for both. Resolves to false, holding neither, if the call's time is up, it is aborted or the store closed. */
   async take(flow: Flow, journey: Journey): Promise<boolean> {
     const { call, target } = journey;
-    const bytes = bodyBytes(call);
     const hasWaited = journey.attempts + journey.redirects > 0 || call.deadlineAtMs !== undefined;
-    if (!flow.maybeEnter(bytes)) {
+    if (!flow.maybeEnter(call)) {
       const patience = patienceOf(journey, () => flow.servedAtMs);
-      if (!(await flow.wait(bytes, hasWaited, patience))) return false;
+      if (!(await flow.wait(call, hasWaited, patience))) return false;
       patience.leftMs();
     }
     const patience = patienceOf(journey, () => this.#servedAtMs.get(target.node) ?? -Infinity);
     const isTaken = !this.#closed && (await this.#connections.take(target.node, patience));
     patience.leftMs();
-    if (!isTaken) flow.leave(bytes);
+    if (!isTaken) flow.leave(call);
     return isTaken;
   }
 
   /** Gives up a turn without sending. */
   giveBack(flow: Flow, { target, call }: Journey): void {
     this.#connections.giveBack(target.node);
-    flow.leave(bodyBytes(call));
+    flow.leave(call);
   }
 
   /** The attempt has ended. `result` is set for a final response. */
@@ -63,7 +62,7 @@ export class Turns {
       flow.served(call, result);
       this.#servedAtMs.set(target.node, flow.servedAtMs);
     }
-    flow.leave(bodyBytes(call));
+    flow.leave(call);
   }
 
   /**
@@ -111,10 +110,6 @@ function patienceOf(journey: Journey, servedAtMs: () => number): Patience {
     return leftMsOf(journey);
   };
   return { leftMs, signal };
-}
-
-function bodyBytes({ body }: Call): number {
-  return body?.length ?? 0;
 }
 
 /** Calls with the same name probably wait for the same lock. A wrong guess only delays a call's next poll. */

@@ -275,6 +275,13 @@ describe('concurrent transactions', () => {
     expect(new Set(transactionsOf(sent('/')[0]!).map(({ idempotencyKey }) => idempotencyKey)).size).toBe(3);
   });
 
+  it('count once for each of their partitions in the window of a lane', async () => {
+    const { store, scripts, sent } = await started();
+    scripts['/v1/batches'] = responding(committed);
+    await Promise.all(Array.from({ length: clientLimits.laneWindowMin }, () => store.txn(two)));
+    expect(transactionsOf(sent('/v1/batches')[0]!)).toHaveLength(clientLimits.laneWindowMin / 2);
+  });
+
   it('are split at 1,000 operations, and sent alone if they read or have their own key', async () => {
     const { store, scripts, sent } = await started();
     scripts['/v1/batches'] = responding(committed);

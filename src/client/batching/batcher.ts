@@ -179,8 +179,11 @@ export class Batcher {
       lane.waiting.shift();
       if (call.maybeRefuse(nowMs)) continue;
       call.leaveQueue();
-      const bytes = call.bytes + (call.operation.op === 'get' ? this.#readBytes : 0);
-      call.weight = Math.ceil(bytes / laneCallBytes);
+      const { operation } = call;
+      const bytes = call.bytes + (operation.op === 'get' ? this.#readBytes : 0);
+      // A transaction commits in each of its partitions.
+      const partitions = operation.op === 'txn' ? routing.leaders.spreadOf(operation.keys) : 1;
+      call.weight = Math.max(partitions, Math.ceil(bytes / laneCallBytes));
       room -= call.weight;
       share.push(call);
       load.calls += 1;
