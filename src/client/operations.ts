@@ -8,6 +8,7 @@ import { keyBytes } from './request-parts.ts';
 import { Sender, type WriteSettings } from './sender.ts';
 import { Sessions } from './sessions.ts';
 import { readKey, type Success } from './single.ts';
+import { TransactionGates } from './transaction-gates.ts';
 import { homeKey, type PreparedTransaction } from './txn.ts';
 
 export type { WriteSettings };
@@ -21,12 +22,14 @@ export class Operations {
   readonly #caller: Caller;
   readonly #sessions: Sessions;
   readonly #sender: Sender;
+  readonly #gates: TransactionGates;
   readonly #batcher: Batcher | undefined;
 
   constructor(caller: Caller, autoBatch: boolean) {
     this.#caller = caller;
     this.#sessions = new Sessions(caller);
     this.#sender = new Sender(caller, this.#sessions);
+    this.#gates = new TransactionGates((key) => caller.routing.leaders.partitionOf(key));
     this.#batcher = autoBatch ? new Batcher(caller, this.#sessions, this.#sender) : undefined;
   }
 
@@ -53,6 +56,10 @@ export class Operations {
   }
 
   transaction(prepared: PreparedTransaction, settings: WriteSettings): Promise<TxnResult> {
+    return this.#gates.run(prepared, settings, (later) => this.#transaction(prepared, later));
+  }
+
+  #transaction(prepared: PreparedTransaction, settings: WriteSettings): Promise<TxnResult> {
     if (settings.idempotencyKey !== undefined || !prepared.writes) return this.#sender.transaction(prepared, settings);
     if (this.#batcher !== undefined && canShareTransaction(prepared)) {
       return this.#batcher.run(prepared, homeKey(this.#caller, prepared) as Buffer, settings) as Promise<TxnResult>;

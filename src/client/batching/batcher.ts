@@ -237,9 +237,13 @@ export class Batcher {
       lane.requestsInFlight -= 1;
       this.#wake(lane);
     };
+    const onStall = (): void => {
+      release();
+      call.limits.onStall?.();
+    };
     lane.requestsInFlight += 1;
     try {
-      await call.handOver((settings) => this.#single(call.operation, { ...settings, onStall: release }));
+      await call.handOver((settings) => this.#single(call.operation, { ...settings, onStall }));
       lane.succeeded();
     } catch (error) {
       if (place.isHeld) lane.failed(error);

@@ -66,8 +66,8 @@ export class Pending {
     this.limits = limits;
     this.#resolve = resolve;
     this.#reject = reject;
-    this.#deadlineAtMs = performance.now() + limits.timeoutMs;
-    if (limits.defaultTimeout !== true) this.#startTimer(limits.timeoutMs);
+    this.#deadlineAtMs = limits.deadlineAtMs ?? performance.now() + limits.timeoutMs;
+    if (limits.defaultTimeout !== true) this.#startTimer(this.#deadlineAtMs - performance.now());
     const { signal } = limits;
     this.#stopListening = signal && onAbort(signal, () => this.#fail(abortedRefusal(signal)));
   }
