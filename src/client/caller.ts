@@ -28,9 +28,10 @@ import {
   type Journey,
   type SingleAttempt,
 } from './call.ts';
+import { attemptMsOf, attemptTimes, hasOneAttempt, waitHeaders } from './attempt-times.ts';
 import { ClusterPin } from './cluster-pin.ts';
 import type { FlotillaError } from './flotilla-error.ts';
-import { hasLargeBody, type Flow } from './flows.ts';
+import type { Flow } from './flows.ts';
 import { HttpExchanger, type HttpAnswer, type HttpFailure } from './http-exchange.ts';
 import { clientLimits } from './limits.ts';
 import { Nodes } from './nodes.ts';
@@ -132,17 +133,14 @@ export class Caller {
       journey.sending = true;
       const answer = await this.#send(journey, leftMs);
       journey.sending = false;
-      const response = answer.type === 'failure' ? undefined : { answer, verdict: verdictOf(journey, answer) };
-      const served = response && isFinal(response.verdict) ? response.answer : undefined;
-      if (flow !== undefined) {
-        if (answer.type === 'failure' ? answer.timedOut : answer.status === 429) flow.congested();
-        this.#turns.end(flow, journey, served && { bytes: served.body.length, tookMs: performance.now() - sentAtMs });
-      }
-      if (wasStalled && served !== undefined) this.#turns.keyReleased(journey);
+      const verdict = answer.type === 'failure' ? undefined : verdictOf(journey, answer);
+      const isServed = verdict !== undefined && isFinal(verdict);
+      if (flow !== undefined) this.#turns.end(flow, journey, { answer, isServed, sentAtMs });
+      if (wasStalled && isServed) this.#turns.keyReleased(journey);
       const next =
-        response === undefined
-          ? this.#failed(journey, answer as HttpFailure, leftMs)
-          : this.#answered(journey, response);
+        answer.type === 'failure'
+          ? this.#failed(journey, answer, leftMs)
+          : this.#answered(journey, answer, verdict as Verdict);
       if (next === 'result') {
         const result = answer as HttpAnswer;
         return journey.mayApply ? { ...result, resent: true } : result;
@@ -162,16 +160,18 @@ export class Caller {
    */
   async attempt(
     node: string,
-    { path, body, timeoutMs: callTimeoutMs, deadlineAtMs, onLine }: SingleAttempt,
+    single: SingleAttempt,
   ): Promise<{ readonly mayApply: boolean; readonly status?: number }> {
-    const timeoutMs = this.#nodes.count === 1 ? callTimeoutMs : callTimeoutMs * clientLimits.attemptShare;
-    if (this.#closed || !(await this.#exchanger.connections.take(node, patienceOf(timeoutMs))))
-      return { mayApply: false };
-    const silenceMs = Math.min(timeoutMs, silenceMsOf({ timeoutMs: callTimeoutMs }));
-    const headers = {
-      'Content-Type': 'application/json',
-      ...waitHeaders(Math.min(silenceMs, deadlineAtMs - performance.now())),
-    };
+    const { path, body, deadlineAtMs, onLine } = single;
+    const times = attemptTimes(single, {
+      leftMs: single.timeoutMs,
+      isOnlyNode: this.#nodes.count === 1,
+      isFirst: true,
+    });
+    const isTaken = !this.#closed && (await this.#exchanger.connections.take(node, patienceOf(times.timeoutMs)));
+    if (!isTaken) return { mayApply: false };
+    const nodeMs = Math.min(times.silenceMs, deadlineAtMs - performance.now());
+    const headers = { 'Content-Type': 'application/json', ...waitHeaders(nodeMs) };
     const { connectTimeoutMs } = clientLimits;
     const answer = await this.pin.send({
       method: 'POST',
@@ -179,8 +179,7 @@ export class Caller {
       path,
       headers,
       body,
-      timeoutMs,
-      silenceMs,
+      ...times,
       connectTimeoutMs,
       onLine,
     });
@@ -270,18 +269,15 @@ export class Caller {
     return now.node === target.node && now.leaderless === target.leaderless ? undefined : now;
   }
 
-  /**
-   * A pooled connection may be dead. With several nodes, an attempt has only a share of the time anyway. With one, so has
-   * the first attempt on such a connection. A request that may need all its time, or cannot be resent, avoids those that
-   * have been idle.
-   */
   #send({ call, target, attempts }: Journey, leftMs: number): Promise<HttpAnswer | HttpFailure> {
     const { connectTimeoutMs, trustedIdleMs } = clientLimits;
     const isOnlyNode = this.#nodes.count === 1;
-    const hasOneChance = call.once === true || (isOnlyNode && hasLargeBody(call));
-    if (hasOneChance) this.#exchanger.pooled.discardIdle(performance.now() - trustedIdleMs, target.node);
-    const timeoutMs = isOnlyNode || hasOneChance ? leftMs : Math.min(leftMs, attemptMsOf(call));
-    const silenceMs = hasOneChance || attempts > 0 ? timeoutMs : Math.min(timeoutMs, silenceMsOf(call));
+    const isOnlyAttempt = hasOneAttempt(call, isOnlyNode);
+    // It could not recover from a dead connection, so it avoids those that have been idle.
+    if (isOnlyAttempt) this.#exchanger.pooled.discardIdle(performance.now() - trustedIdleMs, target.node);
+    const { timeoutMs, silenceMs } = isOnlyAttempt
+      ? { timeoutMs: leftMs, silenceMs: leftMs }
+      : attemptTimes(call, { leftMs, isOnlyNode, isFirst: attempts === 0 });
     const headers: Record<string, string> = { ...call.headers, ...waitHeaders(silenceMs) };
     if (target.forward) headers['Flotilla-Route'] = 'forward';
     if (call.idempotencyKey !== undefined) headers['Idempotency-Key'] = call.idempotencyKey;
@@ -331,10 +327,7 @@ export class Caller {
     return { type: 'look', waitMs: 0 };
   }
 
-  #answered(
-    journey: Journey,
-    { answer, verdict }: { readonly answer: HttpAnswer; readonly verdict: Verdict },
-  ): Next | 'result' {
+  #answered(journey: Journey, answer: HttpAnswer, verdict: Verdict): Next | 'result' {
     const { node } = journey.target;
     const { key } = journey.call;
     const { headers } = answer;
@@ -420,24 +413,6 @@ function verdictOf({ call, target }: Journey, answer: HttpAnswer): Verdict {
 
 function isFinal(verdict: Verdict): boolean {
   return verdict.type === 'result' || (verdict.type === 'refused' && !verdict.again);
-}
-
-/** How long the node may hold a request. It gives up a little before the client, so that its reason still arrives. */
-function waitHeaders(timeoutMs: number): Record<string, string> {
-  const nodeTimeoutMs = Math.max(1, Math.floor(timeoutMs * clientLimits.answerReturnShare));
-  return { 'Flotilla-Timeout-Ms': String(nodeTimeoutMs), 'Flotilla-Fail-On-Stall': 'true' };
-}
-
-type Timeouts = Pick<Call, 'timeoutMs' | 'waitMs'>;
-
-/** After this long without a response, a pooled connection counts as dead. */
-function silenceMsOf(call: Timeouts): number {
-  return Math.max(attemptMsOf(call), clientLimits.pooledSilenceMsMin);
-}
-
-/** The time that one node gets while others could be tried. */
-function attemptMsOf({ timeoutMs, waitMs = 0 }: Timeouts): number {
-  return timeoutMs * clientLimits.attemptShare + waitMs;
 }
 
 function backOffMs(attempts: number): number {

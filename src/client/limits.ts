@@ -34,6 +34,8 @@ export const clientLimits = {
   pooledSilenceMsMin: 1000,
   /** A request that has only one attempt does not use a connection that has been idle for longer. */
   trustedIdleMs: 1000,
+  /** A larger batch to an only node gets one attempt, with all its time. */
+  shortBatchBytesMax: 4096,
   /** Calls that wait for a stalled transaction poll at this interval in all, and at least at the second for each key. */
   stallPollMs: 50,
   stallPollMsMax: 1000,

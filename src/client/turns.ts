@@ -4,10 +4,18 @@ import { noFreeConnection, queuedTooLong, type Refusal } from './answers.ts';
 import { leftMsOf, type Call, type Journey } from './call.ts';
 import { Flows, type Flow } from './flows.ts';
 import type { FreeConnections } from './free-connections.ts';
+import type { HttpAnswer, HttpFailure } from './http-exchange.ts';
 import { attemptMsMin } from './latency.ts';
 import { changesState } from './outcome.ts';
 import { StalledKeys } from './stalled-keys.ts';
 import type { Patience } from './wait-queue.ts';
+
+interface EndedAttempt {
+  readonly answer: HttpAnswer | HttpFailure;
+  /** The response ends the call. */
+  readonly isServed: boolean;
+  readonly sentAtMs: number;
+}
 
 export class Turns {
   readonly #connections: FreeConnections;
@@ -56,10 +64,11 @@ export class Turns {
     flow.leave(call);
   }
 
-  /** The attempt has ended. `result` is set for a final response. */
-  end(flow: Flow, { target, call }: Journey, result?: Parameters<Flow['served']>[1]): void {
-    if (result !== undefined) {
-      flow.served(call, result);
+  /** The attempt has ended. */
+  end(flow: Flow, { target, call }: Journey, { answer, isServed, sentAtMs }: EndedAttempt): void {
+    if (answer.type === 'failure' ? answer.timedOut : answer.status === 429) flow.congested();
+    if (answer.type === 'answer' && isServed) {
+      flow.served(call, { bytes: answer.body.length, tookMs: performance.now() - sentAtMs });
       this.#servedAtMs.set(target.node, flow.servedAtMs);
     }
     flow.leave(call);

@@ -223,6 +223,14 @@ describe('a node that says nothing', () => {
     expect(Number(frozen.requests[0]!.headers['flotilla-timeout-ms'])).toBeLessThanOrEqual(400);
   });
 
+  it('gives a long batch all its time if it is the only node', async () => {
+    const node = await stub(() => refusal('forbidden'));
+    const operations = Array.from({ length: 500 }, () => ({ op: 'increment', key: 'k' }) as const);
+    await errorOf(storeOf(node.url, { timeoutMs: 60_000 }).batch(operations));
+    const sent = node.requests.find(({ url }) => url.pathname === '/v1/batch');
+    expect(Number(sent!.headers['flotilla-timeout-ms'])).toBeGreaterThan(30_000);
+  });
+
   it('ends a call at its deadline', async () => {
     const frozen = await stub(() => 'never');
     const beganAtMs = performance.now();
