@@ -69,6 +69,21 @@ test.each([5, 20, 60, 100, 140, 200, 260])(
   },
 );
 
+test('the queued transactions of a dead coordinator do not each lock the key for their timeout', async () => {
+  const { nodes, keys } = await start();
+  const home = leaderOf(nodes, 1);
+  const dead = new Client(nodes, nodes.all.find((node) => node !== home)!.nodeId);
+  const other = new Client(nodes, home.nodeId);
+  const then = increments(keys.slice(0, 2));
+  dead.hold('prepare 2');
+  for (let n = 0; n < 4; n += 1) void dead.txn({ then }, undefined, 20_000);
+  await nodes.run(50);
+  dead.node.kill();
+  const { outcome, tookMs } = await nodes.done(other.txn({ then }, undefined, 20_000), 20_000);
+  expect(outcome).toMatchObject(committed);
+  expect(tookMs).toBeLessThan(2500);
+});
+
 describe('while a transaction is stuck', () => {
   /** Prepares keys of partition 2 for a home that does not exist, and so never responds. */
   async function stuck(count = 1, ttlMs?: number) {

@@ -81,6 +81,8 @@ interface WaitLimits {
 interface Entry extends WaitLimits {
   readonly waiter: Waiter;
   readonly queue: KeyQueue;
+  /** Log time. */
+  readonly queuedAt: number;
 }
 
 /** A transaction that has held its locks this long counts as stalled, and this long after its timeout as stuck. */
@@ -226,7 +228,12 @@ export class LockQueue {
   #insert(waiter: Waiter, name: string): void {
     const { clock, limits, leads } = this.#options;
     if (!leads()) return waiter.answer(notLeader);
-    const entry = { waiter, queue: this.#queues.join(name, waiter), ...this.#limitsOf(waiter) };
+    const entry = {
+      waiter,
+      queue: this.#queues.join(name, waiter),
+      queuedAt: this.#options.now(),
+      ...this.#limitsOf(waiter),
+    };
     this.#entries.splice(this.#entries.findLastIndex((one) => one.waiter.arrival < waiter.arrival) + 1, 0, entry);
     waiter.load?.suspend();
     this.#claim(waiter);
@@ -258,7 +265,11 @@ export class LockQueue {
       if (waiter.inFlight !== true) {
         const isBlocked = this.#blockedOn(waiter) !== undefined;
         const isTooLate = nowMs + workMs(waiter, queue.holdMs) >= (queue.holdMs > 0 ? queuesUntil : waitsUntil);
-        if (isBlocked ? isTooLate || !this.#mayStay(waiter) : isTooLate && waiter.names !== undefined) {
+        if (
+          isBlocked
+            ? isTooLate || !this.#mayStay(waiter) || this.#mayBeOrphan(entry)
+            : isTooLate && waiter.names !== undefined
+        ) {
           refused.push(entry);
           return false;
         }
@@ -293,6 +304,16 @@ export class LockQueue {
     if (this.#failsOnStall(waiter)) return false;
     if (!this.#waitsForStuck(waiter)) return true;
     return waiter.waitMsMax === undefined && this.#stuckSlots + waiter.slots <= stuckSlotsMax;
+  }
+
+  /**
+   * A holder that times out has probably lost its coordinator, whose other prepares would each lock the key for another
+   * timeout. So the prepares that have waited for it are refused, and live coordinators send theirs again.
+   */
+  #mayBeOrphan({ waiter: { isPrepare, lock }, queuedAt }: Entry): boolean {
+    if (!isPrepare || lock === undefined) return false;
+    const overdueAt = lock[1].at + lock[1].timeoutMs;
+    return this.#options.now() >= overdueAt && queuedAt + stalledMs <= overdueAt;
   }
 
   #failsOnStall(waiter: Waiter): boolean {

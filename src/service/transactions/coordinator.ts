@@ -29,6 +29,7 @@ import { isReplay } from '../../kv/idempotency.ts';
 import type { Decision, TransactionId } from '../../kv/intents.ts';
 import type { Dedup } from '../../kv/types.ts';
 import type { PartitionId } from '../../ports/ids.ts';
+import { stalledMs } from '../../replica/write/lock-queue.ts';
 import type { ServicePorts } from '../backend.ts';
 import { Resolver } from './resolver.ts';
 import { combineShares, type PreparedShare, type Share } from './shares.ts';
@@ -174,7 +175,9 @@ export class Coordinator {
     const prepare = { step: 'prepare', ...step, timeoutMs, failsEarly, share: transaction } as const;
     const outcome = await this.resolver.send(partition, prepare, { deadlineAt, failOnStall });
     if (outcome.type === 'conflict' && outcome.stalled !== true) {
-      if (!step.waits) return { type: 'retry', outcome };
+      // After a long wait, the leader may only be checking that this coordinator is alive.
+      const hasWaited = step.id.revision === 0 && clock.monotonicMs() - sentAt >= stalledMs;
+      if (!step.waits || hasWaited) return { type: 'retry', outcome };
       // A participant waits no longer than the timeout. Any other conflict means that the deadline is too near.
       if (step.id.revision !== 0 && timeoutMs < leftMs) return { type: 'retry', outcome, lockedKey: outcome.key };
     }
