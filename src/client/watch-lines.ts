@@ -7,7 +7,7 @@
 import { performance } from 'node:perf_hooks';
 import type { Problem } from '../api/errors.ts';
 import { isListingCursor } from '../base/watch-cursor.ts';
-import { gaveUp, judge, refusalOf, tlsRefusal, type Refusal } from './answers.ts';
+import { gaveUp, judge, moreInformative, refusalOf, tlsRefusal, type Refusal } from './answers.ts';
 import type { ClusterPin } from './cluster-pin.ts';
 import { FlotillaError } from './flotilla-error.ts';
 import type { HttpFailure } from './http-exchange.ts';
@@ -79,15 +79,15 @@ export class WatchLines {
       if (release === undefined) throw this.#giveUp();
       const node = this.#parts.nodes.next(this.#refusedBy);
       const leftMs = this.#begun ? this.#request.timeoutMs : Math.max(1, this.#deadlineAtMs - performance.now());
-      const answer = await this.#open(node, leftMs).catch((error: unknown) => {
-        release(false);
-        throw error;
-      });
-      release(answer.type === 'stream');
       let askedMs = 0;
-      if (answer.type === 'stream') yield* this.#told(node, answer);
-      else if (answer.type === 'failure') this.#failed(node, answer, leftMs);
-      else askedMs = answer.retryAfterMs;
+      try {
+        const answer = await this.#open(node, leftMs);
+        if (answer.type === 'stream') yield* this.#told(node, answer, () => release(true));
+        else if (answer.type === 'failure') this.#failed(node, answer, leftMs);
+        else askedMs = answer.retryAfterMs;
+      } finally {
+        release(false);
+      }
       if (this.#stopped()) return;
       this.#refusedBy.add(node);
       await this.#pause(askedMs);
@@ -144,14 +144,20 @@ export class WatchLines {
     }
     if (verdict.type === 'refused' && !verdict.again) throw new FlotillaError(verdict.refusal);
     const { refusal } = verdict;
-    this.#last = refusal;
+    this.#last = moreInformative(this.#last, refusal);
     if (refusal.code === 'shutting_down') nodes.restFor(node, refusal.retryAfterMs ?? 0);
     return { type: 'refused', retryAfterMs: refusal.retryAfterMs ?? 0 };
   }
 
-  /** Ends when this node tells no more. */
-  async *#told(node: string, { lines, broken }: LineStream): AsyncGenerator<WatchLine, void, undefined> {
+  /** Ends with the stream. `onStarted` waits for a listing's first page, which is most of the node's work. */
+  async *#told(
+    node: string,
+    { lines, broken }: LineStream,
+    onStarted: () => void,
+  ): AsyncGenerator<WatchLine, void, undefined> {
     let count = 0;
+    const lists = this.#isListing();
+    if (!lists) onStarted();
     for await (const text of lines) {
       if (this.#stopped()) return;
       const line = parse(text, node);
@@ -160,6 +166,7 @@ export class WatchLines {
       const skipsListing = this.#isListing() && line.event !== 'synced' && !isListingCursor(line.cursor ?? '');
       if (skipsListing && line.cursor !== undefined) throw new FlotillaError(noWatch(node, 200));
       count += 1;
+      if (lists && count === 2) onStarted();
       // One that begins and ends at once, again and again, is not to be asked without a pause.
       if (count > 1) this.#attempts = 0;
       if (count > 1) this.#refusedBy.clear();
@@ -186,9 +193,7 @@ export class WatchLines {
     // A running watch outlasts an expired certificate, as it does any other outage.
     if (!this.#begun && nodes.blockedByTls()) throw new FlotillaError(tlsRefusal(nodes.describe(), cause));
     const code = timedOut && !neverSent ? 'deadline_exceeded' : 'unreachable';
-    // What a node said tells more than that another one said nothing.
-    if (timedOut && this.#last?.status !== undefined) return;
-    this.#last = { code, detail: '', outcome: 'not_applied', retryable: true, cause };
+    this.#last = moreInformative(this.#last, { code, detail: '', outcome: 'not_applied', retryable: true, cause });
   }
 
   /** Always a little: many may have watched at the node that was lost. As long as a node asks only if no other is left. */

@@ -50,6 +50,12 @@ describe('what can not be repeated is an error', () => {
     expect(late).toMatchObject({ code: 'deadline_exceeded' });
   });
 
+  it('with the refusal of a node, although later attempts lost their connections', async () => {
+    const node = await watchStub((_, count) => (count === 1 ? refusal('no_leader') : undefined));
+    const error = await errorOf(storeOf(node.url).watch({ timeoutMs: 2000 }));
+    expect(error).toMatchObject({ code: 'no_leader' });
+  });
+
   it('with the reason that tells more than that the time for another attempt was short', async () => {
     const node = await watchStub((_, count) =>
       count === 1 ? (response) => void setTimeout(() => response.destroy(), 2000) : 'never',
