@@ -44,6 +44,7 @@ export const counterLabels = {
   digests: 'state digests',
   rotten: 'corrupted values',
   changesTold: 'watch events',
+  listings: 'initial listings',
   leases: 'leases granted',
   backups: 'backups',
   locks: 'locks granted',
@@ -84,7 +85,8 @@ export function buildReport(simulation: Simulation, calm: SimulationReport['calm
       {
         digests: digests.count,
         rotten: digests.damaged,
-        changesTold: watchers.count,
+        changesTold: watchers.events,
+        listings: watchers.listings,
         leases: simulation.leases.granted,
         backups: simulation.backups.count,
         locks: simulation.locks.judge.grants,

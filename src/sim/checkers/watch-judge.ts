@@ -1,7 +1,8 @@
 /**
- * What watchers are told, against what was applied: of each partition every change from where the watch began, in the order of the log, each
- * key of an entry once, nothing left out and nothing twice, wherever the watcher goes on; and a bookmark or cursor says no more than was told.
+ * Compares watch events with the writes that replicas applied. A watcher receives every change after its start once, in
+ * log order, with the revision and value of the write, on whichever node it resumes. No bookmark skips a change.
  */
+import { asBuffer } from '../../base/bytes.ts';
 import type { Positions } from '../../service/watch/cursor.ts';
 import type { Change } from '../../kv/changes.ts';
 import type { StateWrite } from '../../kv/types.ts';
@@ -10,8 +11,16 @@ import { Violation } from '../violation.ts';
 
 const rule = 'watches';
 
-/** Keys that an entry changed, as text, and whether there is a value afterwards. */
-type Entry = ReadonlyMap<string, boolean>;
+/** The state in which a log entry left a key. */
+export interface KeyVersion {
+  readonly index: number;
+  readonly revision: number;
+  /** Undefined if the entry removed the key. */
+  readonly value: string | undefined;
+}
+
+/** The keys that an entry changed. */
+type Entry = ReadonlyMap<string, KeyVersion>;
 
 /** The writes of a transaction that spans partitions have the revision of its prepare, not of the entry that applies them. */
 class Prepares {
@@ -41,25 +50,43 @@ class Prepares {
 export class WatchJudge {
   readonly #prepares = new Map<PartitionId, Prepares>();
   readonly #partitions = new Map<PartitionId, Map<number, Entry>>();
+  readonly #histories = new Map<PartitionId, Map<string, KeyVersion[]>>();
   /** The highest index that changed something. */
   readonly #last = new Map<PartitionId, number>();
 
   /** Some replica has applied the entry at `index`. */
   applied(partition: PartitionId, index: number, writes: readonly StateWrite[]): void {
     const entries = this.#entriesOf(partition);
-    if (entries.has(index)) return;
+    if (index <= this.last(partition)) return;
     const prepares = this.#prepares.get(partition) ?? new Prepares();
     this.#prepares.set(partition, prepares);
     const revision = prepares.revisionOf(index, writes);
-    const changed = writes.flatMap((write): [string, boolean][] =>
+    const changed = writes.flatMap((write): [string, KeyVersion][] =>
       // A touch stores a value of an earlier revision again, which is no change.
       (write.type === 'put' && write.record.revision === revision) || write.type === 'delete'
-        ? [[textOf(write.key), write.type === 'put']]
+        ? [
+            [
+              textOf(write.key),
+              { index, revision, value: write.type === 'put' ? textOf(write.record.value) : undefined },
+            ],
+          ]
         : [],
     );
     if (changed.length === 0) return;
     entries.set(index, new Map(changed));
-    this.#last.set(partition, Math.max(index, this.#last.get(partition) ?? 0));
+    this.#last.set(partition, index);
+    const histories = this.#histories.get(partition) ?? new Map<string, KeyVersion[]>();
+    this.#histories.set(partition, histories);
+    for (const [key, version] of changed) {
+      const versions = histories.get(key) ?? [];
+      versions.push(version);
+      histories.set(key, versions);
+    }
+  }
+
+  /** The versions of each key, oldest first. */
+  histories(partition: PartitionId): ReadonlyMap<string, readonly KeyVersion[]> {
+    return this.#histories.get(partition) ?? new Map();
   }
 
   /** The entry that made a change. A prepare itself changes nothing, but it removes expired keys. */
@@ -95,7 +122,6 @@ export class WatchJudge {
 export class Told {
   readonly #judge: WatchJudge;
   readonly #at = new Map<PartitionId, { index: number; keys: Set<string> }>();
-  count = 0;
 
   /** Begins where the first bookmark says. */
   constructor(judge: WatchJudge, from: Positions) {
@@ -115,14 +141,25 @@ export class Told {
       at.index = index;
       at.keys = new Set();
     }
-    const entry = this.#judge.entry(partition, index);
-    const hasValue = entry?.get(key);
+    const written = this.#judge.entry(partition, index)?.get(key);
+    const hasValue = written?.value !== undefined;
     // A key that was due and is put in the same entry is told of twice: that it expired, and that it was put.
-    const isRight = hasValue === (type === 'put') || (type === 'expire' && hasValue === true);
-    if (hasValue === undefined || !isRight) {
+    const isRight = hasValue === (type === 'put') || (type === 'expire' && hasValue);
+    if (written === undefined || !isRight) {
       throw new Violation(
         rule,
         `${type} of ${JSON.stringify(key)} is told of entry ${index}, which did no such thing`,
+        partition,
+      );
+    }
+    if (change.revision !== written.revision) {
+      const what = `has revision ${change.revision}, but its write has ${written.revision}`;
+      throw new Violation(rule, `the ${type} event of ${JSON.stringify(key)} ${what}`, partition);
+    }
+    if (change.type === 'put' && textOf(change.value) !== written.value) {
+      throw new Violation(
+        rule,
+        `the put event of ${JSON.stringify(key)} in entry ${index} has another value`,
         partition,
       );
     }
@@ -130,7 +167,6 @@ export class Told {
     if (at.keys.has(name))
       throw new Violation(rule, `${type} of ${JSON.stringify(key)} in entry ${index} is told twice`, partition);
     at.keys.add(name);
-    this.count += 1;
   }
 
   /** All up to there was told, by the word of the node. Throws a Violation. */
@@ -182,6 +218,6 @@ export class Told {
   }
 }
 
-function textOf(key: Uint8Array): string {
-  return Buffer.from(key).toString('latin1');
+export function textOf(bytes: Uint8Array): string {
+  return asBuffer(bytes).toString('latin1');
 }

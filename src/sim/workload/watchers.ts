@@ -1,14 +1,17 @@
 /**
- * Clients that watch all keys while everything goes wrong. They go on from their last cursor when their node dies, when the watch ends, and now and
- * then for no reason; some take nothing for a while. `WatchJudge` knows what they must have been told.
+ * Clients that watch all keys. They resume from their last cursor on a random node when the watch ends, and now and then
+ * for no reason. Some stop reading for a while, and some start again with an initial listing.
  */
-import { parseCursor, type WatchTarget } from '../../service/watch/cursor.ts';
+import { parseCursor, type Positions, type WatchTarget } from '../../service/watch/cursor.ts';
 import type { Refusal } from '../../service/refusal.ts';
 import type { WatchOutcome } from '../../service/watch/hub.ts';
 import type { WatchSink } from '../../service/watch/watcher.ts';
 import type { Random } from '../random.ts';
 import type { SimNode } from '../world/sim-node.ts';
+import { ListingJudge } from '../checkers/listing-judge.ts';
+import { mayRot } from '../faults/disk/rotten-values.ts';
 import { Told } from '../checkers/watch-judge.ts';
+import { Violation } from '../violation.ts';
 import type { World } from '../world/world.ts';
 import { clientContext } from './context.ts';
 
@@ -18,6 +21,11 @@ const movesEveryMs = 6000;
 const stuckChance = 0.02;
 const stuckMsMax = 3000;
 const beginsWithinMs = 3000;
+/** The share of moves that drop the cursor and list all keys. */
+const listingShare = 0.25;
+/** Small enough that a listing takes several pages. */
+const pageKeysMin = 10;
+const pageKeysMax = 100;
 const all: WatchTarget = { type: 'prefix', bytes: Buffer.alloc(0) };
 
 export interface WatchersOptions {
@@ -34,9 +42,13 @@ export class Watchers {
     this.#options = options;
   }
 
-  /** Changes that were told. */
-  get count(): number {
-    return this.#watchers.reduce((sum, { told }) => sum + (told?.count ?? 0), 0);
+  get events(): number {
+    return this.#watchers.reduce((sum, { events }) => sum + events, 0);
+  }
+
+  /** The initial listings that were completed. */
+  get listings(): number {
+    return this.#watchers.reduce((sum, { listings }) => sum + listings, 0);
   }
 
   start(): void {
@@ -49,7 +61,7 @@ export class Watchers {
 
   /** They stay where they are as long as they can, and take all that comes. */
   settle(): void {
-    for (const watcher of this.#watchers) watcher.settled = true;
+    for (const watcher of this.#watchers) watcher.settle();
   }
 
   /** In words; undefined when all have heard everything. */
@@ -68,8 +80,12 @@ class SimWatcher {
   told: Told | undefined;
   /** Where it watches, or is about to. */
   at: string | undefined;
-  settled = false;
+  events = 0;
+  listings = 0;
   readonly #options: WatchersOptions;
+  #settled = false;
+  /** Replaces `told` until `synced`. */
+  #listing: ListingJudge | undefined;
   #cursor: string | undefined;
   /** Of its stays at nodes: what comes of an earlier one is nobody's any more. */
   #stay = 0;
@@ -85,11 +101,28 @@ class SimWatcher {
   look(): void {
     const { world, random } = this.#options;
     if (this.at === undefined) this.#begin();
-    else if (!this.settled) {
-      if (random.chance(lookEveryMs / movesEveryMs)) this.#leave();
+    else if (!this.#settled) {
+      if (random.chance(lookEveryMs / movesEveryMs)) this.#move();
       else if (!this.#stuck && random.chance(stuckChance)) this.#stick();
     }
     world.scheduler.after(lookEveryMs, () => this.look());
+  }
+
+  /** Gives up a listing, whose duration on a lossy network has no useful bound. */
+  settle(): void {
+    this.#settled = true;
+    if (this.#listing === undefined) return;
+    this.#forget();
+    this.#leave();
+  }
+
+  #move(): void {
+    const { world, random } = this.#options;
+    this.#leave();
+    if (this.#listing !== undefined || !random.chance(listingShare)) return;
+    this.#forget();
+    const partitions = world.map.partitions.map(({ id }) => id);
+    this.#listing = new ListingJudge(world.watches, partitions, mayRot);
   }
 
   #begin(): void {
@@ -107,7 +140,9 @@ class SimWatcher {
       if (this.#stay === stay) this.#leave();
     });
     const begin = (): WatchSink => this.#sink(stay);
-    node.watch({ target: all, from, begin }, clientContext(beginsWithinMs)).then((outcome) => {
+    const request = { target: all, from, begin, initial: this.#listing !== undefined };
+    const limits = { scanKeysMax: random.whole(pageKeysMin, pageKeysMax) };
+    node.watch(request, clientContext(beginsWithinMs), limits).then((outcome) => {
       if (this.#stay !== stay) return;
       if (outcome?.type === 'watching') this.#close = outcome.close;
       else this.#refused(outcome);
@@ -125,6 +160,7 @@ class SimWatcher {
   #forget(): void {
     this.#cursor = undefined;
     this.told = undefined;
+    this.#listing = undefined;
   }
 
   #leave(): void {
@@ -168,20 +204,29 @@ class SimWatcher {
         heard(() => {
           world.trace.text(change.type);
           world.trace.mix(partition, change.revision);
-          this.told?.event(partition, change);
+          (this.#listing ?? this.told)?.event(partition, change);
+          this.events += 1;
           this.#cursor = cursor;
           if (this.#stuck) this.#untaken += change.key.length + (change.type === 'put' ? change.value.length : 0);
         }),
       bookmark: (cursor) =>
         heard(() => {
-          const parsed = parseCursor(all, cursor);
-          if (typeof parsed === 'string') throw new Error(`a cursor is ${parsed}`);
-          const { positions } = parsed;
+          this.#cursor = cursor;
+          if (this.#listing !== undefined) return;
+          const positions = positionsOf(cursor);
           this.told ??= new Told(world.watches, positions);
           this.told.bookmark(positions);
+        }),
+      synced: (cursor) =>
+        heard(() => {
+          if (this.#listing === undefined) throw new Violation('watches', 'a watch without a listing is sent synced');
+          const positions = positionsOf(cursor);
+          this.#listing.synced(positions);
+          this.#listing = undefined;
+          this.listings += 1;
+          this.told = new Told(world.watches, positions);
           this.#cursor = cursor;
         }),
-      synced: () => undefined,
       end: ({ type }) =>
         heard(() => {
           if (type === 'too_old') this.#forget();
@@ -192,4 +237,10 @@ class SimWatcher {
         this.#stay === stay && this.#stuck ? new Promise((resolve) => (this.#unstick = resolve)) : Promise.resolve(),
     };
   }
+}
+
+function positionsOf(cursor: string): Positions {
+  const parsed = parseCursor(all, cursor);
+  if (typeof parsed === 'string') throw new Error(`a cursor is ${parsed}`);
+  return parsed.positions;
 }

@@ -6,10 +6,12 @@ import { silentLogger } from '../../base/logger.ts';
 import { assert } from '../../base/assert.ts';
 import type { PartitionDescriptor } from '../../cluster/map/descriptors.ts';
 import type { KvOutcome, KvRequest, RequestOptions } from '../../cluster/routing/requests.ts';
+import type { LimitsConfig } from '../../config/config.ts';
+import { allowAll } from '../../service/access.ts';
 import type { AdminBackend } from '../../service/admin-backend.ts';
 import type { ServicePorts } from '../../service/backend.ts';
 import type { RequestContext } from '../../service/context.ts';
-import type { KvService, WatchRequest } from '../../service/kv-service.ts';
+import { KvService, type WatchRequest } from '../../service/kv-service.ts';
 import type { Refusal } from '../../service/refusal.ts';
 import type { Services } from '../../service/services.ts';
 import {
@@ -412,8 +414,14 @@ export class SimNode {
   }
 
   /** Undefined when it is not up. From now on every event may settle promises, for as long as this start lasts. */
-  async watch(request: WatchRequest, context: RequestContext): Promise<WatchOutcome | Refusal | undefined> {
-    const kv = this.kv();
+  async watch(
+    request: WatchRequest,
+    context: RequestContext,
+    limits?: Partial<LimitsConfig>,
+  ): Promise<WatchOutcome | Refusal | undefined> {
+    const ports = this.servicePorts();
+    const kv =
+      ports && limits ? new KvService({ ...ports, limits: { ...ports.limits, ...limits } }, allowAll) : this.kv();
     if (kv === undefined) return undefined;
     this.#start.requests += 1;
     this.#options.world.scheduler.promisesMove();

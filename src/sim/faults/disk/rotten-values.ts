@@ -26,6 +26,13 @@ const rotsAfterMsMax = 20_000;
 /** With one more, the node would quarantine its whole directory. The `damage` fault covers that case. */
 const victimsOfNodeMax = defaults.storage.replicasInDoubtMax;
 
+const keyPrefix = 'rot-';
+
+/** Whether a read of the key may return a wrong result. */
+export function mayRot(key: string): boolean {
+  return key.startsWith(keyPrefix);
+}
+
 export const rottenValues: Fault = { background: true, create: (context) => new RottenValues(context) };
 
 class RottenValues implements FaultHooks {
@@ -125,7 +132,7 @@ class RottenValues implements FaultHooks {
   #keyOf({ id }: PartitionDescriptor): Buffer {
     const { map } = this.#context.world;
     for (let number = 0; ; number += 1) {
-      const key = Buffer.from(`rot-${number}`);
+      const key = Buffer.from(`${keyPrefix}${number}`);
       if (map.partitionOf(keyHash(key)).id === id) return key;
     }
   }
