@@ -16,8 +16,10 @@ import { drawSwarm, type Swarm } from './swarm.ts';
 import { Trace } from './trace.ts';
 import { Violation } from './violation.ts';
 import { BackupClients } from './workload/backups.ts';
+import { GroupClient } from './workload/groups.ts';
 import { LeaseClients } from './workload/leases.ts';
 import { LockClients } from './workload/locks.ts';
+import { SessionClient } from './workload/sessions.ts';
 import { transactionClients } from './workload/transactions.ts';
 import { Watchers } from './workload/watchers.ts';
 import { Workload } from './workload/workload.ts';
@@ -48,6 +50,8 @@ export interface Simulation {
   readonly transactions: TransactionJudge;
   readonly locks: LockClients;
   readonly transactionClients: TransactionClients;
+  readonly groups: GroupClient;
+  readonly sessions: SessionClient;
   /** The first violation, which ends the run. */
   readonly violation: () => Violation | undefined;
   readonly hasFailed: () => boolean;
@@ -110,6 +114,10 @@ export function buildWorld({ seed, swarm: overrides = {}, print }: SimulationOpt
   const random = new Random(seed, 'clients');
   const workload = new Workload({ scheduler, trace, random, nodes, map, swarm, transactions, logClock, violated });
   const locks = new LockClients({ ...clientOptions, random: new Random(seed, 'locks') });
+  const partitionOf = (key: Uint8Array): PartitionId => map.partitionOf(keyHash(key)).id;
+  const { clockDrift } = swarm;
+  const groups = new GroupClient({ ...clientOptions, random: new Random(seed, 'groups'), clockDrift, partitionOf });
+  const sessions = new SessionClient({ ...clientOptions, random: new Random(seed, 'sessions'), partitionOf });
 
   const hasFailed = (): boolean => violation !== undefined;
   const run = (ms: number): Promise<void> => scheduler.runUntil(scheduler.now() + ms, hasFailed);
@@ -125,6 +133,8 @@ export function buildWorld({ seed, swarm: overrides = {}, print }: SimulationOpt
     transactions,
     locks,
     transactionClients: listsAndBank,
+    groups,
+    sessions,
     violation: () => violation,
     hasFailed,
     run,

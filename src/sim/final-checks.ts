@@ -2,13 +2,16 @@
 import { keyHash } from '../cluster/map/hash.ts';
 import { checkHistory } from '../history/check.ts';
 import { describeViolation } from '../history/describe.ts';
+import { sessionUseMsMax } from '../kv/sessions.ts';
 import type { PartitionId } from '../ports/ids.ts';
 import type { Simulation } from './build-world.ts';
 import { findImbalance } from './checkers/balance-check.ts';
 import { livenessMs } from './checkers/liveness-bound.ts';
 import { findUnsettled, membersOf } from './checkers/settled-check.ts';
+import { Random } from './random.ts';
 import { availableWithinMs, awaitedTransfersMs, slowestTransferMs } from './recovery-bounds.ts';
 import { Violation } from './violation.ts';
+import { ProgressProbe } from './workload/progress.ts';
 import type { SimNode } from './world/sim-node.ts';
 
 /** In the order in which they run. */
@@ -18,12 +21,15 @@ export const finalChecks: readonly ((simulation: Simulation) => Promise<void> | 
   checkLeasesEnd,
   checkTransactionsResolve,
   checkSerializability,
+  checkGroupsExpire,
   readEveryKey,
   checkLockIsFreed,
   checkReplicasAgree,
   checkWatchersCatchUp,
   checkRemovedDataIsDeleted,
   checkCorruptionIsFound,
+  checkSessionExpires,
+  checkProgress,
   checkLinearizability,
 ];
 
@@ -36,6 +42,8 @@ const leasesEndWithinMs = 20_000;
 const lockFreedWithinMs = 60_000;
 /** A client's last retries, the doubled timeout of its last attempt, and steps of the resolver that time out. */
 const resolvedWithinMs = 60_000;
+/** A request of several steps starts again if one of them meets a lost or late message. */
+const progressWithinMs = 60_000;
 const restartEveryMs = 3000;
 /** In a scrub, nodes wait for each other, messages are late, and each state is read at a limited rate. */
 const foundWithinMs = 120_000;
@@ -187,6 +195,52 @@ async function checkSerializability(simulation: Simulation): Promise<void> {
   }
   const lines = transactionClients.anomalies();
   if (lines.length > 0) throw new Violation('serializability', lines.join('\n'));
+}
+
+/** The keys that transactions wrote with a TTL or a lease vanish, and the others stay. */
+async function checkGroupsExpire(simulation: Simulation): Promise<void> {
+  const { world, swarm, groups, hasFailed, run } = simulation;
+  const endsAt = world.scheduler.now() + availableWithinMs(simulation) + resolvedWithinMs;
+  while (swarm.transactional && !hasFailed()) {
+    const isLate = world.scheduler.now() > endsAt;
+    const found: (string | undefined)[] = [];
+    groups.leftover().then((what) => found.push(what), world.violated);
+    while (found.length === 0 && !hasFailed()) await run(pollMs);
+    if (found[0] === undefined) return;
+    if (isLate) throw new Violation('transactions', found[0]);
+  }
+}
+
+/** A session's result is kept for the retention time, and then removed, even from an idle partition. */
+async function checkSessionExpires(simulation: Simulation): Promise<void> {
+  const { world, swarm, sessions } = simulation;
+  if (!swarm.outlivesSession) return;
+  const { idempotencyRetentionMs } = world.config.state;
+  const keptMs = (idempotencyRetentionMs + 2 * sessionUseMsMax) * (1 + 2 * swarm.clockDrift);
+  const boundMs = keptMs + 3 * availableWithinMs(simulation) + resolvedWithinMs;
+  if (await completesWithin(simulation, sessions.outlive(idempotencyRetentionMs), boundMs)) return;
+  throw new Violation('sessions', `an unused session has not expired after ${Math.round(boundMs)} ms`);
+}
+
+/** Requests for keys that no stalled transaction names complete while their partition has a quorum. */
+async function checkProgress(simulation: Simulation): Promise<void> {
+  const { world, swarm, nodes } = simulation;
+  // A corrupt replica may still be a voter, which does not count towards a quorum.
+  const probe = new ProgressProbe({ world, nodes, random: new Random(world.seed, 'progress'), mayKill: !swarm.rot });
+  const boundMs = 3 * availableWithinMs(simulation) + 2 * slowestTransferMs(simulation) + progressWithinMs;
+  if (await completesWithin(simulation, probe.run(), boundMs)) return;
+  throw new Violation('progress', `after ${Math.round(boundMs)} ms, ${probe.describePending()}`, probe.partition);
+}
+
+/** Also true if the run fails meanwhile. */
+async function completesWithin({ world, hasFailed, run }: Simulation, work: Promise<void>, boundMs: number): Promise<boolean> {
+  const state = { isDone: false };
+  work.then(() => (state.isDone = true), world.violated);
+  for (let waitedMs = 0; !state.isDone && !hasFailed(); waitedMs += pollMs) {
+    if (waitedMs > boundMs) return false;
+    await run(pollMs);
+  }
+  return true;
 }
 
 /** All replicas of a partition have stored the same value under each key. */

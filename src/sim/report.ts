@@ -49,6 +49,7 @@ export const counterLabels = {
   backups: 'backups',
   locks: 'locks granted',
   transactions: 'multi-key transactions',
+  expiredSessions: 'requests of expired sessions',
 } as const;
 
 export type Counter = keyof typeof counterLabels;
@@ -90,7 +91,8 @@ export function buildReport(simulation: Simulation, calm: SimulationReport['calm
         leases: simulation.leases.granted,
         backups: simulation.backups.count,
         locks: simulation.locks.judge.grants,
-        transactions: simulation.transactionClients.counts.transactions,
+        transactions: simulation.transactionClients.counts.transactions + simulation.groups.transactions,
+        expiredSessions: simulation.sessions.expired,
       },
     ]),
     entries: judge.counts.committed,

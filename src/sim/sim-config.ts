@@ -32,6 +32,8 @@ export function simConfig(swarm: Swarm): SimConfig {
       compactEntriesMin: swarm.compactEntriesMin,
       quiesceTicks: swarm.quiesceTicks,
     },
+    // Still longer than any client retries.
+    state: { ...defaults.state, ...(swarm.outlivesSession && { idempotencyRetentionMs: 60_000 }) },
     snapshots: {
       ...defaults.snapshots,
       chunkBytes: swarm.snapshotChunkBytes,

@@ -49,6 +49,8 @@ async function runUnderFaults({
   locks,
   backups,
   transactionClients,
+  groups,
+  sessions,
   run,
 }: Simulation): Promise<void> {
   const durationMs = swarm.seconds * 1000;
@@ -59,7 +61,11 @@ async function runUnderFaults({
   if (swarm.backedUp) backups.start();
   if (swarm.leased) locks.start();
   if (swarm.transactional) transactionClients.run().catch(world.violated);
+  if (swarm.transactional) groups.run().catch(world.violated);
+  if (swarm.expiringSessions) sessions.start();
   await run(durationMs);
+  sessions.stop();
+  groups.stop();
   transactionClients.stop();
   backups.stop();
   leases.stop();

@@ -67,8 +67,12 @@ export interface Swarm {
   readonly leased: boolean;
   /** Whether a client takes backups while another writes a sequence. */
   readonly backedUp: boolean;
-  /** Whether there are clients that run transactions across partitions on lists and bank accounts. */
+  /** Whether there are clients that run transactions across partitions on lists, bank accounts and groups of keys. */
   readonly transactional: boolean;
+  /** Whether a client's sessions expire during the faults. */
+  readonly expiringSessions: boolean;
+  /** Whether the run goes on after the faults until a session has expired by itself. */
+  readonly outlivesSession: boolean;
   /** Of the operations: how many of them are or have what. */
   readonly data: DataShares;
   readonly seconds: number;
@@ -155,12 +159,16 @@ export function drawSwarm(random: Random, overrides: Partial<Swarm> = {}): Swarm
     leased: random.chance(0.3),
     backedUp: random.chance(0.3),
     transactional: random.chance(1 / 3),
+    expiringSessions: random.chance(0.3),
+    outlivesSession: random.chance(0.25),
     ...overrides,
   };
   return {
     ...swarm,
     // Only a leader of all partitions can finish a cut while it is isolated.
     backedUp: overrides.backedUp ?? (swarm.backedUp || swarm.partitions === 1),
+    // Only a small and otherwise idle cluster gets through those minutes quickly.
+    outlivesSession: overrides.outlivesSession ?? (swarm.outlivesSession && swarm.partitions <= 4 && !swarm.watched && swarm.scrubEveryMs === 0),
     faults: bearsDamage(swarm) ? swarm.faults : swarm.faults.filter((kind) => kind !== 'damage'),
     factorChangeEveryMs: swarm.clusterChangeEveryMs === 0 ? 0 : swarm.factorChangeEveryMs,
   };

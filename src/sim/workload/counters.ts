@@ -12,6 +12,7 @@ import { Violation } from '../violation.ts';
 import type { Answered } from './answers.ts';
 import { Attempt, type AttemptOptions, type Settled } from './attempt.ts';
 import type { Asked } from './requests.ts';
+import { expiringIssueTimeMax } from './sessions.ts';
 
 export interface CountersOptions extends AttemptOptions {
   readonly trace: Trace;
@@ -26,7 +27,7 @@ interface Counter {
   readonly expiresAt: number;
 }
 
-const session = sessionId(0, Buffer.alloc(10));
+const session = sessionId(expiringIssueTimeMax + 1, Buffer.alloc(10));
 const ttlMsMin = 200;
 const ttlMsMax = 1500;
 /** A request is sent up to this long before the counter expires, so that it races with the sweep. */

@@ -16,6 +16,7 @@ import type { Trace } from '../trace.ts';
 import { Violation } from '../violation.ts';
 import type { Answered } from './answers.ts';
 import { Attempt, type AttemptOptions, type Settled } from './attempt.ts';
+import { pickReady, sleep } from './client.ts';
 import { clientContext } from './context.ts';
 import type { Asked } from './requests.ts';
 import { callService, type ServiceCall } from './service-call.ts';
@@ -36,16 +37,10 @@ const stallMsMax = 4000;
 
 export function transactionClients(options: TransactionWorkloadOptions): TransactionClients {
   const { scheduler, random, trace } = options;
-  const sleep = (ms: number): Promise<void> =>
-    new Promise((resolve) => {
-      scheduler.after(ms, () => {
-        scheduler.promisesMove();
-        resolve();
-      });
-    });
   const send = async (request: StoreRequest, idempotencyKey: string | undefined): Promise<StoreReply> => {
     trace.note(() => `transaction client sends ${JSON.stringify(request)} as ${idempotencyKey}`);
-    const settled = await settle(options, { request: commandOf(request), idempotencyKey });
+    const command = commandOf(request);
+    const settled = await (command.type === 'transaction' ? sendTransaction(options, command, idempotencyKey) : sendPlainly(options, { request: command, idempotencyKey }));
     const reply = settled.type === 'answered' ? replyOf(request, settled.answer) : { outcome: settled.type };
     if (reply === undefined) {
       throw new Violation('transactions', `${JSON.stringify(request)} gave ${JSON.stringify(settled)}`);
@@ -54,14 +49,15 @@ export function transactionClients(options: TransactionWorkloadOptions): Transac
     trace.note(() => `transaction client receives ${JSON.stringify(reply)} for ${JSON.stringify(request)}`);
     return reply;
   };
-  const store = { send, sleep, now: () => scheduler.now() };
+  const store = { send, sleep: (ms: number) => sleep(scheduler, ms), now: () => scheduler.now() };
   return new TransactionClients({ store, random: random.next, clients, pauseMs });
 }
 
-async function settle(options: TransactionWorkloadOptions, sent: Sent): Promise<Settled> {
-  const { request, idempotencyKey } = sent;
-  if (request.type !== 'transaction' || !options.random.chance(disturbedShare)) return sendPlainly(options, sent);
-  const first = await sendDisturbed(options, request, idempotencyKey);
+/** With an idempotency key, it retries after an unknown outcome. The transaction must not be one that can be refused. */
+export async function sendTransaction(options: TransactionWorkloadOptions, request: TransactionCommand, idempotencyKey: string | undefined): Promise<Settled> {
+  const sent = { request, idempotencyKey };
+  if (!options.random.chance(disturbedShare)) return sendPlainly(options, sent);
+  const first = await sendOnce(options, request, { disturbs: true, idempotencyKey });
   if (first.type !== 'unknown' || idempotencyKey === undefined) return first;
   // The retry may race with the stalled attempt.
   const retry = await sendPlainly(options, sent);
@@ -77,16 +73,16 @@ function sendPlainly(options: TransactionWorkloadOptions, sent: Sent): Promise<S
   });
 }
 
-/** The coordinator stalls before the first step of one kind, or fails to send it. */
-function sendDisturbed(
+/** With `disturbs`, the coordinator stalls before the first step of one kind, or fails to send it. */
+export function sendOnce(
   options: TransactionWorkloadOptions,
   transaction: TransactionCommand,
-  idempotencyKey: string | undefined,
+  { disturbs, idempotencyKey }: { readonly disturbs: boolean; readonly idempotencyKey: string | undefined },
 ): Promise<Settled> {
   const { scheduler, random, nodes } = options;
   const step = random.pick(['decide', 'finish', 'finish']);
   const stalls = step === 'decide' || random.chance(0.3);
-  let isPending = true;
+  let isPending = disturbs;
   const selects = (request: KvRequest): boolean => {
     const command = isPending && request.type === 'write' ? decodeCommand(request.body).command : undefined;
     if (command?.type !== 'two_phase' || command.step !== step) return false;
@@ -94,8 +90,8 @@ function sendDisturbed(
     return true;
   };
   const call: ServiceCall<TransactionOutcome> = {
-    node: random.pick(nodes),
-    waitMs: random.between(0, 2 * stallMsMax),
+    node: pickReady(random, nodes),
+    waitMs: disturbs ? random.between(0, 2 * stallMsMax) : 2 * stallMsMax,
     delayMs: (request) => (stalls && selects(request) ? random.between(0, stallMsMax) : 0),
     intercept: (request) => (!stalls && selects(request) ? undefined : request),
     run: (kv) => kv.transaction(transaction, clientContext(1.25 * stallMsMax, idempotencyKey)),

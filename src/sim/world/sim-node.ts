@@ -7,6 +7,7 @@ import { assert } from '../../base/assert.ts';
 import type { PartitionDescriptor } from '../../cluster/map/descriptors.ts';
 import type { KvOutcome, KvRequest, RequestOptions } from '../../cluster/routing/requests.ts';
 import type { LimitsConfig } from '../../config/config.ts';
+import type { RequestName } from '../../kv/types.ts';
 import { allowAll } from '../../service/access.ts';
 import type { AdminBackend } from '../../service/admin-backend.ts';
 import type { ServicePorts } from '../../service/backend.ts';
@@ -158,6 +159,17 @@ export class SimNode {
       return record === undefined
         ? 'nothing'
         : `${Buffer.from(record.value).toString()} of revision ${record.revision}`;
+    } catch (error) {
+      this.#failed(start, error);
+      return undefined;
+    }
+  }
+
+  /** The log time of an idempotency record in this node's replica, which must be up. */
+  recordTime(partition: PartitionId, name: RequestName): number | undefined {
+    const start = this.#start;
+    try {
+      return start.storage?.state(partition).remembered(name)?.at;
     } catch (error) {
       this.#failed(start, error);
       return undefined;
