@@ -461,6 +461,19 @@ describe('whoever was left out', () => {
     changed().destroy(3);
   });
 
+  it('may be destroyed as the leader that alone knows of the commit', () => {
+    const history = grown();
+    const entering: Told = [5, 1, { voters: [2, 3, 4], outgoing: [1, 2, 3], hosts: new Map([[4, 'n4']]) }];
+    const left: Told = [6, 1, { voters: [2, 3, 4] }];
+    history.replicate(1, [2, 4], 1, { after: learning, entries: [entering], commit: 4 });
+    history.append(1, 2, 1, { after: entering, entries: [left], commit: 5 });
+    history.save(1, { entries: [left] });
+    history.save(2, { entries: [left] });
+    expectViolation('destroyed too early', 'n1 is destroyed', () => history.destroy(1));
+    history.save(4, { entries: [left] });
+    history.destroy(1);
+  });
+
   it('was destroyed, and does not come back empty', () => {
     const history = grown();
     history.save(3, { term: 1, entries: first });

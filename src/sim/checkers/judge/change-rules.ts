@@ -56,17 +56,20 @@ export function checkToldRemoved(
   replica: ReplicaRecord,
   told: ReplicaRecord | undefined,
 ): void {
-  if (told !== undefined) {
-    if (partition.committedConfiguration.leavesOut(told)) return;
-    let first: LogIndex | undefined;
-    for (let at = partition.roster.inForce(replica.lastEntry); at.leavesOut(told); at = at.previous) {
-      first = at.index;
-      if (at.previous === undefined) break;
-    }
-    if (first !== undefined && partition.commit(replica, first, replica.led)) return;
-  }
+  if (told !== undefined && isRemovalCommitted(partition, replica, told)) return;
   const whom = told === undefined ? 'a replica that never was' : told.name;
   partition.fail('told removed falsely', `${replica.name} tells ${whom} that it was left out, which is not committed`);
+}
+
+/** A leader knows of a commit before it has applied or announced it, so the quorum of `witness`'s log counts too. */
+function isRemovalCommitted(partition: PartitionRecord, witness: ReplicaRecord, removed: ReplicaRecord): boolean {
+  if (partition.committedConfiguration.leavesOut(removed)) return true;
+  let first: LogIndex | undefined;
+  for (let at = partition.roster.inForce(witness.lastEntry); at.leavesOut(removed); at = at.previous) {
+    first = at.index;
+    if (at.previous === undefined) break;
+  }
+  return first !== undefined && partition.commit(witness, first, witness.led);
 }
 
 /** Of it nothing is heard any more but that others are out as well. */
@@ -80,7 +83,7 @@ export function checkSpokenForDead(partition: PartitionRecord, replica: ReplicaR
 
 /** Its data may go only behind a committed configuration without it: it may be what a quorum is made of. */
 export function checkDestroyed(partition: PartitionRecord, replica: ReplicaRecord): void {
-  if (partition.committedConfiguration.leavesOut(replica)) return;
+  if (isRemovalCommitted(partition, replica, replica)) return;
   const { spelled } = partition.committedConfiguration;
   partition.fail(
     'destroyed too early',
