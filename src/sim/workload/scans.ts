@@ -6,7 +6,7 @@ import type { Operation } from '../../history/types.ts';
 import type { RequestContext } from '../../service/context.ts';
 import type { KvService } from '../../service/kv-service.ts';
 import type { RequestMemory } from '../../service/memory-budget.ts';
-import { formatScanCursor, resumeScan } from '../../service/scan/cursor.ts';
+import { formatPageCursor, resumeScan } from '../../service/scan/cursor.ts';
 import type { ScanRequest } from '../../service/scan/delivery.ts';
 import type { ScanItem } from '../../service/scan/merge.ts';
 import type { Trace } from '../trace.ts';
@@ -127,14 +127,14 @@ async function readPages(
   memory: RequestMemory,
 ): Promise<ScanItem[] | undefined> {
   const items: ScanItem[] = [];
-  for (;;) {
-    const last = items.at(-1);
-    const rest = last === undefined ? query : resumeScan(query, formatScanCursor(query, last.key));
-    const page = 'type' in rest ? rest : await kv.scanPage({ query: rest, limit }, context, memory);
+  for (let cursor: string | undefined; ;) {
+    const rest = cursor === undefined ? query : resumeScan(query, cursor);
+    const page = 'type' in rest ? rest : await kv.scanPage({ query: rest, limit, mayBeEmpty: true }, context, memory);
     if (page.type === 'refused') throw new Error(`a scan was refused: ${page.detail}`);
     if (page.type === 'failed') return undefined;
     items.push(...page.items);
-    if (!page.more) return items;
+    cursor = formatPageCursor(query, page);
+    if (cursor === undefined) return items;
   }
 }
 
