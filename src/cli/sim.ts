@@ -1,11 +1,13 @@
 /** `flotilla sim` and `flotilla mutants`: the simulated world from a terminal. */
 import { createHash } from 'node:crypto';
+import { availableParallelism } from 'node:os';
 import { pairsInAll, runCampaign, type Campaign, type CampaignOptions, type Failure } from '../sim/campaign.ts';
 import { faultKinds, type FaultKind } from '../sim/faults/faults.ts';
 import { minimize } from '../sim/minimize.ts';
 import { loadSimulate } from '../sim/mutants/load.ts';
 import { seededBugs, simulatedBugs, type SeededBug } from '../sim/mutants/mutants.ts';
 import { BrokenMutantError, isCrash } from '../sim/mutants/patch.ts';
+import { suitsBug } from '../sim/mutants/seed-filters.ts';
 import { counterLabels, counters, type Happened, type SimulationReport } from '../sim/report.ts';
 import type { Swarm } from '../sim/swarm.ts';
 import { checkoutCommit, commandName } from './installation.ts';
@@ -59,8 +61,8 @@ export function simWords({
 const seedsByDefault = 200;
 const progressEveryMs = 5000;
 const seedsPerCommit = 100_000;
-const mutantSeedsMax = 2000;
-const mutantMsMax = 120_000;
+/** There is no time limit, so that the result does not depend on the machine. */
+const mutantSeedsMax = 200;
 /** Differs from 1, which a script that passes `--bug` takes for a caught bug. */
 const brokenMutantExitCode = 70;
 
@@ -124,14 +126,18 @@ export async function runMutants(words: {
 }): Promise<void> {
   const bugs = words.only === undefined ? simulatedBugs : [words.only];
   const firstSeed = words.from ?? defaultFirstSeed();
-  say(
-    `starting at seed ${firstSeed}, ${buildName()}, at most ${mutantSeedsMax} seeds and ${mutantMsMax / 1000} s per bug`,
-  );
-  const workers = words.workers === undefined ? {} : { workers: words.workers };
+  say(`starting at seed ${firstSeed}, ${buildName()}, at most ${mutantSeedsMax} runs per bug`);
+  // Most bugs are caught in their first run, so the workers take different bugs rather than different seeds.
+  const threads = words.workers ?? availableParallelism();
+  const lanes = Math.min(threads, bugs.length);
+  const remaining = bugs.values();
   let caught = 0;
-  for (const bug of bugs) {
-    if (await catchMutant(bug, { firstSeed, ...workers })) caught += 1;
-  }
+  const work = async (): Promise<void> => {
+    for (const bug of remaining) {
+      if (await catchMutant(bug, { firstSeed, workers: Math.floor(threads / lanes) })) caught += 1;
+    }
+  };
+  await Promise.all(Array.from({ length: lanes }, work));
   say(`${caught} of ${bugs.length} caught`);
   if (caught < bugs.length) process.exitCode = 1;
 }
@@ -140,16 +146,16 @@ export async function runMutants(words: {
 async function catchMutant(bug: SeededBug, options: Pick<CampaignOptions, 'firstSeed' | 'workers'>): Promise<boolean> {
   const name = bug.padEnd(34);
   try {
-    const limits = { seedsMax: mutantSeedsMax, realMsMax: mutantMsMax };
+    const limits = { seedsMax: mutantSeedsMax, realMsMax: Infinity, selects: (swarm: Swarm) => suitsBug(bug, swarm) };
     const { failure, runs, idle, realMs } = await runCampaign({ ...options, ...limits, bug });
     const time = `${(realMs / 1000).toFixed(1)} s`;
     if (failure === undefined) {
-      say(`MISSED  ${name} ${runs + idle} seeds, ${time}`);
+      say(`MISSED  ${name} ${runs + idle} runs, ${time}`);
       return false;
     }
     rejectCrash(failure);
     const { judge, message } = failure.violation;
-    const seed = `seed ${failure.seed} (attempt ${failure.seed - options.firstSeed + 1})`;
+    const seed = `seed ${failure.seed} (attempt ${runs + idle})`;
     say(`caught  ${name} ${judge.padEnd(20)} ${seed}, ${time}: ${message.split('\n', 1)[0]}`);
     return true;
   } catch (error) {

@@ -97,6 +97,7 @@ export function buildWorld({ seed, swarm: overrides = {}, print }: SimulationOpt
   };
   const injector: FaultInjector = new FaultInjector({ world, swarm, nodes, onCutOff });
   world.judge.onElected = (partition) => injector.elected(partition);
+  world.judge.onShrinking = (target) => injector.shrinking(target);
 
   const watchers = new Watchers({ world, random: new Random(seed, 'watchers'), nodes });
   const leases = new LeaseClients({ scheduler, trace, random: new Random(seed, 'leases'), nodes, swarm, violated });

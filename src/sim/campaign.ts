@@ -4,8 +4,9 @@ import { Worker } from 'node:worker_threads';
 import { isBusy } from './busy.ts';
 import { faultKinds, type FaultKind } from './faults/faults.ts';
 import type { SeededBug } from './mutants/mutants.ts';
+import { Random } from './random.ts';
 import { sumCounters, type Happened } from './report.ts';
-import type { Swarm } from './swarm.ts';
+import { drawSwarm, type Swarm } from './swarm.ts';
 import type { Finished, Task, WorkerData } from './worker.ts';
 
 export interface CampaignOptions {
@@ -14,6 +15,8 @@ export interface CampaignOptions {
   readonly realMsMax: number;
   readonly bug?: SeededBug;
   readonly swarm?: Partial<Swarm>;
+  /** Seeds whose parameters it rejects are skipped, and do not count towards `seedsMax`. */
+  readonly selects?: (swarm: Swarm) => boolean;
   readonly workers?: number;
   readonly onFinished?: (campaign: Campaign, finished: Finished) => void;
 }
@@ -63,6 +66,7 @@ export function runCampaign(options: CampaignOptions): Promise<Campaign> {
         new Worker(new URL('worker.js', import.meta.url), { workerData, resourceLimits: { maxYoungGenerationSizeMb } }),
     );
     let nextSeed = options.firstSeed;
+    let started = 0;
     let underWay = 0;
     const watches = new Map<Worker, NodeJS.Timeout>();
     const end = (settle: () => void): void => {
@@ -70,10 +74,12 @@ export function runCampaign(options: CampaignOptions): Promise<Campaign> {
       void Promise.all(workers.map((worker) => worker.terminate())).then(settle);
     };
     const handOut = (worker: Worker): boolean => {
-      const enough = nextSeed >= options.firstSeed + options.seedsMax || tally.failure !== undefined;
+      const enough = started >= options.seedsMax || tally.failure !== undefined;
       if (enough || performance.now() - startedAt > options.realMsMax) return false;
+      while (options.selects?.(drawSwarm(new Random(nextSeed, 'swarm'), options.swarm)) === false) nextSeed += 1;
       const task: Task = { seed: nextSeed, swarm: options.swarm ?? {} };
       nextSeed += 1;
+      started += 1;
       underWay += 1;
       worker.postMessage(task);
       const isStuck = (): void => {

@@ -233,7 +233,11 @@ async function checkProgress(simulation: Simulation): Promise<void> {
 }
 
 /** Also true if the run fails meanwhile. */
-async function completesWithin({ world, hasFailed, run }: Simulation, work: Promise<void>, boundMs: number): Promise<boolean> {
+async function completesWithin(
+  { world, hasFailed, run }: Simulation,
+  work: Promise<void>,
+  boundMs: number,
+): Promise<boolean> {
   const state = { isDone: false };
   work.then(() => (state.isDone = true), world.violated);
   for (let waitedMs = 0; !state.isDone && !hasFailed(); waitedMs += pollMs) {

@@ -168,7 +168,9 @@ export function drawSwarm(random: Random, overrides: Partial<Swarm> = {}): Swarm
     // Only a leader of all partitions can finish a cut while it is isolated.
     backedUp: overrides.backedUp ?? (swarm.backedUp || swarm.partitions === 1),
     // Only a small and otherwise idle cluster gets through those minutes quickly.
-    outlivesSession: overrides.outlivesSession ?? (swarm.outlivesSession && swarm.partitions <= 4 && !swarm.watched && swarm.scrubEveryMs === 0),
+    outlivesSession:
+      overrides.outlivesSession ??
+      (swarm.outlivesSession && swarm.partitions <= 4 && !swarm.watched && swarm.scrubEveryMs === 0),
     faults: bearsDamage(swarm) ? swarm.faults : swarm.faults.filter((kind) => kind !== 'damage'),
     factorChangeEveryMs: swarm.clusterChangeEveryMs === 0 ? 0 : swarm.factorChangeEveryMs,
   };

@@ -1,10 +1,11 @@
 /** Stories for the seeded bugs in retries, expiry, conditions, scans and digests. */
+import { sessionName, sessionRequestName } from '../../src/kv/sessions.ts';
 import { unconditional } from '../../src/kv/types.ts';
 import type { ReplicaOutcome } from '../../src/replica/options.ts';
 import type { LogIndex } from '../../src/raft/types.ts';
 import type { NodeId } from '../../src/ports/ids.ts';
 import { openMemoryStorage, type MemoryStorage } from '../../src/storage/memory-storage.ts';
-import { named, put } from '../kv/partition.ts';
+import { named, Partition, put } from '../kv/partition.ts';
 import { World, type Asked } from '../replica/world.ts';
 import {
   append,
@@ -207,5 +208,20 @@ export const stories: readonly Story[] = [
     },
     without: true,
     planted: false,
+  },
+  {
+    bug: 'session-recreated',
+    title: "a request is repeated after its session's record was removed",
+    run() {
+      const partition = new Partition();
+      const name = sessionName(1, Buffer.from('session'));
+      const request = { dedup: { ...dedup, name: sessionRequestName(name, 1, 0) } };
+      partition.apply(put('k', 'v'), request);
+      const forget = [...partition.remembered.values()].map(({ at }) => ({ name, at }));
+      partition.apply({ type: 'sweep', expire: [], forget });
+      return partition.apply(put('k', 'v'), request).result.type;
+    },
+    without: 'session_expired',
+    planted: 'put',
   },
 ];

@@ -1,10 +1,15 @@
 /** Stories for the seeded bugs in transactions. Each puts x at its home and y at a participant, and sends the steps itself. */
 import type { KvOutcome } from '../../src/cluster/routing/requests.ts';
+import type { PutOperation } from '../../src/kv/commands/put.ts';
 import type { Decision, TransactionId } from '../../src/kv/intents.ts';
 import type { KvBackend } from '../../src/service/backend.ts';
+import { RequestMemory } from '../../src/service/memory-budget.ts';
 import { Resolver } from '../../src/service/transactions/resolver.ts';
-import { put } from '../kv/partition.ts';
+import { prefixQuery } from '../../src/sim/workload/client.ts';
+import { clientContext } from '../../src/sim/workload/context.ts';
+import { Partition, put } from '../kv/partition.ts';
 import { keyIn, lettersOf, startBackup, started, twoLeaders } from '../node/backup-world.ts';
+import { Listener } from '../node/listener.ts';
 import type { Nodes } from '../node/world.ts';
 import type { Story } from './story.ts';
 
@@ -16,8 +21,8 @@ interface Prepared {
   readonly decide: () => Promise<string>;
 }
 
-/** The participant's intent is overdue long before the home's. */
-async function prepared(): Promise<Prepared> {
+/** By default, the participant's intent is overdue long before the home's. */
+async function prepared(participantTimeoutMs = 1000): Promise<Prepared> {
   const nodes = await twoLeaders();
   const send = async (...step: Parameters<Resolver['send']>) => {
     const outcome = await done(nodes, resolverOf(nodes).send(...step));
@@ -33,10 +38,25 @@ async function prepared(): Promise<Prepared> {
     return result.revision;
   };
   const id = { home: 1, revision: await prepare(1, 'x', 0, 10_000) };
-  const participants = [{ partition: 2, revision: await prepare(2, 'y', id.revision, 1000) }];
+  const participants = [{ partition: 2, revision: await prepare(2, 'y', id.revision, participantTimeoutMs) }];
   const decision = { branch: 'then', participants } as const;
   const result = { type: 'transaction', succeeded: true, results: [] } as const;
   return { nodes, id, decision, decide: async () => (await send(1, { step: 'decide', id, decision, result })).type };
+}
+
+/** Prepares a participant's share on the state machine alone. The returned function finishes it. */
+function preparedPut(partition: Partition, operation: PutOperation): () => void {
+  const id = { home: 2, revision: 1 };
+  const share = { type: 'transaction', compare: [], then: [operation], otherwise: [] } as const;
+  const options = { timeoutMs: 1000, readBytesMax: 100, waits: true, failsEarly: false, request: undefined };
+  const { appliedIndex: revision } = partition.apply({
+    type: 'two_phase',
+    step: 'prepare',
+    id,
+    share,
+    ...options,
+  }).state;
+  return () => void partition.apply({ type: 'two_phase', step: 'finish', id, revision, branch: 'then' });
 }
 
 function resolverOf(nodes: Nodes, intercept?: KvBackend['execute']): Resolver {
@@ -114,5 +134,55 @@ export const stories: readonly Story[] = [
     },
     without: 'xy',
     planted: 'x',
+  },
+  {
+    bug: 'scan-past-lock',
+    title: 'a range is scanned between the decision and the finish',
+    async run() {
+      const { nodes, decide } = await prepared();
+      await decide();
+      const kv = nodes.node('n2').kv()!;
+      const request = { query: prefixQuery(Buffer.from('y')), limit: undefined };
+      const page = await done(nodes, kv.scanPage(request, clientContext(8000), new RequestMemory(kv.memory)));
+      return page.type === 'page' ? page.items.length : page.type;
+    },
+    without: 1,
+    planted: 0,
+  },
+  {
+    bug: 'watch-waits-for-all-intents',
+    title: 'another key is watched while the coordinator stalls',
+    async run() {
+      const { nodes } = await prepared(10_000);
+      return new Listener(nodes, { type: 'key', bytes: Buffer.from(keyIn(nodes, 2, 'z')) }).watch('n3');
+    },
+    without: 'watching',
+    planted: 'failed',
+  },
+  {
+    bug: 'finish-drops-ttl',
+    title: 'a participant finishes a put with a TTL',
+    run() {
+      const partition = new Partition();
+      preparedPut(partition, put('k', 'v', { ttlMs: 500 }))();
+      return partition.records.get('k')?.expiresAt;
+    },
+    without: 1500,
+    planted: 0,
+  },
+  {
+    bug: 'finish-keeps-orphans',
+    title: 'the lease of a put ends between the prepare and the finish',
+    run() {
+      const partition = new Partition();
+      const lease = { home: 1, revision: 1 };
+      partition.apply({ type: 'lease', step: 'grant', home: 1, ttlMs: 1000, owner: '' });
+      const finish = preparedPut(partition, put('k', 'v', { lease }));
+      partition.apply({ type: 'lease', step: 'end', ids: [lease], owner: undefined });
+      finish();
+      return partition.value('k');
+    },
+    without: undefined,
+    planted: 'v',
   },
 ];

@@ -1,9 +1,13 @@
 /** Stories for the seeded bugs in watches. */
 import { encodeCommand, stampCommand } from '../../src/kv/command.ts';
-import { unconditional } from '../../src/kv/types.ts';
 import type { Entry, LogIndex, Term } from '../../src/raft/types.ts';
 import { ChangeLog } from '../../src/replica/change-log.ts';
 import type { PartitionId } from '../../src/ports/ids.ts';
+import { decodeChanges, encodeChanges } from '../../src/service/watch/changes-messages.ts';
+import type { WatchSink } from '../../src/service/watch/watcher.ts';
+import { clientContext } from '../../src/sim/workload/context.ts';
+import { put } from '../kv/partition.ts';
+import { lead, n, write } from '../node/backup-world.ts';
 import { Nodes } from '../node/world.ts';
 import { Clients } from '../node/clients.ts';
 import { Listener } from '../node/listener.ts';
@@ -13,14 +17,7 @@ import type { Story } from './story.ts';
 /** A log from `firstIndex` to entry 6; two entries of each term, each a put of a key named after it. */
 function changeLog(firstIndex: number, kept: Readonly<Record<number, Uint8Array>> = {}): ChangeLog {
   const entry = (index: number): Entry => {
-    const put = {
-      type: 'put',
-      key: Buffer.from(`${index}`),
-      value: Buffer.from('v'),
-      contentType: '',
-      ttlMs: 0,
-    } as const;
-    const body = encodeCommand({ ...put, conditions: unconditional });
+    const body = encodeCommand(put(`${index}`, 'v'));
     stampCommand(body, { logTime: 1000, rangeEpoch: 1, incarnation: 1 });
     return { index: index as LogIndex, term: Math.ceil(index / 2) as Term, kind: 1, body };
   };
@@ -79,5 +76,42 @@ export const stories: readonly Story[] = [
     },
     without: 3,
     planted: 4,
+  },
+  {
+    bug: 'remote-revision-from-index',
+    title: 'entry 3 finishes a transaction that entry 2 prepared, and its event is sent to another node',
+    run() {
+      const changes = [{ type: 'delete', key: Buffer.from('k'), revision: 2, incarnation: 1 }] as const;
+      const through = { incarnation: 1, index: 3 };
+      const received = decodeChanges(encodeChanges({ type: 'changes', entries: [{ index: 3, changes }], through }));
+      return received?.type === 'changes' && received.entries[0]?.changes[0]?.revision;
+    },
+    without: 2,
+    planted: 3,
+  },
+  {
+    bug: 'listing-page-not-updated',
+    title: 'a key is written after its page was read, and before the page is sent',
+    async run() {
+      const nodes = await Nodes.start();
+      await lead(nodes, 1, n(1));
+      await write(nodes, 'n1', put('k', 'old'));
+      // The leader receives the start of the watch after 100 ms, the read after 200, and the next position after 300.
+      nodes.network.clog(n(3), n(1), 100);
+      const values: string[] = [];
+      const ignore = (): void => undefined;
+      const begin = (): WatchSink => ({
+        ...{ bookmark: ignore, synced: ignore, end: ignore, queuedBytes: () => 0, drained: () => Promise.resolve() },
+        event: (change) => void values.push(change.type === 'put' ? Buffer.from(change.value).toString() : ''),
+      });
+      const target = { type: 'key', bytes: Buffer.from('k') } as const;
+      void nodes.node('n3').watch({ target, from: undefined, initial: true, begin }, clientContext(3000));
+      await nodes.run(260);
+      await write(nodes, 'n1', put('k', 'new'));
+      await nodes.run(1000);
+      return values;
+    },
+    without: ['new'],
+    planted: ['old'],
   },
 ];

@@ -106,11 +106,14 @@ interface Recovered {
 export class RaftJudge {
   /** Hears of a new leader as it speaks for the first time. */
   onElected: (partition: PartitionId) => void = () => undefined;
+  /** Called when the controller has recorded a move that leaves a group with fewer voters, on the `target` nodes. */
+  onShrinking: (target: readonly NodeId[]) => void = () => undefined;
   /** Whether a node is down for good, as far as the world that it lives in goes: then nobody waits for its word. */
   isLost: (nodeId: NodeId) => boolean = () => false;
   readonly #founders: (partition: PartitionId) => readonly ReplicaDescriptor[];
   readonly #wholeVotersMin: number;
   #retiredThrough = 0;
+  #plannedThrough = 0;
   readonly #partitions = new Map<PartitionId, PartitionRecord>();
   readonly #tally = {
     elections: 0,
@@ -208,6 +211,13 @@ export class RaftJudge {
     }
   }
 
+  /** While `isKnown` holds, no group may keep a replica of this wiped node and give up a live one. */
+  lossKnown(nodeId: NodeId, isKnown: () => boolean): void {
+    for (const { roster } of this.#partitions.values()) {
+      for (const replica of roster.all()) if (replica.nodeId === nodeId) replica.isLossKnown = isKnown;
+    }
+  }
+
   /** Whether every group would keep a majority of whole replicas without that node's disk, whatever becomes of changes that are under way. */
   bearsLossOf(nodeId: NodeId): boolean {
     return [...this.#partitions.values()].every((partition) => bearsLoss(partition, nodeId));
@@ -216,6 +226,19 @@ export class RaftJudge {
   /** A record of the directory was applied, by which these are a group's voters: the group has to have them, for good. */
   listed(id: PartitionId, replicas: readonly ReplicaDescriptor[]): void {
     checkListed(this.#partition(id), replicas);
+  }
+
+  /** The record of a move was applied, as entry `index` of the metadata group. */
+  planned(id: PartitionId, target: readonly NodeId[], index: number): void {
+    if (index <= this.#plannedThrough) return;
+    this.#plannedThrough = index;
+    if (target.length < this.#partition(id).committedConfiguration.content.voters.length) this.onShrinking(target);
+  }
+
+  /** The node of the group's only voter, if its committed configuration has just one. */
+  soleVoter(id: PartitionId): NodeId | undefined {
+    const configuration = this.#partition(id).committedConfiguration;
+    return configuration.members.find((member) => configuration.isSoleVoter(member))?.nodeId;
   }
 
   /** A record of the directory, the write `index` of its group, was applied, by which the node is no member any more: nothing may live there. */

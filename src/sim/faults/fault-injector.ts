@@ -87,6 +87,15 @@ export class FaultInjector {
     for (const hooks of this.#hooks.values()) hooks.onElected?.(partition);
   }
 
+  /** The hooks run as an event of their own, because a node is in the middle of applying an entry. */
+  shrinking(target: readonly NodeId[]): void {
+    const { world, nodes } = this.#options;
+    const staying = nodes.filter(({ nodeId }) => target.includes(nodeId));
+    world.scheduler.after(0, () => {
+      if (!this.#healed) for (const hooks of this.#hooks.values()) hooks.onShrinking?.(staying);
+    });
+  }
+
   installing(nodeId: NodeId): void {
     const node = this.#options.nodes.find((candidate) => candidate.nodeId === nodeId);
     if (node !== undefined) for (const hooks of this.#hooks.values()) hooks.onInstalling?.(node);
@@ -118,6 +127,7 @@ export class FaultInjector {
       repeat: (everyMs, attempt) => this.#repeat(random, everyMs, attempt),
       drawDurationMs: (msMin) => this.#drawDurationMs(random, msMin),
       isHealed: () => this.#healed,
+      disturbedWithin: (graceMs) => this.disturbedWithin(graceMs),
     };
   }
 

@@ -33,6 +33,8 @@ export interface FaultHooks {
   /** Added to the report. */
   counters?(): Partial<Happened>;
   onElected?(partition: PartitionId): void;
+  /** The controller has decided to shrink a group to these nodes, and has not changed its voters yet. */
+  onShrinking?(staying: readonly SimNode[]): void;
   /** The node has passed a snapshot to its disk for installation. */
   onInstalling?(node: SimNode): void;
   /** Whether the fault corrupted this node's disk, so that the node is right to report corruption. */
@@ -63,6 +65,8 @@ export interface FaultContext {
   /** A random duration of at least `msMin`, unless the faults end sooner. */
   readonly drawDurationMs: (msMin: number) => number;
   readonly isHealed: () => boolean;
+  /** Whether a recorded fault is active or ended less than `graceMs` ago. */
+  readonly disturbedWithin: (graceMs: number) => boolean;
   /** Directs clients to a leader that was cut off, to see whether it still responds. */
   readonly onCutOff: (leader: SimNode) => void;
 }

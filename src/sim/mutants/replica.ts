@@ -93,4 +93,8 @@ export const replicaMutants = {
       },
     ],
   },
+  'session-recreated': {
+    description: "Removing a session's record does not raise the horizon, so a late retry is applied a second time.",
+    edits: [{ file: 'kv/commands/sweep', find: 'if (isSessionName(name))', replace: 'if (false)' }],
+  },
 } satisfies Record<string, Mutant>;

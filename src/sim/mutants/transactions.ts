@@ -36,4 +36,23 @@ export const transactionMutants = {
     description: 'A backup omits the shares of a committed transaction that its participants have not finished.',
     edits: [{ file: 'service/backup/held-partition', find: 'state.commits.flatMap(', replace: '[].flatMap(' }],
   },
+  'scan-past-lock': {
+    description: 'A scan returns the old value of a recently locked key, although its transaction may have committed.',
+    edits: [{ file: 'replica/read/range-reads', find: 'this.#firstLock(range, -Infinity)', replace: 'undefined' }],
+  },
+  'finish-keeps-orphans': {
+    description:
+      'A transaction whose lease ends between its prepare and its finish writes keys that are never deleted.',
+    edits: [{ file: 'kv/commands/two-phase', find: 'entry.delete(key);', replace: ';' }],
+  },
+  'finish-drops-ttl': {
+    description: 'The puts of a transaction across partitions lose their TTL.',
+    edits: [
+      {
+        file: 'kv/commands/two-phase',
+        find: 'then: operations }',
+        replace: 'then: operations.map((operation) => ({ ...operation, ttlMs: 0 })) }',
+      },
+    ],
+  },
 } satisfies Record<string, Mutant>;

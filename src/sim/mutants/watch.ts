@@ -49,4 +49,25 @@ export const watchMutants = {
       },
     ],
   },
+  'remote-revision-from-index': {
+    description:
+      "A node without a replica derives an event's revision from the log index, which is wrong for a transaction across partitions.",
+    edits: [{ file: 'service/watch/changes-messages', find: 'return isImplied ?', replace: 'return true ?' }],
+  },
+  'listing-page-not-updated': {
+    description:
+      'A page of an initial listing is sent as it was read, although the watch has moved past later changes to it.',
+    edits: [{ file: 'service/watch/listing', find: 'page.apply(change)', replace: 'undefined' }],
+  },
+  'watch-waits-for-all-intents': {
+    description:
+      'A watch starts only after every transaction in its partition has ended, so a stalled one blocks unrelated watches and locks.',
+    edits: [
+      {
+        file: 'replica/read/read-answers',
+        find: 'if (reportsLocks === true && table.hasLocks)',
+        replace: 'if (false)',
+      },
+    ],
+  },
 } satisfies Record<string, Mutant>;

@@ -38,6 +38,7 @@ const writesMax = 40;
 /** Some backups reach one node late, so that several writes fit between the holds of two leaders. */
 const skewedShare = 0.5;
 const skewMsMax = 100;
+const backupsAtCutOff = 3;
 
 export class BackupClients {
   /** Backups that were complete. */
@@ -48,6 +49,8 @@ export class BackupClients {
   #target = 0;
   #isWriting = false;
   #started = false;
+  /** The leader that was cut off last. The writer avoids it. */
+  #cutOff: SimNode | undefined;
   #stopped = false;
 
   constructor(options: BackupClientsOptions) {
@@ -75,14 +78,18 @@ export class BackupClients {
     this.#stopped = true;
   }
 
-  /** Asks a leader that was just cut off for a backup, once the others may have replaced it and written. */
+  /** Asks a leader that was just cut off for backups, once the others may have replaced it and written. */
   turnTo(leader: SimNode): void {
     const { scheduler, random } = this.#options;
     if (!this.#started) return;
-    this.#resumeWriter();
-    scheduler.after(random.between(1000, 3000), () => {
-      if (!this.#stopped) this.#backUp(leader, () => undefined);
-    });
+    this.#cutOff = leader;
+    // A write that reached the old leader would wait there until it has stepped down.
+    scheduler.after(random.between(200, 800), () => this.#resumeWriter());
+    for (let count = 0; count < backupsAtCutOff; count += 1) {
+      scheduler.after(random.between(600, 2500), () => {
+        if (!this.#stopped) this.#backUp(leader, () => undefined);
+      });
+    }
   }
 
   #skew({ nodeId: from }: SimNode): void {
@@ -144,7 +151,8 @@ export class BackupClients {
       then: [{ type: 'put', key, value, contentType: '', ttlMs: 0, conditions: unconditional }],
       otherwise: [],
     };
-    new Attempt(this.#options, { request, idempotencyKey: undefined }, nodes, ({ type }) => {
+    const reachable = nodes.filter((node) => node !== this.#cutOff || nodes.length === 1);
+    new Attempt(this.#options, { request, idempotencyKey: undefined }, reachable, ({ type }) => {
       if (type === 'answered') this.#acknowledged += 1;
       scheduler.after(type === 'answered' ? 0 : retryPauseMs, () => this.#write());
     }).go(undefined, 0);

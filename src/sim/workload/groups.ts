@@ -69,15 +69,25 @@ export class GroupClient {
     const { scheduler, random, violated } = this.#options;
     this.#rounds += 1;
     const prefix = `group-${this.#rounds}/`;
-    const group: Group = { prefix, judge: new GroupJudge(['a', 'b', 'c'].map((name) => prefix + name)), lease: undefined };
+    const group: Group = {
+      prefix,
+      judge: new GroupJudge(['a', 'b', 'c'].map((name) => prefix + name)),
+      lease: undefined,
+    };
     this.#groups.add(group);
     await this.#grantLease(group);
     const steps = random.whole(2, 4);
     const revokedIn = random.whole(1, 2 * steps);
     for (let step = 1; step <= steps && !this.#stopped; step += 1) {
       const soon = (): Promise<void> => sleep(scheduler, random.magnitude(1, 100));
-      if (step === revokedIn) soon().then(() => this.#revoke(group)).catch(violated);
-      if (random.chance(0.4)) soon().then(() => this.#read(group)).catch(violated);
+      if (step === revokedIn)
+        soon()
+          .then(() => this.#revoke(group))
+          .catch(violated);
+      if (random.chance(0.4))
+        soon()
+          .then(() => this.#read(group))
+          .catch(violated);
       if (!(await this.#write(group, step))) return;
       // The participants may not have finished yet.
       if (random.chance(0.7)) await this.#read(group);
@@ -142,7 +152,14 @@ export class GroupClient {
     const lifetime = random.pick(['permanent', 'ttl', lease === undefined ? 'ttl' : 'lease'] as const);
     const ttlMs = lifetime === 'ttl' ? Math.round(random.magnitude(10, 3000)) : 0;
     const value = `${lifetime} ${step}`;
-    const put = { type: 'put', key, value: Buffer.from(value), contentType: '', ttlMs, conditions: unconditional } as const;
+    const put = {
+      type: 'put',
+      key,
+      value: Buffer.from(value),
+      contentType: '',
+      ttlMs,
+      conditions: unconditional,
+    } as const;
     return {
       operation: lifetime === 'lease' && lease !== undefined ? { ...put, lease } : put,
       put: { value, lifetime, ...(ttlMs > 0 && { expiresAfter: scheduler.now() + ttlMs }) },

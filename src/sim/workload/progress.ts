@@ -31,7 +31,6 @@ export interface ProgressProbeOptions {
   readonly mayKill: boolean;
 }
 
-
 type Request = (kv: KvService, memory: RequestMemory, node: SimNode) => Promise<{ readonly type: string }>;
 
 interface Outage {
@@ -156,7 +155,11 @@ export class ProgressProbe {
       ['a transaction', 'done', (kv) => kv.transaction(transaction, context)],
       ['a scan', 'page', (kv, memory) => kv.scanPage({ query, limit: undefined }, context, memory)],
       ['a watch of a key', 'synced', (_kv, _memory, node) => startWatch(node, { type: 'key', bytes: key }, timeoutMs)],
-      ['a watch of a prefix', 'synced', (_kv, _memory, node) => startWatch(node, { type: 'prefix', bytes: prefix }, timeoutMs)],
+      [
+        'a watch of a prefix',
+        'synced',
+        (_kv, _memory, node) => startWatch(node, { type: 'prefix', bytes: prefix }, timeoutMs),
+      ],
       ['a lock', 'granted', (kv) => acquireAfterHolder(kv, lock)],
     ];
   }
@@ -197,7 +200,10 @@ async function startWatch(node: SimNode, target: WatchTarget, withinMs: number):
   const ignore = (): void => undefined;
   const synced = (): void => end({ type: 'synced' });
   const sink = { event: ignore, bookmark: ignore, synced, end, queuedBytes: () => 0, drained: () => Promise.resolve() };
-  const outcome = await node.watch({ target, from: undefined, initial: true, begin: () => sink }, clientContext(withinMs));
+  const outcome = await node.watch(
+    { target, from: undefined, initial: true, begin: () => sink },
+    clientContext(withinMs),
+  );
   if (outcome?.type !== 'watching') return outcome ?? { type: 'down' };
   return ended.finally(outcome.close);
 }

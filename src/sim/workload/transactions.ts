@@ -40,7 +40,9 @@ export function transactionClients(options: TransactionWorkloadOptions): Transac
   const send = async (request: StoreRequest, idempotencyKey: string | undefined): Promise<StoreReply> => {
     trace.note(() => `transaction client sends ${JSON.stringify(request)} as ${idempotencyKey}`);
     const command = commandOf(request);
-    const settled = await (command.type === 'transaction' ? sendTransaction(options, command, idempotencyKey) : sendPlainly(options, { request: command, idempotencyKey }));
+    const settled = await (command.type === 'transaction'
+      ? sendTransaction(options, command, idempotencyKey)
+      : sendPlainly(options, { request: command, idempotencyKey }));
     const reply = settled.type === 'answered' ? replyOf(request, settled.answer) : { outcome: settled.type };
     if (reply === undefined) {
       throw new Violation('transactions', `${JSON.stringify(request)} gave ${JSON.stringify(settled)}`);
@@ -54,7 +56,11 @@ export function transactionClients(options: TransactionWorkloadOptions): Transac
 }
 
 /** With an idempotency key, it retries after an unknown outcome. The transaction must not be one that can be refused. */
-export async function sendTransaction(options: TransactionWorkloadOptions, request: TransactionCommand, idempotencyKey: string | undefined): Promise<Settled> {
+export async function sendTransaction(
+  options: TransactionWorkloadOptions,
+  request: TransactionCommand,
+  idempotencyKey: string | undefined,
+): Promise<Settled> {
   const sent = { request, idempotencyKey };
   if (!options.random.chance(disturbedShare)) return sendPlainly(options, sent);
   const first = await sendOnce(options, request, { disturbs: true, idempotencyKey });

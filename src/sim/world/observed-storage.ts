@@ -12,6 +12,7 @@ function judgeRecord(judge: RaftJudge, write: StateWrite, index: number): void {
   if (write.type !== 'put') return;
   const decoded = decodeRecord(write.key, write.record.value);
   if (decoded?.type === 'partition') judge.listed(decoded.record.id, decoded.record.replicas);
+  if (decoded?.type === 'move') judge.planned(decoded.record.partition, decoded.record.target, index);
   if (decoded?.type === 'node' && decoded.record.standing === 'removed') judge.retired(decoded.record.nodeId, index);
 }
 

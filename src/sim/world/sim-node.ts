@@ -24,6 +24,7 @@ import {
 } from '../../node/composition.ts';
 import { awaitAdmission } from '../../node/lifecycle/join-phase.ts';
 import { WriteAdmission } from '../../node/admission/write-admission.ts';
+import type { IdentityStore } from '../../ports/identity.ts';
 import type { NodeId, PartitionId } from '../../ports/ids.ts';
 import type { Storage } from '../../ports/storage.ts';
 import type { TransportHandlers } from '../../ports/transport.ts';
@@ -66,6 +67,7 @@ interface Start {
   /** It was asked to stop. */
   closing: boolean;
   storage: Storage | undefined;
+  identity?: IdentityStore;
   /** Whether it has come so far that only requests make promises. */
   settled: boolean;
   /** Requests under way, of clients and of peers. */
@@ -136,6 +138,11 @@ export class SimNode {
   /** Undefined unless the node is up. Each start has its own. */
   servicePorts(): ServicePorts | undefined {
     return this.#state === 'up' ? this.#start.node?.servicePorts : undefined;
+  }
+
+  /** Undefined unless the node is up. */
+  identity(): IdentityStore | undefined {
+    return this.#state === 'up' ? this.#start.identity : undefined;
   }
 
   /** Runs on this node: now, or when its pause ends; never when its process has died until then. */
@@ -361,6 +368,7 @@ export class SimNode {
     if (ended()) return;
     start.node = node;
     start.storage = storage;
+    start.identity = identity;
     void node.ready.then(() => {
       start.settled = true;
     });

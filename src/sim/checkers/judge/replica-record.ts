@@ -62,6 +62,8 @@ export class ReplicaRecord {
   unstored = false;
   /** It was destroyed, down to the last record. */
   gone = false;
+  /** Whether the controller must know by now that its disk was wiped. */
+  isLossKnown: () => boolean = () => false;
   /** A whole snapshot that lies beside its state, durable. */
   staged: SnapshotPoint | undefined;
 

@@ -91,7 +91,8 @@ export class Roster {
   #checkRedundancy(before: KnownConfiguration, configuration: KnownConfiguration): void {
     const whole = configuration.wholeVoters(before);
     // A lower replication factor drops two or more voters, and may keep one whose disk was wiped a moment ago.
-    const unnoticed = before.content.voters.length - configuration.content.voters.length >= 2 ? 1 : 0;
+    const shrinks = before.content.voters.length - configuration.content.voters.length >= 2;
+    const unnoticed = shrinks && !configuration.members.some((member) => member.isLossKnown()) ? 1 : 0;
     if (whole + unnoticed >= Math.min(this.#wholeVotersMin, before.wholeVoters())) return;
     const what = `${named(configuration)} leaves ${whole} voters that have their disks: ${configuration.spelled}`;
     this.#fail('redundancy', `${what}, after ${before.spelled}`);

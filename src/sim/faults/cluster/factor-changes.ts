@@ -1,13 +1,19 @@
-/** Changes the replication factor through the admin interface, also while an earlier change is in progress. */
+/**
+ * Changes the replication factor through the admin interface, also while an earlier change is in progress. Some shrinking
+ * groups lose a node that is to stay, and nodes are asked whether they would quarantine their directory.
+ */
 import { replicationFactors } from '../../../base/replication.ts';
+import { checkOnlyCopies } from '../../checkers/only-copy-check.ts';
 import type { Swarm } from '../../swarm.ts';
 import type { Fault } from '../fault.ts';
 
 const changeTimeoutMs = 5000;
+const quarantineCheckEveryMs = 200;
+const killShare = 0.2;
 
 export const factorChanges: Fault = {
   background: true,
-  create({ world, swarm, nodes, random, repeat }) {
+  create({ world, swarm, nodes, random, repeat, hold, drawDurationMs }) {
     let accepted = 0;
     const factors = replicationFactors.filter((factor) => factor >= lowestFactor(swarm) && factor <= nodes.length);
     const attempt = (): void => {
@@ -27,7 +33,20 @@ export const factorChanges: Fault = {
         );
       });
     };
-    return { start: () => repeat(swarm.factorChangeEveryMs, attempt), counters: () => ({ memberChanges: accepted }) };
+    return {
+      start() {
+        if (swarm.factorChangeEveryMs === 0) return;
+        repeat(swarm.factorChangeEveryMs, attempt);
+        repeat(quarantineCheckEveryMs, () => checkOnlyCopies(world, nodes));
+      },
+      onShrinking(staying) {
+        const node = random.pick(staying);
+        if (swarm.factorChangeEveryMs === 0 || node.state() !== 'up' || !random.chance(killShare)) return;
+        node.kill();
+        hold(drawDurationMs(50), () => node.start());
+      },
+      counters: () => ({ memberChanges: accepted }),
+    };
   },
 };
 

@@ -12,6 +12,8 @@ import type { Fault, FaultContext, FaultHooks } from '../fault.ts';
 
 const askEveryMs = 1000;
 const changeTimeoutMs = 5000;
+/** The share of shrinking groups that lose a node. Random times rarely hit the few milliseconds that a shrink takes. */
+const shrinkShare = 0.6;
 
 export const wipedNodes: Fault = { background: true, create: (context) => new WipedNodes(context) };
 
@@ -37,13 +39,34 @@ class WipedNodes implements FaultHooks {
     return [...this.#absent].map(({ nodeId }) => nodeId);
   }
 
+  /**
+   * Wipes a node that is to keep its replica. The others restart, so that none still believes it to be up: a controller
+   * that has not noticed the loss yet may rightly go on.
+   */
+  onShrinking(staying: readonly SimNode[]): void {
+    const { world, swarm, random, nodes, disturbedWithin } = this.#context;
+    const node = random.pick(staying);
+    if (swarm.emptyEveryMs === 0 || !random.chance(shrinkShare) || !world.judge.bearsLossOf(node.nodeId)) return;
+    const others = nodes.filter((other) => other !== node && other.state() === 'up');
+    for (const other of others) other.kill();
+    world.scheduler.after(random.magnitude(50, 500), () => others.forEach((other) => other.start()));
+    this.#wipe(node, random.between(3000, 6000));
+    const { starts } = node;
+    // Another fault can hide the live replicas from the controller, which then has none to prefer.
+    const graceMs = 2 * world.config.transport.reconnectDelayMsMax;
+    world.judge.lossKnown(node.nodeId, () => node.starts === starts && !disturbedWithin(graceMs));
+  }
+
   #attempt(): void {
     const { world, random, nodes } = this.#context;
     const node = random.pick(nodes);
-    if (node.starts === 0 || !world.judge.bearsLossOf(node.nodeId)) return;
+    if (node.starts > 0 && world.judge.bearsLossOf(node.nodeId)) this.#wipe(node, random.magnitude(50, 5000));
+  }
+
+  #wipe(node: SimNode, downMs: number): void {
     node.empty();
     this.#wiped += 1;
-    world.scheduler.after(random.magnitude(50, 5000), () => node.start());
+    this.#context.world.scheduler.after(downMs, () => node.start());
     if (this.#absent.has(node)) return;
     this.#absent.add(node);
     this.#askLater(node);

@@ -1,0 +1,124 @@
+/**
+ * The seeds on which `flotilla mutants` looks for each bug. A seed's parameters are known before it runs, so the command
+ * skips those that lack the workload or the faults that a bug needs. The runs themselves are those of `flotilla sim`.
+ */
+import type { FaultKind } from '../faults/faults.ts';
+import type { Swarm } from '../swarm.ts';
+import type { SeededBug } from './mutants.ts';
+
+type Filter = (swarm: Swarm) => boolean;
+
+const has =
+  (...kinds: readonly FaultKind[]): Filter =>
+  ({ faults }) =>
+    kinds.every((kind) => faults.includes(kind));
+/** Each of these faults occurs about five times or more. */
+const often =
+  (...kinds: readonly FaultKind[]): Filter =>
+  (swarm) =>
+    has(...kinds)(swarm) && swarm.faultEveryMs * swarm.faults.length < 10_000;
+const restarts: readonly FaultKind[] = [
+  'kill',
+  'power cut',
+  'kill all',
+  'crash at start',
+  'crash at install',
+  'shutdown',
+  'disk error',
+  'full disk',
+  'damage',
+];
+
+const neverRestarts: Filter = (swarm) => swarm.emptyEveryMs === 0 && !restarts.some((kind) => has(kind)(swarm));
+const fewFaults: Filter = ({ faultEveryMs, quality }) => faultEveryMs > 2500 && quality.lossChance < 0.01;
+const exactClocks: Filter = ({ clockDrift }) => clockDrift === 0;
+const lateMessages: Filter = ({ quality }) => quality.stragglerChance > 0.03 && quality.stragglerMs > 200;
+const shortLogs: Filter = (swarm) =>
+  swarm.logKeepEntries < 5 && swarm.compactEntriesMin < 5 && swarm.logBytesMax < 2000;
+const onePartition: Filter = ({ partitions }) => partitions === 1;
+const severalPartitions: Filter = ({ partitions }) => partitions > 1;
+const spareNodes: Filter = ({ nodes, replicationFactor }) => nodes > replicationFactor;
+const memberChanges: Filter = ({ memberChangeEveryMs: everyMs }) => everyMs > 0 && everyMs < 500;
+const clusterChanges: Filter = ({ clusterChangeEveryMs: everyMs }) => everyMs > 0 && everyMs < 4000;
+const factorChanges: Filter = ({ factorChangeEveryMs: everyMs }) => everyMs > 0 && everyMs < 5000;
+const wipes: Filter = ({ emptyEveryMs }) => emptyEveryMs > 0 && emptyEveryMs < 10_000;
+/** No other client wakes an isolated leader, and the others need only one vote to replace it. */
+const quiesces: Filter = (swarm) =>
+  swarm.quiesceTicks === 1 &&
+  swarm.nodes === 3 &&
+  !(swarm.watched || swarm.transactional || swarm.leased || swarm.expiringSessions);
+const watched: Filter = (swarm) => swarm.watched;
+const leased: Filter = (swarm) => swarm.leased;
+const backedUp: Filter = (swarm) => swarm.backedUp;
+const transactional: Filter = (swarm) => swarm.transactional && swarm.partitions > 2;
+
+const filters: Partial<Record<SeededBug, readonly Filter[]>> = {
+  'old-term-counted': [often('kill all')],
+  'matching-suffix-truncated': [lateMessages],
+  'commit-beyond-verified': [often('isolate leader')],
+  'duplicate-vote-counted': [
+    ({ replicationFactor, quality }) => replicationFactor > 3 && quality.duplicateChance > 0.1,
+  ],
+  'read-before-noop': [often('kill all'), watched],
+  'read-by-clock': [often('isolate leader')],
+  'change-before-noop': [memberChanges, spareNodes, often('kill all')],
+  'removed-replica-votes': [memberChanges, spareNodes, often('kill all')],
+  'compacted-prev-truncates': [shortLogs, lateMessages, onePartition],
+  'quiesced-reads-without-quorum': [
+    quiesces,
+    often('isolate silent leader'),
+    ({ partitions, backedUp, data }) => partitions > 2 && !backedUp && data.timed === 0,
+  ],
+  'term-and-vote-apart': [often('power cut', 'kill all')],
+  'fsync-error-swallowed': [often('disk error')],
+  'install-state-before-index': [shortLogs, often('crash at install', 'kill')],
+  'scan-skips-at-border': [({ data }) => data.scanEveryMs > 0 && data.scanEveryMs < 1500],
+  'destroyed-without-tombstone': [memberChanges, spareNodes, often('kill all')],
+  'digest-of-places': [shortLogs, ({ scrubEveryMs }) => scrubEveryMs > 0 && scrubEveryMs < 10_000],
+  'dedup-not-in-snapshot': [shortLogs],
+  'ttl-reset-at-leader-change': [neverRestarts, exactClocks, severalPartitions, often('isolate leader')],
+  'expiry-by-local-clock': [often('clock jump'), exactClocks],
+  'dead-id-founded-again': [clusterChanges, spareNodes, often('kill all')],
+  'emptied-let-in-unpurged': [wipes],
+  'emptied-not-buried': [wipes],
+  'directory-before-group': [clusterChanges, spareNodes],
+  'source-leaves-first': [clusterChanges, spareNodes],
+  'retired-before-empty': [clusterChanges, spareNodes, often('kill')],
+  'shrink-to-dead': [
+    factorChanges,
+    fewFaults,
+    ({ nodes, replicationFactor, emptyEveryMs, faultEveryMs }) =>
+      nodes === 5 && replicationFactor === 5 && emptyEveryMs > 15_000 && faultEveryMs > 3500,
+  ],
+  'doubt-by-target': [factorChanges, fewFaults, severalPartitions, ({ emptyEveryMs }) => emptyEveryMs === 0],
+  'in-doubt-until-restart': [({ rot }) => rot, severalPartitions, often('kill all')],
+  'watch-gap-at-leader-change': [watched, often('kill all')],
+  'watch-repeats-after-resume': [watched],
+  'watch-over-snapshot': [watched, shortLogs],
+  'watch-presumes-outcome': [watched],
+  'increment-not-kept': [watched],
+  'remote-revision-from-index': [watched, transactional, spareNodes],
+  'listing-page-not-updated': [watched, ({ quality }) => quality.delayMsMax > 4],
+  'cut-one-round': [backedUp, severalPartitions, fewFaults],
+  'cut-unconfirmed': [onePartition, quiesces, often('isolate silent leader')],
+  'expiry-unchecked': [leased, exactClocks, fewFaults, ({ disk }) => disk.fsyncMsMax > 4],
+  'revoke-by-key': [leased, fewFaults],
+  'joined-contenders': [leased, fewFaults],
+  'grant-unchecked': [leased, fewFaults],
+  'abort-alone': [transactional, fewFaults],
+  'decide-without-record': [transactional, fewFaults],
+  'forget-early': [transactional, fewFaults],
+  'read-past-lock': [transactional, fewFaults],
+  'scan-past-lock': [transactional, fewFaults],
+  'finish-keeps-orphans': [transactional, fewFaults],
+  'finish-drops-ttl': [transactional, fewFaults],
+  'cut-ignores-commits': [transactional, backedUp, fewFaults],
+  'session-recreated': [({ expiringSessions }) => expiringSessions],
+};
+
+/** Runs with many partitions take longer and find no bug sooner. */
+const partitionsMax = 4;
+
+export function suitsBug(bug: SeededBug, swarm: Swarm): boolean {
+  return swarm.partitions <= partitionsMax && (filters[bug] ?? []).every((filter) => filter(swarm));
+}
