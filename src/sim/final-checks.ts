@@ -28,10 +28,11 @@ export const finalChecks: readonly ((simulation: Simulation) => Promise<void> | 
   checkWatchersCatchUp,
   checkRemovedDataIsDeleted,
   checkCorruptionIsFound,
-  checkSessionExpires,
-  checkProgress,
   checkLinearizability,
 ];
+
+/** These follow, with clients of their own. Their time does not count when a run's activity is measured. */
+export const epilogues: typeof finalChecks = [checkSessionExpires, checkProgress];
 
 const pollMs = 100;
 /** A removed replica that missed its removal has to ask for it, and then deletes its data in steps. */

@@ -11,6 +11,7 @@ export interface SimulationReport {
   readonly violation: Violation | undefined;
   /** Covers messages, disk writes, faults and the client history. Equal runs have equal hashes. */
   readonly traceHash: string;
+  /** Without the epilogues of a run that passed. */
   readonly simulatedMs: number;
   readonly events: number;
   readonly messages: number;
@@ -62,7 +63,11 @@ export function sumCounters(parts: readonly Partial<Happened>[]): Happened {
   return Object.fromEntries(counters.map((counter) => [counter, total(counter)])) as Happened;
 }
 
-export function buildReport(simulation: Simulation, calm: SimulationReport['calm']): SimulationReport {
+export function buildReport(
+  simulation: Simulation,
+  calm: SimulationReport['calm'],
+  epilogueMs: number,
+): SimulationReport {
   const { world, swarm, nodes, injector, workload, watchers } = simulation;
   const { seed, scheduler, network, trace, judge, digests } = world;
   const count = (outcome: Operation['outcome']): number =>
@@ -72,7 +77,7 @@ export function buildReport(simulation: Simulation, calm: SimulationReport['calm
     swarm,
     violation: simulation.violation(),
     traceHash: trace.hash(),
-    simulatedMs: scheduler.now(),
+    simulatedMs: scheduler.now() - epilogueMs,
     events: scheduler.events(),
     messages: network.counts.messages,
     operations: workload.operations.length,

@@ -1,6 +1,6 @@
 /** One run of a simulated cluster under load and faults. The seed determines everything. */
 import { buildWorld, type Simulation, type SimulationOptions } from './build-world.ts';
-import { finalChecks } from './final-checks.ts';
+import { epilogues, finalChecks } from './final-checks.ts';
 import { buildReport, type SimulationReport } from './report.ts';
 import { Violation } from './violation.ts';
 import type { SimNode } from './world/sim-node.ts';
@@ -14,17 +14,23 @@ export async function simulate(options: SimulationOptions): Promise<SimulationRe
   const simulation = buildWorld(options);
   const { world, workload } = simulation;
   const calm = countCalmOperations(simulation);
+  let epilogueMs = 0;
   try {
     await bootstrap(simulation);
     await runUnderFaults(simulation);
     for (const check of finalChecks) {
       if (!simulation.hasFailed()) await check(simulation);
     }
+    const checkedAt = world.scheduler.now();
+    for (const check of epilogues) {
+      if (!simulation.hasFailed()) await check(simulation);
+    }
+    epilogueMs = world.scheduler.now() - checkedAt;
   } catch (error) {
     world.violated(error);
   }
   world.trace.mix(workload.operations.length, world.scheduler.events());
-  return buildReport(simulation, calm);
+  return buildReport(simulation, calm, epilogueMs);
 }
 
 async function bootstrap({ world, swarm, nodes, run }: Simulation): Promise<void> {

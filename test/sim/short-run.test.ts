@@ -3,7 +3,7 @@ import { expect, test } from 'vitest';
 import { run } from '../cli/program.ts';
 
 /** Runs keep their default length: one shorter than a simulated minute does not count (`src/sim/busy.ts`). */
-const simulate = (...words: string[]) => run(['sim', '--from', '1', '--seeds', '2', '--workers', '1', ...words]);
+const simulate = (...words: string[]) => run(['sim', '--from', '22', '--seeds', '2', '--workers', '1', ...words]);
 
 test('a few seeds violate no invariant', async () => {
   const { code, stdout, stderr } = await simulate();

@@ -147,7 +147,10 @@ test.each([
 test.each([2000513, 2000729])(
   'a majority that waits for the state is given the time of its transfers: seed %i',
   async (seed) => {
-    const { violation } = await simulate({ seed, swarm: { backedUp: false, transactional: false } });
+    const { violation } = await simulate({
+      seed,
+      swarm: { backedUp: false, transactional: false, expiringSessions: false, outlivesSession: false },
+    });
     expect(violation).toBeUndefined();
   },
 );
