@@ -55,6 +55,7 @@ export async function deletePrefix(caller: Caller, prefix: Key, limits: CallLimi
 
 function incomplete(cause: FlotillaError, deleted: number): FlotillaError {
   const { code, status, requestId } = cause;
-  const detail = `The prefix delete failed (${code}) after at least ${deleted} keys. Run it again to delete the rest.`;
+  const reason = code === 'txn_conflict' || cause.outcome === 'not_applied' ? ` ${cause.detail}` : '';
+  const detail = `The prefix delete failed (${code}) after at least ${deleted} keys. Run it again to delete the rest.${reason}`;
   return new FlotillaError({ code, status, requestId, detail, outcome: 'unknown', retryable: false, cause });
 }
