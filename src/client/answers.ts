@@ -78,7 +78,9 @@ export function gaveUp(
   { tried, timeoutMs }: { readonly tried: string; readonly timeoutMs: number },
 ): Refusal {
   if (last !== undefined && last.detail !== '') {
-    return tried === '' ? last : { ...last, detail: `${asSentence(last.detail)} Nodes that failed: ${tried}.` };
+    return last.detail.includes(tried)
+      ? last
+      : { ...last, detail: `${asSentence(last.detail)} Nodes that failed: ${tried}.` };
   }
   const detail =
     last?.code === 'unreachable'

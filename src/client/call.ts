@@ -16,8 +16,10 @@ export interface CallLimits {
   readonly signal?: AbortSignal | undefined;
   /** Set for a call that has already spent some of its time, on the clock of `performance.now`. */
   readonly deadlineAtMs?: number | undefined;
-  /** Why a shared request did not settle the call. */
+  /** Why a shared request did not settle the call, or why the calls ahead of it have failed. */
   readonly earlier?: Refusal | undefined;
+  /** Called when a node reports that the partition has no leader. */
+  readonly onNoLeader?: ((refusal: Refusal) => void) | undefined;
   /** Called when the call starts to wait for a stalled transaction's lock. */
   readonly onStall?: (() => void) | undefined;
 }

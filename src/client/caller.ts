@@ -146,7 +146,11 @@ export class Caller {
         return journey.mayApply ? { ...result, resent: true } : result;
       }
       if (next.type === 'follow') continue;
-      if (flow !== undefined && journey.last?.code === 'no_leader') flow.obstacle = journey.last;
+      if (verdict?.type === 'refused' && verdict.refusal.code === 'no_leader') {
+        // The calls that are queued behind this one may expire without an attempt of their own.
+        if (flow !== undefined) flow.obstacle = verdict.refusal;
+        journey.call.onNoLeader?.(verdict.refusal);
+      }
       journey.refusedBy.add(node);
       if (this.#failFast && this.#nodes.allFailed()) throw this.#giveUp(journey);
       await this.#pause(journey, next.waitMs);

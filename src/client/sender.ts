@@ -68,8 +68,9 @@ export class Sender {
   }
 }
 
-function limitsOf({ timeoutMs, defaultTimeout, signal, deadlineAtMs, earlier, onStall }: WriteSettings): CallLimits {
-  return { timeoutMs, defaultTimeout, signal, deadlineAtMs, earlier, onStall };
+function limitsOf(settings: WriteSettings): CallLimits {
+  const { timeoutMs, defaultTimeout, signal, deadlineAtMs, earlier, onNoLeader, onStall } = settings;
+  return { timeoutMs, defaultTimeout, signal, deadlineAtMs, earlier, onNoLeader, onStall };
 }
 
 /** The session was refused before any attempt could take effect, so the write may go under another key. */

@@ -278,7 +278,8 @@ describe('concurrent transactions', () => {
   it('count once for each of their partitions in the window of a lane', async () => {
     const { store, scripts, sent } = await started();
     scripts['/v1/batches'] = responding(committed);
-    await Promise.all(Array.from({ length: clientLimits.laneWindowMin }, () => store.txn(two)));
+    const [ones, twos] = [keysIn(1, clientLimits.laneWindowMin), keysIn(2, clientLimits.laneWindowMin)];
+    await Promise.all(ones.map((key, n) => store.txn(putting([key, twos[n]!]))));
     expect(transactionsOf(sent('/v1/batches')[0]!)).toHaveLength(clientLimits.laneWindowMin / 2);
   });
 
@@ -412,6 +413,17 @@ it('a call with the default timeout expires in the queue of a stalled partition'
     errors.map((_, i) => `deadline_exceeded ${i < clientLimits.laneWindowMin ? 'unknown' : 'not_applied'}`),
   );
   expect(errors.at(-1)!.message).toContain('still queued');
+});
+
+it('calls that expire behind a call without a leader report that', async () => {
+  const { store, scripts, sent, setAll } = await started();
+  const keys = keysIn(1, 20);
+  scripts['/v1/batches'] = () => refusal('shutting_down');
+  scripts['other'] = () => (sent('/v1/kv').length <= clientLimits.laneRequestsMax ? refusal('no_leader') : 'never');
+  // The timeouts are close enough to share a lane.
+  for (const call of setAll(keys.slice(0, clientLimits.laneRequestsMax), { timeoutMs: 4000 })) void errorOf(call);
+  await expect.poll(() => sent('/v1/kv').length, { timeout: 30_000 }).toBeGreaterThan(clientLimits.laneRequestsMax);
+  expect(await errorOf(store.set(keys.at(-1)!, 'v', { timeoutMs: 2048 }))).toMatchObject({ code: 'no_leader' });
 });
 
 it('close fails queued calls as not applied, and sent ones as unknown', async () => {

@@ -60,7 +60,9 @@ it.each<[string, StubAnswer, (store: Store) => Promise<unknown>]>([
 it('with a timeout of its own, a write that cannot finish in time is not sent', async () => {
   const { store, seen } = await started(written, 1000, { timeoutMs: 30_000 });
   const calls = Array.from({ length: 80 }, () => store.set('k', large));
-  const outcomes = await Promise.all(calls.map((call) => call.then(() => 'ok').catch((e: FlotillaError) => e.outcome)));
+  const outcomes = await Promise.all(
+    calls.map((call) => call.then(() => 'ok').catch((error: unknown) => (error as FlotillaError).outcome)),
+  );
   expect(new Set(outcomes)).toEqual(new Set(['ok', 'not_applied']));
   expect(seen.late).toBe(0);
 });

@@ -6,6 +6,7 @@
  * holding others back after a few milliseconds, so one that waits for a stalled partition delays only that lane.
  */
 import { performance } from 'node:perf_hooks';
+import type { Refusal } from '../answers.ts';
 import { clientLimits } from '../limits.ts';
 import type { Caller, CallLimits } from '../caller.ts';
 import type { Sender, WriteSettings } from '../sender.ts';
@@ -241,9 +242,10 @@ export class Batcher {
       release();
       call.limits.onStall?.();
     };
+    const onNoLeader = (refusal: Refusal): void => void (lane.obstacle = refusal);
     lane.requestsInFlight += 1;
     try {
-      await call.handOver((settings) => this.#single(call.operation, { ...settings, onStall }));
+      await call.handOver((settings) => this.#single(call.operation, { ...settings, onStall, onNoLeader }));
       lane.succeeded();
     } catch (error) {
       if (place.isHeld) lane.failed(error);

@@ -1,6 +1,6 @@
 /** The queued reads, writes or transactions of one partition. Its limits keep a stalled partition from using up shared resources. */
 import { performance } from 'node:perf_hooks';
-import type { Refusal } from '../answers.ts';
+import { moreInformative, type Refusal } from '../answers.ts';
 import { FlotillaError } from '../flotilla-error.ts';
 import { Latency } from '../latency.ts';
 import { clientLimits } from '../limits.ts';
@@ -55,7 +55,9 @@ export class Lane implements QueueProgress {
     if (!(error instanceof FlotillaError)) return;
     const { code, detail, status, outcome, retryable } = error;
     if (isDecided(code)) this.succeeded();
-    else if (outcome === 'not_applied' && retryable) this.obstacle = { code, detail, status, outcome, retryable };
+    else if (outcome === 'not_applied' && retryable) {
+      this.obstacle = moreInformative(this.obstacle, { code, detail, status, outcome, retryable });
+    }
   }
 
   /**

@@ -137,11 +137,12 @@ export class Pending {
   handOver(send: (settings: WriteSettings) => Promise<SharedResult>): Promise<SharedResult> {
     this.#extendDeadline();
     this.#end();
+    const obstacle = this.#queue?.obstacle;
     const result = send({
       ...this.limits,
       deadlineAtMs: this.#deadlineAtMs,
       sentAs: this.sentAs,
-      earlier: this.earlier,
+      earlier: this.earlier ?? (obstacle?.code === 'no_leader' ? obstacle : undefined),
     });
     this.#resolve(result);
     return result;
