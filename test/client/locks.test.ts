@@ -112,6 +112,12 @@ describe('a lock', () => {
     await waiters('crowd', 0);
   });
 
+  it('reuses leases within a burst of different locks', async () => {
+    const leaseOf = (n: number) => store.withLock(`burst/${n}`, { ttl }, ({ key }) => key.split('}')[1]);
+    const leases = await Promise.all(Array.from({ length: 150 }, (_, n) => leaseOf(n)));
+    expect(new Set(leases).size).toBeLessThan(leases.length);
+  });
+
   it('is released when the function throws', async () => {
     await expect(store.withLock('throws', () => Promise.reject(new Error('mine')))).rejects.toThrow('mine');
     expect((await store.locks.get('throws')).holder).toBeUndefined();

@@ -23,6 +23,8 @@ export interface Grant {
 interface Wait {
   readonly ticket: Ticket;
   readonly untilMs: number;
+  /** Lets the next contender start. */
+  readonly onStarted: () => void;
   readonly limits: CallLimits & { readonly signal: AbortSignal };
 }
 
@@ -61,7 +63,11 @@ export class Contender {
   }
 
   /** Waits for the lock. Returns undefined if another contender holds it at `untilMs`. Unless granted, it leaves. */
-  async acquire(value: string | undefined, untilMs: number, limits: CallLimits): Promise<Grant | undefined> {
+  async acquire(
+    value: string | undefined,
+    { untilMs, onStarted }: Pick<Wait, 'untilMs' | 'onStarted'>,
+    limits: CallLimits,
+  ): Promise<Grant | undefined> {
     const { signal } = limits;
     const stop = new AbortController();
     this.lease.onEnd = () => stop.abort();
@@ -69,7 +75,7 @@ export class Contender {
     if (signal?.aborted === true) stop.abort();
     const ticket = this.#connection.waitingLines.enter(this.name.path);
     try {
-      const grant = await this.#wait(value, { ticket, untilMs, limits: { ...limits, signal: stop.signal } });
+      const grant = await this.#wait(value, { ticket, untilMs, onStarted, limits: { ...limits, signal: stop.signal } });
       if (grant === undefined) await this.#finish(this.#connection.limits({})).catch(() => undefined);
       return grant;
     } catch (error) {
@@ -101,16 +107,23 @@ export class Contender {
   }
 
   /** Repeats bounded requests, so that a frozen node is noticed. The contender keeps its place between them. */
-  async #wait(value: string | undefined, { ticket, untilMs, limits }: Wait): Promise<Grant | undefined> {
+  async #wait(value: string | undefined, wait: Wait): Promise<Grant | undefined> {
+    const { ticket, untilMs, onStarted, limits } = wait;
+    const { joins } = this.#connection.waitingLines;
     for (let isNew = true; ;) {
       const leftMs = Math.max(0, Math.ceil(untilMs - performance.now()));
       const onlyJoins = isNew && leftMs > 0 && !limits.signal.aborted && this.#isCrowded(ticket);
       const stay = onlyJoins || leftMs > leaseLimits.lockWaitMs;
       const waitMs = onlyJoins ? 0 : Math.min(leftMs, leaseLimits.lockWaitMs);
-      const request = (): Promise<Grant> => this.#request({ value, stay, waitMs }, limits);
+      // Waiting must not keep the contenders of other locks from starting.
+      if (waitMs > 0 || !ticket.isAlone) onStarted();
+      const endJoin = onlyJoins ? await joins.take(this.name.path, untilMs, limits.signal) : undefined;
+      if (onlyJoins && endJoin === undefined) continue;
       try {
-        const grant = await (onlyJoins ? ticket.join(untilMs, limits.signal, request) : request());
-        if (grant === undefined) continue;
+        const grant = await this.#request({ value, stay, waitMs }, limits).finally(() => {
+          endJoin?.();
+          onStarted();
+        });
         // The response may have been delayed, or this process paused, for longer than the lease lasts.
         const ended = this.lease.check();
         if (ended !== undefined) throw ended;
@@ -121,7 +134,7 @@ export class Contender {
         if (error.code === 'lock_held') {
           this.hasUnconfirmedLease = false;
           if (!stay) return undefined;
-          isNew = ticket.isLineLong && (await this.#rest({ ticket, untilMs, limits }));
+          isNew = ticket.isLineLong && (await this.#rest(wait));
         } else if (isTransient(error) && performance.now() < untilMs) {
           // The lease bounds these retries: it is lost if the outage lasts.
           await new Promise((resolve) => setTimeout(resolve, leaseLimits.lockRetryMs));
@@ -131,9 +144,9 @@ export class Contender {
   }
 
   #isCrowded(ticket: Ticket): boolean {
-    const { openRequests } = this.#connection.waitingLines;
-    if (this.hasUnconfirmedLease) return openRequests >= leaseLimits.openRequestsWithSpareMax;
-    return openRequests >= leaseLimits.openRequestsMax || ticket.hasJoiners;
+    const { openRequests, joins } = this.#connection.waitingLines;
+    if (this.hasUnconfirmedLease && !ticket.isAlone) return openRequests >= leaseLimits.openRequestsWithSpareMax;
+    return openRequests >= leaseLimits.openRequestsMax || joins.hasWaiting(this.name.path);
   }
 
   /** Waits while other contenders of this store are ahead. Returns true if the line lost its order meanwhile. */

@@ -24,10 +24,12 @@ export const leaseLimits = {
   activeWaiters: 8,
   /**
    * A waiting request has a connection of its own. With this many open, a contender first joins the queue in a request that
-   * does not wait. The limit is higher for one with a spare lease: it follows a release, so it is not part of a burst.
+   * does not wait. The limit is higher for one that joins a line with a spare lease, which hand-offs pace already.
    */
   openRequestsMax: 32,
   openRequestsWithSpareMax: 512,
   /** Such requests in flight for one lock. */
   joinsAtOnce: 16,
+  /** Contenders of one partition that get their lease or try their lock at once. */
+  startsAtOnce: 4,
 } as const;

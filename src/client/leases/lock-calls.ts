@@ -6,6 +6,7 @@ import { FlotillaError } from '../flotilla-error.ts';
 import type { KeySpace } from '../key-space.ts';
 import type { CallOptions } from '../options.ts';
 import { Contender } from './contender.ts';
+import { leaseLimits } from './limits.ts';
 import { lockNameOf } from './lock-names.ts';
 import { Lock } from './lock.ts';
 import type { ListLocksOptions, LockHolder, LockInfo, LockOptions, LockWork, TryLockOptions } from './options.ts';
@@ -73,15 +74,31 @@ export async function takeLock(
 ): Promise<Lock | undefined> {
   const untilMs = performance.now() + waitMs;
   const limits = connection.limits(options);
-  for (;;) {
-    const contender = await Contender.create(connection, lockNameOf(name, keys), options.ttl, limits);
-    try {
-      const grant = await contender.acquire(options.value, untilMs, limits);
-      return grant && new Lock(connection, keys, contender, grant);
-    } catch (error) {
-      // A spare lease may have been revoked to break the lock that used it before. That is no reason to fail this one.
-      if (!contender.hasUnconfirmedLease || !hasCode(error, 'lease_lost')) throw error;
+  const lockName = lockNameOf(name, keys);
+  const { starts } = connection.waitingLines;
+  const partition = String(connection.caller.routing.leaders.partitionOf(lockName.prefix));
+  // A try with a timeout of its own keeps half of it for its requests.
+  const triesByMs = limits.defaultTimeout === true ? Infinity : untilMs + limits.timeoutMs / 2;
+  const freeSlot = await starts.take(partition, waitMs > 0 ? untilMs : triesByMs, limits.signal);
+  const onStarted = (): void => freeSlot?.();
+  try {
+    for (;;) {
+      const contender = await Contender.create(connection, lockName, options.ttl, limits).catch((error: unknown) => {
+        // If the partition is unavailable, the contenders must not each find that out in turn. Admitting all of them
+        // would flood a cluster that was only slow, so their number grows with each failure.
+        if (!hasCode(error, 'aborted')) starts.admit(partition, leaseLimits.startsAtOnce);
+        throw error;
+      });
+      try {
+        const grant = await contender.acquire(options.value, { untilMs, onStarted }, limits);
+        return grant && new Lock(connection, keys, contender, grant);
+      } catch (error) {
+        // A spare lease may have been revoked to break the lock that used it before. That is no reason to fail this one.
+        if (!contender.hasUnconfirmedLease || !hasCode(error, 'lease_lost')) throw error;
+      }
     }
+  } finally {
+    onStarted();
   }
 }
 

@@ -4,9 +4,8 @@
  *
  * Nothing here affects who gets the lock, because a resting contender keeps its key in the cluster's queue.
  */
-import { performance } from 'node:perf_hooks';
-import { onAbort } from '../abort.ts';
 import { leaseLimits } from './limits.ts';
+import { pause, Slots } from './slots.ts';
 
 interface Place {
   readonly revision: number;
@@ -17,21 +16,20 @@ interface Line {
   contenders: number;
   /** The places that are known, by ascending revision. */
   readonly places: Place[];
-  /** The requests in flight that only join the queue, and the contenders that wait to send one, in order. */
-  joins: number;
-  readonly joiners: Set<() => void>;
 }
-
-const timerMsMax = 2 ** 31 - 1;
 
 export class WaitingLines {
   /** The requests in flight that wait for a lock. */
   openRequests = 0;
+  /** By partition. A burst of contenders starts a few at a time, and reuses the leases of those that have finished. */
+  readonly starts = new Slots(leaseLimits.startsAtOnce);
+  /** By lock, for requests that only join the queue. The waiters of a stuck lock must not use up the connections. */
+  readonly joins = new Slots(leaseLimits.joinsAtOnce);
   readonly #lines = new Map<string, Line>();
 
   /** Call `leave` on the ticket when the wait ends. */
   enter(lock: string): Ticket {
-    const line = this.#lines.get(lock) ?? { contenders: 0, places: [], joins: 0, joiners: new Set() };
+    const line = this.#lines.get(lock) ?? { contenders: 0, places: [] };
     this.#lines.set(lock, line);
     line.contenders += 1;
     return new Ticket(line, () => {
@@ -56,8 +54,8 @@ export class Ticket {
     return this.#line.contenders > leaseLimits.activeWaiters;
   }
 
-  get hasJoiners(): boolean {
-    return this.#line.joiners.size > 0;
+  get isAlone(): boolean {
+    return this.#line.contenders === 1;
   }
 
   get hasPlace(): boolean {
@@ -85,29 +83,6 @@ export class Ticket {
     await pause(untilMs, signal, (wake) => (place.wake = wake));
   }
 
-  /**
-   * Runs a request that only joins the queue. Few run at once, so that the waiters of a stuck lock do not use up the
-   * store's connections. Returns undefined without running it at `untilMs`, or when `signal` aborts.
-   */
-  async join<Result>(untilMs: number, signal: AbortSignal, run: () => Promise<Result>): Promise<Result | undefined> {
-    const line = this.#line;
-    if (line.joins < leaseLimits.joinsAtOnce) line.joins += 1;
-    else {
-      if (signal.aborted) return undefined;
-      let wake = (): void => undefined;
-      await pause(untilMs, signal, (own) => line.joiners.add((wake = own)));
-      // A request that ends takes the next contender out of the set, and leaves its slot to it.
-      if (line.joiners.delete(wake)) return undefined;
-    }
-    try {
-      return await run();
-    } finally {
-      const [next] = line.joiners;
-      if (next !== undefined && line.joiners.delete(next)) next();
-      else line.joins -= 1;
-    }
-  }
-
   leave(): void {
     const { places } = this.#line;
     const at = this.#place === undefined ? -1 : places.indexOf(this.#place);
@@ -116,16 +91,4 @@ export class Ticket {
     this.#onLeave?.();
     this.#onLeave = undefined;
   }
-}
-
-/** Resolves when the function passed to `register` is called, at `untilMs`, or when `signal` aborts. */
-async function pause(untilMs: number, signal: AbortSignal, register: (wake: () => void) => void): Promise<void> {
-  let wake = (): void => undefined;
-  const woken = new Promise<void>((resolve) => (wake = resolve));
-  const timer = setTimeout(wake, Math.min(Math.max(1, Math.ceil(untilMs - performance.now())), timerMsMax));
-  const stopListening = onAbort(signal, wake);
-  register(wake);
-  await woken;
-  clearTimeout(timer);
-  stopListening();
 }
