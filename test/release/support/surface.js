@@ -96,7 +96,9 @@ async function packageExports(build) {
       describe(`${at}()`, signature.getReturnType());
     }
     for (const member of type.getProperties()) {
-      if (!member.name.startsWith('#')) describe(`${at}.${member.name}`, checker.getTypeOfSymbol(member));
+      // The compiler numbers symbol keys, as in `__@iterator@407`, and the number depends on unrelated code.
+      const name = member.name.replace(/@\d+$/, '');
+      if (!name.startsWith('#')) describe(`${at}.${name}`, checker.getTypeOfSymbol(member));
     }
   };
 
