@@ -2,6 +2,8 @@ import type { Clock } from '../../ports/clock.ts';
 import type { Scheduler } from './scheduler.ts';
 
 const worldBeganAt = Date.UTC(2026, 0, 1);
+/** Rounding can swallow a shorter delay, and a timer that is set again for the time left would then fire forever. */
+const delayMsMin = 1e-6;
 
 /** What a machine's clocks do, whoever runs on it. */
 export interface ClockSetting {
@@ -34,7 +36,8 @@ export class SimClock implements Clock {
 
   after(delayMs: number, callback: () => void): () => void {
     let cancelled = false;
-    const cancel = this.#scheduler.after(delayMs / this.#setting.rate, () =>
+    const trueMs = delayMs > 0 ? Math.max(delayMsMin, delayMs / this.#setting.rate) : 0;
+    const cancel = this.#scheduler.after(trueMs, () =>
       this.#deliver(() => {
         if (cancelled) return;
         // Somebody may wait for this timer by a promise.
