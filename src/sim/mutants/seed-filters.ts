@@ -63,6 +63,7 @@ const filters: Partial<Record<SeededBug, readonly Filter[]>> = {
   'read-by-clock': [often('isolate leader')],
   'change-before-noop': [memberChanges, spareNodes, often('kill all')],
   'removed-replica-votes': [memberChanges, spareNodes, often('kill all')],
+  'transfer-to-lagging': [often('transfer')],
   'compacted-prev-truncates': [shortLogs, lateMessages, onePartition],
   'quiesced-reads-without-quorum': [
     quiesces,
@@ -70,6 +71,7 @@ const filters: Partial<Record<SeededBug, readonly Filter[]>> = {
     ({ partitions, backedUp, data }) => partitions > 2 && !backedUp && data.timed === 0,
   ],
   'term-and-vote-apart': [often('power cut', 'kill all')],
+  'applied-index-apart': [often('kill all')],
   'fsync-error-swallowed': [often('disk error')],
   'install-state-before-index': [shortLogs, often('crash at install', 'kill')],
   'scan-skips-at-border': [({ data }) => data.scanEveryMs > 0 && data.scanEveryMs < 1500],
