@@ -48,6 +48,21 @@ test('every node reports the revision that a transaction across partitions store
   }
 });
 
+test('a transaction over an expired key reports the expiry and then the put, with one revision', async () => {
+  const nodes = await Nodes.start({ nodes: 3, replicationFactor: 3, partitions: 2 });
+  const keys = [1, 2].map((partition) => nameIn(nodes, partition, (n) => `k${n}`));
+  const listeners = keys.map((key) => ofKey(nodes, key));
+  for (const listener of listeners) await listener.watch('n1');
+  const kv = nodes.node('n1').kv() as KvService;
+  await done(nodes, () => transact(kv, ...keys.map((key) => put(key, 'old', { ttlMs: 1 }))));
+  await done(nodes, () => transact(kv, ...keys.map((key) => put(key, 'new'))));
+  await nodes.until(() => listeners.every(({ told }) => told.filter((one) => one.startsWith('put')).length === 2));
+  for (const [at, { told, versions }] of listeners.entries()) {
+    expect(told).toEqual(['put', 'expire', 'put'].map((type) => `${type} ${keys[at]}`));
+    expect(versions[2]).toBe(versions[1]);
+  }
+});
+
 describe('while a transaction is stuck', () => {
   /** Its home, partition 1, is lost after the prepares. `locked` stays locked in a healthy partition. */
   async function start(lockedKeys = 1) {
