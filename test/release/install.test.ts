@@ -120,6 +120,8 @@ describe('installed globally', () => {
     const alone = join(root, 'client-only');
     const shared = [
       'dist/api',
+      'dist/base/bytes.js',
+      'dist/base/quote-key.js',
       'dist/base/replication.js',
       'dist/base/tokens.js',
       'dist/base/watch-cursor.js',
