@@ -148,7 +148,9 @@ export class FaultInjector {
     const { scheduler, trace } = this.#options.world;
     this.counts.set(kind, (this.counts.get(kind) ?? 0) + 1);
     for (const other of this.#active) {
-      if (other.kind !== kind) this.pairs.add([kind, other.kind].toSorted().join(' + '));
+      // The report's total covers only the faults that a seed selects.
+      if (other.kind === kind || faults[kind].background === true || faults[other.kind].background === true) continue;
+      this.pairs.add([kind, other.kind].toSorted().join(' + '));
     }
     this.#lastDisturbedAt = scheduler.now();
     trace.text(kind);
