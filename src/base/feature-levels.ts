@@ -13,7 +13,7 @@ export const baseLevel = 1;
 export const unknownLevel = 0;
 
 /** The highest level that this build supports. */
-export const supportedLevel = 2;
+export const supportedLevel = 3;
 
 /** The level that enables each feature. An operation is listed under its `type`. A released entry never changes. */
 export const featureLevels = {

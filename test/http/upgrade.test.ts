@@ -1,4 +1,5 @@
 import { afterAll, beforeAll, expect, test } from 'vitest';
+import { featureLevels } from '../../src/base/feature-levels.ts';
 import type { FinalizeOutcome } from '../../src/cluster/features/upgrade.ts';
 import { upgradeStatus } from '../../src/cluster/features/upgrade-status.ts';
 import type { NodeId } from '../../src/ports/ids.ts';
@@ -7,6 +8,7 @@ import { send } from './http-client.ts';
 import { startFront, type Front } from './start-front.ts';
 
 const finalize = { method: 'POST', path: '/v1/cluster/upgrade/finalize' };
+const later = Object.entries(featureLevels).filter(([, level]) => level > 2);
 const own = { supported: 2, promised: 1, active: 1 };
 const status = upgradeStatus(
   own,
@@ -50,7 +52,9 @@ test('the status lists the features and names an absent member', async () => {
       'crossPartition',
       'replicas',
       'locks',
-    ].map((name) => ({ name, level: 2, enabled: false })),
+    ]
+      .map((name) => ({ name, level: 2, enabled: false }))
+      .concat(later.map(([name]) => ({ name, level: 3, enabled: false }))),
     nodes: [
       { nodeId: 'n1', reachable: true, supportedLevel: 2, promisedLevel: 1, activeLevel: 1 },
       { nodeId: 'n2', reachable: false, supportedLevel: null, promisedLevel: null, activeLevel: null },

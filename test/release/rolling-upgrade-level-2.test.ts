@@ -43,7 +43,7 @@ function startUser(store: Store, name: string) {
   return Object.assign(user, { done: run().catch((error: unknown) => user.errors.push(error)) });
 }
 
-test('a rolling upgrade and a rollback disturb no write, watch, transaction, lease or lock', async () => {
+test('a rolling upgrade, a rollback and finalizing disturb no write, watch, transaction, lease or lock', async () => {
   const { cluster, client, urls } = await startReleased(release);
   const stores = Object.entries({
     released: client.connect(urls, { timeoutMs: 30_000 }),
@@ -73,6 +73,12 @@ test('a rolling upgrade and a rollback disturb no write, watch, transaction, lea
   await expect.poll(versions).toEqual([version, version, '0.1.0']);
   await replace(third, workingTree);
   await replace(second, release);
+  await replace(second, workingTree);
+  expect(await store.cluster.upgradeStatus()).toMatchObject({ state: 'pending', activeLevel: 2 });
+  const finalize = () => store.cluster.finalizeUpgrade().catch((error: unknown) => error);
+  await expect.poll(finalize, { timeout: 60_000 }).toMatchObject({ state: 'finalized', activeLevel: 3 });
+  await expect(replace(second, release)).rejects.toThrow();
+  expect(second.stderr()).toContain('is at feature level 3, but this version supports up to 2');
   await replace(second, workingTree);
 
   for (const worker of [...writers, ...users]) worker.stopped = true;

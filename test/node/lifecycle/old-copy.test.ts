@@ -85,7 +85,7 @@ describe('the newest', () => {
     ]);
     expect(world.found).toBeUndefined();
     expect(world.events).toEqual(['dials n2:7102 n3:7103', 'member.seen of n2', 'member.seen of n3', 'closed']);
-    expect(world.binding.self).toEqual({ nodeId: 'n1', ...own, clusterId: undefined, featureLevel: 2 });
+    expect(world.binding.self).toEqual({ nodeId: 'n1', ...own, clusterId: undefined, featureLevel: 3 });
     expect(world.clock.pendingTimers()).toBe(0);
   });
 
