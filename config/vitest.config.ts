@@ -1,4 +1,4 @@
-import { readdirSync } from 'node:fs';
+import { readdirSync, readFileSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
 import { BaseSequencer, type TestSpecification } from 'vitest/node';
 import { defineConfig, type Plugin, type TestProjectInlineConfiguration } from 'vitest/config';
@@ -34,6 +34,11 @@ const serial =
 const isolated =
   /^([^/]+|(base|cli|config|process|release)\/[^/]+|history\/cli|sim\/(simulation|short-run)|storage\/install)$/;
 
+/** In a shared worker, a repeating timer that an earlier file left running would move onto the fake clock. */
+function usesFakeTimers(file: string): boolean {
+  return readFileSync(`${root}/test/${file}.test.ts`, 'utf8').includes('useFakeTimers');
+}
+
 const modes = {
   isolated: { expect: { poll: { timeout: 10_000 } } },
   shared: { isolate: false },
@@ -44,7 +49,7 @@ const modes = {
 function projectOf(file: string): string {
   const suite = long.some((pattern) => pattern.test(file)) ? 'faults' : 'short';
   if (serial.test(file)) return `${suite}-serial`;
-  return `${suite}-${isolated.test(file) ? 'isolated' : 'shared'}`;
+  return `${suite}-${isolated.test(file) || usesFakeTimers(file) ? 'isolated' : 'shared'}`;
 }
 
 function projectsOf(suite: string): TestProjectInlineConfiguration[] {
