@@ -17,6 +17,11 @@ const nodeStats: JsonSchema = object(
     disk: object({ freeBytes: count, totalBytes: count }),
     descriptors: object({ open: count, limit: count }),
     certificate: object({ expiresAt: time }),
+    auth: object({
+      required: { type: 'boolean' },
+      adminTokens: count,
+      expiring: { type: 'array', items: object({ id: text, admin: { type: 'boolean' }, expiresAt: time }) },
+    }),
     requests: object({ total: count, errors: count, seconds: histogram }),
     fsync: object({ seconds: histogram }),
     transactions: object({ conflicts: count, unresolved: count, oldestMs: count }),

@@ -111,6 +111,12 @@ export interface NodeStats {
   readonly descriptors?: { readonly open: number; readonly limit: number };
   /** When the node's certificate or one of its issuers expires, whichever is first. Absent without TLS. */
   readonly certificate?: { readonly expiresAt: Date };
+  /** The unexpired tokens that the node last knew. `expiring` lists up to 50: admin tokens, then the next to expire. */
+  readonly auth?: {
+    readonly required: boolean;
+    readonly adminTokens: number;
+    readonly expiring: readonly { readonly id: string; readonly admin: boolean; readonly expiresAt: Date }[];
+  };
   /** Requests for data. Watches, monitoring and administration do not count. */
   readonly requests?: { readonly total: number; readonly errors: number; readonly seconds: Histogram };
   /** Synced writes of the Raft log. */

@@ -102,9 +102,12 @@ export class ClusterCalls {
     optionCheckers.stats.check(options);
     const call = { method: 'GET', path: '/v1/cluster/stats', newRoute: true, ...this.#limitsOf(options) } as const;
     const { nodes } = jsonOf(await this.#caller.call(call), 'not_applied') as { readonly nodes: StatsInJson[] };
-    return nodes.map(({ certificate, ...node }) =>
-      certificate === undefined ? node : { ...node, certificate: { expiresAt: new Date(certificate.expiresAt) } },
-    );
+    const dated = <Item extends Expiring>(item: Item) => ({ ...item, expiresAt: new Date(item.expiresAt) });
+    return nodes.map(({ certificate, auth, ...node }) => ({
+      ...node,
+      ...(certificate && { certificate: dated(certificate) }),
+      ...(auth && { auth: { ...auth, expiring: auth.expiring.map(dated) } }),
+    }));
   }
 
   /** Lists recent elections, replica moves and node changes, newest first. Fails like `stats`. */
@@ -169,7 +172,13 @@ type OperationInJson = Omit<Operation, 'since' | 'blockedBy'> & {
   readonly blockedBy?: string;
 };
 
-type StatsInJson = Omit<NodeStats, 'certificate'> & { readonly certificate?: { readonly expiresAt: string } };
+type Expiring = { readonly expiresAt: string };
+type StatsInJson = Omit<NodeStats, 'certificate' | 'auth'> & {
+  readonly certificate?: Expiring;
+  readonly auth?: Omit<NonNullable<NodeStats['auth']>, 'expiring'> & {
+    readonly expiring: readonly (Expiring & { readonly id: string; readonly admin: boolean })[];
+  };
+};
 type EventInJson = Omit<ClusterEvent, 'at'> & { readonly at: string };
 
 function jsonBody(value: object): Pick<Call, 'headers' | 'body'> {

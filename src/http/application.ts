@@ -117,7 +117,8 @@ const countedAfterwards: readonly Exchange['operation'][] = ['txn', 'cluster', '
 async function serveRoute(context: FrontContext, exchange: Exchange, route: Route): Promise<void> {
   const { method = '', url = '' } = exchange.request;
   exchange.operation = typeof route.operation === 'string' ? route.operation : route.operation(method);
-  if (route.access !== 'public' && maybeRefuseCaller(context, exchange, route.access, route.path)) return;
+  const permission = route.isStatus ? 'status' : route.access;
+  if (permission !== 'public' && maybeRefuseCaller(context, exchange, permission, route.path)) return;
   if (!route.methods.includes(method)) {
     const refusal = methodNotAllowed(route.methods.join(', '));
     const hint = route.path === '/set/' ? ` ${setSlashHint}` : '';

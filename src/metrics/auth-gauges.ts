@@ -1,4 +1,4 @@
-/** Authentication on this node, read at a scrape. No label names a token. */
+/** Authentication on this node, read at a scrape. No label holds a token or its name. */
 import { Counter, Gauge, type Registry } from 'prom-client';
 import type { NodeReadings } from './ports.ts';
 
@@ -12,6 +12,12 @@ export function authGauges(registry: Registry): (readings: NodeReadings) => void
   const policyAge = new Gauge({
     name: 'flotilla_auth_policy_age_seconds',
     help: 'Gauge, seconds: since the tokens and roles were last confirmed. 0 on a node that has never used them.',
+    registers,
+  });
+  const expiry = new Gauge({
+    name: 'flotilla_auth_token_expiry_timestamp_seconds',
+    help: 'Gauge, seconds since 1970: when a token expires. At most 50 tokens: admin tokens, then the next to expire.',
+    labelNames: ['token_id'],
     registers,
   });
   const requests = new Counter({
@@ -29,6 +35,8 @@ export function authGauges(registry: Registry): (readings: NodeReadings) => void
   return ({ auth }) => {
     required.set(auth.required ? 1 : 0);
     policyAge.set((auth.policyAgeMs ?? 0) / 1000);
+    expiry.reset();
+    for (const { id, expiresAtMs } of auth.expiring) expiry.set({ token_id: id }, expiresAtMs / 1000);
     requests.reset();
     for (const [token, count] of Object.entries(auth.requests)) requests.inc({ token }, count);
     suppressed.reset();

@@ -130,6 +130,7 @@ export interface TransactionReadings {
 
 export interface AuthReadings {
   readonly required: boolean;
+  readonly expiring: readonly { readonly id: string; readonly expiresAtMs: number }[];
   /** Undefined before the first confirmation. */
   readonly policyAgeMs: number | undefined;
   readonly requests: Readonly<Record<string, number>>;

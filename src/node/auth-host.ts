@@ -1,5 +1,6 @@
 /** Connects a node's parts in authentication, and implements the port of `AuthService` on them. */
 import type { Logger } from '../base/logger.ts';
+import type { AuthFigures } from '../cluster/admin/node-stats.ts';
 import { AuthMembers, type MemberReports } from '../cluster/auth/members.ts';
 import { PolicyCache } from '../cluster/auth/policy-cache.ts';
 import { PolicyLeader, type ChangeAnswer, type ChangeRequest } from '../cluster/auth/policy-leader.ts';
@@ -16,6 +17,7 @@ import type { Config } from '../config/config.ts';
 import type { Clock } from '../ports/clock.ts';
 import type { IdentityStore } from '../ports/identity.ts';
 import type { NodeId } from '../ports/ids.ts';
+import type { KnownTokensStore } from '../ports/storage.ts';
 import type { RpcRegistry } from '../rpc/server.ts';
 import type { AuditLog } from '../service/auth/audit-log.ts';
 import type { AuthBackend } from '../service/auth/auth-service.ts';
@@ -26,6 +28,7 @@ export interface AuthHostOptions {
   readonly knowledge: Omit<LeaderQuestionsPorts, 'clock' | 'limits'>;
   readonly questions: LeaderQuestions;
   readonly identity: IdentityStore;
+  readonly knownTokens?: KnownTokensStore | undefined;
   readonly levels: NodeLevels;
   readonly audit: AuditLog;
   readonly clock: Clock;
@@ -86,6 +89,10 @@ export class AuthHost implements AuthBackend {
     const { cache } = this;
     if (!cache.required || cache.current() !== undefined) return undefined;
     return this.featureRefusal()?.detail ?? 'tokens and roles are not confirmed by the metadata group';
+  }
+
+  figures(): AuthFigures {
+    return { required: this.cache.required, ...this.cache.lastKnown.expiry(this.#options.clock.wallMs()) };
   }
 
   featureRefusal(): ReturnType<AuthBackend['featureRefusal']> {

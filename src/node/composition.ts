@@ -41,7 +41,7 @@ import type { PeerStatistics } from '../transport/tcp-transport.ts';
 import type { Clock } from '../ports/clock.ts';
 import type { IdentityStore, NodeIdentity } from '../ports/identity.ts';
 import type { NodeId, PartitionId } from '../ports/ids.ts';
-import type { DiskSpace, ReplicaDoubts, Storage } from '../ports/storage.ts';
+import type { DiskSpace, KnownTokensStore, ReplicaDoubts, Storage } from '../ports/storage.ts';
 import type { Hello, RequestFailure, Transport, TransportHandlers } from '../ports/transport.ts';
 import type { Replica } from '../replica/replica.ts';
 import { DiskWatch } from './admission/disk-watch.ts';
@@ -122,6 +122,8 @@ export interface NodeParts {
   /** See `isSuperseded`. May be called more than once. */
   readonly onSuperseded?: () => void;
   readonly doubts: ReplicaDoubts;
+  /** Absent in the simulator. */
+  readonly knownTokens?: KnownTokensStore;
   /** Hears of each replica of this node that is in doubt from now on. */
   readonly onReplicaInDoubt?: (partition: PartitionId, reason: string) => void;
 }
@@ -279,7 +281,7 @@ export async function composeNode(parts: NodeParts): Promise<ComposedNode> {
   const figures = (): NodeFigures | undefined => {
     const measured = parts.figures?.();
     const transactions = { conflicts: hosted.lockWaits, ...hosted.replicas.unresolvedTransactions() };
-    return measured && { ...measured, disk: disks.space, transactions };
+    return measured && { ...measured, disk: disks.space, transactions, auth: metadata?.auth.figures() };
   };
   const monitor = new ClusterMonitor({ ...ports, statusTimeoutMs, events, figures });
   const contacts = new Map<NodeId, string>();
@@ -299,6 +301,7 @@ export async function composeNode(parts: NodeParts): Promise<ComposedNode> {
     transfers,
     reports,
     identity,
+    knownTokens: parts.knownTokens,
     levels,
     founding,
     clock,
@@ -439,7 +442,7 @@ export async function composeNode(parts: NodeParts): Promise<ComposedNode> {
       replication: replicationStatus(map),
       restoredKeys: services.restores.importedKeys,
       auth: {
-        required: auth.cache.required,
+        ...auth.figures(),
         policyAgeMs: auth.cache.ageMs(),
         requests: services.access.requests,
         auditSuppressed: audit.suppressed,

@@ -26,6 +26,7 @@ import { LevelExchange } from '../cluster/features/level-exchange.ts';
 import type { NodeLevels } from '../cluster/features/node-levels.ts';
 import { Upgrade } from '../cluster/features/upgrade.ts';
 import type { AuditLog } from '../service/auth/audit-log.ts';
+import type { KnownTokensStore } from '../ports/storage.ts';
 import { AuthHost } from './auth-host.ts';
 
 export interface MetadataHostOptions {
@@ -37,6 +38,7 @@ export interface MetadataHostOptions {
   readonly transfers: LeaderTransfers;
   readonly reports: () => Promise<StatusReports>;
   readonly identity: IdentityStore;
+  readonly knownTokens?: KnownTokensStore | undefined;
   readonly levels: NodeLevels;
   readonly audit: AuditLog;
   /** The bootstrap member list, as stored. */

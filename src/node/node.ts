@@ -15,6 +15,7 @@ import type { Storage } from '../ports/storage.ts';
 import { StorageDamage } from '../storage/damage.ts';
 import { diskSpaceOf, roomToStart } from '../storage/directory/disk-space.ts';
 import { isLiveCopy, openIdentity, type Listeners, type OpenIdentity } from '../storage/directory/identity.ts';
+import { openKnownTokens } from '../storage/directory/known-tokens.ts';
 import { expectDatabases } from '../storage/directory/layout.ts';
 import { openLevelStorage } from '../storage/level-storage.ts';
 import { openReplicaDoubts } from '../storage/directory/replica-doubts.ts';
@@ -194,6 +195,7 @@ async function startOn(options: NodeOptions, inherited: Inherited): Promise<Runn
       drawClusterId: () => randomBytes(16).toString('hex'),
       onFailure: failure.report,
       doubts,
+      knownTokens: openKnownTokens(config.dataDir, logger),
       rebuild: rebuildNote(config.dataDir),
       onSuperseded: () =>
         failure.report(inDoubt({ kind: 'old copy', reason: 'the cluster has replaced its replicas' })),

@@ -88,6 +88,14 @@ export interface ReplicaDoubts {
   forget(partition: PartitionId): void;
 }
 
+/** Keeps the tokens of the last confirmed policy. */
+export interface KnownTokensStore {
+  /** Plain JSON, whose shape the reader checks. */
+  load(): unknown;
+  /** The previous tokens are gone when it returns, even if the new ones could not be written. */
+  save(tokens: readonly object[]): void;
+}
+
 /** Replicas of a partition that lived on this node and never come back: a committed configuration had left each of them out. */
 export interface DeadReplicas {
   /** All ids up to it; 0 for none. */

@@ -27,8 +27,13 @@ export function principalOf(token: string | undefined, address?: string): Princi
   return { tokenHash: hash, id: tokenIdOf(hash), address };
 }
 
-/** What an operation needs apart from keys: any valid token, or a built-in role. `admin` includes the others. */
-export type Permission = 'token' | 'monitor' | 'join' | 'admin';
+/**
+ * What an operation needs apart from keys: any valid token, or a built-in role. `admin` includes the others.
+ *
+ * `status` is any valid token, too. It and `monitor` are also granted by a policy that is too old for anything else, so
+ * they must guard nothing that reveals a key or a value, or changes anything.
+ */
+export type Permission = 'token' | 'status' | 'monitor' | 'join' | 'admin';
 
 export type AccessKind = 'read' | 'write';
 

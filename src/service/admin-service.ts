@@ -62,12 +62,12 @@ export class AdminService {
 
   /** Any token may read it, because clients route their calls by it. */
   async clusterStatus(principal: Principal): Promise<ClusterStatus | Refusal> {
-    return this.#access.check(principal, 'token', 'cluster.read') ?? this.#backend.clusterStatus();
+    return this.#access.check(principal, 'status', 'cluster.read') ?? this.#backend.clusterStatus();
   }
 
   /** Any token may read the ranges and leaders. Key counts and sizes need `monitor`. */
   async partitionStatus(principal: Principal): Promise<readonly PartitionStatus[] | Refusal> {
-    const refused = this.#access.check(principal, 'token', 'cluster.read');
+    const refused = this.#access.check(principal, 'status', 'cluster.read');
     if (refused !== undefined) return refused;
     const partitions = await this.#backend.partitionStatus();
     if (this.#access.holds(principal, 'monitor')) return partitions;

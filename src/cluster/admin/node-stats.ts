@@ -27,6 +27,14 @@ export interface NodeFigures extends Counters {
   readonly transactions?:
     { readonly conflicts: number; readonly unresolved: number; readonly oldestMs: number } | undefined;
   readonly certificateExpiresAtMs?: number | undefined;
+  readonly auth?: AuthFigures | undefined;
+}
+
+/** From the tokens that the node last knew. Expired ones are omitted. */
+export interface AuthFigures {
+  readonly required: boolean;
+  readonly adminTokens: number;
+  readonly expiring: readonly { readonly id: string; readonly admin: boolean; readonly expiresAtMs: number }[];
 }
 
 export interface NodeStats {
@@ -58,9 +66,21 @@ function decodeFigures(payload: unknown): NodeFigures | undefined {
     descriptors: decodeCounts(fields['descriptors'], 'open', 'limit'),
     transactions: decodeCounts(fields['transactions'], 'conflicts', 'unresolved', 'oldestMs'),
     certificateExpiresAtMs: isWallMs(certificateExpiresAtMs) ? certificateExpiresAtMs : undefined,
+    auth: decodeAuth(fields['auth']),
     requests: { ...requests, seconds: requestSeconds },
     fsync: { seconds: fsyncSeconds },
   };
+}
+
+function decodeAuth(payload: unknown): AuthFigures | undefined {
+  const { required, adminTokens, expiring } = fieldsOf(payload);
+  if (typeof required !== 'boolean' || !isCount(adminTokens) || !Array.isArray(expiring)) return undefined;
+  const tokens = expiring.map(fieldsOf).flatMap(({ id, admin, expiresAtMs }) => {
+    return typeof id === 'string' && typeof admin === 'boolean' && isWallMs(expiresAtMs)
+      ? { id, admin, expiresAtMs }
+      : [];
+  });
+  return { required, adminTokens, expiring: tokens };
 }
 
 /** A time that `Date` can represent. */

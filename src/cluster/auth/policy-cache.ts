@@ -11,7 +11,9 @@ import type { Logger } from '../../base/logger.ts';
 import type { AuthConfig } from '../../config/config.ts';
 import type { Clock } from '../../ports/clock.ts';
 import type { IdentityStore } from '../../ports/identity.ts';
+import type { KnownTokensStore } from '../../ports/storage.ts';
 import type { Revised } from '../map/records.ts';
+import { KnownTokens } from './known-tokens.ts';
 import type { Bootstrap } from './policy-changes.ts';
 import type { Confirmation, ConfirmRequest } from './policy-leader.ts';
 import { emptyPolicy, isLiveAdmin, type Policy } from './policy.ts';
@@ -19,6 +21,7 @@ import { emptyPolicy, isLiveAdmin, type Policy } from './policy.ts';
 export interface PolicyCachePorts {
   readonly config: AuthConfig;
   readonly identity: Pick<IdentityStore, 'identity' | 'authPromised' | 'saveAuthPromised'>;
+  readonly knownTokens?: KnownTokensStore | undefined;
   readonly clock: Clock;
   /** Asks the metadata leader. Undefined if none responded by the deadline. */
   readonly confirm: (request: ConfirmRequest, deadlineAt: number) => Promise<Confirmation | undefined>;
@@ -32,6 +35,7 @@ const confirmTimeoutMs = 5000;
 export class PolicyCache {
   /** Resolves with the first confirmation. */
   readonly confirmed: Promise<void>;
+  readonly lastKnown: KnownTokens;
   readonly #ports: PolicyCachePorts;
   readonly #maxAgeMs: number;
   readonly #bootstrapTokens: Bootstrap['tokens'];
@@ -48,6 +52,7 @@ export class PolicyCache {
   constructor(ports: PolicyCachePorts) {
     const { config, identity } = ports;
     this.#ports = ports;
+    this.lastKnown = new KnownTokens(ports.knownTokens);
     this.#maxAgeMs = config.allowStalePolicy ? Infinity : config.policyMaxAgeMs;
     this.#bootstrapTokens = [
       ...bootstrapToken(config.bootstrapTokenHash, 'admin'),
@@ -125,6 +130,7 @@ export class PolicyCache {
     if (answer.policy !== null && (this.#copy === before || answer.revision > this.#copy.revision)) {
       this.#copy = { record: answer.policy, revision: answer.revision };
     }
+    this.lastKnown.replace(this.#copy.record.tokens);
     const isFirst = this.#confirmedAt === undefined;
     this.#confirmedAt = Math.max(this.#confirmedAt ?? sentAt, sentAt);
     if (this.#copy.record.state !== 'disabled') this.promise();
@@ -141,7 +147,9 @@ export class PolicyCache {
     this.refresh(clock.monotonicMs() + confirmTimeoutMs).catch(onFailure);
     const isStale = this.#required && (this.ageMs() ?? 0) > config.policyMaxAgeMs;
     if (isStale && !this.#wasStale) {
-      const consequence = config.allowStalePolicy ? 'revoked tokens may be accepted' : 'refusing requests';
+      const consequence = config.allowStalePolicy
+        ? 'revoked tokens may be accepted'
+        : 'refusing requests, except for status and metrics';
       logger.error(`cannot confirm tokens and roles with the metadata group: ${consequence}`);
     }
     if (!isStale && this.#wasStale) logger.info('tokens and roles are confirmed again');

@@ -21,6 +21,7 @@ export const clusterRoutes: readonly Route[] = [
   {
     path: '/v1/cluster',
     access: 'token',
+    isStatus: true,
     operation: 'cluster',
     methods: reading,
     answer: async (context, exchange) => {
@@ -31,6 +32,7 @@ export const clusterRoutes: readonly Route[] = [
   {
     path: '/v1/cluster/partitions',
     access: 'token',
+    isStatus: true,
     operation: 'cluster',
     methods: reading,
     answer: async (context, exchange) => {

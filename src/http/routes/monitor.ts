@@ -50,9 +50,12 @@ function parseLimit(query: string): number | Failure {
 
 function statsInJson({ id, reachable, figures }: NodeStats): object {
   if (figures === undefined) return { id, reachable };
-  const { certificateExpiresAtMs: expiresAtMs, ...others } = figures;
+  const { certificateExpiresAtMs: expiresAtMs, auth, ...others } = figures;
   const certificate = expiresAtMs === undefined ? undefined : { expiresAt: new Date(expiresAtMs).toISOString() };
-  return { id, reachable, ...others, certificate };
+  const expiring = auth?.expiring.map(({ expiresAtMs: atMs, ...token }) => {
+    return { ...token, expiresAt: new Date(atMs).toISOString() };
+  });
+  return { id, reachable, ...others, certificate, auth: auth && { ...auth, expiring } };
 }
 
 function eventInJson({ atMs, type, partition, node, detail }: ClusterEvent): object {

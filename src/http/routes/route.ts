@@ -9,7 +9,9 @@ export interface Route {
   /** A whole path; ending in a slash, one with a variable rest; with `{id}` in it, one with a variable segment there. */
   readonly path: string;
   /** What a caller needs, whatever the method. Keys are authorized by the service, so their routes need only `token`. */
-  readonly access: Permission | 'public';
+  readonly access: Exclude<Permission, 'status'> | 'public';
+  /** A route for any token that also works without a quorum, as all `monitor` routes do. See `Permission`. */
+  readonly isStatus?: true;
   /** What a request of it is, for metrics and logs. A function: by its method. */
   readonly operation: Operation | ((method: string) => Operation);
   /** All others are answered 405. */

@@ -13,7 +13,7 @@ import type { Actor, AuditLog } from './audit-log.ts';
 import { KeyRanges } from './key-ranges.ts';
 
 export interface AccessControlPorts {
-  readonly policy: Pick<PolicyCache, 'required' | 'current' | 'follow' | 'onChange'>;
+  readonly policy: Pick<PolicyCache, 'required' | 'current' | 'lastKnown' | 'follow' | 'onChange'>;
   readonly audit: AuditLog;
   readonly clock: Pick<Clock, 'wallMs'>;
 }
@@ -59,7 +59,7 @@ export class AccessControl implements KeyAccess {
     const token = this.#identify(principal);
     if (token.type === 'token') this.requests.valid += 1;
     else this.requests[token === noToken ? 'none' : token === stalePolicy ? 'unverified' : 'invalid'] += 1;
-    return this.required ? this.#audited(principal, action, permit(token, permission)) : undefined;
+    return this.required ? this.#audited(principal, action, this.#decide(principal, permission, token)) : undefined;
   }
 
   /** `action` names the request in the audit log. It must not contain client input. */
@@ -69,7 +69,7 @@ export class AccessControl implements KeyAccess {
 
   /** Like `check`, even on a node that requires no tokens. */
   verify(principal: Principal, permission: Permission, action: string): Refusal | undefined {
-    return this.#audited(principal, action, permit(this.#identify(principal), permission));
+    return this.#audited(principal, action, this.#decide(principal, permission));
   }
 
   /** The caller's token and the policy that it was found in, even on a node that requires no tokens. */
@@ -82,7 +82,7 @@ export class AccessControl implements KeyAccess {
 
   /** For what is omitted from a response instead of refused. */
   holds(principal: Principal, permission: Permission): boolean {
-    return !this.required || permit(this.#identify(principal), permission) === undefined;
+    return !this.required || this.#decide(principal, permission) === undefined;
   }
 
   readonly authorize: Authorize = (principal, kind, keys) => {
@@ -100,6 +100,15 @@ export class AccessControl implements KeyAccess {
 
   actorOf({ id, tokenHash, address }: Principal): Actor {
     return { tokenId: id || undefined, tokenName: this.#byHash.get(tokenHash ?? '')?.record.name, address };
+  }
+
+  #decide(principal: Principal, permission: Permission, token = this.#identify(principal)): Refusal | undefined {
+    if (token.type === 'token') return permit(token.record, permission);
+    if (token !== stalePolicy || (permission !== 'status' && permission !== 'monitor')) return token;
+    // An outage must stay visible. An unknown token may be newer than what this node knows, so it is not called invalid.
+    const record = this.#ports.policy.lastKnown.find(principal.tokenHash ?? '');
+    if (record === undefined) return stalePolicy;
+    return isExpired(record, this.#ports.clock.wallMs()) ? expiredToken : permit(record, permission);
   }
 
   #identify({ tokenHash }: Principal): KnownToken | Refusal {
@@ -132,10 +141,9 @@ export function prefixesOf(policy: Policy, roles: readonly string[], kind: Acces
   return [...new Set(prefixes)].map((prefix) => Buffer.from(prefix, 'base64'));
 }
 
-function permit(token: KnownToken | Refusal, permission: Permission): Refusal | undefined {
-  if (token.type === 'refused') return token;
-  const { roles } = token.record;
-  if (permission === 'token' || roles.includes(permission) || roles.includes('admin')) return undefined;
+function permit({ roles }: TokenRecord, permission: Permission): Refusal | undefined {
+  if (permission === 'token' || permission === 'status') return undefined;
+  if (roles.includes(permission) || roles.includes('admin')) return undefined;
   return refusal('forbidden', `This request needs a token with the ${permission} role.`);
 }
 

@@ -9,6 +9,7 @@ export const identityName = 'identity.json';
 export const anchorName = 'anchor';
 export const markerName = 'in-doubt.json';
 export const noteName = 'rebuilding.json';
+export const knownTokensName = 'known-tokens.json';
 export const lockName = 'lock';
 /** Exists while `flotilla unquarantine` installs files. */
 export const journalName = 'unquarantine.json';
@@ -22,6 +23,7 @@ const ownNames: ReadonlySet<string> = new Set([
   anchorName,
   markerName,
   noteName,
+  knownTokensName,
   lockName,
   ...databaseNames.flatMap((name) => [name, `${name}.syncpoints`]),
   'log.old',
