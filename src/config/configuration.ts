@@ -3,6 +3,7 @@
  * setting records its source, for error messages and `flotilla config`.
  */
 import { dirname, resolve } from 'node:path';
+import { isDeepStrictEqual } from 'node:util';
 import { formatAddress, isWildcard } from '../base/addresses.ts';
 import { isSameAddress, withScheme } from '../base/url-scheme.ts';
 import type { AdvertiseOrigins, Config } from './config.ts';
@@ -65,7 +66,7 @@ export function loadConfiguration(input: ConfigurationInput): ConfigurationResul
   for (const problem of checkTogether(config)) draft.add(problem);
   if (draft.hasProblems()) return bad(draft);
   const advertiseOrigins = { http: advertiseOrigin(draft, 'http'), peer: advertiseOrigin(draft, 'peer') };
-  const notices = [...draft.notices, ...bootstrapMismatches(config)];
+  const notices = [...draft.notices, ...bootstrapMismatches(config), ...ignoredLabels(config)];
   return { type: 'ok', config, settings: draft.settings(), advertiseOrigins, notices };
 }
 
@@ -85,6 +86,17 @@ function bootstrapMismatches(config: Config): string[] {
     if (listed === undefined || isSameAddress(listed[listener], advertise)) return [];
     return `${listener}.advertise is ${advertise}, but bootstrap.nodes lists ${listed[listener]}: they should differ only if this node has moved`;
   });
+}
+
+/** Every initial member must compute the same placement, so only the labels in the shared list count. */
+function ignoredLabels({ nodeId, labels, bootstrap }: Config): string[] {
+  const listed = bootstrap?.nodes.find((member) => member.nodeId === nodeId);
+  if (listed === undefined || Object.keys(labels).length === 0) return [];
+  if (isDeepStrictEqual({ ...labels }, { ...listed.labels })) return [];
+  return [
+    `labels is ${JSON.stringify(labels)}, but bootstrap.nodes lists ${JSON.stringify(listed.labels ?? {})} for ` +
+      `${nodeId}, and placement uses that: give an initial member its labels in bootstrap.nodes, before the first start`,
+  ];
 }
 
 function bad(draft: Draft): ConfigurationResult {

@@ -414,6 +414,18 @@ describe('the environment', () => {
   });
 });
 
+it('warns of labels that differ from the bootstrap entry, which is what placement uses', () => {
+  const noticesOf = (labels: object, listed?: object) => {
+    const nodes = good.bootstrap.nodes.map((node) => ({ ...node, labels: listed }));
+    const loaded = load({ file: writeFile({ ...good, labels, bootstrap: { ...good.bootstrap, nodes } }) });
+    return loaded.type === 'ok' ? loaded.notices : loaded.problems;
+  };
+  expect(noticesOf({ host: 'a' })).toEqual([expect.stringContaining('{"host":"a"}, but bootstrap.nodes lists {} for')]);
+  expect(noticesOf({ host: 'a' }, { host: 'b' })).toHaveLength(1);
+  expect(noticesOf({ host: 'a', zone: 'z' }, { zone: 'z', host: 'a' })).toEqual([]);
+  expect(noticesOf({}, { host: 'b' })).toEqual([]);
+});
+
 it('accepts an advertised address that the bootstrap list does not have, with a notice', () => {
   const file = writeFile({ ...good, http: { port: 7001, advertise: 'http://127.0.0.1:7009' } });
   const notices = [expect.stringContaining('http.advertise is http://127.0.0.1:7009, but bootstrap.nodes lists')];
