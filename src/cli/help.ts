@@ -65,8 +65,15 @@ export const helpGroups: Readonly<Record<string, Examples>> = {
     upgrade: ['flotilla upgrade status', 'flotilla upgrade finalize'],
   },
   'Secure the cluster': {
-    init: ['flotilla init --nodes n1=db1,n2=db2,n3=db3 --out cluster'],
-    cert: ['flotilla cert issue n4=db4 --dir cluster', 'flotilla cert renew --dir cluster --days 365'],
+    init: [
+      'flotilla init --nodes n1=db1,n2=db2,n3=db3 --out cluster',
+      'flotilla init --nodes a=db1,b=db2,c=db3 --nodes-per-host 4 --out cluster',
+    ],
+    cert: [
+      'flotilla cert issue n4=db4 --dir cluster',
+      'flotilla cert renew --dir cluster --days 365',
+      'flotilla cert forget n2 --dir cluster',
+    ],
     role: [
       'flotilla role put shop --read shop/ --write shop/',
       'flotilla role get shop',

@@ -2,9 +2,16 @@
 import { join, resolve } from 'node:path';
 import { redactTokens } from '../base/tokens.ts';
 import { nodeDays } from '../pki/certificates.ts';
-import { addNodes, clusterFiles, createCluster, renewNodes, type Issued } from '../pki/cluster-directory.ts';
-import { nodeFiles, urlOf } from '../pki/node-config.ts';
-import { parseHost, parseNodes } from '../pki/node-list.ts';
+import {
+  addNodes,
+  clusterFiles,
+  createCluster,
+  forgetNodes,
+  renewNodes,
+  type Issued,
+} from '../pki/cluster-directory.ts';
+import { nodeFiles, sharedDiskReserves, urlOf } from '../pki/node-config.ts';
+import { hostLabel, onHostOf, parseHost, parseNodes, repeatPerHost } from '../pki/node-list.ts';
 import { SetupError } from '../pki/setup-error.ts';
 import { commandName, shellQuote } from './installation.ts';
 import { usageExitCode } from './report.ts';
@@ -14,7 +21,8 @@ export interface InitOptions {
   readonly nodes: readonly string[];
   readonly out: string;
   readonly clusterName: string;
-  readonly partitions: number;
+  readonly nodesPerHost?: number;
+  readonly partitions?: number;
   readonly replicationFactor?: string;
   readonly altNames?: readonly string[];
   readonly days?: number;
@@ -25,25 +33,36 @@ export interface CertOptions {
   readonly days?: number;
 }
 
+export interface IssueOptions extends CertOptions {
+  readonly nodesPerHost?: number;
+}
+
 /** The limit of `bootstrap.nodes`. */
 const initialMembersMax = 256;
+/** With several partitions per node, every node leads some, and the cluster can grow. */
+const defaultPartitions = { perNode: 4, min: 12 } as const;
 
 export function runInit(options: InitOptions): Promise<void> {
   return report(async () => {
-    const { out: directory, clusterName, partitions, altNames = [], days = nodeDays } = options;
-    const count = options.nodes.length;
+    const { out: directory, clusterName, nodesPerHost = 1, altNames = [], days = nodeDays } = options;
+    const count = options.nodes.length * nodesPerHost;
     if (count < 1 || count > initialMembersMax) {
-      throw new SetupError(`--nodes takes 1 to ${initialMembersMax} nodes, like n1=10.0.0.1,n2=10.0.0.2,n3=10.0.0.3.`);
+      throw new SetupError(
+        `--nodes takes 1 to ${initialMembersMax} nodes in all, like n1=10.0.0.1,n2=10.0.0.2,n3=10.0.0.3.`,
+      );
     }
+    const partitions = options.partitions ?? Math.max(defaultPartitions.min, defaultPartitions.perNode * count);
     const replicationFactor = Number(options.replicationFactor ?? (count < 3 ? 1 : 3));
     if (replicationFactor > count) {
       throw new SetupError(`--replication-factor ${replicationFactor} needs at least as many nodes, not ${count}.`);
     }
-    const inventory = { clusterName, altNames: altNames.map(parseHost), nodes: parseNodes(options.nodes) };
+    const nodes = parseNodes(repeatPerHost(options.nodes, nodesPerHost));
+    const inventory = { clusterName, altNames: altNames.map(parseHost), nodes };
     const issued = await createCluster({ directory, days }, inventory, { partitions, replicationFactor });
     return [
       `Created cluster ${clusterName} in ${directory} (partitions: ${partitions}, replicas of each: ${replicationFactor}).`,
       ...(replicationFactor === 1 ? ['Data is not replicated until you add nodes and run: flotilla replicas 3'] : []),
+      ...tooFewHosts(issued, replicationFactor),
       `Keep ${clusterFiles.caKey} and ${clusterFiles.adminToken} secret, and back them up. The nodes need neither.`,
       expiry(issued, directory),
       '',
@@ -54,12 +73,14 @@ export function runInit(options: InitOptions): Promise<void> {
   });
 }
 
-export function runIssue(entries: readonly string[], { dir: directory, days = nodeDays }: CertOptions): Promise<void> {
+export function runIssue(entries: readonly string[], options: IssueOptions): Promise<void> {
   return report(async () => {
+    const { dir: directory, days = nodeDays, nodesPerHost = 1 } = options;
     if (entries.length === 0) throw new SetupError('name the node to add, like n4=10.0.0.4.');
-    const issued = await addNodes({ directory, days }, entries);
+    const issued = await addNodes({ directory, days }, repeatPerHost(entries, nodesPerHost));
     return [
       `Created ${names(issued)} in ${directory}. A node joins the cluster when it starts.`,
+      ...outdatedReserves(issued),
       expiry(issued, directory),
       '',
       ...startLines(issued, directory),
@@ -76,6 +97,36 @@ export function runRenew(nodeIds: readonly string[], { dir: directory, days = no
       `Copy each node's ${nodeFiles.cert} and ${nodeFiles.key} to its machine. A running node loads them by itself.`,
     ];
   });
+}
+
+export function runForget(nodeIds: readonly string[], { dir: directory }: CertOptions): Promise<void> {
+  return report(() => {
+    if (nodeIds.length === 0) throw new SetupError('name the node to forget, like n4.');
+    forgetNodes(directory, nodeIds);
+    return [
+      `Dropped ${nodeIds.join(', ')} from ${join(directory, clusterFiles.inventory)}. The cluster itself is not changed.`,
+      `Delete what is left in ${nodeIds.map((nodeId) => join(directory, nodeId)).join(', ')}: it includes a private key.`,
+    ];
+  });
+}
+
+/** On one or two hosts, one of them holds a majority of each partition, whatever the replication factor. */
+function tooFewHosts({ nodes }: Issued, replicationFactor: number): string[] {
+  const hosts = new Set(nodes.map(hostLabel)).size;
+  if (replicationFactor === 1 || hosts >= 3) return [];
+  return [`The nodes are on ${hosts === 1 ? 'one host' : 'two hosts'}. Surviving the loss of a host takes three.`];
+}
+
+/** The configuration of an existing node is on its machine, where this command cannot change it. */
+function outdatedReserves({ nodes, inventory }: Issued): string[] {
+  const lines = nodes.flatMap((node) => {
+    const onHost = onHostOf(node, inventory.nodes);
+    const earlier = onHost.filter((other) => !nodes.includes(other));
+    if (earlier.length === 0) return [];
+    const storage = JSON.stringify(sharedDiskReserves(onHost.length));
+    return `${node.host} also runs ${names({ nodes: earlier })}. If the nodes share a volume, set there: "storage": ${storage}`;
+  });
+  return [...new Set(lines)];
 }
 
 function startLines({ nodes }: Issued, directory: string): string[] {
@@ -107,7 +158,7 @@ function expiry({ expires }: Issued, directory: string): string {
   return `The certificates expire on ${expires.toISOString().slice(0, 10)}. Before then, run: ${renew}`;
 }
 
-function names({ nodes }: Issued): string {
+function names({ nodes }: Pick<Issued, 'nodes'>): string {
   return nodes.map(({ nodeId }) => nodeId).join(', ');
 }
 
@@ -116,7 +167,7 @@ function pathWord(...parts: readonly string[]): string {
 }
 
 /** Prints the lines that `work` returns, or its error in one line. */
-async function report(work: () => Promise<readonly string[]>): Promise<void> {
+async function report(work: () => readonly string[] | Promise<readonly string[]>): Promise<void> {
   try {
     process.stdout.write(`${(await work()).map(escapeField).join('\n')}\n`);
   } catch (error) {

@@ -1,6 +1,6 @@
 /** Declares `flotilla init` and `flotilla cert`. Their code is loaded only when they run. */
 import { InvalidArgumentError, Option, type Command } from 'commander';
-import type { CertOptions, InitOptions } from './init-run.ts';
+import type { CertOptions, InitOptions, IssueOptions } from './init-run.ts';
 
 const nodesHelp = 'ID=HOST or ID=HOST:HTTPPORT:PEERPORT, separated by commas';
 
@@ -10,8 +10,9 @@ export function addInitCommands(program: Command): void {
     .description('create the certificates, tokens and configuration of a secure cluster')
     .requiredOption('--nodes <list>', `the initial members: ${nodesHelp}`, list)
     .requiredOption('--out <directory>', 'where to write the files; nothing is overwritten', path)
+    .addOption(nodesPerHostOption())
     .option('--cluster-name <name>', 'name of the cluster', 'flotilla')
-    .option('--partitions <count>', 'number of partitions', upTo(4096), 12)
+    .option('--partitions <count>', 'number of partitions (default: 4 per node, and at least 12)', upTo(4096))
     .addOption(
       new Option(
         '--replication-factor <count>',
@@ -26,7 +27,8 @@ export function addInitCommands(program: Command): void {
   certOptions(cert.command('issue'))
     .description('create the certificate and configuration of a node that joins the cluster')
     .argument('<nodes...>', nodesHelp, list)
-    .action(async (nodes: string[], options: CertOptions) => (await import('./init-run.ts')).runIssue(nodes, options));
+    .addOption(nodesPerHostOption())
+    .action(async (nodes: string[], options: IssueOptions) => (await import('./init-run.ts')).runIssue(nodes, options));
   certOptions(cert.command('renew'))
     .description('replace the certificates and keys of nodes')
     .argument('[nodeIds...]', 'the nodes to renew (default: all)')
@@ -36,10 +38,23 @@ export function addInitCommands(program: Command): void {
         options,
       ),
     );
+  directoryOption(cert.command('forget'))
+    .description('drop removed nodes from the inventory, to free their addresses and stop renewing them')
+    .argument('<nodeIds...>', 'nodes that were removed from the cluster', list)
+    .action(async (ids: string[], options: CertOptions) => (await import('./init-run.ts')).runForget(ids, options));
 }
 
 function certOptions(command: Command): Command {
-  return command.requiredOption('--dir <directory>', 'the directory that init created', path).addOption(daysOption());
+  return directoryOption(command).addOption(daysOption());
+}
+
+function directoryOption(command: Command): Command {
+  return command.requiredOption('--dir <directory>', 'the directory that init created', path);
+}
+
+function nodesPerHostOption(): Option {
+  const description = 'run this many nodes for each entry, named ID-1, ID-2 and so on (default: 1)';
+  return new Option('--nodes-per-host <count>', description).argParser(upTo(64));
 }
 
 function daysOption(): Option {

@@ -10,7 +10,14 @@ import { newToken, tokenHash } from '../base/tokens.ts';
 import { readConfigFile } from '../config/file.ts';
 import { createCa, dayMs, issueNodeCertificate, type Credentials } from './certificates.ts';
 import { writeFiles, type File } from './files.ts';
-import { certificateHosts, checkInventory, formatInventory, parseInventory, type Inventory } from './inventory.ts';
+import {
+  certificateHosts,
+  checkInventory,
+  formatInventory,
+  formatPrometheusTargets,
+  parseInventory,
+  type Inventory,
+} from './inventory.ts';
 import { nodeConfig, nodeFiles, type Membership } from './node-config.ts';
 import { parseNodes, type NodeAddress } from './node-list.ts';
 import { SetupError } from './setup-error.ts';
@@ -21,6 +28,7 @@ export const clusterFiles = {
   adminToken: 'admin.token',
   joinToken: 'join.token',
   inventory: 'inventory.json',
+  prometheusTargets: 'prometheus-targets.json',
 } as const;
 
 export interface Target {
@@ -31,6 +39,8 @@ export interface Target {
 
 export interface Issued {
   readonly nodes: readonly NodeAddress[];
+  /** With all nodes of the cluster. */
+  readonly inventory: Inventory;
   readonly expires: Date;
 }
 
@@ -59,11 +69,11 @@ export async function createCluster(
     { path: join(directory, clusterFiles.ca), text: issuer.ca.cert, isPublic: true },
     { path: join(directory, clusterFiles.adminToken), text: `${adminToken}\n` },
     { path: join(directory, clusterFiles.joinToken), text: `${joinToken}\n` },
-    inventoryFile(issuer),
+    ...inventoryFiles(directory, inventory),
     ...(await nodeDirectories(issuer, nodes, { type: 'bootstrap', nodes, ...shape, ...hashes }, joinToken)),
   ];
   writeFiles({ create });
-  return { nodes, expires: issuer.expires };
+  return { nodes, inventory, expires: issuer.expires };
 }
 
 /** Creates the directories of nodes that join the cluster. `entries` are as for `parseNodes`. */
@@ -74,22 +84,36 @@ export async function addNodes(target: Target, entries: readonly string[]): Prom
   const issuer = issuerOf(target, inventory, readCa(target.directory));
   const joinToken = read(target.directory, clusterFiles.joinToken).trim();
   const create = await nodeDirectories(issuer, nodes, { type: 'join', nodes: before.nodes }, joinToken);
-  whileUnchanged(target.directory, before, () => writeFiles({ create, replace: [inventoryFile(issuer)] }));
-  return { nodes, expires: issuer.expires };
+  whileUnchanged(target.directory, before, () =>
+    writeFiles({ create, replace: inventoryFiles(target.directory, inventory) }),
+  );
+  return { nodes, inventory, expires: issuer.expires };
 }
 
 /** Replaces the certificates and keys of these nodes, or of all if none is named. Their other files are not touched. */
 export async function renewNodes(target: Target, nodeIds: readonly string[]): Promise<Issued> {
   const inventory = readInventory(target.directory);
-  const known = inventory.nodes.map(({ nodeId }) => nodeId);
-  const unknown = nodeIds.find((nodeId) => !known.includes(nodeId));
-  if (unknown !== undefined) {
-    throw new SetupError(`unknown node ${JSON.stringify(unknown)}. Choose from ${known.join(', ')}.`);
-  }
+  requireKnown(inventory, nodeIds);
   const nodes = inventory.nodes.filter(({ nodeId }) => nodeIds.length === 0 || nodeIds.includes(nodeId));
   const issuer = issuerOf(target, inventory, readCa(target.directory));
   writeFiles({ replace: (await Promise.all(nodes.map((node) => certificateFiles(issuer, node)))).flat() });
-  return { nodes, expires: issuer.expires };
+  return { nodes, inventory, expires: issuer.expires };
+}
+
+/** Drops nodes from the inventory. Their directories stay, because a node that ran in place has its data there. */
+export function forgetNodes(directory: string, nodeIds: readonly string[]): void {
+  const before = readInventory(directory);
+  requireKnown(before, nodeIds);
+  const nodes = before.nodes.filter(({ nodeId }) => !nodeIds.includes(nodeId));
+  if (nodes.length === 0) throw new SetupError('at least one node must remain, through which new nodes can join.');
+  whileUnchanged(directory, before, () => writeFiles({ replace: inventoryFiles(directory, { ...before, nodes }) }));
+}
+
+function requireKnown({ nodes }: Inventory, nodeIds: readonly string[]): void {
+  const known = nodes.map(({ nodeId }) => nodeId);
+  const unknown = nodeIds.find((nodeId) => !known.includes(nodeId));
+  if (unknown === undefined) return;
+  throw new SetupError(`unknown node ${JSON.stringify(unknown)}. Choose from ${known.join(', ')}.`);
 }
 
 /** Two commands at once must not drop each other's node from the inventory: its certificate would not be renewed. */
@@ -129,7 +153,7 @@ async function nodeDirectories(
     const directory = join(issuer.directory, node.nodeId);
     refuseExisting(directory);
     files.push(
-      { path: join(directory, nodeFiles.config), text: nodeConfig(issuer.inventory.clusterName, node, membership) },
+      { path: join(directory, nodeFiles.config), text: nodeConfig(issuer.inventory, node, membership) },
       { path: join(directory, nodeFiles.ca), text: issuer.ca.cert, isPublic: true },
       { path: join(directory, nodeFiles.joinToken), text: `${joinToken}\n` },
       ...(await certificateFiles(issuer, node)),
@@ -148,8 +172,11 @@ async function certificateFiles({ directory, inventory, ca, expires }: Issuer, n
   ];
 }
 
-function inventoryFile({ directory, inventory }: Issuer): File {
-  return { path: join(directory, clusterFiles.inventory), text: formatInventory(inventory) };
+function inventoryFiles(directory: string, inventory: Inventory): File[] {
+  return [
+    { path: join(directory, clusterFiles.inventory), text: formatInventory(inventory) },
+    { path: join(directory, clusterFiles.prometheusTargets), text: formatPrometheusTargets(inventory), isPublic: true },
+  ];
 }
 
 function refuseExisting(path: string): void {

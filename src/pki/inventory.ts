@@ -1,6 +1,6 @@
 /** What `flotilla init` records about a cluster, so that `flotilla cert` works after the nodes' directories are gone. */
 import { nodeIdPattern } from '../api/member-fields.ts';
-import { formatNode, parseHost, parseNodes, type NodeAddress } from './node-list.ts';
+import { formatNode, hostLabel, hostPort, parseHost, parseNodes, type NodeAddress } from './node-list.ts';
 import { SetupError } from './setup-error.ts';
 
 export interface Inventory {
@@ -12,6 +12,15 @@ export interface Inventory {
 
 export function formatInventory({ clusterName, altNames, nodes }: Inventory): string {
   return `${JSON.stringify({ clusterName, altNames, nodes: nodes.map(formatNode) }, undefined, 2)}\n`;
+}
+
+/** The nodes in the format of Prometheus's `file_sd_configs`. */
+export function formatPrometheusTargets({ nodes }: Inventory): string {
+  const groups = nodes.map((node) => ({
+    targets: [hostPort(node.host, node.httpPort)],
+    labels: { host: hostLabel(node) },
+  }));
+  return `${JSON.stringify(groups, undefined, 2)}\n`;
 }
 
 /** Operators may edit the file, so it passes the same checks as the command line. */

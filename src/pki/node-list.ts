@@ -25,16 +25,23 @@ export function parseNodes(entries: readonly string[], existing: readonly NodeAd
   const ids = new Set<string>();
   const owners = new Map<string, string>();
   const socket = (host: string, port: number): string => hostPort(host === 'localhost' ? '127.0.0.1' : host, port);
+  const orForget = (owner: string): string =>
+    existing.some(({ nodeId }) => nodeId === owner)
+      ? ` If ${owner} was removed from the cluster, first run "flotilla cert forget ${owner}".`
+      : '';
   const claim = (nodeId: string, host: string, port: number): void => {
     const owner = owners.get(socket(host, port));
     if (owner !== undefined) {
-      throw new SetupError(`${nodeId} cannot use ${hostPort(host, port)}: ${owner} uses it. Choose another port.`);
+      const conflict = `${nodeId} cannot use ${hostPort(host, port)}: ${owner} uses it`;
+      throw new SetupError(`${conflict}. Choose another port.${orForget(owner)}`);
     }
     owners.set(socket(host, port), nodeId);
   };
   for (const { nodeId, host, httpPort, peerPort } of [...existing, ...parsed]) {
     // Ids name directories and are compared with DNS names, and both may ignore case.
-    if (ids.has(nodeId.toLowerCase())) throw new SetupError(`the node id ${nodeId} is taken. Choose another.`);
+    if (ids.has(nodeId.toLowerCase())) {
+      throw new SetupError(`the node id ${nodeId} is taken. Choose another.${orForget(nodeId)}`);
+    }
     ids.add(nodeId.toLowerCase());
     for (const port of [httpPort, peerPort]) if (port !== undefined) claim(nodeId, host, port);
   }
@@ -47,13 +54,42 @@ export function parseNodes(entries: readonly string[], existing: readonly NodeAd
   });
 }
 
+/**
+ * Turns each entry into `count` entries on its host: `a=HOST` becomes `a-1=HOST`, `a-2=HOST` and so on. Ports that an
+ * entry names are those of its first node, and count up from there.
+ */
+export function repeatPerHost(entries: readonly string[], count: number): readonly string[] {
+  if (count === 1) return entries;
+  return entries.map(parseEntry).flatMap(({ nodeId, host, httpPort, peerPort }) =>
+    Array.from({ length: count }, (_, index) => {
+      const id = `${nodeId}-${index + 1}`;
+      if (httpPort === undefined || peerPort === undefined) return `${id}=${bracketed(host)}`;
+      return formatNode({ nodeId: id, host, httpPort: httpPort + index, peerPort: peerPort + index });
+    }),
+  );
+}
+
+/** The node's `host` label, which nodes on one machine share. Two names of a machine are not recognized, except these. */
+export function hostLabel({ host }: Pick<NodeAddress, 'host'>): string {
+  return host === 'localhost' || host === '::1' ? '127.0.0.1' : host;
+}
+
+/** Those of `nodes` that run on the same machine as `node`. */
+export function onHostOf(node: NodeAddress, nodes: readonly NodeAddress[]): NodeAddress[] {
+  return nodes.filter((other) => hostLabel(other) === hostLabel(node));
+}
+
 /** The inverse of `parseNodes`. */
 export function formatNode({ nodeId, host, httpPort, peerPort }: NodeAddress): string {
   return `${nodeId}=${hostPort(host, httpPort)}:${peerPort}`;
 }
 
 export function hostPort(host: string, port: number): string {
-  return `${host.includes(':') ? `[${host}]` : host}:${port}`;
+  return `${bracketed(host)}:${port}`;
+}
+
+function bracketed(host: string): string {
+  return host.includes(':') ? `[${host}]` : host;
 }
 
 /** Returns the canonical form of a DNS name or IP address, which is what clients compare with a certificate. */

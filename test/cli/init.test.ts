@@ -4,6 +4,7 @@ import { mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'n
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, expect, test } from 'vitest';
+import { defaults } from '../../src/config/config.ts';
 import { run } from './program.ts';
 
 let cwd: string;
@@ -12,6 +13,18 @@ afterEach(() => rmSync(cwd, { recursive: true }));
 
 const flotilla = (line: string) => run(line.split(' '), { cwd });
 const read = (path: string) => readFileSync(join(cwd, path), 'utf8');
+
+interface NodeConfig {
+  labels: object;
+  storage?: object;
+  bootstrap: { partitions: number; nodes: { nodeId: string; peer: string; labels: { host: string } }[] };
+}
+const config = (nodeId: string) => JSON.parse(read(`c/${nodeId}/config.json`)) as NodeConfig;
+const reserves = (nodes: number) => ({
+  diskFreeBytesMin: nodes * defaults.storage.diskFreeBytesMin,
+  diskFreeBytesMargin: nodes * defaults.storage.diskFreeBytesMargin,
+  diskFreeBytesStop: nodes * defaults.storage.diskFreeBytesStop,
+});
 
 test('the flags shape the cluster and its certificates', async () => {
   const flags = '--cluster-name shop --partitions 5 --alt-names LB.example.com,::1 --days 10';
@@ -28,6 +41,58 @@ test('the flags shape the cluster and its certificates', async () => {
   expect(Math.round((Date.parse(validTo) - Date.now()) / 86_400_000)).toBe(10);
 });
 
+test('several nodes per host get labels, ports, partitions and disk reserves', async () => {
+  const { stdout } = await flotilla('init --nodes a=h1,b=[fd00::2],c=h3:8001:9001 --nodes-per-host 3 --out c');
+  expect(stdout).not.toContain('loss of a host');
+  const { labels, storage, bootstrap } = config('b-2');
+  expect(labels).toEqual({ host: 'fd00::2' });
+  expect(storage).toEqual(reserves(3));
+  expect(bootstrap.partitions).toBe(36);
+  expect(bootstrap.nodes.map(({ nodeId, peer, labels }) => `${nodeId} ${peer} ${labels.host}`)).toEqual([
+    ...[1, 2, 3].map((n) => `a-${n} h1:710${n} h1`),
+    ...[1, 2, 3].map((n) => `b-${n} [fd00::2]:710${n} fd00::2`),
+    ...[1, 2, 3].map((n) => `c-${n} h3:900${n} h3`),
+  ]);
+  expect(await flotilla('config --config c/b-2/config.json')).toMatchObject({ code: 0, stderr: '' });
+
+  const issued = await flotilla('cert issue d=h4 e=h1 --nodes-per-host 2 --dir c');
+  expect(config('d-2')).toMatchObject({ labels: { host: 'h4' }, storage: reserves(2) });
+  expect(config('e-1')).toMatchObject({ labels: { host: 'h1' }, storage: reserves(5), peer: { port: 7104 } });
+  expect(issued.stdout.match(/^.* also runs .*?\./gm)).toEqual(['h1 also runs a-1, a-2, a-3.']);
+  const targets = JSON.parse(read('c/prometheus-targets.json')) as object[];
+  expect(targets).toHaveLength(13);
+  expect(targets[4]).toEqual({ targets: ['[fd00::2]:7002'], labels: { host: 'fd00::2' } });
+});
+
+test('a repeated host counts as one, also under the names of loopback', async () => {
+  const { stdout } = await flotilla('init --nodes n1=localhost,n2=127.0.0.1,n3=H --out c');
+  expect(stdout).toContain('The nodes are on two hosts');
+  expect(config('n1').bootstrap).toMatchObject({
+    partitions: 12,
+    nodes: ['127.0.0.1', '127.0.0.1', 'h'].map((host) => ({ labels: { host } })),
+  });
+  expect([config('n1').storage, config('n3').storage]).toEqual([reserves(2), undefined]);
+});
+
+test('a forgotten node frees its address, and is neither renewed nor joined', async () => {
+  await flotilla('init --nodes n1=a,n2=b,n3=c --out c');
+  // The release ead60f5 wrote this inventory, and no scrape targets.
+  rmSync(join(cwd, 'c/prometheus-targets.json'));
+  const nodes = ['n1=a:7001:7101', 'n2=b:7001:7101', 'n3=c:7001:7101'];
+  writeFileSync(join(cwd, 'c/inventory.json'), JSON.stringify({ clusterName: 'flotilla', altNames: [], nodes }));
+
+  for (const entry of ['n4=b:7001:7101', 'n2=d']) {
+    expect((await flotilla(`cert issue ${entry} --dir c`)).stderr).toContain('run "flotilla cert forget n2"');
+  }
+  expect((await flotilla('cert forget n2 n9 --dir c')).stderr).toContain('unknown node "n9"');
+  expect((await flotilla('cert forget n1,n2 n3 --dir c')).stderr).toContain('at least one node must remain');
+  expect((await flotilla('cert forget n2 --dir c')).code).toBe(0);
+  expect((await flotilla('cert issue n4=b:7001:7101 --dir c')).code).toBe(0);
+  expect(config('n4')).toMatchObject({ join: ['https://a:7001', 'https://c:7001'] });
+  expect((await flotilla('cert renew --dir c')).stdout).toContain('Renewed n1, n3, n4 in');
+  expect(JSON.parse(read('c/prometheus-targets.json'))).toHaveLength(3);
+});
+
 test('one node is a valid cluster, with a warning', async () => {
   expect((await flotilla('init --nodes n1=localhost --out .')).stdout).toContain('Data is not replicated');
   expect((await flotilla('config --config n1/config.json')).stdout).toMatch(/^bootstrap.replicationFactor +1 /m);
@@ -40,6 +105,10 @@ test.each([
   ['init --nodes n1=a\x1b[2J --out c', /"a\\u001b\[2J" is not a valid host/],
   ['init --nodes n1=a,n2=b --out c --replication-factor 3', /at least as many nodes/],
   ['init --nodes n1=a --out c --partitions 4097', /1 to 4096/],
+  ['init --nodes n1=a --out c --nodes-per-host 0', /1 to 64/],
+  ['init --nodes a=a,b=b,c=c,d=d,e=e --out c --nodes-per-host 64', /1 to 256 nodes/],
+  ['init --nodes a=h:7001:7002 --out c --nodes-per-host 2', /a-2 cannot use h:7002/],
+  ['init --nodes a=h:65535:7002 --out c --nodes-per-host 2', /Ports range/],
   ['init --nodes n1=a --out c --cluster-name a/b', /invalid cluster name/],
   ['cert issue n4=d --dir c', /directory that "flotilla init" created/],
   [`init --nodes flt_${'a'.repeat(43)} --out c`, /invalid node "flt_\[redacted\]"/],

@@ -48,10 +48,10 @@ function configIn(nodeDirectory: string) {
   return loaded.config;
 }
 
-test('only certificates are readable by others', async () => {
+test('only certificates and scrape targets are readable by others', async () => {
   await init('n1=h');
   const modes = ['', ...paths()].map((path) => `${(statSync(join(directory, path)).mode & 0o777).toString(8)} ${path}`);
-  expect(modes.filter((line) => !/\b(ca|cert)\.pem$/.test(line))).toEqual([
+  expect(modes.filter((line) => !/\b(ca\.pem|cert\.pem|prometheus-targets\.json)$/.test(line))).toEqual([
     '700 ',
     '600 admin.token',
     '600 ca.key',
