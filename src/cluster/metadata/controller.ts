@@ -62,6 +62,9 @@ export interface ControllerPorts
 /** Any key does: reading it confirms that this node leads, and that all that was committed before is applied. */
 const confirmingKey = Buffer.from('?');
 
+/** Long enough for a restart. A drained node has no replica to wait for, so it does not get `replaceDownAfterMs`. */
+const drainedDownMsMax = 30_000;
+
 export class Controller {
   readonly #ports: ControllerPorts;
   readonly #moves: Moves;
@@ -340,10 +343,10 @@ export class Controller {
 
   /**
    * Removes draining nodes that hold no replica, according to the directory and their own report. Peers do not talk
-   * to a removed node, so it must learn first that its replicas were removed. A lost node's report is not awaited.
+   * to a removed node, so it must learn first that its replicas were removed. A dead node's report is not awaited.
    */
   async #retire(): Promise<void> {
-    const { map, state, writer, logger } = this.#ports;
+    const { map, state, writer, logger, clock } = this.#ports;
     const draining = [...state.nodes.values()].filter(({ record }) => record.standing === 'draining');
     const empty = draining.filter(({ record: { nodeId } }) =>
       allPartitions({ map }).every((id) => {
@@ -357,7 +360,9 @@ export class Controller {
     const cluster = this.#cluster();
     for (const { record, revision } of empty) {
       const { nodeId } = record;
-      const isDone = reports.get(nodeId)?.length === 0 || cluster.isLost(nodeId);
+      const downMs = clock.monotonicMs() - (this.#downSince.get(nodeId) ?? Infinity);
+      const isDead = cluster.isLost(nodeId) || (!cluster.isUp(nodeId) && downMs >= drainedDownMsMax);
+      const isDone = reports.get(nodeId)?.length === 0 || isDead;
       if (!isDone) {
         const partition = reports.get(nodeId)?.[0]?.partition;
         if (partition !== undefined) await removeUnlistedLearner(this.#ports, { partition, nodeId }, this.#deadline());

@@ -101,10 +101,19 @@ describe('a node is removed', () => {
     world.clinging.add('n3');
     await world.rest();
     world.up.delete('n3');
-    await world.rest(defaults.placement.replaceDownAfterMs - 10_000);
-    expect(world.standing('n3')).toBe('draining');
-    await world.rest();
+    await world.rest(25_000);
+    expect(world.standing('n3'), 'it may be restarting').toBe('draining');
+    await world.rest(10_000);
     expect(world.standing('n3')).toBe('removed');
+  });
+
+  test('one that died a minute ago leaves as soon as its replicas have moved', async () => {
+    const world = await fourNodes();
+    world.up.delete('n3');
+    await world.rest(60_000);
+    await world.remove('n3');
+    await world.rest();
+    expect([world.standing('n3'), world.loads(), world.astray()]).toEqual(['removed', { n1: 5, n2: 5, n4: 5 }, []]);
   });
 
   test('asked for again, it is the same; tried only, nothing is written', async () => {
