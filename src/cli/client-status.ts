@@ -20,10 +20,18 @@ export function statusLines(status: StoreStatus): string[] {
     `cluster ${name}: ${up} of ${members} nodes up, ${partitions.length} partitions`,
     ...table([['node', 'state', 'API', 'leads', 'replicas'], ...rows]).map((line) => `  ${line}`),
     ...(leaderless.length === 0 ? [] : [`without a leader: partitions ${leaderless.join(', ')}`]),
+    ...missingNodes(partitions),
     ...(replication === undefined || replication.pending === 0 ? [] : [replicationLine(replication)]),
     ...singleCopyWarning(status),
     ...(restoring.length === 0 ? [] : restoreLines(restoring)),
   ];
+}
+
+/** Names the nodes that the partitions without a leader wait for. Returns no line if there are none. */
+export function missingNodes(partitions: StoreStatus['partitions']): string[] {
+  const replicas = partitions.flatMap((partition) => (partition.leader === null ? partition.replicas : []));
+  const ids = new Set(replicas.filter(({ state }) => state === 'unreachable').map(({ nodeId }) => nodeId));
+  return ids.size === 0 ? [] : [`${[...ids].sort().join(', ')} ${ids.size === 1 ? 'is' : 'are'} unreachable`];
 }
 
 function restoreLines(closed: StoreStatus['partitions']): string[] {

@@ -12,6 +12,9 @@ const expiring = (days: number) => ({ expiresAt: new Date(nowMs + days * dayMs) 
 const failure = (code: FlotillaError['code']) =>
   new FlotillaError({ code, detail: 'No.', outcome: 'not_applied', retryable: false });
 
+const auth = { required: true, adminTokens: 1, expiring: [] };
+const withToken = (days: number, admin: boolean) => ({ ...auth, expiring: [{ id: 'abc', admin, ...expiring(days) }] });
+
 /** How n2 and the one partition differ from a healthy cluster. */
 interface Changes {
   readonly node?: Partial<NodeStatus>;
@@ -20,6 +23,8 @@ interface Changes {
   readonly replica?: Partial<ReplicaStatus>;
   readonly partition?: object;
   readonly pending?: number;
+  /** On every node. */
+  readonly auth?: object;
   readonly all?: Partial<Observation>;
 }
 
@@ -37,6 +42,7 @@ function observation(changes: Changes): Observation {
     disk: { freeBytes: 50 * GiB, totalBytes: 100 * GiB },
     descriptors: { open: 100, limit: 65_536 },
     certificate: expiring(100),
+    auth: { ...auth, ...changes.auth },
     fsync: fsyncs(990, 5, 4, 1, 0),
   };
   return {
@@ -63,6 +69,7 @@ function problems(changes: Changes): string[] {
 }
 
 const refused = { error: 'refused' };
+const dead = { probe: refused, stats: { reachable: false } };
 const ready = { nodeId: 'n2', reasons: [], warnings: [] };
 const alone = [{ nodeId: 'n1', role: 'leader', state: 'ok', lag: 0 }];
 
@@ -70,9 +77,13 @@ it.each<[Changes, RegExp]>([
   [{ node: { state: 'down' }, probe: refused }, /^fail reachability: n2 is down .*node drain n2/],
   [{ node: { state: 'down' } }, /^fail reachability: n2 is running, but its peers .*peer:1/],
   [{ probe: refused }, /^warn reachability: n2 cannot be reached from here .*http\.advertise/],
+  [{ node: { state: 'draining' }, probe: refused }, /^warn reachability: n2 cannot be reached from here .*firewall/],
+  [{ node: { state: 'draining' }, ...dead }, /^warn reachability: n2 is draining and down .*\| It is removed once/],
+  [{ node: { state: 'joining' }, ...dead }, /^warn reachability: n2 is joining and down .*node drain n2/],
   [{ probe: { ...ready, nodeId: 'n3' } }, /^fail reachability: .*but n3 responds there/],
   [{ probe: { ...ready, reasons: ['a', 'b'] } }, /^warn reachability: n2 is not ready: a \(and 1 more\)/],
   [{ partition: { leader: null } }, /^fail redundancy: no leader in 1 of 1 partition/],
+  [{ partition: { leader: null }, replica: { state: 'unreachable' } }, /^fail redundancy: .*; n2 is unreachable/],
   [{ partition: { restoring: true } }, /^fail redundancy: an unfinished restore/],
   [{ partition: { replicas: alone } }, /^warn redundancy: data has one copy.*\| Run: flotilla replicas 3/],
   [{ replica: { state: 'in_doubt' } }, /^warn redundancy: .*one more failure stops service/],
@@ -83,6 +94,11 @@ it.each<[Changes, RegExp]>([
   [{ stats: { certificate: expiring(13.5) } }, /^warn certificates: n2: expires in 13 days.*cert renew/],
   [{ stats: { certificate: expiring(-1) } }, /^fail certificates: n2: expired/],
   [{ node: { http: 'http://n2.test' } }, /^warn certificates: no TLS on n2/],
+  [{ auth: { required: false, adminTokens: 0 } }, /^warn tokens: no token is required on n1, n2, n3/],
+  [{ stats: { auth: { ...auth, required: false } } }, /^warn tokens: no token is required on n2 /],
+  [{ auth: { adminTokens: 0 } }, /^warn tokens: there is no valid admin token/],
+  [{ auth: withToken(1 / 24, true) }, /^warn tokens: admin token abc expires in 60 minutes .*token rotate abc/],
+  [{ auth: withToken(6.5, false) }, /^warn tokens: token abc expires in 6 days/],
   [{ stats: { disk: { freeBytes: 9 * GiB, totalBytes: 100 * GiB } } }, /^warn disk: n2: 9\.0 GiB of 100\.0 GiB/],
   [{ stats: { disk: { freeBytes: GiB, totalBytes: 2 * GiB } } }, /^warn disk: n2: 1\.0 GiB/],
   [{ probe: { ...ready, warnings: ['n2 is full'] } }, /^fail disk: n2 is full/],
@@ -98,6 +114,8 @@ it.each<[Changes, RegExp]>([
 
 it.each<[string, Changes]>([
   ['a healthy cluster', {}],
+  ['a token that lasts another week', { auth: withToken(7.5, true) }],
+  ['a node that does not report tokens', { stats: { auth: undefined } }],
   ['a slow fsync among very few', { stats: { fsync: fsyncs(10, 0, 0, 1, 0) } }],
   ['clocks that were read at different times', { stats: { timeMs: nowMs + 5000 }, all: { statsTookMs: 4500 } }],
   ['a system that reports no descriptors', { stats: { descriptors: undefined } }],
@@ -112,5 +130,5 @@ it.each([
   const all = { stats: failure(code), upgrade: failure(code) };
   const [first, ...skipped] = problems({ all, partition: { leader: null } });
   expect(first).toMatch(/^fail redundancy/);
-  expect(skipped).toEqual(Array(6).fill(expect.stringMatching(`^skip .*${advice}`)));
+  expect(skipped).toEqual(Array(7).fill(expect.stringMatching(`^skip .*${advice}`)));
 });

@@ -1,5 +1,6 @@
 /** The checks on the cluster as a whole. Except for versions, they work with every release and any token. */
 import { FlotillaError, type NodeStatus, type PartitionStatus } from '../../client/connect.ts';
+import { missingNodes } from '../client-status.ts';
 import { countOf } from '../report.ts';
 import { fail, orOk, skip, warn, type Check, type Finding } from './finding.ts';
 import type { Probe } from './observe.ts';
@@ -7,14 +8,29 @@ import type { Probe } from './observe.ts';
 /** As in `config/deploy/prometheus-alerts.yaml`. */
 const lagEntriesMax = 10_000;
 
-export const reachability: Check = ({ status: { nodes }, probes }) =>
-  orOk(
-    nodes.map((node) => nodeProblem(node, probes.get(node.nodeId) ?? { error: 'not tried' })),
+export const reachability: Check = ({ status: { nodes }, probes, stats }) => {
+  const seenByPeers = stats instanceof FlotillaError ? [] : stats.filter((node) => node.reachable).map(({ id }) => id);
+  return orOk(
+    nodes.map((node) => {
+      const probe = probes.get(node.nodeId) ?? { error: 'not tried' };
+      return nodeProblem(node, probe, seenByPeers.includes(node.nodeId));
+    }),
     `${nodes.length} of ${countOf(nodes.length, 'node')} ready and reachable from here`,
   );
+};
 
-function nodeProblem({ nodeId, http, peer, state }: NodeStatus, probe: Probe): Finding | undefined {
+/** The states `joining` and `draining` do not say whether a node is running. */
+function nodeProblem(node: NodeStatus, probe: Probe, isSeenByPeers: boolean): Finding | undefined {
+  const { nodeId, http, peer, state } = node;
   if ('error' in probe) {
+    if (state === 'draining' && !isSeenByPeers) {
+      const advice = 'It is removed once its replicas have moved and it has been down for 30 s. See: flotilla ops';
+      return warn(`${nodeId} is draining and down (${probe.error})`, advice);
+    }
+    if (state === 'joining' && !isSeenByPeers) {
+      const advice = `Start it and read its log, or give up on it with: flotilla node drain ${nodeId}`;
+      return warn(`${nodeId} is joining and down (${probe.error})`, advice);
+    }
     if (state === 'down') {
       const advice = `Start it and read its log. If it is lost, add a node and run: flotilla node drain ${nodeId}`;
       return fail(`${nodeId} is down (${probe.error})`, advice);
@@ -61,7 +77,10 @@ export const redundancy: Check = ({ status: { nodes, partitions, replication } }
   return orOk(
     [
       leaderless !== undefined &&
-        fail(`no leader in ${leaderless}`, `Bring back a majority of their nodes. ${listReplicas}`),
+        fail(
+          [`no leader in ${leaderless}`, ...missingNodes(partitions)].join('; '),
+          `Bring back a majority of their nodes. If they are lost, see docs/forced-recovery.md. ${listReplicas}`,
+        ),
       restoring !== undefined &&
         fail(`an unfinished restore has closed ${restoring}`, 'Let it finish, or run "flotilla restore" again.'),
       degraded !== undefined &&

@@ -8,6 +8,7 @@ import { reachability, redundancy, versions } from './cluster-checks.ts';
 import { fail, type Finding } from './finding.ts';
 import { certificates, clocks, descriptors, disk, fsync } from './node-checks.ts';
 import { observe, type Observation } from './observe.ts';
+import { tokens } from './token-check.ts';
 
 export interface DoctorWords extends ClientWords {
   readonly strict?: boolean;
@@ -15,7 +16,7 @@ export interface DoctorWords extends ClientWords {
 
 type NamedFinding = Finding & { readonly check: string };
 
-const checks = { reachability, redundancy, versions, certificates, disk, fsync, descriptors, clocks };
+const checks = { reachability, redundancy, versions, certificates, tokens, disk, fsync, descriptors, clocks };
 
 export function diagnose(observed: Observation): NamedFinding[] {
   return Object.entries(checks).flatMap(([check, run]) => run(observed).map((finding) => ({ check, ...finding })));

@@ -2,6 +2,7 @@
 import { afterAll, beforeAll, describe, expect, test, vi } from 'vitest';
 import { newToken } from '../../../src/base/tokens.ts';
 import { startCluster, type SecureTestCluster } from '../../../src/testing/cluster.ts';
+import { run } from '../../cli/program.ts';
 
 let cluster: SecureTestCluster;
 const tokens = { admin: '', monitor: '', join: '', revoked: '', expired: '', unknown: newToken() };
@@ -52,6 +53,16 @@ describe.each(['that keeps running', 'that restarts'])('without a quorum, a node
       const join = forMonitors.includes(target) ? 403 : 200;
       expect(seen, target).toEqual({ admin: 200, monitor: 200, join, revoked: 503, expired: 401, unknown: 503 });
     }
+  });
+
+  test('lets status and doctor name the missing nodes', async () => {
+    const access = ['--server', cluster.nodes[0]!.url, '--ca', 'ca.pem', '--timeout', '60s'];
+    const options = { environment: { FLOTILLA_TOKEN: tokens.monitor }, cwd: cluster.dataRoot };
+    const stdoutOf = async (command: string): Promise<string> => (await run([command, ...access], options)).stdout;
+    await expect.poll(() => stdoutOf('status'), { timeout: 60_000 }).toContain('n2, n3 are unreachable');
+    expect(await stdoutOf('doctor')).toMatch(
+      new RegExp(`n2 is down.*n3 is down.*no leader in .*WARN +tokens +token ${expiringId} expires in 23 hours`, 's'),
+    );
   });
 
   test('reports when tokens expire', async () => {

@@ -1,0 +1,49 @@
+/** Whether the cluster requires tokens, and whether one is about to expire. */
+import { isLoopback, usesTls } from '../../client/addresses.ts';
+import { FlotillaError } from '../../client/connect.ts';
+import { countOf } from '../report.ts';
+import { statsMissing } from './cluster-checks.ts';
+import { ok, orOk, skip, warn, type Check } from './finding.ts';
+
+const [minuteMs, hourMs, dayMs] = [60_000, 3_600_000, 86_400_000];
+/** As in `config/deploy/prometheus-alerts.yaml`. */
+const tokenDaysMin = 7;
+
+export const tokens: Check = ({ status, stats, nowMs }) => {
+  if (stats instanceof FlotillaError) return [statsMissing(stats)];
+  const nodes = stats.flatMap(({ id, auth }) => (auth === undefined ? [] : { id, ...auth }));
+  const isForDevelopment = status.nodes.every(({ http }) => !usesTls(http) && isLoopback(http));
+  if (isForDevelopment && !nodes.some(({ required }) => required)) return [ok('not checked on loopback without TLS')];
+  if (nodes.length === 0) return [skip('the nodes run a release that does not report tokens', 'Upgrade them.')];
+  const open = nodes.filter(({ required }) => !required).map(({ id }) => id);
+  const expiring = new Map(nodes.flatMap((node) => node.expiring.map((token) => [token.id, token] as const)));
+  return orOk(
+    [
+      open.length > 0 &&
+        warn(
+          `no token is required on ${open.join(', ')}`,
+          'Any client that connects can read, change and delete everything. See docs/authentication.md.',
+        ),
+      open.length === 0 &&
+        nodes.every(({ adminTokens }) => adminTokens === 0) &&
+        warn('there is no valid admin token', 'See "Lost admin token" in docs/authentication.md.'),
+      ...Array.from(expiring.values(), ({ id, admin, expiresAt }) => {
+        const leftMs = expiresAt.getTime() - nowMs;
+        return (
+          leftMs < tokenDaysMin * dayMs &&
+          warn(
+            `${admin ? 'admin token' : 'token'} ${id} expires in ${roughly(leftMs)}`,
+            `Find it with "flotilla token ls". Revoke it if it is unused, or run: flotilla token rotate ${id}`,
+          )
+        );
+      }),
+    ],
+    `required, and none expires within ${tokenDaysMin} days`,
+  );
+};
+
+function roughly(ms: number): string {
+  if (ms >= 2 * dayMs) return countOf(Math.floor(ms / dayMs), 'day');
+  if (ms >= 2 * hourMs) return countOf(Math.floor(ms / hourMs), 'hour');
+  return countOf(Math.max(0, Math.floor(ms / minuteMs)), 'minute');
+}
