@@ -17,10 +17,10 @@ import { asBuffer, readU64, writeU32, writeU64 } from '../base/bytes.ts';
 import { ByteReader, CommandFormatError } from './byte-reader.ts';
 import { batchCode } from './commands/batch.ts';
 import { compoundHeadBytes } from './commands/compound.ts';
-import { isRenewal } from './commands/lease.ts';
+import { isRenewal, lease, type LeaseStep } from './commands/lease.ts';
 import { anyCommand, type Command } from './commands/table.ts';
 import { dedupBytes, dedupDigestBytes, readDedup, writeDedup } from './idempotency.ts';
-import { isSettlement } from './commands/two-phase-codec.ts';
+import { isPrepare, isSettlement } from './commands/two-phase-codec.ts';
 import type { Dedup, RequestName } from './types.ts';
 
 export { CommandFormatError } from './byte-reader.ts';
@@ -86,6 +86,18 @@ export function decodeCommand(body: Buffer): DecodedCommand {
 /** Whether an encoded command renews leases. */
 export function isLeaseRenewal(body: Buffer): boolean {
   return body[1] === 0 && isRenewal(body, commandHeaderBytes);
+}
+
+/** Undefined for another kind of command, which is not decoded. */
+export function leaseStepOf(body: Buffer): LeaseStep | undefined {
+  const command = body[1] === 0 && body[commandHeaderBytes] === lease.code ? decodeCommand(body).command : undefined;
+  return command?.type === 'lease' ? command : undefined;
+}
+
+/** The idempotency record that an encoded prepare writes if its transaction fails early. */
+export function preparedRequestName(body: Buffer): RequestName | undefined {
+  const command = body[1] === 0 && isPrepare(body, commandHeaderBytes) ? decodeCommand(body).command : undefined;
+  return command?.type === 'two_phase' && command.step === 'prepare' ? command.request?.name : undefined;
 }
 
 /** Whether an encoded command is a step that ends a transaction. Refusing one would keep keys locked. */

@@ -2,7 +2,7 @@
  * Applies a request at most once per name. A command or batch item carries the name in an idempotency block:
  * u8 name length | name | 16 bytes of the request's digest.
  */
-import { writeBytes } from '../base/bytes.ts';
+import { asBuffer, writeBytes } from '../base/bytes.ts';
 import { CommandFormatError, type ByteReader } from './byte-reader.ts';
 import type { EntryEffects } from './entry-effects.ts';
 import { findInSession, isSessionName, recordInSession } from './sessions.ts';
@@ -50,6 +50,13 @@ export function earlierResult(
 /** Whether an `earlierResult` is the recorded result of the same request. */
 export function isReplay({ type }: CommandResult): boolean {
   return type !== 'key_reused' && type !== 'session_expired';
+}
+
+/** The id of the token that a record belongs to, or empty. `service/idempotency.ts` puts it into the name. */
+export function ownerOfRecord(recordName: RequestName): string {
+  const name = asBuffer(recordName);
+  if (isSessionName(name)) return name.toString('latin1', name.lastIndexOf(0x3a) + 1);
+  return name.toString('latin1', 0, Math.max(0, name.indexOf(1)));
 }
 
 export function dedupBytes({ name }: Dedup): number {

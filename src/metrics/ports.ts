@@ -109,6 +109,8 @@ export interface NodeReadings {
   readonly transactions: TransactionReadings;
   readonly lockWaiters: number;
   readonly lockGrants: number;
+  /** By the name of the quota. */
+  readonly quotaRefusals: Readonly<Record<string, number>>;
   readonly featureLevels: { readonly active: number; readonly supported: number };
   readonly replication: { readonly target: number; readonly achieved: number };
   readonly restoredKeys: number;

@@ -7,6 +7,7 @@ import { hostAndPort } from '../base/addresses.ts';
 import { assert } from '../base/assert.ts';
 import type { BootstrapConfig, Config } from '../config/config.ts';
 import type { Logger } from '../base/logger.ts';
+import { Quotas } from '../base/quotas.ts';
 import { Announcements } from '../cluster/addresses/announcements.ts';
 import { dialList, type DialTarget } from '../cluster/addresses/dial-list.ts';
 import type { NodeAddresses } from '../cluster/map/descriptors.ts';
@@ -224,8 +225,10 @@ export async function composeNode(parts: NodeParts): Promise<ComposedNode> {
   const hints = new LeaderHints();
   const records = new MetadataState({ storage, onMapChange: (change) => void map.take(change), onFailure });
   const history = new HistoryLeases({ nodeId, map, clock, transport });
+  const quotas = new Quotas(() => metadata?.auth.cache.required === true);
   host = new GroupHost({
     history,
+    quotas,
     config,
     map,
     nodeId,
@@ -264,6 +267,7 @@ export async function composeNode(parts: NodeParts): Promise<ComposedNode> {
     keepHistory: (indexes) => history.request(indexes),
     clock,
     limits: config.watch,
+    quotas,
     cluster: () => {
       const { formation } = identity.identity();
       // Who is prepared for an id is formed with no other.
@@ -370,7 +374,7 @@ export async function composeNode(parts: NodeParts): Promise<ComposedNode> {
     refusal: (partition) => hosted.replicas.refusal(partition),
     appliedRead: (partition, key, lease) => hosted.replicas.appliedRead(partition, key, lease),
   });
-  const servicePorts = { backend, clock, limits: config.limits, frameBytesMax: config.transport.frameBytesMax };
+  const servicePorts = { backend, clock, limits: config.limits, frameBytesMax: config.transport.frameBytesMax, quotas };
   const resolver: Resolver = new Resolver(servicePorts);
   const reaper: LeaseReaper = new LeaseReaper(servicePorts);
   const { auth } = metadataHost;
@@ -436,6 +440,7 @@ export async function composeNode(parts: NodeParts): Promise<ComposedNode> {
       leasesExpired: reaper.expired,
       transactions: { ...services.kv.transactions.coordinator.counts, ...hosted.replicas.unresolvedTransactions() },
       lockWaiters: services.kv.locks.waiters,
+      quotaRefusals: quotas.refusals,
       lockGrants: services.kv.locks.grants,
       backups: { succeededAt: backups.succeededAt, open: cuts.openCuts },
       featureLevels: levels.report(),

@@ -15,6 +15,7 @@ import { type LogClock, timeOf } from './expiry/log-clock.ts';
 import type { Sweeper } from './expiry/sweeper.ts';
 import type { ReplicaLimits, StateObserver } from './options.ts';
 import type { LockQueue } from './write/lock-queue.ts';
+import type { OwnerQuotas } from './write/owner-quotas.ts';
 import type { Proposals } from './write/proposals.ts';
 
 export interface ApplierOptions {
@@ -29,6 +30,7 @@ export interface ApplierOptions {
   readonly proposals: Pick<Proposals, 'settle' | 'snapshotInstalled'>;
   readonly sweeper: Pick<Sweeper, 'applied' | 'installed'>;
   readonly leases: Pick<LeaseTimers, 'applied'>;
+  readonly quotas: Pick<OwnerQuotas, 'applied'>;
   readonly locks: Pick<LockQueue, 'applied'>;
   readonly observer: StateObserver | undefined;
   readonly limits: Pick<ReplicaLimits, 'pendingBytesMax'>;
@@ -156,11 +158,12 @@ export class Applier {
     configuration: StoredConfiguration | undefined,
     kept: Applied['kept'],
   ): void {
-    const { partition, storage, sweeper, leases, observer } = this.#options;
+    const { partition, storage, sweeper, leases, quotas, observer } = this.#options;
     this.#state = state;
     storage.stageState(partition, writes, state, configuration, kept);
     if (this.hasExpiring) sweeper.applied(writes);
     leases.applied(writes);
+    quotas.applied(writes);
     observer?.applied(writes);
   }
 }

@@ -22,6 +22,7 @@ import { readStale } from './read/stale-read.ts';
 import { Ticks } from './ticks.ts';
 import { LockQueue } from './write/lock-queue.ts';
 import { NamedRequests } from './write/named-requests.ts';
+import { OwnerQuotas } from './write/owner-quotas.ts';
 import { Proposals } from './write/proposals.ts';
 import { tryFinishing, WriteHold, type HeldState } from './write/write-hold.ts';
 
@@ -32,6 +33,7 @@ export interface Components {
   readonly logClock: LogClock;
   readonly compactor: LogCompactor;
   readonly proposals: Proposals;
+  readonly quotas: OwnerQuotas;
   readonly sweeper: Sweeper;
   readonly leases: LeaseTimers;
   readonly locks: LockQueue;
@@ -69,6 +71,17 @@ export function createComponents(options: ReplicaOptions, wake: () => void): Com
 
   // Writes.
   const idempotency = new NamedRequests({ state: reader, kept: (): number => applier.state.remembered, limits });
+  const quotas: OwnerQuotas = new OwnerQuotas({
+    partition,
+    storage,
+    limits,
+    onFailure,
+    quotas: options.quotas,
+    state: reader,
+    machineState: () => applier.state,
+    lastIndex: () => raft.status().lastIndex,
+    leases: () => leases.usage,
+  });
   const proposals = new Proposals({
     epoch,
     raft,
@@ -76,6 +89,7 @@ export function createComponents(options: ReplicaOptions, wake: () => void): Com
     hosts,
     logClock,
     idempotency,
+    quotas,
     storage,
     lowDisks,
     limits,
@@ -125,6 +139,7 @@ export function createComponents(options: ReplicaOptions, wake: () => void): Com
     proposals,
     sweeper,
     leases,
+    quotas,
     locks,
     observer,
     limits,
@@ -193,6 +208,7 @@ export function createComponents(options: ReplicaOptions, wake: () => void): Com
     logClock,
     compactor,
     proposals,
+    quotas,
     sweeper,
     leases,
     locks,

@@ -1,4 +1,5 @@
 /** What a replica is made of, and what comes of what it is asked. */
+import type { Quotas } from '../base/quotas.ts';
 import type { TransactionRecord } from '../kv/intents.ts';
 import type { LeaseRecord } from '../kv/leases.ts';
 import type { CommandResult, RangePage, StateWrite, ValueRecord } from '../kv/types.ts';
@@ -71,6 +72,8 @@ export interface ReplicaOptions {
   readonly onRemoved: () => void;
   /** Nodes that take in nothing that needs more room on their disks, as far as is known now, and for people what is the matter. */
   readonly lowDisks: ReadonlyMap<NodeId, string>;
+  /** Without it, tokens have no quotas. */
+  readonly quotas?: Quotas | undefined;
   /** Who follows what is applied here. */
   readonly observer: StateObserver | undefined;
   /** Undefined: each read is confirmed by a round of its own group. */

@@ -107,7 +107,7 @@ export class Replica implements Driven {
 
   /** Stops for good and responds to every waiting request. `detail` explains the writes whose outcome is unknown. */
   stop(detail = 'The node stopped before the write was known to be committed.'): void {
-    const { changes, sweeper, leases, locks, proposals, reads } = this.#parts;
+    const { changes, sweeper, leases, quotas, locks, proposals, reads } = this.#parts;
     this.#stopped = true;
     this.#options.stamps?.termEntered();
     changes.wake();
@@ -115,6 +115,7 @@ export class Replica implements Driven {
     this.#earlyCampaign.cancel();
     sweeper.stop();
     leases.stop();
+    quotas.reset();
     locks.clear();
     proposals.stop(detail);
     reads.stop();
@@ -394,13 +395,14 @@ export class Replica implements Driven {
   }
 
   #changeLeadership(changed: Leadership): void {
-    const { leadership, reads, freshness, logClock, leases, locks } = this.#parts;
+    const { leadership, reads, freshness, logClock, leases, quotas, locks } = this.#parts;
     leadership.update(changed);
     reads.leadershipChanged();
     freshness.leadershipChanged();
     if (changed.role === 'leader') logClock.lead(changed.term);
     if (changed.role === 'leader') leases.lead();
     else leases.stop();
+    quotas.reset();
     locks.clear();
     this.#options.onRole?.(changed.role);
     this.#options.onLeader(leadership.leader());

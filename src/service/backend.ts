@@ -1,4 +1,5 @@
 /** The port through which `KvService` reaches the partitions. A node implements it; tests may replace it. */
+import type { Quotas } from '../base/quotas.ts';
 import type { Asker, KvOutcome, KvRequest, Origin, RequestOptions } from '../cluster/routing/requests.ts';
 import type { LimitsConfig } from '../config/config.ts';
 import type { LeaseId } from '../kv/leases.ts';
@@ -35,4 +36,6 @@ export interface ServicePorts {
   readonly limits: LimitsConfig;
   /** The limit on a response from another node. */
   readonly frameBytesMax: number;
+  /** Without it, tokens have no quotas. */
+  readonly quotas?: Quotas | undefined;
 }

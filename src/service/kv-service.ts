@@ -44,7 +44,7 @@ export interface Caller {
   readonly fail: (error: unknown) => void;
 }
 
-export interface WatchRequest extends Omit<WatchCall, 'deadlineAt' | 'list' | 'byTag' | 'fromLeader'> {
+export interface WatchRequest extends Omit<WatchCall, 'owner' | 'deadlineAt' | 'list' | 'byTag' | 'fromLeader'> {
   /** Lists the current entries first. With `from` it is ignored: the cursor says what is left to list. */
   readonly initial?: boolean;
 }
@@ -166,7 +166,7 @@ export class KvService {
     const lists = request.from === undefined ? request.initial === true : request.from.unlistedSuffix !== undefined;
     const list = lists ? listingReader(this.#ports, this.memory, request.target, context) : undefined;
     const byTag = featureRefusal('taggedWatch', this.#ports.backend.activeLevel()) === undefined;
-    const call = { ...request, list, byTag, deadlineAt: deadlineOf(this.#ports, context) };
+    const call = { ...request, owner: context.principal.id, list, byTag, deadlineAt: deadlineOf(this.#ports, context) };
     return guardWatch(this.#ports.backend, call, { access: this.#access, recheck });
   }
 

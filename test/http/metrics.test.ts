@@ -228,6 +228,7 @@ function nodeWith(partitions: readonly number[]): NodeReadings {
     watchQueuedBytes: 0,
     lockWaiters: 0,
     lockGrants: 0,
+    quotaRefusals: { leases: 0 },
     leasesActive: 0,
     leasesExpired: 0,
     lockWaits: 0,

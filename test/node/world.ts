@@ -32,7 +32,7 @@ export interface NodesOptions {
   /** Nodes that start with an older build, and its feature level. */
   readonly supportedLevels?: Readonly<Record<string, number>>;
   readonly settings?: {
-    readonly [Part in 'raft' | 'state' | 'snapshots' | 'placement' | 'scrub' | 'limits' | 'auth']?: Partial<
+    readonly [Part in 'raft' | 'state' | 'snapshots' | 'placement' | 'scrub' | 'limits' | 'auth' | 'watch']?: Partial<
       Config[Part]
     >;
   };
@@ -86,6 +86,7 @@ export class Nodes {
       bootstrap,
       raft: { ...defaults.raft, ...settings.raft },
       limits: { ...defaults.limits, ...settings.limits },
+      watch: { ...defaults.watch, ...settings.watch },
       auth: { ...defaults.auth, ...settings.auth },
       state: { ...defaults.state, ...settings.state },
       snapshots: { ...defaults.snapshots, ...settings.snapshots },

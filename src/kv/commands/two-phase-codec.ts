@@ -57,6 +57,10 @@ export function isSettlement(body: Buffer, at: number): boolean {
   return body[at] === code && steps[body.readUInt8(at + 1)] !== 'prepare';
 }
 
+export function isPrepare(body: Buffer, at: number): boolean {
+  return body[at] === code && !isSettlement(body, at);
+}
+
 export function encodeShare(shares: Shares, share: TransactionCommand): Buffer {
   const bytes = Buffer.allocUnsafe(shares.bytes(share));
   writeShare(shares, bytes, 0, share);

@@ -47,6 +47,7 @@ export interface GroupHostOptions {
   /** See `DriveLoop`. */
   readonly schedule: (turn: () => void) => void;
   readonly logger: Logger;
+  readonly quotas: ReplicaOptions['quotas'];
   readonly onLeasesDue: ReplicaOptions['onLeasesDue'];
   readonly onTransactionOverdue: ReplicaOptions['onTransactionOverdue'];
   /** Stops the node. */
@@ -166,6 +167,7 @@ export class GroupHost {
         wake,
         stamps: termStamps,
         lowDisks: disks.low,
+        quotas: options.quotas,
         onLeasesDue,
         onTransactionOverdue,
         onFailure,

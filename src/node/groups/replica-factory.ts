@@ -18,6 +18,7 @@ type SharedOptions = Pick<
   | 'wake'
   | 'stamps'
   | 'lowDisks'
+  | 'quotas'
   | 'onLeasesDue'
   | 'onTransactionOverdue'
   | 'onFailure'
@@ -79,6 +80,7 @@ export class ReplicaFactory {
       stamps,
       // Metadata writes are small, and adding or removing a node may be the cure for a full disk.
       lowDisks: isMetadata ? noLowDisks : lowDisks,
+      quotas: shared.quotas,
       observer: isMetadata ? metadata : undefined,
       pinnedIndex: (id) => {
         const snapshot = snapshots.pinnedIndex(id);

@@ -5,6 +5,7 @@
  *
  * Nothing here is needed for safety: every step is checked again when it is applied.
  */
+import { Usage } from '../../base/quotas.ts';
 import { encodeCommand } from '../../kv/command.ts';
 import { formatLeaseId, isStub, leaseGraceMs, type LeaseRecord } from '../../kv/leases.ts';
 import type { StateWrite } from '../../kv/types.ts';
@@ -42,6 +43,8 @@ interface LeaderState {
   /** When the first record was seen. Reading the log clock of an unused partition would start it. */
   since: number | undefined;
   readonly timers: Map<string, Timer>;
+  /** The timers by the owner of their record. */
+  readonly owners: Usage;
   /** No timer is due earlier. */
   nextAt: number;
   pruneAt: number;
@@ -60,6 +63,12 @@ export class LeaseTimers {
     return this.#leading !== undefined && this.#leading.timers.size > 0;
   }
 
+  /** The leases and stubs by owner. Undefined on a follower, and until a new leader has loaded them. */
+  get usage(): Usage | undefined {
+    const owners = this.#leading?.owners;
+    return owners?.total === this.#options.state.leaseCount() ? owners : undefined;
+  }
+
   /** The active leases of a partition that is led here. */
   countActive(): number {
     let count = 0;
@@ -71,7 +80,13 @@ export class LeaseTimers {
 
   /** Entries that are applied later reach `applied`, so the state need not be complete yet. */
   lead(): void {
-    const leading: LeaderState = { since: undefined, timers: new Map(), nextAt: Infinity, pruneAt: 0 };
+    const leading: LeaderState = {
+      since: undefined,
+      timers: new Map(),
+      owners: new Usage(),
+      nextAt: Infinity,
+      pruneAt: 0,
+    };
     this.#leading = leading;
     if (this.#options.state.leaseCount() > 0) this.#run(leading, () => this.#load(leading));
   }
@@ -85,7 +100,7 @@ export class LeaseTimers {
     if (leading === undefined) return;
     for (const write of writes) {
       if (write.type !== 'lease') continue;
-      if (write.record === undefined) leading.timers.delete(formatLeaseId(write.id));
+      if (write.record === undefined) this.#remove(leading, formatLeaseId(write.id));
       else this.#set(leading, write.record);
     }
   }
@@ -118,8 +133,15 @@ export class LeaseTimers {
     timer.record = record;
     // A lease that was renewed just in time must not wait for the cleanups that were handed out with it.
     if (record.state === 'active' && !isStub(record)) timer.busy = false;
+    if (!leading.timers.has(name)) leading.owners.add(record.owner, 1);
     leading.timers.set(name, timer);
     this.#schedule(leading, timer);
+  }
+
+  #remove({ timers, owners }: LeaderState, name: string): void {
+    const timer = timers.get(name);
+    if (timer !== undefined) owners.add(timer.record.owner, -1);
+    timers.delete(name);
   }
 
   #schedule(leading: LeaderState, timer: Timer): void {

@@ -21,6 +21,7 @@ import type { ReplicaLimits, ReplicaOutcome } from '../options.ts';
 import { PendingProposals, type Waiting } from '../pending.ts';
 import { type JoinLimits, joinProposals, type Proposed } from './join-proposals.ts';
 import type { NamedRequests, WriteRefusal } from './named-requests.ts';
+import type { OwnerQuotas } from './owner-quotas.ts';
 
 export interface ProposalsOptions {
   /** The partition's range epoch. */
@@ -30,6 +31,7 @@ export interface ProposalsOptions {
   readonly hosts: Pick<MemberHosts, 'hostOf'>;
   readonly logClock: Pick<LogClock, 'now'>;
   readonly idempotency: NamedRequests;
+  readonly quotas: Pick<OwnerQuotas, 'admit'>;
   readonly storage: Pick<Storage, 'pendingBytes'>;
   /** Nodes that are low on disk space, each with a message for the client. */
   readonly lowDisks: ReadonlyMap<NodeId, string>;
@@ -65,12 +67,14 @@ export class Proposals {
 
   /** Queues the write or rejects it. See `Replica.propose`. */
   admit(body: Buffer, deadlineAt: number, answer: (outcome: ReplicaOutcome) => void): void {
-    const { leadership, idempotency, wake } = this.#options;
+    const { leadership, idempotency, quotas, wake } = this.#options;
     if (!leadership.leads) return answer(notLeader);
     const refusal = this.#refusal(body);
     if (refusal !== undefined) return answer(this.#refuse(body, refusal));
-    const waiting = idempotency.admit(body, { deadlineAt, answer });
-    if ('refused' in waiting) return answer(this.#refuse(body, { type: 'overloaded', detail: waiting.refused }));
+    const settle = quotas.admit(body, answer);
+    if (typeof settle === 'string') return answer(this.#refuse(body, { type: 'overloaded', detail: settle }));
+    const waiting = idempotency.admit(body, { deadlineAt, answer: settle });
+    if ('refused' in waiting) return settle(this.#refuse(body, { type: 'overloaded', detail: waiting.refused }));
     const proposed = { body, deadlineAt: waiting.deadlineAt, answer: waiting.answer, requests: 1 };
     this.#queued = appended(this.#queued, proposed);
     wake();

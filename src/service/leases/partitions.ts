@@ -1,5 +1,6 @@
 /** Sends lease commands and reads to partitions on behalf of one request or cleanup, with one deadline. */
 import { assert } from '../../base/assert.ts';
+import { isQuotaRefusal } from '../../base/quotas.ts';
 import type { KvOutcome, KvRequest } from '../../cluster/routing/requests.ts';
 import { encodeCommand } from '../../kv/command.ts';
 import type { LeaseStep } from '../../kv/commands/lease.ts';
@@ -93,7 +94,7 @@ export class LeasePartitions {
         return { ...result, logTime } as unknown as Extract<Records | Keys, { type: Type }>;
       }
       if (outcome.type === 'unknown') unknown = refusalOf(outcome);
-      const mayPass = outcome.type === 'unknown' || outcome.type === 'overloaded';
+      const mayPass = outcome.type === 'unknown' || (outcome.type === 'overloaded' && !isQuotaRefusal(outcome.detail));
       if (!mayPass || clock.monotonicMs() + retryDelayMs >= deadlineAt) return unknown ?? refusalOf(outcome);
       await new Promise<void>((resolve) => void clock.after(retryDelayMs, resolve));
     }

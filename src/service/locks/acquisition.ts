@@ -84,8 +84,8 @@ export class Acquisition {
   }
 
   async #attempt(): Promise<Grant | Refusal> {
-    const { leases, queues, name, lease, value } = this.#options;
-    const { queue, release } = queues.open(lockPrefix(name));
+    const { leases, queues, context, name, lease, value } = this.#options;
+    const { queue, release } = queues.open(lockPrefix(name), context.principal.id);
     const unsubscribe = queue.subscribe(this.#contender.key, () => this.#resume?.());
     try {
       const put = this.#contender.putOf(lease, value);

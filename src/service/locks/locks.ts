@@ -4,6 +4,7 @@
  */
 import { lockLimits, operationsMax } from '../../api/limits.ts';
 import { featureRefusal } from '../../base/feature-levels.ts';
+import { Usage } from '../../base/quotas.ts';
 import type { KeyAccess } from '../access.ts';
 import type { ServicePorts } from '../backend.ts';
 import { deadlineOf, type RequestContext } from '../context.ts';
@@ -48,8 +49,6 @@ export interface ListLocksRequest {
 const reservedWaiters = 256;
 
 export class Locks {
-  /** The requests in flight that try or wait for a lock. */
-  waiters = 0;
   grants = 0;
   readonly #ports: ServicePorts;
   readonly #access: KeyAccess;
@@ -57,7 +56,8 @@ export class Locks {
   readonly #memory: MemoryBudget;
   readonly #queues: LockQueues;
   readonly #renewals: Renewals;
-  readonly #waitersByName = new Map<string, number>();
+  readonly #waitersByName = new Usage();
+  readonly #waitersByOwner = new Usage();
 
   constructor(ports: ServicePorts, access: KeyAccess, leases: Leases, memory: MemoryBudget) {
     this.#ports = ports;
@@ -68,24 +68,27 @@ export class Locks {
     this.#renewals = new Renewals(ports);
   }
 
+  /** The requests in flight that try or wait for a lock. */
+  get waiters(): number {
+    return this.#waitersByName.total;
+  }
+
   /** Repeating a request with the same lease keeps its place and its value, and returns the same grant. */
   async acquire(request: AcquireRequest, context: RequestContext): Promise<Grant | Refusal> {
     const refused = checkAcquire(request) ?? this.#checkName(request.name) ?? this.#mayContend(request.name, context);
     if (refused !== undefined) return refused;
     const { name } = request;
-    const own = this.#waitersByName.get(name) ?? 0;
-    if (this.waiters >= lockLimits.waitersMax + (own === 0 ? reservedWaiters : 0)) {
-      const detail = `${this.waiters} requests are already waiting for locks on this node. Try another node.`;
-      return namingLock(name, refusal('overloaded', detail));
-    }
-    this.#count(name, 1);
+    const owner = context.principal.id;
+    const full = this.#checkWaiters(name, owner);
+    if (full !== undefined) return namingLock(name, refusal('overloaded', full));
+    this.#count(name, owner, 1);
     try {
       const outcome = await this.#contend(request, context);
       if (isRefusal(outcome)) return namingLock(name, outcome);
       this.grants += 1;
       return outcome;
     } finally {
-      this.#count(name, -1);
+      this.#count(name, owner, -1);
     }
   }
 
@@ -127,11 +130,21 @@ export class Locks {
     );
   }
 
-  #count(name: string, change: number): void {
-    const own = (this.#waitersByName.get(name) ?? 0) + change;
-    this.waiters += change;
-    if (own === 0) this.#waitersByName.delete(name);
-    else this.#waitersByName.set(name, own);
+  #checkWaiters(name: string, owner: string): string | undefined {
+    const total = this.waiters;
+    const reserve = this.#waitersByName.of(name) === 0 ? reservedWaiters : 0;
+    if (total >= lockLimits.waitersMax + reserve) {
+      return `${total} requests are already waiting for locks on this node. Try another node.`;
+    }
+    // With the whole reserve, one token could pass `waitersMax`, and leave the others a single request per lock.
+    const capacity = lockLimits.waitersMax + reserve / 2;
+    const share = { owner, own: this.#waitersByOwner.of(owner), total, count: 1, capacity };
+    return this.#ports.quotas?.checkShare('lock_waiters', share);
+  }
+
+  #count(name: string, owner: string, change: number): void {
+    this.#waitersByName.add(name, change);
+    this.#waitersByOwner.add(owner, change);
   }
 
   async #contend(request: AcquireRequest, context: RequestContext): Promise<Grant | Refusal> {

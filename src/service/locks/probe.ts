@@ -31,7 +31,7 @@ export async function probe({ ports, leases, queues, context, name, lease }: Pro
     const found = await ports.backend.execute({ type: 'read', key }, options);
     return found.type === 'value' ? found.record !== undefined : refusalOf(found);
   };
-  const { queue, release } = queues.open(lockPrefix(name));
+  const { queue, release } = queues.open(lockPrefix(name), context.principal.id);
   await untilSynced(ports, queue, options.deadlineAt).finally(release);
   if (!queue.synced) return queue.failure ?? lagging;
   const own = lease && contenderKey(name, formatLeaseId(lease));

@@ -6,6 +6,7 @@
  * first in the copy, no earlier key exists or will exist. Whether the key itself still exists needs a read.
  */
 import { asBuffer } from '../../base/bytes.ts';
+import { isQuotaRefusal } from '../../base/quotas.ts';
 import type { Change } from '../../kv/changes.ts';
 import { anonymous } from '../access.ts';
 import type { ServicePorts } from '../backend.ts';
@@ -50,11 +51,12 @@ export class LockQueue {
     this.#onClose = onClose;
   }
 
-  async start(ports: ServicePorts, memory: MemoryBudget, prefix: Buffer): Promise<void> {
+  async start(ports: ServicePorts, memory: MemoryBudget, prefix: Buffer, owner: string): Promise<void> {
     const target = { type: 'prefix', bytes: prefix } as const;
     const list = listingReader(ports, memory, target, context);
     const call = {
       target,
+      owner,
       from: undefined,
       list,
       byTag: true,
@@ -186,6 +188,7 @@ function failureOf(end: WatchEnd | Exclude<WatchOutcome, { type: 'watching' }>):
     case 'shutting_down':
       return refusalOf(end);
     case 'too_many':
+      if (isQuotaRefusal(end.detail)) return refusal('overloaded', `${end.detail}. A lock needs a watch too.`);
       return refusal('overloaded', `A lock needs a watch, but ${end.detail}. Retry later, or try another node.`);
     case 'no_contact':
     case 'too_old':

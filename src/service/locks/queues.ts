@@ -27,19 +27,19 @@ export class LockQueues {
     this.#memory = memory;
   }
 
-  /** Call `release` once when the queue is no longer needed. */
-  open(prefix: Buffer): { readonly queue: LockQueue; readonly release: () => void } {
+  /** Call `release` once when the queue is no longer needed. A new copy counts as a watch of `owner`. */
+  open(prefix: Buffer, owner: string): { readonly queue: LockQueue; readonly release: () => void } {
     const name = prefix.toString('latin1');
-    const shared = this.#shared.get(name) ?? this.#start(name, prefix);
+    const shared = this.#shared.get(name) ?? this.#start(name, prefix, owner);
     this.#stopIdling(shared);
     shared.users += 1;
     return { queue: shared.queue, release: () => this.#release(shared) };
   }
 
-  #start(name: string, prefix: Buffer): Shared {
+  #start(name: string, prefix: Buffer, owner: string): Shared {
     const shared: Shared = { name, queue: new LockQueue(() => this.#forget(shared)), users: 0 };
     this.#shared.set(name, shared);
-    shared.queue.start(this.#ports, this.#memory, prefix).catch((error: unknown) => {
+    shared.queue.start(this.#ports, this.#memory, prefix, owner).catch((error: unknown) => {
       shared.queue.close(refusal('internal_error', `Failed to watch the lock: ${String(error)}`));
     });
     return shared;

@@ -2,6 +2,7 @@
  * The watches of this node. A watch starts at or after every write to its keys that was acknowledged before the request,
  * and continues through elections, replica moves and restarts of other nodes.
  */
+import { Usage, type Quotas } from '../../base/quotas.ts';
 import type { WatchConfig } from '../../config/config.ts';
 import type { ChangePoint } from '../../replica/change-log.ts';
 import type { Clock } from '../../ports/clock.ts';
@@ -28,6 +29,7 @@ export interface WatchHubOptions {
   readonly source: ChangeSource;
   readonly clock: Clock;
   readonly limits: WatchConfig;
+  readonly quotas?: Quotas | undefined;
   /** As cursors name it; undefined while this node is of none. */
   readonly cluster: () => number | undefined;
   readonly point: AskPoint;
@@ -37,6 +39,8 @@ export interface WatchHubOptions {
 
 export interface WatchCall {
   readonly target: WatchTarget;
+  /** The token whose quota the watch counts against. */
+  readonly owner?: string;
   /** Undefined: from now on. */
   readonly from: WatchCursor | undefined;
   /** For its beginning; monotonic ms. */
@@ -75,11 +79,12 @@ export class WatchHub {
   readonly #catchUp: CatchUpReads;
   readonly #listingSlots: ReadSlots;
   readonly #feeds = new Map<PartitionId, Feed>();
-  readonly #watchers = new Set<Watcher>();
+  /** Each with its owner. */
+  readonly #watchers = new Map<Watcher, string>();
   /** The watchers that are being sent their initial listing, and have not joined the feeds. */
   readonly #listing = new Set<Watcher>();
-  /** Of those that are about to begin, too. */
-  #admitted = 0;
+  /** Includes the watches that are starting. */
+  readonly #admitted = new Usage();
   #cancelRound: () => void = () => undefined;
   #rounds = false;
   #stopped = false;
@@ -104,17 +109,22 @@ export class WatchHub {
 
   async watch(call: WatchCall): Promise<WatchOutcome> {
     const { watchersMax } = this.#options.limits;
+    const { owner = '' } = call;
+    const { total } = this.#admitted;
     if (this.#stopped) return { type: 'failed', outcome: { type: 'shutting_down' } };
-    if (this.#admitted >= watchersMax)
+    if (total >= watchersMax)
       return { type: 'too_many', detail: `this node has reached its limit of ${watchersMax} open watches` };
-    this.#admitted += 1;
+    const share = { owner, own: this.#admitted.of(owner), total, count: 1, capacity: watchersMax };
+    const detail = this.#options.quotas?.checkShare('watches', share);
+    if (detail !== undefined) return { type: 'too_many', detail };
+    this.#admitted.add(owner, 1);
     let watching = false;
     try {
       const outcome = await this.#begin(call);
       watching = outcome.type === 'watching' && call.cursorOnly !== true;
       return outcome;
     } finally {
-      if (!watching) this.#admitted -= 1;
+      if (!watching) this.#admitted.add(owner, -1);
     }
   }
 
@@ -122,7 +132,7 @@ export class WatchHub {
   stop(): void {
     this.#stopped = true;
     this.#cancelRound();
-    for (const watcher of [...this.#watchers]) {
+    for (const watcher of [...this.#watchers.keys()]) {
       watcher.end({ type: 'shutting_down' });
       this.#close(watcher);
     }
@@ -165,7 +175,7 @@ export class WatchHub {
     // Where it begins: it may go on from there even if nothing comes.
     watcher.sink.bookmark(watcher.cursor());
     if (cursorOnly === true) return { type: 'watching', close: () => undefined };
-    this.#watchers.add(watcher);
+    this.#watchers.set(watcher, call.owner ?? '');
     if (list === undefined) this.#joinFeeds(watcher);
     else void this.#list(watcher, list);
     this.#startRounds();
@@ -241,8 +251,10 @@ export class WatchHub {
   }
 
   #close(watcher: Watcher): void {
-    if (!this.#watchers.delete(watcher)) return;
-    this.#admitted -= 1;
+    const owner = this.#watchers.get(watcher);
+    if (owner === undefined) return;
+    this.#watchers.delete(watcher);
+    this.#admitted.add(owner, -1);
     watcher.ended = true;
     this.#buffers.remove(watcher);
     for (const partition of watcher.partitions()) this.#feeds.get(partition)?.remove(watcher);
@@ -259,12 +271,12 @@ export class WatchHub {
     const round = new BookmarkRound(this.#options);
     await Promise.all([...this.#feeds.values()].filter(({ isIdle }) => !isIdle).map((feed) => round.confirm(feed)));
     if (this.#stopped) return;
-    for (const watcher of [...this.#watchers]) {
+    for (const watcher of [...this.#watchers.keys()]) {
       if (this.#listing.has(watcher)) continue;
       round.conclude(watcher);
       if (watcher.ended) this.#close(watcher);
     }
-    this.#keepHistory(this.#watchers);
+    this.#keepHistory(this.#watchers.keys());
     this.#rounds = false;
     if (this.#watchers.size > 0) this.#startRounds();
   }

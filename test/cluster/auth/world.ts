@@ -26,7 +26,7 @@ export class AuthWorld {
 
   static async start(auth: Partial<AuthConfig>, options: NodesOptions = {}): Promise<AuthWorld> {
     const admin = newToken();
-    const settings = { auth: { bootstrapTokenHash: tokenHash(admin), ...auth } };
+    const settings = { ...options.settings, auth: { bootstrapTokenHash: tokenHash(admin), ...auth } };
     return new AuthWorld(await Nodes.start({ replicationFactor: 3, ...options, settings }), admin);
   }
 

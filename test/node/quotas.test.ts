@@ -1,0 +1,139 @@
+/** One token cannot fill a table that all tokens share. */
+import { describe, expect, test } from 'vitest';
+import { sessionId, sessionKey } from '../../src/api/session-keys.ts';
+import { newToken } from '../../src/base/tokens.ts';
+import type { TransactionCommand } from '../../src/kv/commands/transaction.ts';
+import { principalOf } from '../../src/service/access.ts';
+import type { RequestContext } from '../../src/service/context.ts';
+import type { KvService } from '../../src/service/kv-service.ts';
+import { AuthWorld } from '../cluster/auth/world.ts';
+import { put } from '../kv/partition.ts';
+import type { NodesOptions } from './world.ts';
+
+const names = ['n1', 'n2', 'n3'] as const;
+const transaction: TransactionCommand = { type: 'transaction', compare: [], then: [], otherwise: [] };
+
+function as(token: string, idempotencyKey?: string): RequestContext {
+  return { principal: principalOf(token), timeoutMs: 5000, idempotencyKey };
+}
+
+async function start(options: NodesOptions = {}, required = true) {
+  const world = await AuthWorld.start({ required }, options);
+  const [greedy, other] = required
+    ? [await world.createToken('admin'), await world.createToken('admin')]
+    : [newToken(), newToken()];
+  const kv = (at = 'n1'): KvService => {
+    world.nodes.world.scheduler.promisesMove();
+    return world.services(at).kv;
+  };
+  const done = async <T>(work: Promise<T>): Promise<T> => (await world.nodes.done(work)).outcome;
+  /** Sends all requests at once, through all nodes, and counts those of the given outcome. */
+  const burst = async (count: number, type: string, send: (at: string, n: number) => Promise<{ type: string }>) => {
+    const requests = Array.from({ length: count }, (_, n) => send(names[n % names.length] as string, n));
+    return (await done(Promise.all(requests))).filter((outcome) => outcome.type === type).length;
+  };
+  const refusals = (quota: 'leases' | 'idempotency_records' | 'watches' | 'lock_waiters'): number =>
+    names.reduce((sum, at) => sum + (world.nodes.node(at).servicePorts()?.quotas?.refusals[quota] ?? 0), 0);
+  return { world, nodes: world.nodes, greedy, other, kv, done, burst, refusals };
+}
+
+test('a token that hoards leases leaves a lock to the others, also under a new leader', async () => {
+  const { nodes, greedy, other, kv, done, burst, refusals } = await start({ replicationFactor: 1 });
+  const grant = (at: string) => kv(at).leases.grant({ ttlMs: 86_400_000 }, as(greedy));
+  let granted = 0;
+  for (let round = 0; round < 23; round += 1) granted += await burst(4000, 'lease', grant);
+  expect(granted).toBe(90_000);
+  expect(refusals('leases')).toBe(2000);
+  const lock = { name: 'l', lease: { ttlMs: 1000 }, value: Buffer.alloc(0), waitMs: 5000, stay: false };
+  expect(await done(kv().locks.acquire(lock, as(other)))).toMatchObject({ type: 'granted' });
+  await nodes.restart(nodes.members[0] as string);
+  expect(await done(kv().locks.acquire({ ...lock, name: 'm' }, as(other)))).toMatchObject({ type: 'granted' });
+  expect(await done(grant('n2'))).toMatchObject({
+    code: 'overloaded',
+    detail: expect.stringMatching(/quota reached: token \w{16} has 90000 leases .* Revoke some/) as string,
+  });
+}, 120_000);
+
+describe('idempotency records', { timeout: 120_000 }, () => {
+  const settings = { state: { idempotencyEntriesMax: 3000, idempotencyRetentionMs: 20_000 } };
+  const inSession = (now: number, n: number, sequence = 0): string =>
+    sessionKey(sessionId(Math.floor(now), Buffer.alloc(10)), n, sequence);
+
+  test.each(['keys', 'sessions'])('of %s are capped in a burst, and under a new leader', async (kind) => {
+    const { world, nodes, greedy, other, burst } = await start({ settings });
+    const now = nodes.node('n1').servicePorts()?.clock.wallMs() ?? 0;
+    const key = (n: number): string => (kind === 'keys' ? `key ${n}` : inSession(now, n));
+    const write = (token: string, from: number, count: number): Promise<number> =>
+      burst(count, 'done', (at, n) => world.beginPut(at, token, 'k', key(from + n)));
+    expect(await write(greedy, 0, 1600)).toBe(1600);
+    expect(await write(greedy, 1600, 1500)).toBe(1100);
+    expect(await write(other, 0, 100)).toBe(100);
+    await nodes.lead(names.find((name) => !nodes.leaders().includes(name)) as string);
+    expect(await write(other, 100, 1)).toBe(1);
+    await nodes.run(100);
+    expect(await write(greedy, 4000, 100)).toBe(0);
+    expect(await write(other, 101, 200)).toBe(169);
+    expect(await world.put('n2', greedy, 'k', key(0))).toMatchObject({ type: 'done', replayed: true });
+    expect(await world.put('n2', greedy, 'k')).toMatchObject({ type: 'done' });
+    if (kind === 'sessions') {
+      expect(await world.put('n2', greedy, 'k', inSession(now, 0, 1))).toMatchObject({ type: 'done' });
+    } else {
+      await nodes.until(() => nodes.replica('n1').machineState().remembered === 0, 60_000);
+      expect(await write(greedy, 5000, 2800)).toBe(2700);
+    }
+  });
+
+  test('of transactions across partitions are capped, whether they commit or fail', async () => {
+    const limit = { state: { idempotencyEntriesMax: 20 } };
+    const { nodes, greedy, kv, done } = await start({ partitions: 2, settings: limit });
+    const then = Array.from({ length: 16 }, (_, n) => put(`k${n}`, 'v'));
+    const compare = then.map(({ key }) => ({
+      key,
+      exists: false,
+      revision: undefined,
+      version: undefined,
+      value: undefined,
+    }));
+    for (let n = 0; n < 25; n += 1) await done(kv().transaction({ ...transaction, compare, then }, as(greedy, `${n}`)));
+    expect(nodes.replica('n1').machineState().remembered).toBe(18);
+  });
+
+  test('are not capped on a cluster without authentication, even for a caller with a token', async () => {
+    const { world, greedy, burst } = await start({ settings: { state: { idempotencyEntriesMax: 100 } } }, false);
+    expect(await burst(120, 'done', (at, n) => world.beginPut(at, greedy, 'k', `${n}`))).toBe(100);
+  });
+});
+
+test('the watches of a token include those of its locks, and closing one makes space', async () => {
+  const { world, greedy, other, kv, done, refusals } = await start({ settings: { watch: { watchersMax: 10 } } });
+  for (let n = 0; n < 8; n += 1) await world.watch('n1', greedy);
+  const lock = (name: string, token: string) =>
+    done(
+      kv().locks.acquire({ name, lease: { ttlMs: 9000 }, value: Buffer.alloc(0), waitMs: 1, stay: false }, as(token)),
+    );
+  expect(await lock('a', greedy)).toMatchObject({ type: 'granted' });
+  expect(await lock('b', greedy)).toMatchObject({ detail: expect.stringContaining('has 9 watches') as string });
+  expect(refusals('watches')).toBe(1);
+  await world.pass(2100);
+  await world.watch('n1', greedy);
+  await expect(world.watch('n1', greedy)).rejects.toThrow('too_many');
+  await world.watch('n1', other);
+});
+
+test('a token that floods locks with waiters leaves a queue to the others', async () => {
+  const { nodes, greedy, other, kv, done, refusals } = await start();
+  const wait = async (token: string, name: (n: number) => string, count: number): Promise<void> => {
+    const lease = await done(kv().leases.grant({ ttlMs: 60_000 }, as(token)));
+    if (lease.type !== 'lease') expect.unreachable();
+    const terms = { lease: lease.id, value: Buffer.alloc(0), waitMs: 60_000, stay: true };
+    for (let n = 0; n < count; n += 1) void kv().locks.acquire({ ...terms, name: name(n) }, as(token));
+  };
+  await wait(other, () => 'held', 1);
+  await nodes.until(() => kv().locks.grants === 1);
+  await wait(greedy, () => 'held', 2048);
+  expect([kv().locks.waiters, refusals('lock_waiters')]).toEqual([1843, 205]);
+  await wait(other, () => 'held', 100);
+  expect(refusals('lock_waiters')).toBe(205);
+  await wait(greedy, (n) => `free ${n}`, 10);
+  expect(refusals('lock_waiters')).toBe(205);
+});
