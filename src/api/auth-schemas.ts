@@ -15,7 +15,7 @@ export type PutRoleBody = Partial<GrantsBody>;
 
 export interface RoleBody extends GrantsBody {
   readonly name: string;
-  /** `admin`, `monitor` and `join` cannot be changed or deleted. */
+  /** `admin`, `monitor`, `join` and `backup` cannot be changed or deleted. */
   readonly builtIn: boolean;
 }
 
@@ -27,6 +27,14 @@ export interface CreateTokenBody {
   readonly ttl?: string | number;
 }
 
+/** The request of `POST /v1/auth/tokens/{id}/rotate`, which may also have no body. It responds with a `CreatedTokenBody`. */
+export interface RotateTokenBody {
+  /** The lifetime of the new secret. Default: that of the secret which it replaces. */
+  readonly ttl?: string | number;
+  /** How much longer the earlier secrets work: a duration, or 0. Default: one hour. */
+  readonly overlap?: string | number;
+}
+
 /** `DELETE /v1/auth/tokens/{id}` needs `?force=true` for the last admin token. */
 export interface TokenBody {
   readonly id: string;
@@ -34,6 +42,9 @@ export interface TokenBody {
   readonly roles: readonly string[];
   readonly createdAt: string;
   readonly expiresAt?: string;
+  readonly rotatedAt?: string;
+  /** When the last of the secrets that were replaced stops working. Present with `rotatedAt`. */
+  readonly overlapEndsAt?: string;
 }
 
 export interface CreatedTokenBody extends TokenBody {
@@ -78,7 +89,8 @@ const grants = { read: list(text), write: list(text) };
 const binaryGrants = { readBase64: list(base64), writeBase64: list(base64) };
 const tokenFields = { id: name, name, roles: list(name), createdAt: time };
 const role = object({ name, builtIn: flag, ...grants }, binaryGrants);
-const token = object(tokenFields, { expiresAt: time });
+const tokenTimes = { expiresAt: time, rotatedAt: time, overlapEndsAt: time };
+const token = object(tokenFields, tokenTimes);
 
 export const authSchemas = {
   role,
@@ -86,7 +98,7 @@ export const authSchemas = {
   deletedRole: object({ name, deleted: { const: true } }),
   token,
   tokens: object({ tokens: list(token) }),
-  createdToken: object({ ...tokenFields, token: name }, { expiresAt: time }),
+  createdToken: object({ ...tokenFields, token: name }, tokenTimes),
   deletedToken: object({ id: name, deleted: { const: true } }),
   self: object(
     { id: { type: ['string', 'null'] }, name, roles: list(name), ...grants, required: flag },
@@ -103,6 +115,7 @@ export const authSchemas = {
 export interface AuthRequestBodies {
   readonly putRole: PutRoleBody;
   readonly createToken: CreateTokenBody;
+  readonly rotateToken: RotateTokenBody;
   readonly enableAuth: EnableAuthBody;
 }
 
@@ -117,5 +130,6 @@ export const authRequestSchemas = {
     },
     { ttl: { type: ['string', 'number'] } },
   ),
+  rotateToken: object({}, { ttl: { type: ['string', 'number'] }, overlap: { type: ['string', 'number'] } }),
   enableAuth: object({}, { insecure: flag }),
 } as const satisfies Record<keyof AuthRequestBodies, JsonSchema>;

@@ -19,6 +19,9 @@ export const authLimits = {
   /** Read and write prefixes together. */
   prefixesPerRoleMax: 256,
   tokenNameCharactersMax: 128,
+  /** The secrets of one token that rotations have replaced and that still work. */
+  previousSecretsMax: 8,
+  overlapMsDefault: 3_600_000,
   /** All roles and tokens as stored. They form one record, which every node holds in memory. */
   policyBytesMax: 1024 * 1024,
 } as const;

@@ -28,6 +28,8 @@ export const featureLevels = {
   crossPartition: 2,
   replicas: 2,
   locks: 2,
+  backupRole: 3,
+  tokenRotation: 3,
 } as const satisfies Record<string, number>;
 
 export type Feature = keyof typeof featureLevels;

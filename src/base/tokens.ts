@@ -10,16 +10,32 @@ export function newToken(): string {
   return `flt_${randomBytes(32).toString('base64url')}`;
 }
 
+/**
+ * A further secret for the token `id`, as long as any other: `flt_`, the id, `_` and 156 random bits. Because it names
+ * its token, a node knows the owner of a lease or a retry without a lookup, even while it requires no tokens.
+ */
+export function newSecretOf(id: string): string {
+  return `flt_${id}_${randomBytes(20).toString('base64url').slice(0, 26)}`;
+}
+
+/**
+ * The id of the token that `secret` claims to belong to. The claim cannot be forged, because the cluster knows the hash
+ * of the whole text. A secret from `newToken` looks like one from `newSecretOf` with a probability of 2^-38.
+ */
+export function idOfSecret(secret: string, hash: string = tokenHash(secret)): string {
+  return /^flt_([0-9a-f]{16})_/.exec(secret)?.[1] ?? tokenIdOf(hash);
+}
+
 export function isToken(text: string): boolean {
   return wholeToken.test(text);
 }
 
-/** SHA-256 in hex. A token has 256 random bits, so it needs neither a salt nor a slow hash. */
+/** SHA-256 in hex. A token has at least 156 random bits, so it needs neither a salt nor a slow hash. */
 export function tokenHash(text: string): string {
   return createHash('sha256').update(text).digest('hex');
 }
 
-/** The public name of a token: the first 16 digits of its hash. */
+/** The public name of a token: the first 16 digits of the hash of its first secret. */
 export function tokenIdOf(hash: string): string {
   return hash.slice(0, 16);
 }

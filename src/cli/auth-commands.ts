@@ -1,6 +1,6 @@
 /** The commands for roles, tokens and authentication. */
 import { Option, type Command } from 'commander';
-import type { EnableWords, RevokeWords, RoleWords, TokenWords } from './auth-run.ts';
+import type { EnableWords, RevokeWords, RoleWords, RotateWords, TokenWords } from './auth-run.ts';
 import { clientCommand } from './client-commands.ts';
 import type { ClientWords } from './client-session.ts';
 
@@ -8,7 +8,7 @@ const load = (): Promise<typeof import('./auth-run.ts')> => import('./auth-run.t
 
 export function addAuthCommands(program: Command): void {
   addRoleCommands(program.command('role').description('manage roles, which grant access to key prefixes'));
-  addTokenCommands(program.command('token').description('create, list and revoke tokens'));
+  addTokenCommands(program.command('token').description('create, list, rotate and revoke tokens'));
   addStateCommands(program.command('auth').description('inspect and enable authentication'));
 }
 
@@ -39,7 +39,7 @@ function addTokenCommands(token: Command): void {
   clientCommand(token, 'create')
     .description('create a token and print it; it cannot be shown again')
     .argument('<name>', 'describes the holder in listings and the audit log')
-    .addOption(repeatable('--role <name>', 'admin, monitor, join or a role of your own').makeOptionMandatory())
+    .addOption(repeatable('--role <name>', 'admin, monitor, join, backup or a role of your own').makeOptionMandatory())
     .option('--ttl <time>', 'time to live: 1h30m, 30d, or seconds (default: no expiry)')
     .action(async (name: string, words: TokenWords) => (await load()).runTokenCreate(name, words));
   clientCommand(token, 'get')
@@ -50,6 +50,12 @@ function addTokenCommands(token: Command): void {
     .alias('list')
     .description('list the tokens, without their secrets')
     .action(async (words: ClientWords) => (await load()).runTokenList(words));
+  clientCommand(token, 'rotate')
+    .description('print a new secret for a token, which keeps its id and leases')
+    .argument('<id>', 'as shown by "flotilla token ls"')
+    .option('--overlap <time>', 'how much longer the earlier secrets work, or 0 (default: 1h)')
+    .option('--ttl <time>', "the new secret's time to live (default: as for the last one)")
+    .action(async (id: string, words: RotateWords) => (await load()).runTokenRotate(id, words));
   clientCommand(token, 'revoke')
     .aliases(['del', 'delete', 'rm'])
     .description('revoke a token')

@@ -16,6 +16,11 @@ export interface TokenWords extends ClientWords {
   readonly ttl?: string;
 }
 
+export interface RotateWords extends ClientWords {
+  readonly ttl?: string;
+  readonly overlap?: string;
+}
+
 export interface RevokeWords extends ClientWords {
   readonly force?: boolean;
 }
@@ -63,6 +68,22 @@ export function runTokenCreate(name: string, words: TokenWords): Promise<void> {
     const expiry = created.expiresAt === undefined ? '' : `, which expires ${created.expiresAt.toISOString()}`;
     printNotice(`created token ${created.id}${expiry}. Store it now: it cannot be shown again.`);
     return print(`${created.token}\n`);
+  });
+}
+
+/** Like `runTokenCreate`, prints only the secret to stdout. */
+export function runTokenRotate(id: string, words: RotateWords): Promise<void> {
+  return withStore(words, async ({ auth }) => {
+    const rotated = await auth.rotateToken(id, { ttl: words.ttl, overlap: words.overlap });
+    if (words.json === true) return print(line(rotated));
+    const { expiresAt, rotatedAt, overlapEndsAt = new Date() } = rotated;
+    const expiry = expiresAt === undefined ? '' : `, which now expires ${expiresAt.toISOString()}`;
+    const overlap =
+      Number(overlapEndsAt) > Number(rotatedAt) ? `works until ${overlapEndsAt.toISOString()}` : 'no longer works';
+    printNotice(
+      `rotated token ${rotated.id}${expiry}. The old secret ${overlap}. Store the new one now: it cannot be shown again.`,
+    );
+    return print(`${rotated.token}\n`);
   });
 }
 

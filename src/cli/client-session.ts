@@ -2,7 +2,7 @@
 import { asSentence } from '../api/errors.ts';
 import { redactTokens } from '../base/tokens.ts';
 import { connect, FlotillaError, type Store } from '../client/connect.ts';
-import { credentialsOf, type CredentialWords } from './client-credentials.ts';
+import { credentialsOf, followTokenFile, type CredentialWords } from './client-credentials.ts';
 import { chooseServer, otherDevServers } from './default-server.ts';
 import { usageExitCode } from './report.ts';
 import { escapeField, escapeLines } from './terminal-text.ts';
@@ -22,6 +22,7 @@ export const exitCodes = { other: 1, notFound: 3, conflict: 4, unavailable: 5, d
 export async function withStore(words: ClientWords, work: (store: Store) => Promise<unknown>): Promise<void> {
   const { server, serverIsDefault, timeout } = words;
   let store: Store | undefined;
+  const stopFollowing = followTokenFile(words, process.env, (token) => store?.auth.useToken(token));
   try {
     const credentials = await credentialsOf(words, process.env);
     const address = serverIsDefault === true ? await chooseServer(server, otherDevServers(server), timeout) : server;
@@ -31,6 +32,7 @@ export async function withStore(words: ClientWords, work: (store: Store) => Prom
     if (!(error instanceof FlotillaError)) throw error;
     refuse(error);
   } finally {
+    stopFollowing();
     await store?.close();
   }
 }

@@ -84,6 +84,7 @@ export const helpGroups: Readonly<Record<string, Examples>> = {
       'flotilla token create checkout --role shop --ttl 90d',
       'flotilla token get 5d41402abc4b2a76',
       'flotilla token ls',
+      'flotilla token rotate 5d41402abc4b2a76 --overlap 10m',
       'flotilla token revoke 5d41402abc4b2a76',
     ],
     auth: [

@@ -2,7 +2,7 @@
  * What each call accepts. To add an option, add it to its type and add one line to its table here. An alias must mean
  * the same as its option, given the option's `usage`. Any other name belongs among the lookalikes in `option-hints.ts`.
  */
-import type { EnableAuthOptions, NewToken, RevokeOptions, Role } from './auth-options.ts';
+import type { EnableAuthOptions, NewToken, RevokeOptions, Role, RotateOptions } from './auth-options.ts';
 import type { ChangeOptions, EventsOptions, NewNode } from './cluster-options.ts';
 import { invalidArgument } from './flotilla-error.ts';
 import type * as Leases from './leases/options.ts';
@@ -281,6 +281,16 @@ export const optionCheckers = {
   getToken: optionsOf<Options.CallOptions>('getToken', call),
   listTokens: optionsOf<Options.CallOptions>('listTokens', call),
   revokeToken: optionsOf<RevokeOptions>('revokeToken', { force: flag(), ...change }),
+  rotateToken: optionsOf<RotateOptions>('rotateToken', {
+    ttl,
+    overlap: rule(
+      'a number of seconds or a duration such as "10m"',
+      (value) => typeof value === 'number' || typeof value === 'string',
+      'grace',
+      'gracePeriod',
+    ),
+    ...change,
+  }),
   whoami: optionsOf<Options.CallOptions>('whoami', call),
   enable: optionsOf<EnableAuthOptions>('enable', { insecure: flag(), ...change }),
 };

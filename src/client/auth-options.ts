@@ -9,7 +9,7 @@ export interface Grants {
 
 export interface Role extends Grants {
   readonly name: string;
-  /** `admin`, `monitor` and `join` cannot be changed or deleted. */
+  /** `admin`, `monitor`, `join` and `backup` cannot be changed or deleted. */
   readonly builtIn: boolean;
 }
 
@@ -28,11 +28,22 @@ export interface TokenInfo {
   readonly roles: readonly string[];
   readonly createdAt: Date;
   readonly expiresAt: Date | undefined;
+  /** Absent until the token is rotated. */
+  readonly rotatedAt?: Date;
+  /** When the last of the secrets that were replaced stops working. Present with `rotatedAt`. */
+  readonly overlapEndsAt?: Date;
 }
 
 export interface CreatedToken extends TokenInfo {
   /** The secret. The cluster cannot show it again. */
   readonly token: string;
+}
+
+export interface RotateOptions extends CallOptions {
+  /** The lifetime of the new secret: seconds, or a duration such as `30d`. Default: that of the secret it replaces. */
+  readonly ttl?: number | string | undefined;
+  /** How much longer the earlier secrets work: seconds, a duration, or 0. Default: `1h`. */
+  readonly overlap?: number | string | undefined;
 }
 
 export interface RevokeOptions extends CallOptions {

@@ -1,7 +1,7 @@
 /** Calls that manage roles, tokens and authentication. */
 import { isUtf8 } from 'node:buffer';
 import type { CreatedTokenBody, GrantsBody, RoleBody, SelfBody, TokenBody } from '../api/auth-schemas.ts';
-import { isToken, tokenHash, tokenIdOf } from '../base/tokens.ts';
+import { idOfSecret, isToken } from '../base/tokens.ts';
 import { jsonOf } from './answers.ts';
 import { optionCheckers, partCheckers } from './arguments.ts';
 import type {
@@ -13,6 +13,7 @@ import type {
   Principal,
   RevokeOptions,
   Role,
+  RotateOptions,
   TokenInfo,
 } from './auth-options.ts';
 import type { Call, Caller, CallLimits } from './caller.ts';
@@ -20,9 +21,9 @@ import { FlotillaError, invalidArgument } from './flotilla-error.ts';
 import type { CallOptions, Key } from './options.ts';
 import { bytesOf, ttlText } from './request-parts.ts';
 
-type Request = Pick<Call, 'method' | 'path' | 'once' | 'repeatable'> & { readonly json?: object };
+type Request = Pick<Call, 'method' | 'path' | 'once' | 'repeatable' | 'advice'> & { readonly json?: object };
 
-/** Roles and tokens, available as `store.auth`. Once tokens are required, all calls but `whoami` need the admin role. */
+/** Roles and tokens, available as `store.auth`. Once tokens are required, administration needs the admin role. */
 export class AuthCalls {
   readonly #caller: Caller;
   readonly #limitsOf: (options: CallOptions) => CallLimits;
@@ -73,6 +74,27 @@ export class AuthCalls {
     const request = { method: 'POST', path: '/v1/auth/tokens', json, once: true } as const;
     const body = await this.#send<CreatedTokenBody>(request, options);
     return { ...tokenOf(body), token: body.token };
+  }
+
+  /**
+   * Gives a token a new secret. It keeps its id, roles, leases and idempotency records. Takes the token's id, or one of
+   * its secrets. If the response is lost, the call is not retried: rotate again.
+   */
+  async rotateToken(token: string, options: RotateOptions = {}): Promise<CreatedToken> {
+    optionCheckers.rotateToken.check(options);
+    const json = { ttl: options.ttl === undefined ? undefined : ttlText(options.ttl), overlap: options.overlap };
+    const advice = (): string => 'The token may have been rotated. Rotate it again before the overlap ends.';
+    const request = { method: 'POST', path: `${tokenPath(idOf(token))}/rotate`, json, once: true, advice } as const;
+    const body = await this.#send<CreatedTokenBody>(request, options);
+    return { ...tokenOf(body), token: body.token };
+  }
+
+  /**
+   * Makes this store and its namespaces send another secret from now on. If it comes from `rotateToken`, their leases,
+   * locks, watches and retries carry on.
+   */
+  useToken(token: string): void {
+    this.#caller.guard.replace(token);
   }
 
   /** Takes a token's id, or the token itself. Returns undefined if it does not exist. */
@@ -169,8 +191,10 @@ function roleOf(body: RoleBody): Role {
   return { name: body.name, builtIn: body.builtIn, ...grantsOf(body) };
 }
 
-function tokenOf({ id, name, roles, createdAt, expiresAt }: TokenBody): TokenInfo {
-  return { id, name, roles, createdAt: new Date(createdAt), expiresAt: dateOf(expiresAt) };
+function tokenOf({ id, name, roles, createdAt, expiresAt, rotatedAt, overlapEndsAt }: TokenBody): TokenInfo {
+  const token = { id, name, roles, createdAt: new Date(createdAt), expiresAt: dateOf(expiresAt) };
+  if (rotatedAt === undefined || overlapEndsAt === undefined) return token;
+  return { ...token, rotatedAt: new Date(rotatedAt), overlapEndsAt: new Date(overlapEndsAt) };
 }
 
 function dateOf(text: string | undefined): Date | undefined {
@@ -180,7 +204,7 @@ function dateOf(text: string | undefined): Date | undefined {
 /** Lets an operator revoke a leaked token by its text, which never goes into a URL. */
 function idOf(token: string): string {
   const text = nonEmpty(token, 'token id').trim();
-  return isToken(text) ? tokenIdOf(tokenHash(text)) : text;
+  return isToken(text) ? idOfSecret(text) : text;
 }
 
 function rolePath(name: string): string {

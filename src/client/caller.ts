@@ -70,6 +70,7 @@ export class Caller {
   /** Shared with watches, which open their own connections. */
   readonly pin: ClusterPin;
   readonly routing: Routing;
+  readonly guard: TokenGuard;
   readonly #exchanger: HttpExchanger;
   readonly #nodes: Nodes;
   readonly #turns: Turns;
@@ -87,6 +88,7 @@ export class Caller {
     this.#nodes = new Nodes(servers, nowMs);
     this.pin = new ClusterPin(this.#exchanger, this.#nodes, guard, clusterId);
     this.routing = new Routing({ pin: this.pin, guard, exchanger: this.#exchanger, nodes: this.#nodes });
+    this.guard = guard;
     this.#failFast = failFast;
   }
 
@@ -130,6 +132,7 @@ export class Caller {
       const flow = unqueued === true ? undefined : (this.#maybeTakeTurn(journey) ?? (await this.#takeTurn(journey)));
       const { node } = journey.target;
       const [sentAtMs, leftMs] = [performance.now(), leftMsOf(journey)];
+      const tokenVersion = this.guard.version;
       journey.sending = true;
       const answer = await this.#send(journey, leftMs);
       journey.sending = false;
@@ -137,6 +140,7 @@ export class Caller {
       const isServed = verdict !== undefined && isFinal(verdict);
       if (flow !== undefined) this.#turns.end(flow, journey, { answer, isServed, sentAtMs });
       if (wasStalled && isServed) this.#turns.keyReleased(journey);
+      if (tokenVersion !== this.guard.version && needsOtherToken(journey.call, verdict)) continue;
       const next =
         answer.type === 'failure'
           ? this.#failed(journey, answer, leftMs)
@@ -413,6 +417,12 @@ export class Caller {
 function verdictOf({ call, target }: Journey, answer: HttpAnswer): Verdict {
   const problem = answer.status === 200 ? call.problemIn?.(answer) : undefined;
   return problem === undefined ? judge(answer, target.node) : refusedWith(problem);
+}
+
+/** An upload cannot be sent again. */
+function needsOtherToken({ upload }: Call, verdict: Verdict | undefined): boolean {
+  if (upload !== undefined || verdict?.type !== 'refused') return false;
+  return verdict.refusal.code === 'unauthenticated' && verdict.refusal.outcome === 'not_applied';
 }
 
 function isFinal(verdict: Verdict): boolean {

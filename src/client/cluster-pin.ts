@@ -46,6 +46,10 @@ export class ClusterPin {
     this.#possibleProxies = new Set(guard.hasToken ? [] : nodes.named);
   }
 
+  get tokenVersion(): number {
+    return this.#guard.version;
+  }
+
   /** Like `HttpExchanger.send`: returns the connection that the caller took, and never rejects. */
   async send(request: HttpRequest): Promise<HttpAnswer | HttpFailure> {
     const { node } = request;

@@ -24,7 +24,8 @@ const tokenCharactersMax = 4096;
 
 export class TokenGuard {
   /** The value of the Authorization header. */
-  readonly #authorization: string | undefined;
+  #authorization: string | undefined;
+  #version = 0;
   readonly #allowHttp: boolean;
   readonly #configured: readonly string[];
   #trusted: ReadonlySet<string>;
@@ -47,6 +48,19 @@ export class TokenGuard {
 
   get hasToken(): boolean {
     return this.#authorization !== undefined;
+  }
+
+  /** Changes with the token. A request that was refused for an earlier one may be sent again. */
+  get version(): number {
+    return this.#version;
+  }
+
+  /** Throws like the constructor. A store without a token has not checked whether its addresses may receive one. */
+  replace(token: string): void {
+    if (!this.hasToken) throw invalidArgument('This store has no token to replace. Connect again, with the token.');
+    const authorization = `Bearer ${checkToken(token)}`;
+    if (authorization !== this.#authorization) this.#version += 1;
+    this.#authorization = authorization;
   }
 
   /** Whether requests may go to `node`. A store without a token may use any address. */

@@ -79,12 +79,17 @@ export class WatchLines {
       if (release === undefined) throw this.#giveUp();
       const node = this.#parts.nodes.next(this.#refusedBy);
       const leftMs = this.#begun ? this.#request.timeoutMs : Math.max(1, this.#deadlineAtMs - performance.now());
+      const { tokenVersion } = this.#parts.pin;
       let askedMs = 0;
       try {
         const answer = await this.#open(node, leftMs);
         if (answer.type === 'stream') yield* this.#told(node, answer, () => release(true));
         else if (answer.type === 'failure') this.#failed(node, answer, leftMs);
         else askedMs = answer.retryAfterMs;
+      } catch (error) {
+        // The stream has outlived the secret that opened it, and resumes with the store's new one.
+        const isRefused = error instanceof FlotillaError && error.code === 'unauthenticated';
+        if (!isRefused || tokenVersion === this.#parts.pin.tokenVersion) throw error;
       } finally {
         release(false);
       }

@@ -10,7 +10,7 @@ import { metadataPartition } from '../cluster/map/records.ts';
 import type { MetadataState } from '../cluster/metadata/state.ts';
 import { MetadataWriter } from '../cluster/metadata/writer.ts';
 import { isUnanswered, type LeaderQuestions, type LeaderQuestionsPorts } from '../cluster/routing/leader-questions.ts';
-import { featureRefusal } from '../base/feature-levels.ts';
+import { featureRefusal, type Feature } from '../base/feature-levels.ts';
 import { isLoopback } from '../base/loopback.ts';
 import { tokenIdOf } from '../base/tokens.ts';
 import type { Config } from '../config/config.ts';
@@ -95,8 +95,8 @@ export class AuthHost implements AuthBackend {
     return { required: this.cache.required, ...this.cache.lastKnown.expiry(this.#options.clock.wallMs()) };
   }
 
-  featureRefusal(): ReturnType<AuthBackend['featureRefusal']> {
-    return featureRefusal('auth', this.#options.levels.activeOrUnknown());
+  featureRefusal(feature: Feature = 'auth'): ReturnType<AuthBackend['featureRefusal']> {
+    return featureRefusal(feature, this.#options.levels.activeOrUnknown());
   }
 
   readPolicy(deadlineAt: number): Promise<Policy | undefined> {

@@ -1,5 +1,5 @@
 /** The vocabulary of authorization. `auth/access-control.ts` makes the decisions. */
-import { isToken, tokenHash, tokenIdOf } from '../base/tokens.ts';
+import { idOfSecret, isToken, tokenHash } from '../base/tokens.ts';
 import type { Refusal } from './refusal.ts';
 
 /**
@@ -10,8 +10,8 @@ export interface Principal {
   /** Undefined without a token. */
   readonly tokenHash: string | undefined;
   /**
-   * The token's id, or empty. It also scopes idempotency records. It does not depend on whether tokens are required, so
-   * a retry finds its record across the moment of enabling.
+   * The token's id, or empty. It owns leases and scopes idempotency records. It is the same for all secrets of a token and
+   * does not depend on whether tokens are required, so a retry finds its record across a rotation or enabling.
    */
   readonly id: string;
   /** The client's network address, for the audit log. */
@@ -24,16 +24,17 @@ export const anonymous: Principal = { tokenHash: undefined, id: '', address: und
 export function principalOf(token: string | undefined, address?: string): Principal {
   if (token === undefined || !isToken(token)) return { ...anonymous, address };
   const hash = tokenHash(token);
-  return { tokenHash: hash, id: tokenIdOf(hash), address };
+  return { tokenHash: hash, id: idOfSecret(token, hash), address };
 }
 
 /**
  * What an operation needs apart from keys: any valid token, or a built-in role. `admin` includes the others.
+ * `lease` is any token but one that may only take backups.
  *
  * `status` is any valid token, too. It and `monitor` are also granted by a policy that is too old for anything else, so
  * they must guard nothing that reveals a key or a value, or changes anything.
  */
-export type Permission = 'token' | 'status' | 'monitor' | 'join' | 'admin';
+export type Permission = 'token' | 'lease' | 'status' | 'monitor' | 'join' | 'backup' | 'admin';
 
 export type AccessKind = 'read' | 'write';
 

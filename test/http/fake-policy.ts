@@ -4,6 +4,7 @@ import { changePolicy } from '../../src/cluster/auth/policy-changes.ts';
 import type { ChangeAnswer, ChangeRequest } from '../../src/cluster/auth/policy-leader.ts';
 import { emptyPolicy, type Policy } from '../../src/cluster/auth/policy.ts';
 import { authLimits } from '../../src/api/limits.ts';
+import { supportedLevel } from '../../src/base/feature-levels.ts';
 import type { NodeId } from '../../src/ports/ids.ts';
 import type { AuthBackend } from '../../src/service/auth/auth-service.ts';
 
@@ -38,7 +39,7 @@ export class FakePolicy implements AuthBackend {
   }
 
   changePolicy({ change, by }: ChangeRequest): Promise<ChangeAnswer> {
-    const context = { by, wallMs: this.#wallMs(), bytesMax: authLimits.policyBytesMax };
+    const context = { by, wallMs: this.#wallMs(), bytesMax: authLimits.policyBytesMax, level: supportedLevel };
     const changed = changePolicy(this.policy, change, context);
     if (changed.type === 'refused') return Promise.resolve({ ...changed });
     this.policy = change.type === 'enable' ? { ...changed.policy, state: 'enabled' } : changed.policy;

@@ -114,6 +114,23 @@ export const authRouteDescriptions: readonly RouteDescription[] = [
     },
   },
   {
+    path: '/v1/auth/tokens/{id}/rotate',
+    operations: {
+      post: {
+        ...ofToken,
+        operationId: 'rotateToken',
+        summary: 'Give a token a new secret',
+        description:
+          'The token keeps its id, roles, leases and idempotency records. Its earlier secrets work until `overlap` ' +
+          'has passed (default: 1h). `ttl` defaults to the lifetime of the replaced secret. If the response is lost, ' +
+          'rotate again.',
+        body: { type: 'json', schema: 'rotateToken' },
+        answers: [json(200, 'createdToken', 'The token. Its new secret is shown only this once.')],
+        problems: [...withBody, 'invalid_ttl', 'not_found'],
+      },
+    },
+  },
+  {
     path: '/v1/auth/tokens/{id}',
     operations: {
       get: {

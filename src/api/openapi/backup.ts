@@ -8,7 +8,7 @@ export const backupRouteDescription: RouteDescription = {
     get: {
       operationId: 'backup',
       tag: 'cluster',
-      access: 'admin',
+      access: 'backup',
       summary: 'Download a backup',
       description:
         'Streams all keys as they were at one instant, as gzip-compressed NDJSON with a checksum. Writes pause ' +

@@ -25,6 +25,7 @@ export const requestExamples: RequestBodies = {
   setReplicas: { factor: 3 },
   putRole: { read: ['config/', 'orders/'], write: ['orders/'] },
   createToken: { name: 'prometheus', roles: ['monitor'], ttl: '90d' },
+  rotateToken: { overlap: '10m' },
   enableAuth: { insecure: false },
   simpleSet: { key: 'user/1', value: 'Ada', ttl: '60s' },
 };

@@ -17,7 +17,7 @@ export interface OperationDescription {
   readonly operationId: string;
   readonly tag: TagName;
   /** What a caller needs. Default: `token`, which is any valid token, with grants for the keys that it names. */
-  readonly access?: 'public' | 'token' | 'monitor' | 'join' | 'admin';
+  readonly access?: 'public' | 'token' | 'monitor' | 'join' | 'backup' | 'admin';
   readonly summary: string;
   readonly description?: string;
   readonly parameters?: readonly ParameterName[];

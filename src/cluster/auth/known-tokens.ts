@@ -5,10 +5,9 @@
  * Safety: they are stored before the node acts on a new policy, so a restart never revives a token that the node knew
  * to be revoked. The local replica of the metadata group could not ensure that, and not every node has one.
  */
-import { tokenIdOf } from '../../base/tokens.ts';
 import type { KnownTokensStore } from '../../ports/storage.ts';
 import type { AuthFigures } from '../admin/node-stats.ts';
-import { decodeToken, isExpired, type TokenRecord } from './policy.ts';
+import { decodeToken, idOf, indexBySecret, isExpired, type TokenRecord } from './policy.ts';
 
 /** Bounds the series of the expiry metric. */
 const expiringTokensMax = 50;
@@ -33,7 +32,7 @@ export class KnownTokens {
 
   /** The token may have expired. */
   find(hash: string): TokenRecord | undefined {
-    this.#byHash ??= new Map(this.#tokens.map((token) => [token.hash, token]));
+    this.#byHash ??= indexBySecret(this.#tokens);
     return this.#byHash.get(hash);
   }
 
@@ -41,11 +40,7 @@ export class KnownTokens {
   expiry(wallMs: number): Omit<AuthFigures, 'required'> {
     const live = this.#tokens
       .filter((token) => !isExpired(token, wallMs))
-      .map(({ hash, roles, expiresAt }) => ({
-        id: tokenIdOf(hash),
-        admin: roles.includes('admin'),
-        expiresAtMs: expiresAt,
-      }));
+      .map((token) => ({ id: idOf(token), admin: token.roles.includes('admin'), expiresAtMs: token.expiresAt }));
     const expiring = live
       .filter(({ expiresAtMs }) => expiresAtMs !== 0)
       .sort((one, other) => Number(other.admin) - Number(one.admin) || one.expiresAtMs - other.expiresAtMs);

@@ -1,16 +1,21 @@
 /** The changes of a policy and their rules. Pure. A change may arrive twice, so none does more when it is repeated. */
 import { authLimits } from '../../api/limits.ts';
 import { unreachable } from '../../base/assert.ts';
+import { featureLevels } from '../../base/feature-levels.ts';
 import { tokenIdOf } from '../../base/tokens.ts';
 import { fieldsOf } from '../../rpc/shapes.ts';
 import {
   allRoles,
+  canDefineRole,
   decodeRole,
   decodeToken,
   findToken,
+  idOf,
   isBuiltIn,
   isExpired,
   isLiveAdmin,
+  rememberRevoked,
+  secretsOf,
   type Policy,
   type RoleRecord,
   type TokenRecord,
@@ -21,6 +26,8 @@ export type PolicyChange =
   | { readonly type: 'delete_role'; readonly name: string }
   | { readonly type: 'create_token'; readonly token: TokenRecord }
   | { readonly type: 'revoke_token'; readonly id: string; readonly force: boolean }
+  /** `token` has the new secrets. `replaces` is the hash of the secret that was the newest when they were chosen. */
+  | { readonly type: 'rotate_token'; readonly token: TokenRecord; readonly replaces: string }
   | { readonly type: 'enable' };
 
 export const changeRefusalCodes = ['invalid_request', 'forbidden', 'not_found', 'change_refused'] as const;
@@ -36,27 +43,34 @@ export type Changed = { readonly type: 'changed'; readonly policy: Policy; reado
 
 export interface ChangeContext {
   readonly wallMs: number;
-  /** The id of the requesting token. Null if the node that took the request requires none. */
+  /** `tokenIdOf` the caller's secret. Null if the node that took the request requires none. */
   readonly by: string | null;
   /** The limit on the stored record. */
   readonly bytesMax: number;
+  /** The active feature level. */
+  readonly level: number;
 }
 
 export function changePolicy(policy: Policy, change: PolicyChange, context: ChangeContext): Changed {
   // Safety: the requesting node checked against its copy. A revoked administrator must not issue a new token meanwhile.
-  const actor = context.by === null ? undefined : findToken(policy, context.by);
   const isOpen = context.by === null && policy.state === 'disabled' && change.type !== 'enable';
-  if (!isOpen && (actor === undefined || !isLiveAdmin(actor, context.wallMs))) {
+  if (!isOpen && !isAdminSecret(policy, context)) {
     return refused('forbidden', 'This change needs a valid token with the admin role.');
   }
-  const changed = apply(policy, change, context.wallMs);
-  const grows = change.type === 'put_role' || change.type === 'create_token';
+  const changed = apply(policy, change, context);
+  const grows = change.type !== 'delete_role' && change.type !== 'revoke_token' && change.type !== 'enable';
   if (changed.type === 'refused' || !grows) return changed;
   if (Buffer.byteLength(JSON.stringify(changed.policy)) <= context.bytesMax) return changed;
   return refused('change_refused', `Roles and tokens may take ${context.bytesMax} bytes in total. Delete some first.`);
 }
 
-function apply(policy: Policy, change: PolicyChange, wallMs: number): Changed {
+function isAdminSecret({ tokens }: Policy, { by, wallMs }: ChangeContext): boolean {
+  const secrets = tokens.filter((token) => isLiveAdmin(token, wallMs)).flatMap(secretsOf);
+  return secrets.some((secret) => tokenIdOf(secret.hash) === by && !isExpired(secret, wallMs));
+}
+
+function apply(policy: Policy, change: PolicyChange, context: ChangeContext): Changed {
+  const { wallMs } = context;
   switch (change.type) {
     case 'put_role':
       return putRole(policy, change.role);
@@ -65,7 +79,9 @@ function apply(policy: Policy, change: PolicyChange, wallMs: number): Changed {
     case 'create_token':
       return createToken(policy, change.token, wallMs);
     case 'revoke_token':
-      return revokeToken(policy, change, wallMs);
+      return revokeToken(policy, change, context);
+    case 'rotate_token':
+      return rotateToken(policy, change);
     case 'enable':
       return changedTo(beginEnabling(policy));
     default:
@@ -74,7 +90,7 @@ function apply(policy: Policy, change: PolicyChange, wallMs: number): Changed {
 }
 
 function putRole(policy: Policy, role: RoleRecord): Changed {
-  if (isBuiltIn(role.name)) return builtIn(role.name);
+  if (!canDefineRole(policy, role.name)) return builtIn(role.name);
   const others = policy.roles.filter(({ name }) => name !== role.name);
   if (others.length >= authLimits.rolesMax) {
     return refused('change_refused', `A cluster may have ${authLimits.rolesMax} roles. Delete one first.`);
@@ -85,7 +101,7 @@ function putRole(policy: Policy, role: RoleRecord): Changed {
 
 /** Tokens lose the role for good, so that a later role of the same name grants them nothing. */
 function deleteRole(policy: Policy, name: string): Changed {
-  if (isBuiltIn(name)) return builtIn(name);
+  if (isBuiltIn(policy, name)) return builtIn(name);
   const roles = policy.roles.filter((role) => role.name !== name);
   if (roles.length === policy.roles.length) return noSuchRole;
   const tokens = policy.tokens.map((token) => ({ ...token, roles: token.roles.filter((role) => role !== name) }));
@@ -94,7 +110,7 @@ function deleteRole(policy: Policy, name: string): Changed {
 
 /** Also drops the expired tokens, which would otherwise use up the limit. */
 function createToken(policy: Policy, token: TokenRecord, wallMs: number): Changed {
-  if (policy.tokens.some(({ hash }) => hash === token.hash)) return changedTo(policy, true);
+  if (findToken(policy, idOf(token)) !== undefined) return changedTo(policy, true);
   const known = new Set(allRoles(policy).map(({ name }) => name));
   const unknown = token.roles.find((role) => !known.has(role));
   if (unknown !== undefined) {
@@ -107,14 +123,32 @@ function createToken(policy: Policy, token: TokenRecord, wallMs: number): Change
   return changedTo({ ...policy, tokens: [...live, token] }, true);
 }
 
-function revokeToken(policy: Policy, { id, force }: PolicyChange & { type: 'revoke_token' }, wallMs: number): Changed {
+function revokeToken(
+  policy: Policy,
+  { id, force }: PolicyChange & { type: 'revoke_token' },
+  { wallMs, level }: ChangeContext,
+): Changed {
   const token = findToken(policy, id);
   if (token === undefined) return noSuchToken;
   const tokens = policy.tokens.filter((other) => other !== token);
   if (!force && isLiveAdmin(token, wallMs) && !tokens.some((other) => isLiveAdmin(other, wallMs))) {
     return refused('change_refused', 'This is the last admin token. Create another one first, or use force.');
   }
-  return changedTo({ ...policy, tokens });
+  const after = { ...policy, tokens };
+  return changedTo(level < featureLevels.tokenRotation ? after : rememberRevoked(after, [idOf(token)]));
+}
+
+/** Safety: a rotation that was delayed must not replace the secret that a later one has handed out. */
+function rotateToken(policy: Policy, { token, replaces }: PolicyChange & { type: 'rotate_token' }): Changed {
+  const current = findToken(policy, idOf(token));
+  if (current === undefined) return noSuchToken;
+  if (current.hash === token.hash) return changedTo(policy);
+  if (current.hash !== replaces) {
+    return refused('change_refused', 'Another request rotated this token at the same time. Try again.');
+  }
+  // A role may have been deleted meanwhile.
+  const rotated = { ...token, roles: current.roles };
+  return changedTo({ ...policy, tokens: policy.tokens.map((one) => (one === current ? rotated : one)) });
 }
 
 /** What a node's own settings and identity ask of the policy. */
@@ -147,12 +181,13 @@ function beginEnabling(policy: Policy): Policy {
 
 export function decodeChange(value: unknown): PolicyChange | undefined {
   const fields = fieldsOf(value);
-  const { type, name, id, force } = fields;
+  const { type, name, id, force, replaces } = fields;
   const [role, token] = [decodeRole(fields['role']), decodeToken(fields['token'])];
   if (type === 'put_role' && role !== undefined) return { type, role };
   if (type === 'delete_role' && typeof name === 'string') return { type, name };
   if (type === 'create_token' && token !== undefined) return { type, token };
   if (type === 'revoke_token' && typeof id === 'string') return { type, id, force: force === true };
+  if (type === 'rotate_token' && token !== undefined && typeof replaces === 'string') return { type, token, replaces };
   return type === 'enable' ? { type } : undefined;
 }
 

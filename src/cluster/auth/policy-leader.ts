@@ -143,7 +143,8 @@ export class PolicyLeader {
       const current = await this.#read(deadlineAt);
       if (current === undefined) return undefined;
       const bytesMax = Math.min(authLimits.policyBytesMax, this.#ports.limits.commandBytesMax - reservedBytes);
-      const changed = changePolicy(current.record, change, { by, bytesMax, wallMs: this.#wallMs() });
+      const level = this.#ports.levels.active();
+      const changed = changePolicy(current.record, change, { by, bytesMax, level, wallMs: this.#wallMs() });
       if (changed.type === 'refused') return { ...changed };
       const written = await this.#write(current, changed.policy, deadlineAt);
       return written ? { type: 'changed', created: changed.created } : { type: 'unknown' };

@@ -12,6 +12,7 @@ const builtInPurposes: Readonly<Record<string, string>> = {
   admin: 'everything',
   monitor: 'metrics and cluster status',
   join: 'adding nodes',
+  backup: 'taking backups',
 };
 
 const rolePath = (name: string): string => `/v1/auth/roles/${encodeURIComponent(name)}`;

@@ -1,7 +1,8 @@
 /** `/v1/auth`: roles, tokens, the caller's own grants, and enabling authentication. */
 import { isUtf8 } from 'node:buffer';
 import type { GrantsBody, PutRoleBody, RoleBody, SelfBody, TokenBody } from '../../api/auth-schemas.ts';
-import { explainDuration, parseTtl } from '../../api/ttl.ts';
+import { authLimits } from '../../api/limits.ts';
+import { explainDuration, parseTtl, ttlHelp } from '../../api/ttl.ts';
 import { asBuffer } from '../../base/bytes.ts';
 import { redactTokens } from '../../base/tokens.ts';
 import type { AuthCall, Grants, Role, Token } from '../../service/auth/auth-service.ts';
@@ -36,6 +37,7 @@ export const authRoutes: readonly Route[] = [
   ),
   route('/v1/auth/roles/', 'admin', [...reading, 'PUT', 'DELETE'], oneRole),
   route('/v1/auth/tokens', 'admin', [...reading, 'POST'], tokens),
+  route('/v1/auth/tokens/{id}/rotate', 'admin', ['POST'], rotateToken),
   route('/v1/auth/tokens/', 'admin', [...reading, 'DELETE'], oneToken),
 ];
 
@@ -43,8 +45,8 @@ async function self({ auth, call }: AuthRequest): Promise<Reply> {
   return reply(await auth.self(call), ({ token, required, ...grants }): SelfBody => {
     if (token === undefined)
       return { id: null, name: 'anonymous', roles: ['admin'], ...grantsInJson(grants), required };
-    const { createdAt: _, ...fields } = tokenInJson(token);
-    return { ...fields, ...grantsInJson(grants), required };
+    const { id, name, roles, expiresAt } = tokenInJson(token);
+    return { id, name, roles, ...(expiresAt !== undefined && { expiresAt }), ...grantsInJson(grants), required };
   });
 }
 
@@ -71,10 +73,27 @@ async function tokens({ auth, call, method, body }: AuthRequest): Promise<Reply>
   const json = parseJson('createToken', body);
   if (json.type === 'failure') return json;
   const { name, roles, ttl } = json.value;
-  const ttlMs = ttl === undefined ? 0 : parseTtl(String(ttl));
-  if (ttlMs === undefined) return failure('invalid_ttl', explainDuration('ttl', redactTokens(String(ttl))));
+  const ttlMs = ttl === undefined ? 0 : parseDuration('ttl', ttl);
+  if (typeof ttlMs !== 'number') return ttlMs;
   const created = await auth.createToken({ name, roles, ttlMs }, call);
   return reply(created, (token) => ({ ...tokenInJson(token), token: token.secret }), 201);
+}
+
+async function rotateToken({ auth, call, name: id, body }: AuthRequest): Promise<Reply> {
+  const json = parseJson('rotateToken', body.length === 0 ? Buffer.from('{}') : body);
+  if (json.type === 'failure') return json;
+  const { ttl, overlap = `${authLimits.overlapMsDefault}ms` } = json.value;
+  const ttlMs = ttl === undefined ? undefined : parseDuration('ttl', ttl);
+  if (typeof ttlMs === 'object') return ttlMs;
+  const isZero = /^0(?:ms|[smhdw])?$/.test(String(overlap));
+  const overlapMs = isZero ? 0 : parseDuration('overlap', overlap, `${ttlHelp} Use 0 for no overlap.`);
+  if (typeof overlapMs !== 'number') return overlapMs;
+  const rotated = await auth.rotateToken(id, { ttlMs, overlapMs }, call);
+  return reply(rotated, (token) => ({ ...tokenInJson(token), token: token.secret }));
+}
+
+function parseDuration(field: string, value: string | number, help = ttlHelp): number | Failure {
+  return parseTtl(String(value)) ?? failure('invalid_ttl', explainDuration(field, redactTokens(String(value)), help));
 }
 
 async function oneToken({ auth, call, method, name: id, force }: AuthRequest): Promise<Reply> {
@@ -163,7 +182,11 @@ function roleInJson(role: Role): RoleBody {
   return { name: role.name, builtIn: role.builtIn, ...grantsInJson(role) };
 }
 
-function tokenInJson({ id, name, roles, createdAt, expiresAt }: Token): TokenBody {
-  const expiry = expiresAt !== 0 && { expiresAt: new Date(expiresAt).toISOString() };
-  return { id, name, roles, createdAt: new Date(createdAt).toISOString(), ...expiry };
+function tokenInJson({ id, name, roles, createdAt, expiresAt, rotation }: Token): TokenBody {
+  const iso = (wallMs: number): string => new Date(wallMs).toISOString();
+  return {
+    ...{ id, name, roles, createdAt: iso(createdAt) },
+    ...(expiresAt !== 0 && { expiresAt: iso(expiresAt) }),
+    ...(rotation && { rotatedAt: iso(rotation.at), overlapEndsAt: iso(rotation.overlapEndsAt) }),
+  };
 }

@@ -17,7 +17,7 @@ import type { Route } from './route.ts';
 
 export const backupRoute: Route = {
   path: '/v1/backup',
-  access: 'admin',
+  access: 'backup',
   operation: 'backup',
   methods: ['GET'],
   answer: answerBackup,

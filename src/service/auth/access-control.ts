@@ -5,7 +5,15 @@
 import { asBuffer } from '../../base/bytes.ts';
 import { redactTokens } from '../../base/tokens.ts';
 import type { PolicyCache } from '../../cluster/auth/policy-cache.ts';
-import { allRoles, emptyPolicy, isExpired, type Policy, type TokenRecord } from '../../cluster/auth/policy.ts';
+import {
+  allRoles,
+  emptyPolicy,
+  indexBySecret,
+  isBuiltIn,
+  isExpired,
+  type Policy,
+  type TokenRecord,
+} from '../../cluster/auth/policy.ts';
 import type { Clock } from '../../ports/clock.ts';
 import type { AccessKind, Authorize, KeyAccess, KeyBounds, Permission, Principal } from '../access.ts';
 import { refusal, type Refusal } from '../refusal.ts';
@@ -32,6 +40,12 @@ const expiredToken = refusal('unauthenticated', 'The token has expired. Ask an a
 const stalePolicy = refusal(
   'auth_unavailable',
   'This node cannot confirm its tokens and roles with the metadata group. Try another node.',
+);
+const backupsOnly = refusal('forbidden', 'This token may only take backups.');
+const ownBackupRole = refusal(
+  'forbidden',
+  'This request needs a token with the admin role. The cluster has a role of its own named backup, which grants only ' +
+    'keys. Delete that role to get the built-in one.',
 );
 const shownCharactersMax = 100;
 
@@ -103,12 +117,12 @@ export class AccessControl implements KeyAccess {
   }
 
   #decide(principal: Principal, permission: Permission, token = this.#identify(principal)): Refusal | undefined {
-    if (token.type === 'token') return permit(token.record, permission);
+    if (token.type === 'token') return permit(token.record, permission, this.#indexed);
     if (token !== stalePolicy || (permission !== 'status' && permission !== 'monitor')) return token;
     // An outage must stay visible. An unknown token may be newer than what this node knows, so it is not called invalid.
     const record = this.#ports.policy.lastKnown.find(principal.tokenHash ?? '');
     if (record === undefined) return stalePolicy;
-    return isExpired(record, this.#ports.clock.wallMs()) ? expiredToken : permit(record, permission);
+    return isExpired(record, this.#ports.clock.wallMs()) ? expiredToken : permit(record, permission, emptyPolicy);
   }
 
   #identify({ tokenHash }: Principal): KnownToken | Refusal {
@@ -120,7 +134,9 @@ export class AccessControl implements KeyAccess {
     }
     if (policy !== this.#indexed) {
       this.#indexed = policy;
-      this.#byHash = new Map(policy.tokens.map((record) => [record.hash, { type: 'token', record }]));
+      this.#byHash = new Map(
+        [...indexBySecret(policy.tokens)].map(([hash, record]) => [hash, { type: 'token', record }]),
+      );
     }
     const token = this.#byHash.get(tokenHash);
     if (token === undefined) return unknownToken;
@@ -141,9 +157,13 @@ export function prefixesOf(policy: Policy, roles: readonly string[], kind: Acces
   return [...new Set(prefixes)].map((prefix) => Buffer.from(prefix, 'base64'));
 }
 
-function permit({ roles }: TokenRecord, permission: Permission): Refusal | undefined {
-  if (permission === 'token' || permission === 'status') return undefined;
-  if (roles.includes(permission) || roles.includes('admin')) return undefined;
+function permit({ roles }: TokenRecord, permission: Permission, policy: Policy): Refusal | undefined {
+  if (permission === 'token' || permission === 'status' || roles.includes('admin')) return undefined;
+  if (permission === 'lease') {
+    return roles.length === 1 && roles[0] === 'backup' && isBuiltIn(policy, 'backup') ? backupsOnly : undefined;
+  }
+  if (permission === 'backup' && !isBuiltIn(policy, 'backup')) return ownBackupRole;
+  if (roles.includes(permission)) return undefined;
   return refusal('forbidden', `This request needs a token with the ${permission} role.`);
 }
 

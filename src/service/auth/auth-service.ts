@@ -1,8 +1,8 @@
 /** The administration of roles and tokens, independent of any protocol. Each call authorizes its caller first. */
 import { authLimits } from '../../api/limits.ts';
 import { asBuffer } from '../../base/bytes.ts';
-import type { FeatureRefusal } from '../../base/feature-levels.ts';
-import { newToken, redactTokens, tokenHash, tokenIdOf } from '../../base/tokens.ts';
+import type { Feature, FeatureRefusal } from '../../base/feature-levels.ts';
+import { newSecretOf, newToken, redactTokens, tokenHash, tokenIdOf } from '../../base/tokens.ts';
 import type { MemberReports } from '../../cluster/auth/members.ts';
 import { noSuchRole, noSuchToken, type PolicyChange } from '../../cluster/auth/policy-changes.ts';
 import type { ChangeAnswer, ChangeRequest } from '../../cluster/auth/policy-leader.ts';
@@ -10,8 +10,10 @@ import {
   allRoles,
   emptyPolicy,
   findToken,
+  idOf,
   isBuiltIn,
   isExpired,
+  isTokenId,
   type AuthState,
   type Policy,
   type TokenRecord,
@@ -23,10 +25,11 @@ import { checkKey } from '../limits.ts';
 import { isRefusal, refusal, type Refusal } from '../refusal.ts';
 import { prefixesOf, type AccessControl } from './access-control.ts';
 import type { AuditLog } from './audit-log.ts';
+import { rotate, type RotationRequest } from './rotation.ts';
 
 /** The port through which the service reaches the policy. Undefined means that no leader responded in time. */
 export interface AuthBackend {
-  featureRefusal(): FeatureRefusal | undefined;
+  featureRefusal(feature: Feature): FeatureRefusal | undefined;
   /** Linearizable. Also updates the copy that this node authorizes by. */
   readPolicy(deadlineAt: number): Promise<Policy | undefined>;
   changePolicy(request: ChangeRequest, deadlineAt: number): Promise<ChangeAnswer | undefined>;
@@ -58,9 +61,11 @@ export interface Role extends Grants {
   readonly builtIn: boolean;
 }
 
-/** Everything about a token but its hash. */
-export interface Token extends Omit<TokenRecord, 'hash'> {
+/** Everything about a token but its hashes. */
+export interface Token extends Omit<TokenRecord, 'hash' | 'rotation'> {
   readonly id: string;
+  /** `overlapEndsAt` is when the last of the earlier secrets stops working. */
+  readonly rotation?: { readonly at: number; readonly overlapEndsAt: number };
 }
 
 export interface Self extends Grants {
@@ -136,7 +141,11 @@ export class AuthService {
   async roles(call: AuthCall): Promise<readonly Role[] | Refusal> {
     const policy = this.#check(call, 'role.read') ?? (await this.#readPolicy(call.deadlineAt));
     if (isRefusal(policy)) return policy;
-    return allRoles(policy).map(({ name }) => ({ name, builtIn: isBuiltIn(name), ...grantsOf(policy, [name]) }));
+    return allRoles(policy).map(({ name }) => ({
+      name,
+      builtIn: isBuiltIn(policy, name),
+      ...grantsOf(policy, [name]),
+    }));
   }
 
   async role(name: string, call: AuthCall): Promise<Role | Refusal> {
@@ -186,7 +195,10 @@ export class AuthService {
     call: AuthCall,
   ): Promise<(Token & { readonly secret: string }) | Refusal> {
     const refused =
-      this.#check(call, 'token.create') ?? checkTokenName(name) ?? roles.map(checkRoleName).find(isRefusal);
+      this.#check(call, 'token.create') ??
+      checkTokenName(name) ??
+      roles.map(checkRoleName).find(isRefusal) ??
+      (await this.#checkBackupRole(roles, call));
     if (refused !== undefined) return refused;
     const secret = newToken();
     const createdAt = Math.floor(this.#ports.clock.wallMs());
@@ -198,12 +210,34 @@ export class AuthService {
     return isRefusal(changed) ? changed : { ...token, secret };
   }
 
+  /** Only the hash of `secret` leaves this node. Also renews a token that has expired and is still listed. */
+  async rotateToken(
+    id: string,
+    request: RotationRequest,
+    call: AuthCall,
+  ): Promise<(Token & { readonly secret: string }) | Refusal> {
+    const action = 'token.rotate';
+    const policy =
+      this.#check(call, action) ?? this.#checkFeature('tokenRotation') ?? (await this.#readPolicy(call.deadlineAt));
+    if (isRefusal(policy)) return policy;
+    const current = findToken(policy, id);
+    if (current === undefined) return noSuchToken;
+    const target = idOf(current);
+    const secret = newSecretOf(target);
+    const wallMs = Math.floor(this.#ports.clock.wallMs());
+    const token = rotate(policy, current, { ...request, hash: tokenHash(secret), wallMs });
+    if (isRefusal(token)) return token;
+    const change = { type: 'rotate_token', token, replaces: current.hash } as const;
+    const changed = await this.#change(change, call, { action, target, name: token.name, ...request });
+    return isRefusal(changed) ? changed : { ...tokenOf(token), secret };
+  }
+
   /** Without `force`, refuses to revoke the last admin token. */
   async revokeToken({ id, force }: { readonly id: string; readonly force: boolean }, call: AuthCall): Promise<Changed> {
     return (
       this.#check(call, 'token.revoke') ??
       // Anything else may be the token itself, which must not reach the log.
-      (/^[0-9a-f]{16}$/.test(id) ? undefined : noSuchToken) ??
+      (isTokenId(id) ? undefined : noSuchToken) ??
       this.#change({ type: 'revoke_token', id, force }, call, { action: 'token.revoke', target: id })
     );
   }
@@ -249,9 +283,17 @@ export class AuthService {
     return prefixes.map((prefix) => (prefix.length === 0 ? undefined : checkKey(prefix, keyBytesMax))).find(isRefusal);
   }
 
-  #checkFeature(): Refusal | undefined {
-    const refused = this.#ports.backend.featureRefusal();
+  #checkFeature(feature: Feature = 'auth'): Refusal | undefined {
+    const refused = this.#ports.backend.featureRefusal(feature);
     return refused && refusal(refused.code, refused.detail);
+  }
+
+  async #checkBackupRole(roles: readonly string[], { deadlineAt }: AuthCall): Promise<Refusal | undefined> {
+    const refused = roles.includes('backup') ? this.#checkFeature('backupRole') : undefined;
+    if (refused === undefined) return undefined;
+    const policy = await this.#readPolicy(deadlineAt);
+    if (isRefusal(policy)) return policy;
+    return isBuiltIn(policy, 'backup') ? refused : undefined;
   }
 
   async #readPolicy(deadlineAt: number): Promise<Policy | Refusal> {
@@ -283,7 +325,7 @@ export class AuthService {
     if (refused !== undefined) return refused;
     // Looked up first, because the change may revoke the caller's own token.
     const actor = access.actorOf(principal);
-    const by = access.required || change.type === 'enable' ? principal.id : null;
+    const by = access.required || change.type === 'enable' ? tokenIdOf(principal.tokenHash ?? '') : null;
     const answer = (await backend.changePolicy({ change, by }, deadlineAt)) ?? noLeader;
     const outcome = answer.type === 'changed' ? 'done' : answer.type === 'unknown' ? 'unknown' : answer.code;
     audit.change({ ...audited, outcome, ...actor });
@@ -321,6 +363,10 @@ function grantsOf(policy: Policy, roles: readonly string[]): Grants {
   return { read: prefixesOf(policy, roles, 'read'), write: prefixesOf(policy, roles, 'write') };
 }
 
-function tokenOf({ hash, ...rest }: TokenRecord): Token {
-  return { id: tokenIdOf(hash), ...rest };
+function tokenOf(record: TokenRecord): Token {
+  const { name, roles, createdAt, expiresAt, rotation } = record;
+  const token = { id: idOf(record), name, roles, createdAt, expiresAt };
+  if (rotation === undefined) return token;
+  const { at, previous } = rotation;
+  return { ...token, rotation: { at, overlapEndsAt: Math.max(at, ...previous.map((secret) => secret.expiresAt)) } };
 }

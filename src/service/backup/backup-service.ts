@@ -64,7 +64,7 @@ export class BackupService {
   /** Takes the cut. The caller must end the returned backup. */
   async start(principal: Principal, request: BackupRequest): Promise<RunningBackup | Refusal> {
     const { backend, access, audit, clock, limits } = this.#ports;
-    const authorize = (): Refusal | undefined => access.check(principal, 'admin', action);
+    const authorize = (): Refusal | undefined => access.check(principal, 'backup', action);
     const refused = authorize();
     if (refused !== undefined) return refused;
     const audited = { action, credentials: request.credentials, ...access.actorOf(principal) };

@@ -220,7 +220,7 @@ export class Leases {
 
   #admit({ principal }: RequestContext): Refusal | undefined {
     const refused = featureRefusal('leases', this.#ports.backend.activeLevel());
-    return this.#access.check(principal, 'token', 'lease') ?? (refused && refusal(refused.code, refused.detail));
+    return this.#access.check(principal, 'lease', 'lease') ?? (refused && refusal(refused.code, refused.detail));
   }
 
   /** Undefined for a caller who may use every lease. */

@@ -12,7 +12,7 @@ function token(name: string, roles = ['admin'], expiresAt = 0): TokenRecord {
 }
 
 function change(policy: Partial<Policy>, wanted: PolicyChange, bytesMax: number = authLimits.policyBytesMax) {
-  return changePolicy({ ...emptyPolicy, ...policy }, wanted, { by: null, wallMs: nowMs, bytesMax });
+  return changePolicy({ ...emptyPolicy, ...policy }, wanted, { by: null, wallMs: nowMs, bytesMax, level: 2 });
 }
 
 const role = (name: string) => ({ name, read: [], write: [] });

@@ -6,7 +6,7 @@ import { routes } from '../../../src/http/application.ts';
 import { base64KeyPrefix, keyMethods, keyPrefix } from '../../../src/http/routes/handlers.ts';
 import { startCluster, type Response, type SecureTestCluster, type TestNode } from '../../../src/testing/cluster.ts';
 
-type Rule = 'public' | 'token' | 'monitor' | 'join' | 'admin';
+type Rule = 'public' | 'token' | 'monitor' | 'join' | 'backup' | 'admin';
 /** `read` and `write` are the rule `token` plus that grant on the key. `contend` is both grants on a lock. */
 type Need = Rule | 'read' | 'write' | 'contend';
 type Sample = readonly [need: Need, request?: (key: string) => readonly [target: string, body?: unknown]];
@@ -37,7 +37,7 @@ const samples: Readonly<Record<string, Sample>> = {
   'POST /v1/cluster/rebalance': ['admin', () => ['/v1/cluster/rebalance?dry_run=true']],
   'PUT /v1/cluster/replicas': ['admin', () => ['/v1/cluster/replicas?dry_run=true', { factor: 3 }]],
   'POST /v1/cluster/upgrade/finalize': ['admin'],
-  'GET /v1/backup': ['admin'],
+  'GET /v1/backup': ['backup'],
   'POST /v1/cluster/partitions/{id}/leader': ['admin', () => ['/v1/cluster/partitions/99/leader', { nodeId: 'n1' }]],
   'POST /v1/restore': ['admin'],
   'DELETE /v1/restore': ['admin'],
@@ -52,6 +52,7 @@ const samples: Readonly<Record<string, Sample>> = {
   'POST /v1/auth/tokens': ['admin', () => ['/v1/auth/tokens', { name: 'spare', roles: ['monitor'] }]],
   'GET /v1/auth/tokens/': ['admin', () => ['/v1/auth/tokens/0123456789abcdef']],
   'DELETE /v1/auth/tokens/': ['admin', () => ['/v1/auth/tokens/0123456789abcdef']],
+  'POST /v1/auth/tokens/{id}/rotate': ['admin', () => ['/v1/auth/tokens/0123456789abcdef/rotate']],
   'GET /v1/kv/': ['read', (key) => [`/v1/kv/${key}`]],
   'PUT /v1/kv/': ['write', (key) => [`/v1/kv/${key}`, 'v']],
   'DELETE /v1/kv/': ['write', (key) => [`/v1/kv/${key}`]],
@@ -93,7 +94,7 @@ const table = [...routes, ...keyRoutes].flatMap(({ path, access, methods }) =>
 );
 
 /** Each token has one of these roles. `other` may read and write a neighbouring prefix. */
-const roles = ['admin', 'monitor', 'join', 'read', 'write', 'contend', 'other'] as const;
+const roles = ['admin', 'monitor', 'join', 'backup', 'read', 'write', 'contend', 'other'] as const;
 const tokens = new Map<string, string>();
 const badTokens: Record<string, string | null> = { no: null, malformed: 'secret', wrong: newToken() };
 let cluster: SecureTestCluster;
@@ -203,7 +204,7 @@ describe.each(ways)('with the fast path $fastPath, $way', ({ index, way }) => {
       for (const role of roles) {
         const isAllowed =
           need === 'public' ||
-          need === 'token' ||
+          (need === 'token' && !(role === 'backup' && route.path.startsWith('/v1/leases'))) ||
           role === 'admin' ||
           role === need ||
           (role === 'contend' && route.path.startsWith('/v1/locks'));
