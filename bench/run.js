@@ -17,6 +17,7 @@ const benches = {
   client: async () => (await import('./client.js')).client(args),
   curves: async () => (await import('./curves.js')).runCurves(args),
   sustained: async () => (await import('./sustained.js')).sustained(args),
+  capacity: async () => (await import('./capacity.js')).capacity(args),
   values: async () => (await import('./values.js')).values(args),
   failover: async () => (await import('./failover.js')).failover(args),
   snapshot: async () => (await import('./snapshot.js')).snapshot(args),

@@ -13,15 +13,15 @@ const giveUpMs = 60_000;
 const noise = Buffer.from(Array.from({ length: 3 << 18 }, () => Math.random() * 256)).toString('base64url');
 
 /**
- * Stores `keyOf(i)` for each i below `count`, with `valueBytes` of noise, up to as much as the noise has. What is refused is sent again, its whole
+ * Stores `keyOf(i)` for each i from `first` to below `count`, with `valueBytes` of noise, up to as much as the noise has. What is refused is sent again, its whole
  * batch. Resolves to the seconds that it took.
  */
-export async function fillKeys({ leaders, count, keyOf, valueBytes }) {
+export async function fillKeys({ leaders, first = 0, count, keyOf, valueBytes }) {
   const startedAt = performance.now();
   const agent = new http.Agent({ keepAlive: true });
   const size = Math.max(1, Math.min(batchKeysMax, Math.floor(batchBytesMax / valueBytes)));
   const gathered = new Map();
-  let next = 0;
+  let next = first;
   /** The next whole batch; behind the last key, what is left for each partition; then undefined. */
   const takeBatch = () => {
     while (next < count) {

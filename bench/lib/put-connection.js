@@ -34,7 +34,8 @@ export class PutConnection {
   #valueAt;
   #socket;
   #isUnderWay = false;
-  #answer = Buffer.alloc(answerBytesMax);
+  #isClosed = false;
+  #answer;
   #received = 0;
   #free;
   #lost;
@@ -43,19 +44,22 @@ export class PutConnection {
   /**
    * To `server.url`. Keys are `prefix` and a number. `free` is called when it is connected, anew after each time that it was lost; `lost` when that
    * happens while nothing is under way; `answered` with each put's status, 0 when the connection was lost, and for a redirect with where to.
+   * With `method: 'GET'` it reads the keys instead.
    */
-  constructor({ server, prefix, valueBytes, free, lost, answered }) {
+  constructor({ method = 'PUT', server, prefix, valueBytes, free, lost, answered }) {
     this.server = server;
     this.#url = new URL(server.url);
-    this.#valueBytes = valueBytes;
+    this.#valueBytes = method === 'PUT' ? valueBytes : 0;
+    this.#answer = Buffer.alloc(answerBytesMax + valueBytes - this.#valueBytes);
     this.#free = free;
     this.#lost = lost;
     this.#answered = answered;
-    const start = `PUT /v1/kv/${prefix}${'0'.repeat(digits)}`;
-    const head = `${start} HTTP/1.1\r\nHost: ${this.#url.host}\r\nContent-Length: ${valueBytes}\r\n\r\n`;
+    const start = `${method} /v1/kv/${prefix}${'0'.repeat(digits)}`;
+    const length = method === 'PUT' ? `Content-Length: ${valueBytes}\r\n` : '';
+    const head = `${start} HTTP/1.1\r\nHost: ${this.#url.host}\r\n${length}\r\n`;
     this.#numberEnd = start.length;
     this.#valueAt = head.length;
-    this.#request = Buffer.concat([Buffer.from(head), Buffer.alloc(valueBytes)]);
+    this.#request = Buffer.concat([Buffer.from(head), Buffer.alloc(this.#valueBytes)]);
     this.#dial();
   }
 
@@ -70,6 +74,11 @@ export class PutConnection {
     this.#socket.write(this.#request);
   }
 
+  close() {
+    this.#isClosed = true;
+    this.#socket.destroy();
+  }
+
   #dial() {
     const piece = Buffer.alloc(answerBytesMax);
     this.#received = 0;
@@ -82,7 +91,8 @@ export class PutConnection {
     this.#socket.on('connect', () => this.#free(this));
     this.#socket.on('error', () => undefined); // 'close' follows.
     this.#socket.on('close', () => {
-      setTimeout(() => this.#dial(), redialDelayMs);
+      if (this.#isClosed) return;
+      setTimeout(() => this.#isClosed || this.#dial(), redialDelayMs);
       if (this.#isUnderWay) this.#end(0);
       else this.#lost(this);
     });

@@ -1,0 +1,157 @@
+/**
+ * Measures how one node's speed and memory change as its data grows.
+ *
+ *   npm run bench -- capacity [--gigabytes 1,3,10] [--value-bytes 4000] [--seconds 30] [--connections 32]
+ *       [--partitions 12] [--write-buffer-mib 24] [--settings JSON] [--out FILE]
+ *
+ * Loads keys up to each size in turn. It then overwrites random keys for --seconds, after a warm-up of half that time,
+ * waits for compaction to end, and reads random keys in the same way. Nearly all reads miss the node's caches, but the
+ * kernel may cache the files. "written" is the bytes written to disk per byte put, including the log and that compaction.
+ */
+import { readdirSync } from 'node:fs';
+import { join } from 'node:path';
+import { build } from 'hdr-histogram-js';
+import { startCluster } from '../dist/testing/cluster.js';
+import { fillKeys } from './lib/filling.js';
+import { LeaderMap } from './lib/partitions.js';
+import { cpuSeconds, directoryBytes, MemoryWatch, waitAtRest, writtenBytes } from './lib/processes.js';
+import { PutConnection } from './lib/put-connection.js';
+import { keyOf } from './lib/put-load.js';
+import { Bars, parseFlags, Table, writeReport } from './lib/report.js';
+
+const bars = { slowdown: 2, memoryMB: 1000 };
+const prefix = 'capacity-';
+const restTimeoutMs = 900_000;
+const refusedPauseMs = 20;
+
+export async function capacity(args) {
+  const flags = parseFlags(args, {
+    gigabytes: '1,3,10',
+    'value-bytes': 4000,
+    seconds: 30,
+    connections: 32,
+    partitions: 12,
+    'write-buffer-mib': 24,
+    settings: '{}',
+  });
+  const sizes = flags.gigabytes.split(',').map(Number);
+  if (!sizes.every((size, i) => size > (sizes[i - 1] ?? 0))) throw new Error('--gigabytes must be ascending numbers');
+  const settings = JSON.parse(flags.settings);
+  settings.storage = { writeBufferBytes: flags['write-buffer-mib'] * 2 ** 20, ...settings.storage };
+  const cluster = await startCluster({ nodes: 1, replicationFactor: 1, partitions: flags.partitions, settings });
+  const titles = [
+    'data GB',
+    'tables',
+    'disk GB',
+    'memory MB',
+    ...['gets/s', 'puts/s'].flatMap((rate) => [rate, 'p99 ms', 'cpu µs']),
+  ];
+  const table = new Table([['keys', 9], ...[...titles, 'written', 'refused', 'load MB/s'].map((title) => [title])]);
+  const stages = [];
+  try {
+    for (const gigabytes of sizes) {
+      stages.push(await measureAt(cluster, { gigabytes, first: stages.at(-1)?.keys ?? 0, flags }));
+      table.row(rowOf(stages.at(-1)));
+    }
+  } finally {
+    await cluster.close();
+  }
+  const summary = new Bars();
+  for (const kind of ['gets', 'puts']) {
+    const slowdown = stages[0][kind].perSecond / stages.at(-1)[kind].perSecond;
+    summary.check(`slowdown of ${kind} from ${sizes[0]} to ${sizes.at(-1)} GB`, slowdown, bars.slowdown);
+  }
+  summary.check('peak anonymous memory', Math.max(...stages.map(({ memoryMB }) => memoryMB)), bars.memoryMB, ' MB');
+  writeReport(flags, { stages, summary: summary.results });
+  if (!summary.kept) process.exitCode = 1;
+}
+
+/** `first` is the number of keys that are already stored. */
+async function measureAt(cluster, { gigabytes, first, flags }) {
+  const { 'value-bytes': valueBytes, seconds, connections } = flags;
+  const [{ nodeId, url, pid, dataDir }] = cluster.nodes;
+  const recordBytes = valueBytes + Buffer.byteLength(keyOf(prefix, 0));
+  const keys = Math.round((gigabytes * 1e9) / recordBytes);
+  const load = { url, pid, keys, valueBytes, connections, seconds };
+  const memory = new MemoryWatch(cluster.nodes, 100);
+  try {
+    const leaders = await LeaderMap.read(cluster);
+    const loadSeconds = await fillKeys({ leaders, first, count: keys, keyOf: (i) => keyOf(prefix, i), valueBytes });
+    await waitAtRest([pid], restTimeoutMs);
+    const writtenBefore = writtenBytes([pid]);
+    const puts = await closedLoop('PUT', load);
+    await waitAtRest([pid], restTimeoutMs);
+    const writtenTimes = (writtenBytes([pid]) - writtenBefore) / (puts.done * recordBytes);
+    const gets = await closedLoop('GET', load);
+    return {
+      gigabytes,
+      keys,
+      tables: readdirSync(join(dataDir, 'state')).filter((name) => name.endsWith('.ldb')).length,
+      diskGB: (directoryBytes(join(dataDir, 'state')) + directoryBytes(join(dataDir, 'log'))) / 1e9,
+      memoryMB: (memory.stop().get(nodeId).own * 2 ** 20) / 1e6,
+      gets,
+      puts,
+      writtenTimes,
+      loadMBPerSecond: ((keys - first) * recordBytes) / 1e6 / loadSeconds,
+    };
+  } finally {
+    memory.stop();
+  }
+}
+
+/** `done` includes the warm-up. Rejects at any status but success and 429. */
+function closedLoop(method, { url, pid, keys, valueBytes, connections, seconds }) {
+  const beginAt = performance.now() + seconds * 500;
+  const endAt = beginAt + seconds * 1000;
+  const histogram = build();
+  let cpuBefore;
+  setTimeout(() => (cpuBefore = cpuSeconds([pid])), seconds * 500).unref();
+  let [done, refused, open] = [0, 0, connections];
+  return new Promise((resolve, reject) => {
+    const next = (connection) => {
+      if (performance.now() < endAt) return connection.put(Math.floor(Math.random() * keys), performance.now());
+      connection.close();
+      open -= 1;
+      if (open > 0) return;
+      const p99Ms = histogram.getValueAtPercentile(99) / 1000;
+      const cpuMicros = ((cpuSeconds([pid]) - cpuBefore) * 1e6) / histogram.totalCount;
+      resolve({ perSecond: histogram.totalCount / seconds, p99Ms, cpuMicros, refused, done });
+    };
+    const fail = (connection, status) => {
+      connection.close();
+      reject(new Error(`a ${method} ${status ? `got status ${status}` : 'lost its connection'}`));
+    };
+    const answered = (connection, status) => {
+      if (status === 429) {
+        refused += 1;
+        return void setTimeout(next, refusedPauseMs, connection);
+      }
+      if (status !== 200) return fail(connection, status);
+      const now = performance.now();
+      done += 1;
+      if (now >= beginAt && now < endAt) histogram.recordValue(Math.ceil((now - connection.dueAt) * 1000));
+      next(connection);
+    };
+    for (let i = 0; i < connections; i += 1) {
+      new PutConnection({ method, server: { url }, prefix, valueBytes, free: next, lost: fail, answered });
+    }
+  });
+}
+
+function rowOf({ gigabytes, keys, tables, diskGB, memoryMB, gets, puts, writtenTimes, loadMBPerSecond }) {
+  return [
+    keys,
+    gigabytes,
+    tables,
+    diskGB.toFixed(1),
+    memoryMB.toFixed(0),
+    ...[gets, puts].flatMap(({ perSecond, p99Ms, cpuMicros }) => [
+      perSecond.toFixed(0),
+      p99Ms.toFixed(1),
+      cpuMicros.toFixed(0),
+    ]),
+    `${writtenTimes.toFixed(1)}x`,
+    gets.refused + puts.refused,
+    loadMBPerSecond.toFixed(0),
+  ];
+}
