@@ -4,7 +4,7 @@
  *
  *   1/2 less 64   HTTP connections, of which watches may hold three quarters
  *   1/8           peer port: half for handshakes, half for nodes that are not members
- *   1/4           table files, split evenly if the log is a LevelDB too (`storage/leveldb/live-tables.ts`)
+ *   1/4           table files, split evenly if the log is a LevelDB too (`storage/leveldb/table-descriptors.ts`)
  *   1/8 plus 64   the runtime, log segments, files being written, and four connections per member
  */
 import type { Config } from '../config/config.ts';

@@ -19,12 +19,13 @@ import type { Database, DatabaseName, Databases, LogStoreName } from './database
 import { openGroupCommit } from './group-commit.ts';
 import { openHighWaterFile } from './high-water.ts';
 import { openLevelStore, type LevelStoreOptions } from './leveldb/level-store.ts';
-import { tableDescriptorsMax } from './leveldb/live-tables.ts';
 import { MergeCycle } from './leveldb/merge-cycle.ts';
 import { watchMergeThread } from './leveldb/merge-thread.ts';
+import { tableDescriptors } from './leveldb/table-descriptors.ts';
 import { TableTrust } from './leveldb/table-trust.ts';
 import { openLogStore } from './log/log-store.ts';
 import type { OfflineStorage } from './reincarnation.ts';
+import { cachedKeysMax } from './state/header-cache.ts';
 import { recordSyncPoints } from './sync-points.ts';
 
 const noHardLinks =
@@ -49,6 +50,8 @@ export interface LevelStorage extends OfflineStorage {
   saveSpace(isLow: boolean): void;
   /** Of the state's database. */
   readonly mergeCycle: MergeCycle;
+  /** The state's tables, and the numbers of keys and tables beyond which requests slow down. */
+  capacity(): { readonly cachedKeysMax: number; readonly tables: number; readonly openTablesMax: number };
 }
 
 /**
@@ -65,6 +68,7 @@ export async function openLevelStorage(options: LevelStorageOptions): Promise<Le
   const highWater = openHighWaterFile(highWaterFile);
   const { tableCheckMs } = config;
   const trust = new TableTrust({ directory, highWaterFile, tableCheckMs, after, onFailure });
+  const descriptors = tableDescriptors(logStore === 'leveldb' ? 2 : 1);
   const opened: Database[] = [];
   const open = async <Store extends { readonly database: Database }>(
     name: DatabaseName,
@@ -77,7 +81,7 @@ export async function openLevelStorage(options: LevelStorageOptions): Promise<Le
       // Once a batch has been acknowledged, an empty database must not replace a missing one.
       mayCreate: highWater.read() === undefined,
       trustedBefore: trust.before,
-      descriptorsMax: tableDescriptorsMax(logStore === 'leveldb' ? 2 : 1),
+      descriptors,
       after,
       onFailure,
       onLinksUnsupported: (err) => logger?.warn({ err, directory }, noHardLinks),
@@ -128,7 +132,12 @@ export async function openLevelStorage(options: LevelStorageOptions): Promise<Le
       log.saveSpace(isLow);
       state.saveSpace(isLow);
     };
-    return Object.assign(storage, { saveSpace, mergeCycle });
+    const capacity: LevelStorage['capacity'] = () => ({
+      cachedKeysMax: cachedKeysMax(config.headerCacheBytes),
+      tables: state.database.tableCount(),
+      openTablesMax: descriptors.openMax,
+    });
+    return Object.assign(storage, { saveSpace, mergeCycle, capacity });
   } catch (error) {
     mergeThread.stop();
     await trust.stop();

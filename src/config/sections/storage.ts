@@ -65,7 +65,7 @@ export const storage = section(description, {
     range: [MiB, GiB],
     description:
       'Size of one LevelDB table. A table is synced at once, so large tables delay log writes. Small ones reach ' +
-      "LevelDB's limit of about 1,000 open tables sooner.",
+      'the limit on open tables sooner.',
   }),
   blockBytes: bytes({
     default: 32 * KiB,

@@ -17,6 +17,7 @@ import {
 import { behindAllKeys } from '../format/keys.ts';
 import { openFailure } from './level-errors.ts';
 import { LiveTables } from './live-tables.ts';
+import { tableDescriptors, type TableDescriptors } from './table-descriptors.ts';
 import { TableLinks } from './table-links.ts';
 
 /** LevelDB, and what it can do beyond what the storage needs of every database. */
@@ -35,14 +36,15 @@ export interface LevelDatabase extends StateDatabase {
   deleteObsolete(): Promise<void>;
   /** Tables that were written from memtables and not merged into others yet. */
   tablesWaiting(): number;
+  tableCount(): number;
 }
 
 export interface LevelDatabaseOptions {
   readonly directory: string;
   readonly config: StorageConfig;
   readonly mayCreate: boolean;
-  /** The most descriptors to hold on tables. Default: the whole share of tables in the process's limit. */
-  readonly descriptorsMax?: number;
+  /** Default: the limits for the only database of a process. */
+  readonly descriptors?: TableDescriptors;
   readonly after: Clock['after'];
   /** Called once, when a table is found corrupt or cannot be verified. */
   readonly onFailure: (error: unknown) => void;
@@ -52,15 +54,15 @@ export interface LevelDatabaseOptions {
 
 /** Opens a LevelDB, or creates it if `mayCreate`. Rejects with a DataDirectoryError or a StorageDamage. */
 export async function openLevelDatabase(options: LevelDatabaseOptions): Promise<LevelDatabase> {
-  const { directory, config, after, onFailure } = options;
+  const { directory, config, after, onFailure, descriptors = tableDescriptors(1) } = options;
   // Opening below a path that cannot be created never returns, so that is checked first.
   prepareDirectory(directory);
   const links = new TableLinks(directory, options.onLinksUnsupported);
   let level: Opened['level'] | undefined;
   try {
     const recovered = await links.recover();
-    level = await openLevel(options);
-    const limits = { checkMs: config.tableCheckMs, heldMax: options.descriptorsMax };
+    level = await openLevel(options, descriptors.openMax);
+    const limits = { checkMs: config.tableCheckMs, heldMax: descriptors.heldMax };
     const tables = new LiveTables({ databaseDirectory: directory, links, recovered, ...limits, after, onFailure });
     return databaseOf({ level, tables, links }, config);
   } catch (error) {
@@ -70,7 +72,7 @@ export async function openLevelDatabase(options: LevelDatabaseOptions): Promise<
   }
 }
 
-async function openLevel(options: LevelDatabaseOptions): Promise<Opened['level']> {
+async function openLevel(options: LevelDatabaseOptions, maxOpenFiles: number): Promise<Opened['level']> {
   const { directory, config } = options;
   if (!options.mayCreate && !fs.existsSync(path.join(directory, 'CURRENT'))) {
     throw new StorageDamage(`${directory} held a database and holds none now`);
@@ -83,6 +85,7 @@ async function openLevel(options: LevelDatabaseOptions): Promise<Opened['level']
     compression: config.compression,
     maxFileSize: config.tableBytesMax,
     blockSize: config.blockBytes,
+    maxOpenFiles,
   });
   try {
     await level.open();
@@ -107,6 +110,7 @@ function databaseOf(opened: Opened, config: StorageConfig): LevelDatabase {
       if (tables.hasObsolete) await level.compactRange(behindAllKeys, behindAllKeys);
     },
     tablesWaiting: () => Number(level.getProperty('leveldb.num-files-at-level0')),
+    tableCount: () => tables.count,
     close: async () => {
       await level.close();
       tables.close();

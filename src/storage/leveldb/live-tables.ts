@@ -11,26 +11,18 @@
  */
 import type { Clock } from '../../ports/clock.ts';
 import { CompactionInputs } from './compaction-inputs.ts';
-import { descriptorLimit } from './descriptor-limit.ts';
 import { Manifest, type LiveTable } from './manifest.ts';
-import { firstReaching, overlaps, scannedTables, sortedRuns, type SortedRun } from './sorted-runs.ts';
+import { firstReaching, overlaps, scannedTables, SortedRuns } from './sorted-runs.ts';
 import { finish, TableFile } from './table-file.ts';
 import { TableIndexCache, type ScannedRange, type Verification } from './table-index.ts';
 import type { TableLinks } from './table-links.ts';
 
 /** Tables whose attributes each periodic check reads, at 4 us each. */
 const tablesPerCheck = 16;
-/** The share of the process's descriptors that may be held on tables. */
-const heldShare = 1 / 4;
 /** Verified in one turn of the event loop: about half a millisecond. */
 const turnBytes = 1024 * 1024;
 /** Each turn verifies at least this share of the queued inputs, so a busy node keeps up with its compactions. */
 const backlogShare = 1 / 128;
-
-/** How many descriptors each of a node's LevelDB databases may hold on its tables. */
-export function tableDescriptorsMax(databases: number): number {
-  return Math.floor((descriptorLimit() * heldShare) / databases);
-}
 
 /** How long the periodic check takes to visit every table. */
 export function lookRoundMs(tables: number, checkMs: number): number {
@@ -46,8 +38,8 @@ export interface LiveTablesOptions {
   readonly after: Clock['after'];
   /** Called once, with a StorageDamage or with the error that prevents verification. */
   readonly onFailure: (error: unknown) => void;
-  /** The most descriptors to hold. Default: a share of the process's limit. */
-  readonly heldMax?: number | undefined;
+  /** The most descriptors to hold. */
+  readonly heldMax: number;
 }
 
 export class LiveTables {
@@ -56,10 +48,10 @@ export class LiveTables {
   readonly #live = new Map<number, TableFile>();
   readonly #inputs = new CompactionInputs((file) => this.#release(file));
   readonly #indexes = new TableIndexCache();
-  #runs: readonly SortedRun[] = [];
-  #manifestChanged = false;
+  readonly #runs = new SortedRuns();
   #descriptorsLeft: number;
-  #nextChecked = 0;
+  /** The numbers of the tables that this round of the periodic check has yet to visit. */
+  #unchecked: number[] = [];
   #nextTurn: NodeJS.Immediate | undefined;
   #cancelCheck: () => void = () => undefined;
   #failure: { readonly error: unknown } | undefined;
@@ -69,17 +61,21 @@ export class LiveTables {
   /** Call right after the database has opened. Throws a StorageDamage. */
   constructor(options: LiveTablesOptions) {
     this.#options = options;
-    this.#descriptorsLeft = options.heldMax ?? tableDescriptorsMax(1);
+    this.#descriptorsLeft = options.heldMax;
     this.#manifest = new Manifest(options.databaseDirectory);
     try {
       this.#manifest.watch(() => this.#inBackground(() => this.#follow()));
-      for (const table of options.recovered) this.#track(table);
+      for (const table of options.recovered) this.#manifest.changed.push(table);
       this.#follow();
     } catch (error) {
       this.#closeFiles();
       throw error;
     }
     this.#planCheck();
+  }
+
+  get count(): number {
+    return this.#live.size;
   }
 
   /** Whether LevelDB has kept compacted tables because an iterator was using them. */
@@ -92,7 +88,7 @@ export class LiveTables {
     this.#guarded(() => {
       this.#follow();
       let mayBeStored = false;
-      for (const run of this.#runs) {
+      for (const run of this.#runs.all) {
         for (let at = firstReaching(run, key); at < run.length; at += 1) {
           const file = run[at] as TableFile;
           if (file.table.smallest.compare(key) > 0) break;
@@ -132,7 +128,7 @@ export class LiveTables {
 
   *#verifyScan(range: ScannedRange): Verification {
     this.#follow();
-    const runs = this.#runs;
+    const runs = this.#runs.all;
     yield* this.#inputs.verify();
     // The scan's iterator may be older than a compaction.
     for (const file of this.#inputs.all()) if (overlaps(file, range)) yield* file.verifyScan(range);
@@ -179,10 +175,9 @@ export class LiveTables {
 
   #check(): void {
     this.#follow();
-    const files = this.#runs.flat();
-    for (let left = Math.min(tablesPerCheck, files.length); left > 0; left -= 1) {
-      this.#nextChecked = (this.#nextChecked + 1) % files.length;
-      files[this.#nextChecked]?.checkAttributes();
+    for (let left = Math.min(tablesPerCheck, this.#live.size); left > 0; left -= 1) {
+      if (this.#unchecked.length === 0) this.#unchecked = [...this.#live.keys()];
+      this.#live.get(this.#unchecked.pop() as number)?.checkAttributes();
     }
     this.#inputs.collectDeleted();
     if (this.#inputs.unverifiedBytes > 0) this.#planTurn();
@@ -191,23 +186,23 @@ export class LiveTables {
 
   /** Catches up with the manifest: links new tables and queues compacted ones. */
   #follow(): void {
-    if (!this.#manifest.read() && !this.#manifestChanged) return;
-    this.#manifestChanged = false;
-    const { tables, retired } = this.#manifest;
-    for (const table of [...retired.splice(0), ...tables.values()]) this.#track(table);
-    const compacted = [...this.#live.values()].filter(({ table }) => !tables.has(table.number));
+    this.#manifest.read();
+    const { tables, changed } = this.#manifest;
+    if (changed.length === 0) return;
+    const files = new Set(changed.splice(0).map((table) => this.#track(tables.get(table.number) ?? table)));
+    const compacted = [...files].filter(({ table }) => !tables.has(table.number));
     for (const { table } of compacted) this.#live.delete(table.number);
     this.#inputs.add(compacted);
     this.#planTurn();
+    this.#runs.update(files, ({ table }) => this.#live.has(table.number));
     for (const file of compacted) file.checkAttributes();
-    this.#runs = sortedRuns(this.#live.values());
   }
 
-  #track(table: LiveTable): void {
+  #track(table: LiveTable): TableFile {
     const known = this.#live.get(table.number);
     if (known !== undefined) {
       known.table = table;
-      return;
+      return known;
     }
     const file = new TableFile(table, {
       link: this.#options.links.add(table),
@@ -217,10 +212,11 @@ export class LiveTables {
     });
     if (file.isHeld) this.#descriptorsLeft -= 1;
     this.#live.set(table.number, file);
+    return file;
   }
 
   readonly #isLive = (number: number): boolean => {
-    if (this.#manifest.tables.has(number) && this.#manifest.read()) this.#manifestChanged = true;
+    if (this.#manifest.tables.has(number)) this.#manifest.read();
     return this.#manifest.tables.has(number);
   };
 

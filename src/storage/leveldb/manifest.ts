@@ -55,8 +55,8 @@ export function liveTables(databaseDirectory: string): readonly LiveTable[] {
 export class Manifest {
   /** By number, as of what was read last. */
   readonly tables = new Map<number, LiveTable>();
-  /** Tables that left a level, until the reader takes them. One that only moved is also in `tables`. */
-  readonly retired: LiveTable[] = [];
+  /** Tables that entered or left a level, until the reader takes them. `tables` tells which are still live. */
+  readonly changed: LiveTable[] = [];
   readonly #directory: string;
   readonly #name: string;
   readonly #file: number;
@@ -162,14 +162,16 @@ export class Manifest {
           const table = this.tables.get(edit.varint());
           if (table === undefined) break;
           this.tables.delete(table.number);
-          this.retired.push(table);
+          this.changed.push(table);
           break;
         }
         case EditTag.newFile: {
           const [level, number, bytes] = [edit.varint(), edit.varint(), edit.varint()];
           const [smallest, largest] = [userKey(edit.prefixed()), userKey(edit.prefixed())];
           const file = path.join(this.#directory, tableName(number));
-          this.tables.set(number, { number, file, level, bytes, smallest, largest });
+          const table = { number, file, level, bytes, smallest, largest };
+          this.tables.set(number, table);
+          this.changed.push(table);
           break;
         }
         default:

@@ -6,10 +6,23 @@ import type { ScannedRange } from './table-index.ts';
 /** Tables in key order that do not overlap: one table of level 0, or all tables of another level. */
 export type SortedRun = readonly TableFile[];
 
-export function sortedRuns(files: Iterable<TableFile>): SortedRun[] {
-  const levels: TableFile[][] = [];
-  for (const file of files) (levels[file.table.level] ??= []).push(file);
-  return levels.flatMap((level, number) => (number === 0 ? level.map((file) => [file]) : [level.sort(byKeys)]));
+/** The live tables by level. An update compares keys only to place the tables that changed. */
+export class SortedRuns {
+  /** Replaced, never modified, so a scan's verification can keep it across turns of the event loop. */
+  all: readonly SortedRun[] = [];
+  #levels: readonly SortedRun[] = [];
+
+  /** `changed` are the tables that were added, deleted or moved to another level. */
+  update(changed: ReadonlySet<TableFile>, isLive: (file: TableFile) => boolean): void {
+    const levels = this.#levels.map((level) => level.filter((file) => !changed.has(file)));
+    for (const file of [...changed].filter(isLive).sort(byKeys)) {
+      const level = (levels[file.table.level] ??= []);
+      const position = lowest(0, level.length, (at) => byKeys(level[at] as TableFile, file) > 0);
+      level.splice(position, 0, file);
+    }
+    this.#levels = levels;
+    this.all = levels.flatMap((level, number) => (number === 0 ? level.map((file) => [file]) : [level]));
+  }
 }
 
 /** The position of the first table that does not end before `key`. */

@@ -39,6 +39,11 @@ const growsAt = 0.9;
 /** So many buckets are divided with each key that is added, so that no write waits for all of them. */
 const dividedAtOnce = 4;
 
+/** About how many keys a cache of this size holds before it evicts any. */
+export function cachedKeysMax(bytesMax: number): number {
+  return Math.floor(0.95 * bucketKeys * Math.floor(bytesMax / (bucketBytes + 1)));
+}
+
 export class HeaderCache {
   readonly #hash: KeyedHash;
   readonly #bucketsMax: number;
