@@ -7,6 +7,8 @@ import { runCommandLine, type NodeStart } from './cli/program.ts';
 import { onStopRequest } from './cli/stop-signals.ts';
 import { version } from './cli/version.ts';
 import { AssertionError } from './base/assert.ts';
+import { hostNames } from './base/host-names.ts';
+import { lookUpIsolated } from './base/system-lookup.ts';
 import type { WaitingServer } from './http/server/waiting-server.ts';
 import type { Logger } from './base/logger.ts';
 import type { Metrics } from './metrics/metrics.ts';
@@ -23,6 +25,7 @@ const exitCodes = { startFailed: 1, bug: 70, diskFailed: 74 } as const;
 const closeTimeoutMs = 5000;
 
 ignoreBrokenPipes();
+hostNames.use(lookUpIsolated);
 await runCommandLine(process.argv.slice(2), (start) => {
   const { config, notices } = fitToDescriptors(start.config);
   return runNode({ ...start, config, notices: [...start.notices, ...notices] });

@@ -32,6 +32,11 @@ export function withTls(address: string, tls: boolean): string | undefined {
   return new URL(`${tls ? 'https' : 'http'}://${url.hostname}:${portOf(url)}`).origin;
 }
 
+/** The name or IP address, without brackets. */
+export function hostOf(node: string): string {
+  return new URL(node).hostname.replace(/^\[|\]$/g, '');
+}
+
 export function portOf({ port, protocol }: URL): number {
   if (port !== '') return Number(port);
   return protocol === 'https:' ? 443 : 80;

@@ -12,8 +12,11 @@
  */
 import { performance } from 'node:perf_hooks';
 import { errorTable } from '../api/errors.ts';
+import { hostNames } from '../base/host-names.ts';
+import { hostOf } from './addresses.ts';
 import { identify, mostCommonCluster, plaintextRefused } from './cluster-identity.ts';
 import { failureOf, type HttpAnswer, type HttpExchanger, type HttpFailure, type HttpRequest } from './http-exchange.ts';
+import { waitForAddress } from './name-wait.ts';
 import type { Nodes } from './nodes.ts';
 import { openLines, type LineStream } from './stream-exchange.ts';
 import type { TokenGuard } from './token-guard.ts';
@@ -83,8 +86,18 @@ export class ClusterPin {
 
   /** Waits for the identity check of the address, and returns the request with the time that it has left. */
   async #admit(request: HttpRequest, signal?: AbortSignal): Promise<HttpRequest | Rejection> {
-    const { node, timeoutMs } = request;
+    const { node } = request;
+    let { timeoutMs } = request;
     if (!this.#guard.allows(node)) return { ...failureOf('is not a member of the cluster'), noEffect: true };
+    if (!hostNames.hasAddress(hostOf(node))) {
+      // Nothing is sent until the application yields; that time does not count against DNS either.
+      await Promise.resolve();
+      const startedAtMs = performance.now();
+      const isCanceled = (): boolean => this.#exchanger.isClosed || signal?.aborted === true;
+      const failure = await waitForAddress(node, this.#nodes, { timeoutMs, isCanceled });
+      if (failure !== undefined) return failure;
+      timeoutMs = Math.max(1, timeoutMs - (performance.now() - startedAtMs));
+    }
     const check = this.#checks.get(node) ?? this.#checkAddress(request).finally(() => this.#checks.delete(node));
     this.#checks.set(node, check);
     // Nothing is sent until the application yields; that time does not count against the node.

@@ -11,6 +11,7 @@ import {
 } from 'node:http';
 import { performance } from 'node:perf_hooks';
 import type { TLSSocket } from 'node:tls';
+import { hostNames } from '../base/host-names.ts';
 import { portOf } from './addresses.ts';
 import { FreeConnections } from './free-connections.ts';
 import { clientLimits } from './limits.ts';
@@ -80,6 +81,10 @@ export class HttpExchanger {
     this.streamAgent = agents.streams;
     this.pooled = new PooledConnections([agents.calls, agents.keys]);
     this.connections = new FreeConnections(connectionsPerNode);
+  }
+
+  get isClosed(): boolean {
+    return this.#closed;
   }
 
   /** On a connection that was taken for it, and is given back behind it. Never rejects. */
@@ -187,6 +192,8 @@ export class Attempt {
   /** The socket, from its connection until the end of its TLS handshake. */
   #handshaking: TLSSocket | undefined;
   #timedOut: string | undefined;
+  /** The IP address, if the request opened a connection. */
+  #connectedTo: string | undefined;
 
   /** `onSuspect` is called if a pooled connection stays silent for a while. */
   constructor(outgoing: ClientRequest, request: HttpRequest, onSuspect?: () => void) {
@@ -222,12 +229,14 @@ export class Attempt {
         this.#sent = true;
         return;
       }
+      const connectMs = connectTimeoutMs + hostNames.extraConnectMs(outgoing.host);
       const connecting = limit(
-        connectTimeoutMs,
-        `no connection within ${connectTimeoutMs} ms`,
+        connectMs,
+        `no connection within ${connectMs} ms`,
         () => !socket.connecting || this.#ended,
       );
       socket.once('connect', () => {
+        this.#connectedTo = socket.remoteAddress;
         clearTimeout(connecting);
         if ('encrypted' in socket) this.#handshaking = socket as TLSSocket;
         else this.#sent = true;
@@ -249,9 +258,12 @@ export class Attempt {
     this.end();
     const timedOut = this.#timedOut !== undefined;
     const tlsReason = this.#handshaking && handshakeFailure(error, Boolean(this.#handshaking.authorizationError));
+    const { host } = this.#outgoing;
+    const reason = this.#timedOut ?? tlsReason ?? reasonOf(error);
+    if (!this.#responded) hostNames.demote(host, this.#connectedTo);
     return {
       type: 'failure',
-      reason: this.#timedOut ?? tlsReason ?? reasonOf(error),
+      reason: this.#sent ? reason : hostNames.explain(host, reason),
       tlsFailed: tlsReason !== undefined,
       neverSent: !this.#sent,
       timedOut,
@@ -266,8 +278,6 @@ const words: Readonly<Record<string, string>> = {
   ECONNREFUSED: 'connection refused',
   ECONNRESET: 'connection lost',
   EPIPE: 'connection lost',
-  ENOTFOUND: 'no such host',
-  EAI_AGAIN: 'DNS lookup failed',
   EHOSTUNREACH: 'no route to host',
   ENETUNREACH: 'network unreachable',
   ETIMEDOUT: 'connection timed out',

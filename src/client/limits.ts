@@ -6,6 +6,8 @@ export const clientLimits = {
   timeoutMsMax: 60_000,
   /** A node on a live network answers the knock at once; one that is off the network never does. */
   connectTimeoutMs: 1000,
+  /** A call waits this long for the first lookup of a name before it prefers a node whose address is known. */
+  nameWaitMs: 100,
   /** One node may use up this part of a call's time before another is asked: a frozen one answers nothing. */
   attemptShare: 0.4,
   /** A write is not sent with less than this part of its timeout left: it would end `unknown`. */

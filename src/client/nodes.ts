@@ -1,8 +1,10 @@
 /** The nodes that are known, named by the user or learned, and which of them failed lately. */
-import { usesTls, withTls } from './addresses.ts';
+import { hostNames } from '../base/host-names.ts';
+import { hostOf, usesTls, withTls } from './addresses.ts';
 import { clientLimits } from './limits.ts';
 
 interface Health {
+  readonly host: string;
   failuresInARow: number;
   /** Not asked before, unless no other is left; on the clock of `nowMs`. */
   coolUntilMs: number;
@@ -11,6 +13,8 @@ interface Health {
   works: boolean;
   /** The last failure was a TLS handshake that a retry does not fix. */
   tlsFailed?: boolean;
+  /** The last attempt ended because the host name had no address. */
+  unresolved?: boolean;
 }
 
 export class Nodes {
@@ -38,7 +42,8 @@ export class Nodes {
 
   add(url: string): void {
     if (this.#health.has(url)) return;
-    this.#health.set(url, { failuresInARow: 0, coolUntilMs: 0, reason: '', works: this.named.includes(url) });
+    const works = this.named.includes(url);
+    this.#health.set(url, { host: hostOf(url), failuresInARow: 0, coolUntilMs: 0, reason: '', works });
   }
 
   /** The members as the cluster has them now. Those that the user named stay: they may be other names of the same. */
@@ -80,12 +85,27 @@ export class Nodes {
   }
 
   isCooling(url: string): boolean {
-    return (this.#health.get(url)?.coolUntilMs ?? 0) > this.#nowMs();
+    const health = this.#health.get(url);
+    if (health === undefined || (health.unresolved === true && hostNames.hasAddress(health.host))) return false;
+    return health.coolUntilMs > this.#nowMs();
   }
 
-  /** Every one has failed at its last attempt. */
+  /** Every node has failed at its last attempt. A slow or temporarily failing DNS lookup does not count. */
   allFailed(): boolean {
-    return [...this.#health.values()].every(({ failuresInARow }) => failuresInARow > 0);
+    return [...this.#health.values()].every(
+      ({ failuresInARow, unresolved, host }) =>
+        failuresInARow > 0 && (unresolved !== true || hostNames.isUnknown(host)),
+    );
+  }
+
+  /** Starts a lookup of each name that has no address. */
+  resolveNames(): void {
+    for (const { host } of this.#health.values()) if (!hostNames.hasAddress(host)) hostNames.refresh(host);
+  }
+
+  /** Whether a node has an address and has not failed lately. */
+  hasResolved(): boolean {
+    return [...this.#health].some(([url, { host }]) => hostNames.hasAddress(host) && !this.isCooling(url));
   }
 
   /**
@@ -104,6 +124,7 @@ export class Nodes {
     health.works = true;
     health.failuresInARow = 0;
     health.coolUntilMs = 0;
+    health.unresolved = false;
   }
 
   failed(url: string, reason: string, tlsFailed = false): void {
@@ -116,6 +137,7 @@ export class Nodes {
     health.works = false;
     health.reason = reason;
     health.tlsFailed = tlsFailed;
+    health.unresolved = !hostNames.hasAddress(health.host);
   }
 
   /** It asked to be left alone for so long; it has not failed. */
@@ -131,9 +153,14 @@ export class Nodes {
   }
 
   #preferred(except: ReadonlySet<string>): string[] {
-    const rested = this.#rested(except);
-    const working = rested.filter((url) => this.#health.get(url)?.works);
-    return working.length > 0 ? working : rested;
+    const rested = narrow(this.#rested(except), (url) => !this.#lacksAddress(url));
+    return narrow(rested, (url) => this.#health.get(url)?.works === true);
+  }
+
+  /** Its name has been looked up, so far without a result. */
+  #lacksAddress(url: string): boolean {
+    const { host } = this.#health.get(url) as Health;
+    return hostNames.problem(host) !== undefined && !hostNames.hasAddress(host);
   }
 
   #rested(except: ReadonlySet<string>): string[] {
@@ -145,4 +172,10 @@ export class Nodes {
     if (first === undefined) throw new Error('the client has no known nodes');
     return others.reduce((best, one) => (one[1].coolUntilMs < best[1].coolUntilMs ? one : best), first)[0];
   }
+}
+
+/** The URLs that pass the test, or all if none does. */
+function narrow(urls: string[], test: (url: string) => boolean): string[] {
+  const passed = urls.filter(test);
+  return passed.length > 0 ? passed : urls;
 }

@@ -1,7 +1,9 @@
 /** TLS for the client: the trusted CAs, the agents that use them, and readable handshake failures. */
 import { X509Certificate } from 'node:crypto';
 import { Agent, type AgentOptions } from 'node:http';
+import { hostNames } from '../base/host-names.ts';
 import { invalidArgument } from './flotilla-error.ts';
+import { clientLimits } from './limits.ts';
 
 export interface TlsOptions {
   /**
@@ -22,9 +24,10 @@ export interface Agents {
 
 /** `ca`: PEM certificates. */
 export function createAgents(tls: boolean, ca: readonly string[] | undefined): Agents {
+  const resolving = hostNames.socketOptions(clientLimits.connectTimeoutMs / 2);
   // The most recently used connection is reused first, so that the others become idle and the nodes close them.
-  const pooled: AgentOptions = { keepAlive: true, scheduling: 'lifo' };
-  if (!tls) return { calls: new Agent(pooled), keys: new Agent(pooled), streams: new Agent() };
+  const pooled: AgentOptions = { ...resolving, keepAlive: true, scheduling: 'lifo' };
+  if (!tls) return { calls: new Agent(pooled), keys: new Agent(pooled), streams: new Agent(resolving) };
   // Loaded on demand, so that a plaintext command starts faster.
   const https = process.getBuiltinModule('node:https');
   // A cluster's CA may be an intermediate.
@@ -35,7 +38,7 @@ export function createAgents(tls: boolean, ca: readonly string[] | undefined): A
   return {
     calls: new https.Agent({ ...pooled, ...verified }),
     keys: new https.Agent({ ...pooled, ...verified }),
-    streams: new https.Agent(verified),
+    streams: new https.Agent({ ...resolving, ...verified }),
   };
 }
 

@@ -1,9 +1,13 @@
 /** Creates every server of a node: the peer listener and the HTTP listeners. TLS is added by tls-acceptor.ts. */
 import { once } from 'node:events';
 import * as http from 'node:http';
-import { createServer, Server, type AddressInfo, type Socket } from 'node:net';
+import { createServer, isIP, Server, type AddressInfo, type Socket } from 'node:net';
 import type { TLSSocket } from 'node:tls';
+import { hostNames } from '../base/host-names.ts';
 import type { Address } from './dial.ts';
+
+/** How long a starting node waits for DNS if it binds to a host name. */
+const resolveTimeoutMs = 30_000;
 
 export function createPeerServer(onConnection: (socket: Socket) => void): Server {
   return createServer(onConnection);
@@ -19,7 +23,8 @@ export function isTls(socket: Socket): socket is TLSSocket {
 
 /** Resolves with the port, which is a free one if 0 was given. Rejects with the system's error. */
 export async function listen(server: Server, { host, port }: Address): Promise<number> {
-  await once(server.listen({ host, port }), 'listening');
+  const bound = isIP(host) !== 0 || host === 'localhost' ? host : await hostNames.resolve(host, resolveTimeoutMs);
+  await once(server.listen({ host: bound, port }), 'listening');
   return (server.address() as AddressInfo).port;
 }
 

@@ -24,6 +24,8 @@ export interface TransportContext {
   readonly tls?: PeerTls | undefined;
   readonly handlers: TransportHandlers;
   readonly verifyHello: (hello: Hello) => string | undefined;
+  /** The IP address from which `peer` is connected to this node, if it is. */
+  readonly inboundAddress: (peer: NodeId) => string | undefined;
   readonly clock: Clock;
   /** Uniform in [0, 1). */
   readonly random: () => number;

@@ -8,6 +8,7 @@ const intervalMs = 1000;
 export type WarningKind =
   | 'bad_frame'
   | 'connection_refused'
+  | 'dns_failed'
   | 'handshake_failed'
   | 'tls_failed'
   | 'queue_full'

@@ -97,6 +97,12 @@ export class Listener {
     return new Set([...this.#established].map(({ peer }) => peer));
   }
 
+  /** The IP address from which `peer` is connected. */
+  addressOf(peer: NodeId): string | undefined {
+    const address = [...this.#established].find((inbound) => inbound.peer === peer)?.connection.socket.remoteAddress;
+    return address?.replace(/^::ffff:(?=\d+\.)/, '');
+  }
+
   /** Ends all connections; those on which requests are being answered, once they are. */
   drain(reason: string): void {
     for (const connection of [...this.#pending]) connection.close(reason);

@@ -1,5 +1,6 @@
 /** One connection that this node dials to a peer, on either lane, from the first packet to its end. */
 import type { Socket } from 'node:net';
+import { hostNames } from '../base/host-names.ts';
 import { dial, dialTls, type Address } from '../net/dial.ts';
 import type { OnBytes } from '../net/read-in-place.ts';
 import type { NodeId, PartitionId } from '../ports/ids.ts';
@@ -46,6 +47,7 @@ export class Outbound {
   readonly #requests: RequestTable;
   #phase: 'connecting' | 'securing' | 'shaking_hands' | 'up' | 'ended' = 'connecting';
   #carriesRaft = false;
+  #connectedTo: string | undefined;
   #upSince = 0;
   #flushPlanned = false;
 
@@ -54,8 +56,10 @@ export class Outbound {
     const { address, lane, context } = options;
     const { config, clock, tls } = context;
     this.#requests = new RequestTable(clock);
+    // A node that restarts while DNS is down knows no addresses, but its peers still know its own and connect to it.
+    const target = { ...address, fallbackIp: () => context.inboundAddress(address.nodeId) };
     const open = (onBytes: OnBytes): Socket =>
-      dialsTls(tls) ? dialTls(address, tls.certificates.current.context, onBytes) : dial(address, onBytes);
+      dialsTls(tls) ? dialTls(target, tls.certificates.current.context, onBytes) : dial(target, onBytes);
     this.#connection = new Connection(open, config, {
       onFrame: (frame) => this.#onFrame(frame),
       onClosed: (end) => {
@@ -63,9 +67,8 @@ export class Outbound {
         this.#onClosed(end);
       },
     });
-    let cancelTimeout = clock.after(config.connectTimeoutMs, () => {
-      this.#connection.close(`no connection within ${config.connectTimeoutMs} ms`);
-    });
+    const connectMs = config.connectTimeoutMs + hostNames.extraConnectMs(address.host);
+    let cancelTimeout = clock.after(connectMs, () => this.#connection.close(`no connection within ${connectMs} ms`));
     const { socket } = this.#connection;
     const greet = (): void => {
       if (this.#phase === 'ended') return;
@@ -75,6 +78,7 @@ export class Outbound {
     socket.once('connect', () => {
       cancelTimeout();
       if (this.#phase !== 'connecting') return;
+      this.#connectedTo = socket.remoteAddress;
       cancelTimeout = clock.after(config.handshakeTimeoutMs, () => {
         if (!this.up) this.#connection.close(`no handshake within ${config.handshakeTimeoutMs} ms`);
       });
@@ -197,12 +201,17 @@ export class Outbound {
     this.#connection.close(reason);
   }
 
-  #onClosed({ kind, reason }: ConnectionEnd): void {
+  #onClosed({ kind, reason: cause }: ConnectionEnd): void {
     const phase = this.#phase;
     if (phase === 'ended') return;
     this.#phase = 'ended';
     const { address, lane, context, handlers } = this.#options;
     const { nodeId, host, port } = address;
+    const reason = phase === 'connecting' ? hostNames.explain(host, cause) : cause;
+    if (phase !== 'up') hostNames.demote(host, this.#connectedTo);
+    if (phase === 'connecting' && hostNames.problem(host) !== undefined) {
+      context.warnings.warn('dns_failed', "cannot resolve the peer's host name", { peer: nodeId, host, port, reason });
+    }
     if (kind === 'bad_frame') {
       context.warnings.warn('bad_frame', 'bad frame: connection closed', { peer: nodeId, lane, host, port, reason });
     }

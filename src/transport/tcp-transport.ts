@@ -83,7 +83,9 @@ class TcpNodeTransport implements TcpTransport {
     const { config, tls, verifyHello, clock, random, logger } = options;
     const warnings = new LimitedLog(logger, clock);
     const handlers = this.#handlersUntilClosed(options.handlers);
-    this.#context = { self: () => this.#self, config, tls, handlers, verifyHello, clock, random, logger, warnings };
+    const inboundAddress = (peer: NodeId): string | undefined => this.#listener.addressOf(peer);
+    const ports = { clock, random, logger, warnings };
+    this.#context = { self: () => this.#self, config, tls, handlers, verifyHello, inboundAddress, ...ports };
     // A peer that reaches us is up, and so is its listener, most likely: no need to wait out the delay.
     this.#listener = new Listener(this.#context, {
       onMet: (peer) => this.#peers.get(peer)?.dialNow(),

@@ -121,8 +121,10 @@ describe('installed globally', () => {
     const shared = [
       'dist/api',
       'dist/base/bytes.js',
+      'dist/base/host-names.js',
       'dist/base/quote-key.js',
       'dist/base/replication.js',
+      'dist/base/system-lookup.js',
       'dist/base/tokens.js',
       'dist/base/watch-cursor.js',
       'dist/cluster/map/hash.js',
