@@ -1,4 +1,5 @@
 /** What is to be where: from the map, the moves under way and who is there, to the moves that are still to be decided. Pure. */
+import { hostsOf, minority, replicasThatFit, spansEnoughHosts } from '../../base/hosts.ts';
 import type { Configuration } from '../../raft/types.ts';
 import type { NodeId, PartitionId } from '../../ports/ids.ts';
 import { planMoves, type Plan, type PlanNode } from '../placement/planner.ts';
@@ -37,19 +38,41 @@ export interface PlanOptions {
 }
 
 export function planFor(cluster: Cluster, { balance, leaving, coming }: PlanOptions): Plan {
-  const { map, replicationFactor, virtualNodes, bytesOf } = cluster;
-  const nodes =
-    coming === undefined ? map.nodes : [...map.nodes.filter(({ nodeId }) => nodeId !== coming.nodeId), coming];
+  const { replicationFactor, virtualNodes, bytesOf } = cluster;
+  const nodes = [...members(cluster).filter(({ nodeId }) => nodeId !== coming?.nodeId), ...(coming ? [coming] : [])];
+  const hosts = hostsToSeparate(nodes, replicationFactor);
   return planMoves({
-    nodes: nodes.flatMap((node) => {
-      if (node.standing === 'removed') return [];
-      const { nodeId, labels, weight } = node;
-      return [{ nodeId, labels, weight, standing: node === coming ? 'takes' : standingOf(cluster, node, leaving) }];
+    nodes: nodes.map((node) => {
+      const { nodeId, weight } = node;
+      const host = hosts?.get(nodeId);
+      const labels = host === undefined ? node.labels : { ...node.labels, host };
+      return { nodeId, labels, weight, standing: node === coming ? 'takes' : standingOf(cluster, node, leaving) };
     }),
+    ...(hosts && { perHostMax: minority(replicationFactor) }),
     partitions: allPartitions(cluster).map((id) => ({ id, replicas: placementOf(cluster, id), bytes: bytesOf(id) })),
     replicationFactor,
     virtualNodes,
     balance,
+  });
+}
+
+/**
+ * The host of each member, if some share one and every partition can be kept from depending on a single host.
+ * Members that are down or rejoining count: otherwise the loss of a host would lift the rule just when it matters.
+ */
+function hostsToSeparate(nodes: readonly MapNode[], factor: number): ReadonlyMap<string, string> | undefined {
+  const hosts = hostsOf(nodes);
+  const staying = nodes.filter(({ standing }) => standing !== 'draining').map(({ nodeId }) => hosts.get(nodeId));
+  return new Set(hosts.values()).size < nodes.length && spansEnoughHosts(staying, factor) ? hosts : undefined;
+}
+
+/** Whether some host has too many replicas of a partition, although the members span enough hosts. */
+export function hasCrowdedHost(cluster: Cluster): boolean {
+  const hosts = hostsToSeparate(members(cluster), cluster.replicationFactor);
+  if (hosts === undefined) return false;
+  return allPartitions(cluster).some((id) => {
+    const used = placementOf(cluster, id).map((nodeId) => hosts.get(nodeId) ?? nodeId);
+    return replicasThatFit(used, minority(cluster.replicationFactor)) < used.length;
   });
 }
 
@@ -156,18 +179,36 @@ export function refusalToRemove(cluster: Cluster, nodeId: NodeId): string | unde
   if (left.length < replicationFactor) {
     return `${left.length} nodes would be left, but the replication factor is ${replicationFactor}: add a node first`;
   }
+  const hosts = hostsToSeparate(members(cluster), replicationFactor);
+  if (hosts !== undefined && cluster.map.nodes.some((node) => node.nodeId === nodeId && node.standing === 'up')) {
+    const hostsLeft = left.map((node) => hosts.get(node.nodeId));
+    const fitting = (some: readonly unknown[]): number => replicasThatFit(some, minority(replicationFactor));
+    // Another host's outage does not prevent a drain whose replicas can stay on the node's own host.
+    if (fitting(hostsLeft) < Math.min(replicationFactor, fitting([...hostsLeft, hosts.get(nodeId)]))) {
+      return `${tooFewHosts(replicationFactor)} without ${nodeId}: first add a node on its host or on a new one`;
+    }
+  }
   return missingMajority(cluster);
 }
 
 /** Why the replication factor cannot be set to `factor` now. Undefined if it can. */
 export function refusalToSetFactor(cluster: Cluster, factor: number): string | undefined {
   if (factor === cluster.replicationFactor) return undefined;
-  const up = members(cluster).filter(({ nodeId, standing }) => standing === 'up' && cluster.isUp(nodeId)).length;
-  if (up < factor) {
-    const available = up === 1 ? '1 is' : `${up} are`;
+  const up = members(cluster).filter(({ nodeId, standing }) => standing === 'up' && cluster.isUp(nodeId));
+  if (up.length < factor) {
+    const available = up.length === 1 ? '1 is' : `${up.length} are`;
     return `replication factor ${factor} needs ${factor} nodes that are up, but only ${available}: add or start nodes first`;
   }
+  const hosts = [factor, cluster.replicationFactor].map((one) => hostsToSeparate(members(cluster), one)).find(Boolean);
+  const hostsUp = up.map(({ nodeId }) => hosts?.get(nodeId));
+  if (hosts !== undefined && factor > 1 && !spansEnoughHosts(hostsUp, factor)) {
+    return `${tooFewHosts(factor)} on the nodes that are up: add or start nodes on other hosts first`;
+  }
   return missingMajority(cluster);
+}
+
+function tooFewHosts(factor: number): string {
+  return `one host would hold a majority of the ${factor} replicas`;
 }
 
 /** The moves that reach `factor`. A rebalance may follow them. */

@@ -1,7 +1,15 @@
 /** Compares the replica placement with the desired one. Plans are expensive, so each is cached by its inputs. */
 import type { NodeId } from '../../ports/ids.ts';
 import type { PartitionMap } from '../map/partition-map.ts';
-import { allPartitions, placementOf, planFor, targetsOf, type Cluster, type Target } from './placements.ts';
+import {
+  allPartitions,
+  hasCrowdedHost,
+  placementOf,
+  planFor,
+  targetsOf,
+  type Cluster,
+  type Target,
+} from './placements.ts';
 import type { MetadataState } from './state.ts';
 
 export class Plans {
@@ -37,10 +45,11 @@ export class Plans {
       // The directory still lists a wiped node that was removed before it had rejoined.
       return cluster.isLost(nodeId) || standing === 'draining' || standing === 'removed';
     };
-    return allPartitions(cluster).some((id) => {
+    const hasGap = allPartitions(cluster).some((id) => {
       const placement = placementOf(cluster, id);
       return placement.length !== cluster.replicationFactor || placement.some(isLeaving);
     });
+    return hasGap || hasCrowdedHost(cluster);
   }
 
   #plan(kind: PlanKind, cluster: Cluster): readonly Target[] {

@@ -1,5 +1,6 @@
 /** A placement while it is being planned, with all that a choice depends on: loads, quotas, labels, the ring's proposals. */
 import { assert } from '../../base/assert.ts';
+import { countsByHost, replicasThatFit } from '../../base/hosts.ts';
 import type { NodeId, PartitionId } from '../../ports/ids.ts';
 import { textHash } from '../map/hash.ts';
 import type { PlanNode, PlanPartition, PlanRequest } from './planner.ts';
@@ -41,6 +42,8 @@ interface Entry extends DraftPartition {
 
 /** No partition has so many replicas: one more shared zone outweighs any number of shared hosts. */
 const zoneWeight = 4096;
+/** A replica too many on a host outweighs any number of shared zones. */
+const crowdWeight = zoneWeight ** 2;
 /** Quotas are sums of fractions: what differs by less is the same. */
 const roundingMax = 1e-6;
 
@@ -54,6 +57,10 @@ export class Draft {
   /** Sorted by id. */
   readonly partitions: readonly DraftPartition[];
   readonly replicationFactor: number;
+  /** Infinity if there is no limit. */
+  readonly perHostMax: number;
+  /** The host labels of all nodes, including those that leave. */
+  readonly #hostLabels: ReadonlyMap<NodeId, string | undefined>;
   readonly #loads: Int32Array;
   readonly #loadsBefore: Int32Array;
   readonly #touched: readonly DraftPartition[][];
@@ -67,7 +74,9 @@ export class Draft {
   readonly #virtualNodes: number;
   #ring: Ring | undefined;
 
-  constructor({ nodes, partitions, replicationFactor, virtualNodes }: PlanRequest) {
+  constructor({ nodes, partitions, replicationFactor, perHostMax = Infinity, virtualNodes }: PlanRequest) {
+    this.perHostMax = perHostMax;
+    this.#hostLabels = new Map(nodes.map(({ nodeId, labels }) => [nodeId, labels['host']]));
     this.replicationFactor = replicationFactor;
     this.#virtualNodes = virtualNodes;
     this.nodes = nodes
@@ -136,18 +145,39 @@ export class Draft {
 
   /**
    * With how many of the partition's other holders a node shares a zone, then a host, as one number: ring.ts's `labelSharing`.
-   * `without` is a holder that is not counted.
+   * Exceeding `perHostMax` counts above both. `without` is a holder that is not counted.
    */
   sharing({ holders }: DraftPartition, place: Place, without = place): number {
     const zone = this.#zones[place];
     const host = this.#hosts[place];
     let shared = 0;
+    let onHost = 0;
     for (const other of holders) {
       if (other === without || other === place) continue;
       if (zone !== unlabelled && this.#zones[other] === zone) shared += zoneWeight;
-      if (host !== unlabelled && this.#hosts[other] === host) shared += 1;
+      if (host !== unlabelled && this.#hosts[other] === host) onHost += 1;
     }
-    return shared;
+    return shared + onHost + (onHost >= this.perHostMax ? crowdWeight : 0);
+  }
+
+  /** Whether the node's host has `perHostMax` replicas of the partition on other nodes. */
+  isCrowded(partition: DraftPartition, place: Place): boolean {
+    return this.perHostMax !== Infinity && this.sharing(partition, place) >= crowdWeight;
+  }
+
+  /** A node without the label has a host of its own. */
+  hostOf(nodeId: NodeId): string {
+    const label = this.#hostLabels.get(nodeId);
+    return label === undefined ? `node ${nodeId}` : `host ${label}`;
+  }
+
+  namesOf(places: readonly Place[]): NodeId[] {
+    return places.toSorted((a, b) => a - b).flatMap((place) => this.nodes[place]?.nodeId ?? []);
+  }
+
+  /** The most of these nodes that share a host. */
+  mostOnOneHost(nodeIds: readonly NodeId[]): number {
+    return countsByHost(nodeIds.map((nodeId) => this.hostOf(nodeId)))[0] ?? 0;
   }
 
   /** Whether the partition would share more after the step. */
@@ -205,13 +235,28 @@ export class Draft {
     const held = [...new Set(replicas)].toSorted(compareText);
     const before = held.flatMap((nodeId) => this.#places.get(nodeId) ?? []);
     const leaving = held.filter((nodeId) => !this.#places.has(nodeId));
-    // Surplus replicas on unavailable nodes go first. Keeping them could leave the smaller group without a majority.
-    const surplus = Math.max(0, before.length - this.replicationFactor);
-    const dropped = before.filter((place) => !this.takes(place)).slice(0, surplus);
-    const holders = before.filter((place) => !dropped.includes(place));
+    const holders = this.#withoutUnavailableSurplus(before);
     const entry: Entry = { id, before, holders, leaving, proposed: undefined };
     for (const place of holders) this.#count(entry, place);
     return entry;
+  }
+
+  /**
+   * Surplus replicas on unavailable nodes go first. Keeping them could leave the smaller group without a majority. One
+   * stays, though, if the others are on too few hosts without it.
+   */
+  #withoutUnavailableSurplus(before: readonly Place[]): Place[] {
+    const fitting = (places: readonly Place[]): number => {
+      const hosts = this.namesOf(places).map((nodeId) => this.hostOf(nodeId));
+      return Math.min(this.replicationFactor, replicasThatFit(hosts, this.perHostMax));
+    };
+    let holders = [...before];
+    for (const place of before) {
+      if (holders.length <= this.replicationFactor || this.takes(place)) continue;
+      const others = holders.filter((other) => other !== place);
+      if (fitting(others) === fitting(holders)) holders = others;
+    }
+    return holders;
   }
 
   #count(partition: DraftPartition, place: Place): void {

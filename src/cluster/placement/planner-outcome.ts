@@ -6,28 +6,42 @@ import type { Draft, DraftPartition, Place } from './planner-draft.ts';
 /** The moves that make of what is what is to be. Those who must leave are the first whose place is taken. */
 export function changesOf(draft: Draft, partition: DraftPartition): readonly Planned[] {
   const { id, before, holders, leaving } = partition;
-  const arriving = namesOf(
-    draft,
-    holders.filter((place) => !before.includes(place)),
-  );
-  const drained = leaving.slice(0, leaving.length - remaining(draft, partition));
-  const departing = [
-    ...drained,
-    ...namesOf(
-      draft,
-      before.filter((place) => !holders.includes(place)),
-    ),
-  ];
+  if (gathersMajority(draft, partition)) return [];
+  const arriving = draft.namesOf(holders.filter((place) => !before.includes(place)));
+  const kept = remaining(draft, partition);
+  const drained = leaving.filter((nodeId) => !kept.includes(nodeId));
+  const departing = [...drained, ...draft.namesOf(before.filter((place) => !holders.includes(place)))];
+  const wasCrowded = arriving.length > 0 && draft.mostOnOneHost(draft.namesOf(before)) > draft.perHostMax;
   return Array.from({ length: Math.max(arriving.length, departing.length) }, (_, i) => {
     const [from, to] = [departing[i], arriving[i]];
-    const reason = i < drained.length ? 'drain' : from === undefined || to === undefined ? 'repair' : 'balance';
-    return { partition: id, from, to, reason };
+    const isRepair = from === undefined || to === undefined || wasCrowded;
+    return { partition: id, from, to, reason: i < drained.length ? 'drain' : isRepair ? 'repair' : 'balance' };
   });
 }
 
-/** How many of its leaving replicas the partition has to do with for now: nobody is free to take their place. */
-export function remaining({ replicationFactor }: Draft, { holders, leaving }: DraftPartition): number {
-  return Math.min(leaving.length, Math.max(0, replicationFactor - holders.length));
+/** The leaving replicas that must stay for now, because no node can take their place. Those on a full host go first. */
+export function remaining(draft: Draft, { holders, leaving }: DraftPartition): readonly NodeId[] {
+  const kept: NodeId[] = [];
+  const isOnFullHost = (nodeId: NodeId): boolean =>
+    [...draft.namesOf(holders), ...kept].filter((other) => draft.hostOf(other) === draft.hostOf(nodeId)).length >=
+    draft.perHostMax;
+  while (kept.length < leaving.length && holders.length + kept.length < draft.replicationFactor) {
+    const candidates = leaving.filter((nodeId) => !kept.includes(nodeId));
+    kept.push(candidates.findLast((nodeId) => !isOnFullHost(nodeId)) ?? (candidates.at(-1) as NodeId));
+  }
+  return kept;
+}
+
+/**
+ * Whether the draft would give one host a majority that no host has now. That can happen when a group changes its size
+ * while a host is unavailable. The group then waits.
+ */
+export function gathersMajority(draft: Draft, partition: DraftPartition): boolean {
+  if (draft.perHostMax === Infinity) return false;
+  const hasMajority = (nodeIds: readonly NodeId[]): boolean => 2 * draft.mostOnOneHost(nodeIds) > nodeIds.length;
+  const now = [...draft.namesOf(partition.before), ...partition.leaving];
+  const planned = [...draft.namesOf(partition.holders), ...remaining(draft, partition)];
+  return now.length > 0 && hasMajority(planned) && !hasMajority(now);
 }
 
 export function isArrival({ to }: Planned): boolean {
@@ -58,8 +72,4 @@ function endOf(draft: Draft, place: Place): { readonly least: number; readonly m
   const load = draft.load(place);
   const due = draft.due(place);
   return load >= due.least && load <= due.most ? due : { least: load, most: load };
-}
-
-function namesOf(draft: Draft, places: readonly Place[]): readonly NodeId[] {
-  return places.toSorted((a, b) => a - b).flatMap((place) => draft.nodes[place]?.nodeId ?? []);
 }

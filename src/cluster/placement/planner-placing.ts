@@ -1,4 +1,4 @@
-/** What must be done: superfluous replicas go, missing ones and those of leaving nodes are placed. */
+/** What must be done: superfluous replicas go, missing ones and those of leaving nodes are placed, crowded hosts are relieved. */
 import { firstBy } from './planner-choice.ts';
 import type { Draft, DraftPartition, Place } from './planner-draft.ts';
 
@@ -20,6 +20,10 @@ export function placeWhatMust(draft: Draft): void {
       if (to === undefined) break;
       draft.add(partition, to);
     }
+    for (const from of [...partition.holders]) {
+      const to = draft.takes(from) && draft.isCrowded(partition, from) ? bestTaker(draft, partition) : undefined;
+      if (to !== undefined) draft.move(partition, { from, to });
+    }
   }
 }
 
@@ -34,9 +38,16 @@ function mostSuperfluous(draft: Draft, partition: DraftPartition): Place | undef
   ]);
 }
 
-/** One that shares little, then the ring's choice while it has room, then one with little to hold. */
+/**
+ * One that shares little, then the ring's choice while it has room, then one with little to hold.
+ *
+ * Safety: never one on a full host. Rebuilding a failed host's replicas on the other two would let one machine
+ * acknowledge writes alone, and its loss would lose them.
+ */
 function bestTaker(draft: Draft, partition: DraftPartition): Place | undefined {
-  const candidates = draft.takers.filter((place) => !partition.holders.includes(place));
+  const candidates = draft.takers.filter(
+    (place) => !partition.holders.includes(place) && !draft.isCrowded(partition, place),
+  );
   const proposed = draft.proposed(partition);
   const choice = (place: Place): number => {
     const at = proposed.indexOf(place);

@@ -40,6 +40,8 @@ export interface PlanRequest {
   readonly nodes: readonly PlanNode[];
   readonly partitions: readonly PlanPartition[];
   readonly replicationFactor: number;
+  /** The most replicas of a partition on nodes with the same `host` label. It outranks zones and balance. */
+  readonly perHostMax?: number;
   /** Points on the ring of a node of weight 1. */
   readonly virtualNodes: number;
   /** Beyond what must be: even out. */
@@ -77,6 +79,8 @@ export interface Plan {
  *   take and none has labels, every load ends less than one from its quota.
  * - No node has two replicas of a partition, and no partition ends with fewer than it had, up to the replication factor.
  *   One that has more loses those on unavailable nodes first.
+ * - With `perHostMax`, no replica goes to a host that is full, even if it must then stay on a lost node, and replicas leave
+ *   a host that has too many. No plan gives a host a majority of a partition that had none on any host.
  */
 export function planMoves(request: PlanRequest): Plan {
   const draft = new Draft(request);
