@@ -42,6 +42,11 @@ const initialMembersMax = 256;
 /** With several partitions per node, every node leads some, and the cluster can grow. */
 const defaultPartitions = { perNode: 4, min: 12 } as const;
 
+const caChanged = [
+  'Warning: the CA has changed, and the previous files of some nodes do not fit the new ones. Such nodes cannot connect',
+  'until all have the new files. To replace the CA without an outage, see docs/security.md#replace-the-ca.',
+];
+
 export function runInit(options: InitOptions): Promise<void> {
   return report(async () => {
     const { out: directory, clusterName, nodesPerHost = 1, altNames = [], days = nodeDays } = options;
@@ -94,7 +99,8 @@ export function runRenew(nodeIds: readonly string[], { dir: directory, days = no
     return [
       `Renewed ${names(issued)} in ${directory}.`,
       expiry(issued, directory),
-      `Copy each node's ${nodeFiles.cert} and ${nodeFiles.key} to its machine. A running node loads them by itself.`,
+      `Copy each node's ${nodeFiles.cert}, ${nodeFiles.key} and ${nodeFiles.ca} to its machine. A running node loads them by itself.`,
+      ...(issued.fitsPrevious ? [] : caChanged),
     ];
   });
 }

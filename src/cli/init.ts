@@ -30,7 +30,7 @@ export function addInitCommands(program: Command): void {
     .addOption(nodesPerHostOption())
     .action(async (nodes: string[], options: IssueOptions) => (await import('./init-run.ts')).runIssue(nodes, options));
   certOptions(cert.command('renew'))
-    .description('replace the certificates and keys of nodes')
+    .description('replace the certificates, keys and CA files of nodes')
     .argument('[nodeIds...]', 'the nodes to renew (default: all)')
     .action(async (ids: string[], options: CertOptions) =>
       (await import('./init-run.ts')).runRenew(

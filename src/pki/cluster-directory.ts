@@ -2,13 +2,15 @@
  * The directory that `flotilla init` creates and `flotilla cert` extends. Its top level stays with the operator. Each
  * subdirectory goes to one node, and holds neither the CA's key nor the admin token.
  */
-import { createPrivateKey, X509Certificate } from 'node:crypto';
+import { X509Certificate } from 'node:crypto';
 import { lstatSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
+import { trusts, type CertificateTrust } from '../base/certificate-trust.ts';
 import { decodeText } from '../base/text-encoding.ts';
 import { newToken, tokenHash } from '../base/tokens.ts';
 import { readConfigFile } from '../config/file.ts';
-import { createCa, dayMs, issueNodeCertificate, type Credentials } from './certificates.ts';
+import { directoryTrust, parseAuthority, type Authority } from './authority.ts';
+import { createCa, dayMs, issueNodeCertificate } from './certificates.ts';
 import { writeFiles, type File } from './files.ts';
 import {
   certificateHosts,
@@ -44,11 +46,16 @@ export interface Issued {
   readonly expires: Date;
 }
 
+export interface Renewed extends Issued {
+  /** False if nodes with the new files and nodes with the previous ones would reject each other. */
+  readonly fitsPrevious: boolean;
+}
+
 /** Everything that is needed to issue a node's certificate. */
 interface Issuer {
   readonly directory: string;
   readonly inventory: Inventory;
-  readonly ca: Credentials;
+  readonly ca: Authority;
   readonly expires: Date;
 }
 
@@ -61,12 +68,13 @@ export async function createCluster(
   const { directory } = target;
   const { nodes } = checkInventory(inventory);
   for (const name of Object.values(clusterFiles)) refuseExisting(join(directory, name));
-  const issuer = issuerOf(target, inventory, await createCa());
+  const signer = await createCa();
+  const issuer = issuerOf(target, inventory, { signer, bundle: signer.cert });
   const [adminToken, joinToken] = [newToken(), newToken()];
   const hashes = { adminTokenHash: tokenHash(adminToken), joinTokenHash: tokenHash(joinToken) };
   const create = [
-    { path: join(directory, clusterFiles.caKey), text: issuer.ca.key },
-    { path: join(directory, clusterFiles.ca), text: issuer.ca.cert, isPublic: true },
+    { path: join(directory, clusterFiles.caKey), text: signer.key },
+    { path: join(directory, clusterFiles.ca), text: signer.cert, isPublic: true },
     { path: join(directory, clusterFiles.adminToken), text: `${adminToken}\n` },
     { path: join(directory, clusterFiles.joinToken), text: `${joinToken}\n` },
     ...inventoryFiles(directory, inventory),
@@ -90,14 +98,31 @@ export async function addNodes(target: Target, entries: readonly string[]): Prom
   return { nodes, inventory, expires: issuer.expires };
 }
 
-/** Replaces the certificates and keys of these nodes, or of all if none is named. Their other files are not touched. */
-export async function renewNodes(target: Target, nodeIds: readonly string[]): Promise<Issued> {
+/** Replaces the certificates, keys and CA files of these nodes, or of all if none is named. */
+export async function renewNodes(target: Target, nodeIds: readonly string[]): Promise<Renewed> {
   const inventory = readInventory(target.directory);
   requireKnown(inventory, nodeIds);
   const nodes = inventory.nodes.filter(({ nodeId }) => nodeIds.length === 0 || nodeIds.includes(nodeId));
   const issuer = issuerOf(target, inventory, readCa(target.directory));
+  const before = [...nodeDirectoryTrust(target.directory).values()];
   writeFiles({ replace: (await Promise.all(nodes.map((node) => certificateFiles(issuer, node)))).flat() });
-  return { nodes, inventory, expires: issuer.expires };
+  const after = nodes.flatMap(({ nodeId }) => directoryTrust(join(target.directory, nodeId)) ?? []);
+  const fitsPrevious = before.every((old) => after.every((now) => trusts(old, now) && trusts(now, old)));
+  return { nodes, inventory, expires: issuer.expires, fitsPrevious };
+}
+
+/** The CAs in each node directory that is still here, by path. Empty if `directory` has no readable inventory. */
+export function nodeDirectoryTrust(directory: string): Map<string, CertificateTrust> {
+  const found = new Map<string, CertificateTrust>();
+  try {
+    for (const { nodeId } of readInventory(directory).nodes) {
+      const trust = directoryTrust(join(directory, nodeId));
+      if (trust !== undefined) found.set(join(directory, nodeId), trust);
+    }
+  } catch (error) {
+    if (!(error instanceof SetupError || (error instanceof Error && 'syscall' in error))) throw error;
+  }
+  return found;
 }
 
 /** Drops nodes from the inventory. Their directories stay, because a node that ran in place has its data there. */
@@ -134,8 +159,10 @@ function whileUnchanged(directory: string, inventory: Inventory, write: () => vo
   }
 }
 
-function issuerOf({ directory, days }: Target, inventory: Inventory, ca: Credentials): Issuer {
-  const expires = new Date(Math.min(Date.now() + days * dayMs, Date.parse(new X509Certificate(ca.cert).validTo)));
+function issuerOf({ directory, days }: Target, inventory: Inventory, ca: Authority): Issuer {
+  const expires = new Date(
+    Math.min(Date.now() + days * dayMs, Date.parse(new X509Certificate(ca.signer.cert).validTo)),
+  );
   return { directory, inventory, ca, expires };
 }
 
@@ -154,7 +181,6 @@ async function nodeDirectories(
     refuseExisting(directory);
     files.push(
       { path: join(directory, nodeFiles.config), text: nodeConfig(issuer.inventory, node, membership) },
-      { path: join(directory, nodeFiles.ca), text: issuer.ca.cert, isPublic: true },
       { path: join(directory, nodeFiles.joinToken), text: `${joinToken}\n` },
       ...(await certificateFiles(issuer, node)),
     );
@@ -165,10 +191,11 @@ async function nodeDirectories(
 async function certificateFiles({ directory, inventory, ca, expires }: Issuer, node: NodeAddress): Promise<File[]> {
   const { nodeId } = node;
   const hosts = certificateHosts(inventory, node);
-  const { cert, key } = await issueNodeCertificate(ca, { nodeId, hosts, notAfter: expires });
+  const { cert, key } = await issueNodeCertificate(ca.signer, { nodeId, hosts, notAfter: expires });
   return [
     { path: join(directory, nodeId, nodeFiles.key), text: key },
     { path: join(directory, nodeId, nodeFiles.cert), text: cert, isPublic: true },
+    { path: join(directory, nodeId, nodeFiles.ca), text: ca.bundle, isPublic: true },
   ];
 }
 
@@ -196,24 +223,10 @@ function readInventory(directory: string): Inventory {
   }
 }
 
-function readCa(directory: string): Credentials {
-  const ca = { cert: read(directory, clusterFiles.ca), key: read(directory, clusterFiles.caKey) };
-  const problem = caProblem(ca);
-  if (problem === undefined) return ca;
-  throw new SetupError(`cannot issue certificates with ca.pem and ca.key in ${directory}: ${problem}.`);
-}
-
-function caProblem({ cert, key }: Credentials): string | undefined {
-  try {
-    const [certificate, privateKey] = [new X509Certificate(cert), createPrivateKey(key)];
-    if (!certificate.ca) return 'the certificate is not that of a CA';
-    if (!certificate.checkPrivateKey(privateKey)) return 'the key does not belong to the first certificate';
-    if (privateKey.asymmetricKeyDetails?.namedCurve !== 'prime256v1') return 'only ECDSA P-256 keys are supported';
-    if (Date.parse(certificate.validTo) <= Date.now()) return `the CA expired on ${certificate.validTo}`;
-    return undefined;
-  } catch {
-    return 'expected a certificate and a key without a passphrase, both in PEM';
-  }
+function readCa(directory: string): Authority {
+  const authority = parseAuthority(read(directory, clusterFiles.ca), read(directory, clusterFiles.caKey));
+  if (typeof authority !== 'string') return authority;
+  throw new SetupError(`cannot issue certificates with ca.pem and ca.key in ${directory}: ${authority}.`);
 }
 
 function read(directory: string, name: string): string {

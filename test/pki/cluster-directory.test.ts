@@ -161,6 +161,35 @@ test('renewal replaces only the certificate and key, and never outlasts the CA',
   expect(certificate('n3').validTo).toBe(new X509Certificate(ca.cert).validTo);
 });
 
+test('each step of replacing the CA leaves files that fit each other and those of the step before', async () => {
+  await init();
+  const [oldCa, newCa] = [read('ca.pem'), await createCa()];
+  const steps: [string, string, string][] = [
+    ['ca.pem', oldCa + newCa.cert, oldCa],
+    ['ca.key', newCa.key, newCa.cert],
+    ['ca.pem', newCa.cert, newCa.cert],
+  ];
+  for (const [index, [path, text, signer]] of steps.entries()) {
+    write(path, text);
+    expect(await renewNodes(target(), [])).toMatchObject({ fitsPrevious: true });
+    await addNodes(target(), [`new${index}=h`]);
+    for (const nodeId of ['n1', `new${index}`]) {
+      expect(read(`${nodeId}/ca.pem`)).toBe(read('ca.pem'));
+      expect(certificate(nodeId).verify(new X509Certificate(signer).publicKey)).toBe(true);
+    }
+  }
+});
+
+test('a CA that is replaced in one step gives usable directories, and a warning', async () => {
+  await init();
+  const ca = await createCa();
+  write('ca.pem', ca.cert);
+  write('ca.key', ca.key);
+  const { fitsPrevious } = await renewNodes(target(), []);
+  expect(read('n1/ca.pem')).toBe(ca.cert);
+  expect(fitsPrevious).toBe(false);
+});
+
 test('an unusable CA or inventory is named', async () => {
   await expect(renewNodes(target(), [])).rejects.toThrow(/inventory.json does not exist/);
   await init();
