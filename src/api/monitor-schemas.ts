@@ -17,6 +17,11 @@ const nodeStats: JsonSchema = object(
     disk: object({ freeBytes: count, totalBytes: count }),
     descriptors: object({ open: count, limit: count }),
     certificate: object({ expiresAt: time }),
+    tls: object({
+      reloadFailed: { type: 'boolean', description: 'The TLS files on disk cannot be used.' },
+      issuers: { ...list(text), description: 'Key hashes of the CAs above the certificate, lowest first.' },
+      authorities: { ...list(text), description: 'Key hashes of the CAs that the node trusts.' },
+    }),
     auth: object({
       required: { type: 'boolean' },
       adminTokens: count,

@@ -111,6 +111,12 @@ export interface NodeStats {
   readonly descriptors?: { readonly open: number; readonly limit: number };
   /** When the node's certificate or one of its issuers expires, whichever is first. Absent without TLS. */
   readonly certificate?: { readonly expiresAt: Date };
+  /** Whether the TLS files on disk are unusable, and key hashes of the certificate's CAs and of the trusted ones. */
+  readonly tls?: {
+    readonly reloadFailed: boolean;
+    readonly issuers: readonly string[];
+    readonly authorities: readonly string[];
+  };
   /** The unexpired tokens that the node last knew. `expiring` lists up to 50: admin tokens, then the next to expire. */
   readonly auth?: {
     readonly required: boolean;

@@ -19,6 +19,8 @@ export interface Credentials {
   readonly certificate: X509Certificate;
   /** The intermediates and the CA above `certificate`, as far as the files contain them. */
   readonly issuers: readonly X509Certificate[];
+  /** The certificates in the CA file. */
+  readonly authorities: readonly X509Certificate[];
 }
 
 export interface Requirements {
@@ -52,7 +54,7 @@ export async function buildCredentials(files: TlsFiles, requirements: Requiremen
     const code = await tryHandshake(pem, context);
     if (code !== undefined) throw new TlsFileError(files.cert, trustProblem(code, files.ca));
   }
-  return { pem, context, certificate, issuers };
+  return { pem, context, certificate, issuers, authorities: authorities ?? [] };
 }
 
 function validityProblem({ validFrom, validTo }: X509Certificate, nowMs: number): string | undefined {

@@ -3,7 +3,8 @@
  * which is when the figures are needed most.
  */
 import { readdirSync } from 'node:fs';
-import type { Counters, NodeFigures } from '../cluster/admin/node-stats.ts';
+import { certificateTrust } from '../base/certificate-trust.ts';
+import type { Counters, NodeFigures, TlsFigures } from '../cluster/admin/node-stats.ts';
 import type { Certificates } from '../net/certificates.ts';
 import { descriptorLimit } from '../storage/leveldb/descriptor-limit.ts';
 
@@ -12,7 +13,7 @@ const descriptorsAgeMsMax = 5000;
 
 export interface FigureSources {
   readonly version: string;
-  readonly certificates: Pick<Certificates, 'readings'> | undefined;
+  readonly certificates: Pick<Certificates, 'readings' | 'current'> | undefined;
   /** Undefined early in the start. */
   readonly counters: () => Counters | undefined;
 }
@@ -36,9 +37,15 @@ export function processFigures({ version, certificates, counters }: FigureSource
       memoryBytes: process.memoryUsage.rss(),
       descriptors,
       certificateExpiresAtMs: expiresAt && Math.min(expiresAt.node, expiresAt.ca ?? Infinity),
+      tls: certificates && tlsFigures(certificates),
       ...counted,
     };
   };
+}
+
+function tlsFigures(certificates: Pick<Certificates, 'readings' | 'current'>): TlsFigures {
+  const { issuers, authorities } = certificates.current;
+  return { reloadFailed: certificates.readings().reloadFailed, ...certificateTrust(issuers, authorities) };
 }
 
 function countDescriptors(limit: number): NodeFigures['descriptors'] {

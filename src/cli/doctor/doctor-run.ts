@@ -9,6 +9,7 @@ import { fail, type Finding } from './finding.ts';
 import { certificates, clocks, descriptors, disk, fsync } from './node-checks.ts';
 import { observe, type Observation } from './observe.ts';
 import { tokens } from './token-check.ts';
+import { observeDirectories, withTrust } from './trust-checks.ts';
 
 export interface DoctorWords extends ClientWords {
   readonly strict?: boolean;
@@ -16,7 +17,17 @@ export interface DoctorWords extends ClientWords {
 
 type NamedFinding = Finding & { readonly check: string };
 
-const checks = { reachability, redundancy, versions, certificates, tokens, disk, fsync, descriptors, clocks };
+const checks = {
+  reachability,
+  redundancy,
+  versions,
+  certificates: withTrust(certificates),
+  tokens,
+  disk,
+  fsync,
+  descriptors,
+  clocks,
+};
 
 export function diagnose(observed: Observation): NamedFinding[] {
   return Object.entries(checks).flatMap(([check, run]) => run(observed).map((finding) => ({ check, ...finding })));
@@ -32,7 +43,7 @@ export async function runDoctor(words: DoctorWords): Promise<void> {
         throw error;
       },
     );
-    const findings = diagnose(observed);
+    const findings = diagnose({ ...observed, directories: observeDirectories(words.ca ?? process.env['FLOTILLA_CA']) });
     const count = (level: Finding['level']): number => findings.filter((finding) => finding.level === level).length;
     const level = (['fail', 'warn', 'skip'] as const).find((one) => count(one) > 0) ?? 'ok';
     if (level === 'fail' || (level !== 'ok' && words.strict === true)) process.exitCode = exitCodes.other;

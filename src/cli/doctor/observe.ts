@@ -1,6 +1,7 @@
 /** Collects what `flotilla doctor` judges. It only reads. */
 import { request as httpRequest, type Agent, type IncomingMessage } from 'node:http';
 import { request as httpsRequest } from 'node:https';
+import type { CertificateTrust } from '../../base/certificate-trust.ts';
 import {
   FlotillaError,
   type NodeStats,
@@ -26,6 +27,8 @@ export interface Observation {
   /** The nodes read their clocks at some time within this duration. */
   readonly statsTookMs: number;
   readonly nowMs: number;
+  /** The node directories that `flotilla init` wrote next to the CA file, by path. */
+  readonly directories?: ReadonlyMap<string, CertificateTrust>;
 }
 
 export interface ProbeOptions {

@@ -1,4 +1,5 @@
 /** The resource use and counters of one node, and the peer call that fetches them. Nothing decides by them. */
+import type { CertificateTrust } from '../../base/certificate-trust.ts';
 import type { NodeId } from '../../ports/ids.ts';
 import type { Rpc } from '../../rpc/rpc.ts';
 import { fieldsOf, isCount } from '../../rpc/shapes.ts';
@@ -27,7 +28,13 @@ export interface NodeFigures extends Counters {
   readonly transactions?:
     { readonly conflicts: number; readonly unresolved: number; readonly oldestMs: number } | undefined;
   readonly certificateExpiresAtMs?: number | undefined;
+  readonly tls?: TlsFigures | undefined;
   readonly auth?: AuthFigures | undefined;
+}
+
+export interface TlsFigures extends CertificateTrust {
+  /** The files on disk cannot be used, so the node still has those that it loaded earlier. */
+  readonly reloadFailed: boolean;
 }
 
 /** From the tokens that the node last knew. Expired ones are omitted. */
@@ -66,10 +73,18 @@ function decodeFigures(payload: unknown): NodeFigures | undefined {
     descriptors: decodeCounts(fields['descriptors'], 'open', 'limit'),
     transactions: decodeCounts(fields['transactions'], 'conflicts', 'unresolved', 'oldestMs'),
     certificateExpiresAtMs: isWallMs(certificateExpiresAtMs) ? certificateExpiresAtMs : undefined,
+    tls: decodeTls(fields['tls']),
     auth: decodeAuth(fields['auth']),
     requests: { ...requests, seconds: requestSeconds },
     fsync: { seconds: fsyncSeconds },
   };
+}
+
+function decodeTls(payload: unknown): TlsFigures | undefined {
+  const { reloadFailed, issuers, authorities } = fieldsOf(payload);
+  const isIds = (ids: unknown): ids is string[] => Array.isArray(ids) && ids.every((id) => typeof id === 'string');
+  if (typeof reloadFailed !== 'boolean' || !isIds(issuers) || !isIds(authorities)) return undefined;
+  return { reloadFailed, issuers, authorities };
 }
 
 function decodeAuth(payload: unknown): AuthFigures | undefined {
