@@ -7,8 +7,14 @@ import { createCa } from '../../src/pki/certificates.ts';
 import { startCluster, type TestNode } from '../../src/testing/cluster.ts';
 import { HttpClient } from '../../src/testing/http.ts';
 import { issue, writePem } from '../net/pki.ts';
+import { ManualPage } from './support/page-shell.ts';
 
 const writers = 4;
+/** The rows of the page's table of passes. */
+const passes = Array.from(
+  new ManualPage('docs/tls.md').markdown.matchAll(/^\| \d \| `(\w+)` \| `(\w+)` \|/gm),
+  ([, peer, http]) => ({ peer, http }),
+);
 
 /** Increments a counter per writer until it is stopped. A failed, lost or repeated write is a problem. */
 function startLoad(name: string, urls: readonly string[], options: ConnectOptions = {}) {
@@ -44,6 +50,7 @@ function startLoad(name: string, urls: readonly string[], options: ConnectOption
 }
 
 it('moves a plaintext cluster to TLS and tokens without a failed write', { timeout: 300_000 }, async () => {
+  expect(passes).toHaveLength(3);
   const cluster = await startCluster({ partitions: 4 });
   onTestFinished(() => cluster.close());
   const ca = await createCa();
@@ -79,14 +86,14 @@ it('moves a plaintext cluster to TLS and tokens without a failed write', { timeo
 
   const plain = startLoad('plain', plainUrls);
   for (const node of cluster.nodes) configure(node, 'tls', writePem(await issue(ca, node.nodeId)));
-  await roll({ peer: 'accept', http: 'optional' }, [plain]);
+  await roll(passes[0]!, [plain]);
   await expectScheme(plainUrls);
   await expectScheme(tlsUrls);
 
   const secure = startLoad('secure', tlsUrls, { tls: { ca: ca.cert } });
-  await roll({ peer: 'dial' }, [plain, secure]);
+  await roll(passes[1]!, [plain, secure]);
   await plain.finish();
-  await roll({ peer: 'required', http: 'required' }, [secure]);
+  await roll(passes[2]!, [secure]);
   await expectScheme(tlsUrls);
   expect((await http.request('GET', `${plainUrls[0]}/v1/kv/k`)).json()).toMatchObject({ code: 'tls_required' });
 
