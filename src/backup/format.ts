@@ -37,7 +37,7 @@ export interface BackupHeader {
   readonly credentials?: BackupCredentials;
 }
 
-/** The fields of `RoleRecord` and `TokenRecord` in `cluster/auth/policy.ts`. Built-in roles are not listed. */
+/** The fields of `Policy` in `cluster/auth/policy.ts`, which decodes the optional ones. Built-in roles are not listed. */
 export interface BackupCredentials {
   /** `read` and `write` are key prefixes in base64. */
   readonly roles: readonly {
@@ -53,6 +53,9 @@ export interface BackupCredentials {
     readonly createdAt: number;
     readonly expiresAt: number;
   }[];
+  /** Token ids. Absent in the files of earlier releases. */
+  readonly bootstrapped?: readonly string[];
+  readonly revoked?: readonly string[];
 }
 
 export interface BackupRecord {
@@ -99,9 +102,11 @@ export function decodeHeader(fields: Fields): BackupHeader | undefined {
   if (!isCount(keysMax) || !isCount(bytesMax)) return undefined;
   const header = { id, clusterId, createdAt, generation, revisions, keysMax, bytesMax };
   if (credentials === undefined) return header;
-  const { roles, tokens } = fieldsOf(credentials);
+  const { roles, tokens, bootstrapped, revoked } = fieldsOf(credentials);
   if (!isListOf(roles, isRole) || !isListOf(tokens, isToken)) return undefined;
-  return { ...header, credentials: { roles, tokens } };
+  if (bootstrapped === undefined) return { ...header, credentials: { roles, tokens } };
+  if (!isListOf(bootstrapped, isText) || !isListOf(revoked, isText)) return undefined;
+  return { ...header, credentials: { roles, tokens, bootstrapped, revoked } };
 }
 
 export function decodeRecord(fields: Fields): BackupRecord | undefined {

@@ -30,6 +30,7 @@ export const featureLevels = {
   locks: 2,
   backupRole: 3,
   tokenRotation: 3,
+  revocationList: 3,
 } as const satisfies Record<string, number>;
 
 export type Feature = keyof typeof featureLevels;

@@ -44,6 +44,9 @@ export async function runBackup(file: string, words: BackupWords): Promise<void>
       const text = report(summary, words, { file, verb: 'backed up' });
       if (isStdout) process.stderr.write(text);
       else await print(text);
+      if (words.credentials !== true && (await requiresTokens(store))) {
+        printNotice('warning: this backup omits the roles and tokens, which need --credentials');
+      }
     } catch (error) {
       fail(error, `write ${isStdout ? 'to standard output' : file}`, 'The download was damaged on its way');
     }
@@ -59,6 +62,14 @@ export async function runVerify(file: string, words: ClientWords): Promise<void>
   } catch (error) {
     fail(error, `read ${name}`, name);
   }
+}
+
+/** False if that cannot be learned, which must not fail a backup that is complete. */
+function requiresTokens({ auth }: Store): Promise<boolean> {
+  return auth.whoami({ timeoutMs: 2000 }).then(
+    ({ required }) => required,
+    () => false,
+  );
 }
 
 function download(store: Store, { credentials, maxPause }: BackupWords, write: Write): Promise<BackupSummary> {

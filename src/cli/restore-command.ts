@@ -6,12 +6,14 @@ import type { RestoreWords } from './restore-run.ts';
 
 export function addRestoreCommand(program: Command): void {
   const abort = new Option('--abort', 'instead, delete what an unfinished restore imported and reopen the cluster');
+  const only = new Option('--credentials-only', 'restore only those, also into a cluster that holds keys');
   clientCommand(program, 'restore')
     .description('restore a backup into an empty cluster of any size')
     .argument('[file]', 'the backup file, or - for standard input')
-    .option('--credentials', "also restore the backup's roles and tokens, even tokens revoked since")
+    .option('--credentials', "also restore the backup's roles and tokens, as they were then")
+    .addOption(only.conflicts('generation'))
     .option('--generation <number>', "lowest generation to continue in (default: the backup's plus one)", generation)
-    .addOption(abort.conflicts(['credentials', 'generation']))
+    .addOption(abort.conflicts(['credentials', 'credentialsOnly', 'generation']))
     .action(async (file: string | undefined, words: RestoreWords) => {
       const { runRestore } = await import('./restore-run.ts');
       await runRestore(file, words);

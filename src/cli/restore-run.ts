@@ -5,12 +5,13 @@ import type { Readable } from 'node:stream';
 import type { Restored, Store } from '../client/connect.ts';
 import { counted, fail, misused, readWithProgress } from './backup-run.ts';
 import { definedOnly } from './client-run.ts';
-import { printLines, withStore, type ClientWords } from './client-session.ts';
+import { printLines, printNotice, withStore, type ClientWords } from './client-session.ts';
 import { formatBytes, Progress } from './progress.ts';
 import { escapeField } from './terminal-text.ts';
 
 export interface RestoreWords extends ClientWords {
   readonly credentials?: boolean;
+  readonly credentialsOnly?: boolean;
   readonly generation?: number;
   readonly abort?: boolean;
 }
@@ -28,7 +29,8 @@ export async function runRestore(file: string | undefined, words: RestoreWords):
       if (!isPipe) await readWithProgress(createReadStream(file), 'Verifying');
       const open = (): Readable => (file === '-' ? process.stdin : createReadStream(file));
       const restored = await upload(store, open, isPipe ? undefined : info.size, words);
-      await printLines(words, restored, reportLines(restored).map(escapeField));
+      await printLines(words, restored, reportLines(restored, words).map(escapeField));
+      for (const warning of restored.warnings ?? []) printNotice(`warning: ${warning}`);
     } catch (error) {
       fail(error, `read ${name}`, name);
     }
@@ -39,7 +41,7 @@ async function upload(
   store: Store,
   open: () => Readable,
   total: number | undefined,
-  { credentials, generation }: RestoreWords,
+  { credentials, credentialsOnly, generation }: RestoreWords,
 ): Promise<Restored> {
   const progress = new Progress({ label: 'Restoring', unit: 'bytes', total });
   let input: Readable | undefined;
@@ -51,7 +53,7 @@ async function upload(
     }
   }
   try {
-    return await store.restore(chunks(), definedOnly({ credentials, generation }));
+    return await store.restore(chunks(), definedOnly({ credentials, credentialsOnly, generation }));
   } finally {
     progress.clear();
     // After a refusal, a pipe that is still open would keep the process alive.
@@ -59,9 +61,14 @@ async function upload(
   }
 }
 
-function reportLines({ keys, bytes, leasedKeys, clusterId, createdAt, generation, credentials }: Restored): string[] {
+function reportLines(
+  { keys, bytes, leasedKeys, clusterId, createdAt, generation, credentials }: Restored,
+  words: RestoreWords,
+): string[] {
+  const source = `of cluster ${clusterId} as of ${createdAt.toISOString()}`;
+  if (words.credentialsOnly === true) return [`restored the roles and tokens ${source}`];
   return [
-    `restored ${counted(keys, 'key')} (${formatBytes(bytes)}) of cluster ${clusterId} as of ${createdAt.toISOString()}`,
+    `restored ${counted(keys, 'key')} (${formatBytes(bytes)}) ${source}`,
     `revisions continue in generation ${generation}`,
     ...(leasedKeys === 0 ? [] : [`the backup omits ${counted(leasedKeys, 'key')} attached to leases`]),
     ...(credentials === 'restored' ? ['restored the roles and tokens'] : []),

@@ -265,6 +265,7 @@ export const optionCheckers = {
   restore: optionsOf<Options.RestoreOptions>('restore', {
     generation: number('incarnation'),
     credentials: flag('includeCredentials', 'auth'),
+    credentialsOnly: flag(),
     ...change,
   }),
   abortRestore: optionsOf<Options.CallOptions>('abortRestore', change),

@@ -355,8 +355,10 @@ export type BackupSource = Uint8Array | AsyncIterable<Uint8Array> | Iterable<Uin
 export interface RestoreOptions extends CallOptions {
   /** The lowest generation in which revisions continue, up to 512. Default: the backup's plus one. */
   readonly generation?: number;
-  /** Also restores the backup's roles and tokens, even tokens that were revoked since. Default: false. */
+  /** Also restores the backup's roles and tokens, as they were when it was taken. Default: false. */
   readonly credentials?: boolean;
+  /** Restores only those, also into a cluster that holds keys. The result's counts and `generation` are then 0. */
+  readonly credentialsOnly?: boolean;
 }
 
 export interface Restored {
@@ -371,4 +373,6 @@ export interface Restored {
   readonly leasedKeys: number;
   readonly generation: number;
   readonly credentials: 'restored' | 'skipped' | 'absent';
+  /** What the operator should know about roles and tokens. Absent if there is nothing. */
+  readonly warnings?: readonly string[];
 }

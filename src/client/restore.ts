@@ -12,13 +12,14 @@ const sliceBytes = 64 * 1024;
 export async function restore(
   caller: Caller,
   source: BackupSource,
-  { generation, credentials }: RestoreOptions,
+  { generation, credentials, credentialsOnly }: RestoreOptions,
   limits: CallLimits,
 ): Promise<Restored> {
   const chunks = chunksOf(source);
   const query = new URLSearchParams();
   if (generation !== undefined) query.set('generation', String(generation));
   if (credentials === true) query.set('credentials', 'true');
+  if (credentialsOnly === true) query.set('credentials_only', 'true');
   const sourceErrors: unknown[] = [];
   async function* upload(): AsyncGenerator<Uint8Array> {
     try {

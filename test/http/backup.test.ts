@@ -62,7 +62,7 @@ describe('a backup', () => {
     const tokens = [{ hash: 'a'.repeat(64), name: 'ci', roles: ['app'], createdAt: 1, expiresAt: 0 }];
     front.node.auth.policy = { ...front.node.auth.policy, roles, tokens };
     const { header } = await readBackup(store.backup({ credentials: true, maxPauseMs: 1500 }));
-    expect(header.credentials).toEqual({ roles, tokens });
+    expect(header.credentials).toEqual({ roles, tokens, bootstrapped: [], revoked: [] });
     expect(cuts.requests[0]?.pauseMs).toBe(1500);
   });
 

@@ -82,10 +82,15 @@ export const parameters = {
     'The lowest generation in which revisions continue. It must exceed the backup’s. Default: the backup’s plus one.',
     { type: 'integer', minimum: 2, maximum: 512 },
   ),
-  restoreCredentials: inQuery('credentials', 'Also restores the backup’s roles and tokens, even revoked ones.', {
+  restoreCredentials: inQuery('credentials', 'Also restores the backup’s roles and tokens.', {
     type: 'boolean',
     default: false,
   }),
+  restoreCredentialsOnly: inQuery(
+    'credentials_only',
+    'Restores only the roles and tokens, also into a cluster that holds keys. The counts and `generation` are then 0.',
+    { type: 'boolean', default: false },
+  ),
   dryRun: inQuery('dry_run', 'Returns the planned moves and their risks without changing anything.', {
     type: 'boolean',
     default: false,

@@ -21,7 +21,7 @@ export const restoreRouteDescription: RouteDescription = {
         'The body is a backup file of any size. Clients get `restoring` until all of it has been verified and ' +
         'stored. If the request fails after the header of the file was accepted, they keep getting it until the ' +
         'restore is repeated or aborted. A new restore replaces an unfinished one.',
-      parameters: ['restoreGeneration', 'restoreCredentials', 'requestId'],
+      parameters: ['restoreGeneration', 'restoreCredentials', 'restoreCredentialsOnly', 'requestId'],
       body: { type: 'bytes' },
       answers: [
         { status: 200, description: 'The cluster serves the backup.', content: { type: 'json', schema: 'restored' } },

@@ -4,9 +4,12 @@ import { unreachable } from '../../base/assert.ts';
 import { featureLevels } from '../../base/feature-levels.ts';
 import { tokenIdOf } from '../../base/tokens.ts';
 import { fieldsOf } from '../../rpc/shapes.ts';
+import { mergeObstacle, mergeSaved } from './policy-restore.ts';
 import {
+  aliasesOf,
   allRoles,
   canDefineRole,
+  decodePolicy,
   decodeRole,
   decodeToken,
   findToken,
@@ -28,6 +31,8 @@ export type PolicyChange =
   | { readonly type: 'revoke_token'; readonly id: string; readonly force: boolean }
   /** `token` has the new secrets. `replaces` is the hash of the secret that was the newest when they were chosen. */
   | { readonly type: 'rotate_token'; readonly token: TokenRecord; readonly replaces: string }
+  /** `saved` is the policy in a backup. Its state is ignored. */
+  | { readonly type: 'restore'; readonly saved: Policy }
   | { readonly type: 'enable' };
 
 export const changeRefusalCodes = ['invalid_request', 'forbidden', 'not_found', 'change_refused'] as const;
@@ -82,6 +87,8 @@ function apply(policy: Policy, change: PolicyChange, context: ChangeContext): Ch
       return revokeToken(policy, change, context);
     case 'rotate_token':
       return rotateToken(policy, change);
+    case 'restore':
+      return restoreSaved(policy, change.saved, wallMs);
     case 'enable':
       return changedTo(beginEnabling(policy));
     default:
@@ -135,7 +142,7 @@ function revokeToken(
     return refused('change_refused', 'This is the last admin token. Create another one first, or use force.');
   }
   const after = { ...policy, tokens };
-  return changedTo(level < featureLevels.tokenRotation ? after : rememberRevoked(after, [idOf(token)]));
+  return changedTo(level < featureLevels.revocationList ? after : rememberRevoked(after, aliasesOf(token)));
 }
 
 /** Safety: a rotation that was delayed must not replace the secret that a later one has handed out. */
@@ -149,6 +156,12 @@ function rotateToken(policy: Policy, { token, replaces }: PolicyChange & { type:
   // A role may have been deleted meanwhile.
   const rotated = { ...token, roles: current.roles };
   return changedTo({ ...policy, tokens: policy.tokens.map((one) => (one === current ? rotated : one)) });
+}
+
+export function restoreSaved(policy: Policy, saved: Policy, wallMs: number): Changed {
+  const merged = mergeSaved(policy, saved, wallMs);
+  const obstacle = mergeObstacle(policy, saved, merged);
+  return obstacle === undefined ? changedTo(merged) : refused('change_refused', obstacle);
 }
 
 /** What a node's own settings and identity ask of the policy. */
@@ -188,6 +201,8 @@ export function decodeChange(value: unknown): PolicyChange | undefined {
   if (type === 'create_token' && token !== undefined) return { type, token };
   if (type === 'revoke_token' && typeof id === 'string') return { type, id, force: force === true };
   if (type === 'rotate_token' && token !== undefined && typeof replaces === 'string') return { type, token, replaces };
+  const saved = decodePolicy(fields['saved']);
+  if (type === 'restore' && saved !== undefined) return { type, saved };
   return type === 'enable' ? { type } : undefined;
 }
 

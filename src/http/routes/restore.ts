@@ -37,7 +37,9 @@ async function restore({ restores, config }: FrontContext, exchange: Exchange): 
   };
   const isWanted = (): boolean => exchange.connection.socket.writable;
   const { generation, credentials } = query;
-  const outcome = await restores.restore(exchange.principal, { read, generation, credentials, isWanted });
+  const outcome = await (query.credentialsOnly
+    ? restores.restoreCredentials(exchange.principal, read)
+    : restores.restore(exchange.principal, { read, generation, credentials, isWanted }));
   if (!isWanted()) exchange.abandon();
   else if (isRefusal(outcome)) exchange.problem(refusalFailure(outcome));
   else exchange.json(200, outcome);
@@ -58,9 +60,10 @@ interface RestoreQuery {
   readonly type: 'restore';
   readonly generation: number | undefined;
   readonly credentials: boolean;
+  readonly credentialsOnly: boolean;
 }
 
-const known = ['credentials', 'generation'];
+const known = ['credentials', 'credentials_only', 'generation'];
 
 function parseRestore({ request }: Exchange): RestoreQuery | Failure {
   const parameters = parseQuery(splitTarget(request.url ?? '').query);
@@ -73,9 +76,14 @@ function parseRestore({ request }: Exchange): RestoreQuery | Failure {
   }
   const credentials = parseSwitch(values, 'credentials');
   if (typeof credentials !== 'boolean') return credentials;
+  const credentialsOnly = parseSwitch(values, 'credentials_only');
+  if (typeof credentialsOnly !== 'boolean') return credentialsOnly;
+  const query = { type: 'restore', credentials, credentialsOnly } as const;
   const text = values.get('generation');
-  if (text === undefined) return { type: 'restore', generation: undefined, credentials };
+  if (text === undefined) return { ...query, generation: undefined };
+  if (credentialsOnly)
+    return failure('invalid_request', 'credentials_only restores no keys, so it takes no generation.');
   const generation = /^\d{1,3}$/.test(text) ? Number(text) : 0;
-  if (generation >= 2 && generation <= generationMax) return { type: 'restore', generation, credentials };
+  if (generation >= 2 && generation <= generationMax) return { ...query, generation };
   return failure('invalid_request', `generation must be a whole number from 2 to ${generationMax}.`);
 }

@@ -4,13 +4,14 @@ import { asBuffer } from '../../base/bytes.ts';
 import type { Feature, FeatureRefusal } from '../../base/feature-levels.ts';
 import { newSecretOf, newToken, redactTokens, tokenHash, tokenIdOf } from '../../base/tokens.ts';
 import type { MemberReports } from '../../cluster/auth/members.ts';
-import { noSuchRole, noSuchToken, type PolicyChange } from '../../cluster/auth/policy-changes.ts';
+import { noSuchRole, noSuchToken, restoreSaved, type PolicyChange } from '../../cluster/auth/policy-changes.ts';
 import type { ChangeAnswer, ChangeRequest } from '../../cluster/auth/policy-leader.ts';
 import {
   allRoles,
   emptyPolicy,
   findToken,
   idOf,
+  indexBySecret,
   isBuiltIn,
   isExpired,
   isTokenId,
@@ -25,6 +26,7 @@ import { checkKey } from '../limits.ts';
 import { isRefusal, refusal, type Refusal } from '../refusal.ts';
 import { prefixesOf, type AccessControl } from './access-control.ts';
 import type { AuditLog } from './audit-log.ts';
+import { stepsOf, type RestorePlan } from './restore-plan.ts';
 import { rotate, type RotationRequest } from './rotation.ts';
 
 /** The port through which the service reaches the policy. Undefined means that no leader responded in time. */
@@ -242,32 +244,55 @@ export class AuthService {
     );
   }
 
-  /**
-   * Adds a backup's roles and tokens, replacing roles of the same name. It may be repeated. `timeoutMs` applies to each
-   * of them.
-   */
-  async restoreCredentials(
-    { roles, tokens }: Pick<Policy, 'roles' | 'tokens'>,
-    principal: Principal,
-    timeoutMs: number,
-  ): Promise<Refusal | undefined> {
-    const { clock } = this.#ports;
-    const call = (): AuthCall => ({ principal, deadlineAt: clock.monotonicMs() + timeoutMs });
+  /** What `restoreCredentials` would do now. */
+  async planRestore(saved: Policy, call: AuthCall): Promise<RestorePlan | Refusal> {
     const decoded = (prefixes: readonly string[]): Buffer[] => prefixes.map((prefix) => Buffer.from(prefix, 'base64'));
-    for (const { name, read, write } of roles) {
-      const put = await this.putRole(name, { read: decoded(read), write: decoded(write) }, call());
-      if (isRefusal(put)) return put;
+    const usesBackupRole = isBuiltIn(saved, 'backup') && saved.tokens.some(({ roles }) => roles.includes('backup'));
+    const checks = [
+      ...saved.roles.map(
+        ({ name, read, write }) =>
+          checkRoleName(name) ?? this.#checkGrants({ read: decoded(read), write: decoded(write) }),
+      ),
+      ...saved.tokens.map(
+        ({ name, rotation }) => checkTokenName(name) ?? (rotation && this.#checkFeature('tokenRotation')),
+      ),
+      usesBackupRole ? this.#checkFeature('backupRole') : undefined,
+    ];
+    const before =
+      this.#check(call, 'token.restore') ?? checks.find(isRefusal) ?? (await this.#readPolicy(call.deadlineAt));
+    if (isRefusal(before)) return before;
+    const wallMs = this.#ports.clock.wallMs();
+    const changed = restoreSaved(before, saved, wallMs);
+    if (changed.type === 'refused') return refusal(changed.code, changed.detail);
+    const merged = changed.policy;
+    const [old, valid] = [indexBySecret(before.tokens), indexBySecret(merged.tokens)];
+    const works = (token: TokenRecord | undefined): boolean => token !== undefined && !isExpired(token, wallMs);
+    return {
+      merged,
+      added: merged.tokens.filter(({ hash }) => !old.has(hash)),
+      ended: before.tokens.filter((token) => works(token) && !works(valid.get(token.hash))),
+    };
+  }
+
+  /** Merges a backup's roles and tokens into the policy. It may be repeated, unless it has revoked the caller. */
+  async restoreCredentials(saved: Policy, call: () => AuthCall): Promise<RestorePlan | Refusal> {
+    const plan = await this.planRestore(saved, call());
+    if (isRefusal(plan)) return plan;
+    const { principal } = call();
+    const steps = stepsOf(saved, plan, principal);
+    if (this.#checkFeature('revocationList') === undefined) {
+      const actor = this.#ports.access.actorOf(principal);
+      const changed = await this.#change({ type: 'restore', saved }, call(), { action: 'auth.restore' });
+      if (isRefusal(changed)) return changed;
+      for (const { audited } of steps) this.#ports.audit.change({ ...audited, outcome: 'done', ...actor });
+      return plan;
     }
-    for (const token of tokens.filter((one) => !isExpired(one, clock.wallMs()))) {
-      const { name } = token;
-      const audited = { action: 'token.restore', target: tokenIdOf(token.hash), name, roles: token.roles };
-      const changed =
-        this.#check(call(), audited.action) ??
-        checkTokenName(name) ??
-        (await this.#change({ type: 'create_token', token }, call(), audited));
+    // The leader may be an older node, which makes one change at a time.
+    for (const { change, audited } of steps) {
+      const changed = await this.#change(change, call(), audited);
       if (isRefusal(changed)) return changed;
     }
-    return undefined;
+    return plan;
   }
 
   #check({ principal }: AuthCall, action: string): Refusal | undefined {

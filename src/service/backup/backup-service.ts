@@ -118,6 +118,7 @@ export class BackupService {
   async #readCredentials(deadlineAt: number): Promise<BackupCredentials | Refusal> {
     const policy = await this.#ports.auth.readPolicy(deadlineAt);
     if (policy === undefined) return refusal('no_leader', 'No leader of the metadata group responded in time.');
-    return { roles: policy.roles, tokens: policy.tokens };
+    const { roles, tokens, bootstrapped, revoked = [] } = policy;
+    return { roles, tokens, bootstrapped, revoked };
   }
 }

@@ -9,18 +9,18 @@ import { isRestoring } from '../../kv/restore-record.ts';
 import type { Principal } from '../access.ts';
 import type { AccessControl } from '../auth/access-control.ts';
 import type { AuditLog } from '../auth/audit-log.ts';
-import type { AuthService } from '../auth/auth-service.ts';
 import type { ServicePorts } from '../backend.ts';
 import { isRefusal, refusal, type Refusal } from '../refusal.ts';
 import { Attempt, holdsData, nextGeneration, openCommitted, survey, type Survey } from './attempt.ts';
 import type { RestoreBackend } from './backend.ts';
+import { CredentialRestore, type CredentialPorts } from './credentials.ts';
 import { Importer } from './importer.ts';
-import { RestoreStopped, Steps, stepTimeoutMs, stopped } from './steps.ts';
+import { RestoreStopped, Steps, stopped } from './steps.ts';
 
 export interface RestoreServicePorts {
   readonly backend: RestoreBackend;
   readonly kv: ServicePorts;
-  readonly auth: Pick<AuthService, 'restoreCredentials'>;
+  readonly auth: CredentialPorts['auth'];
   readonly access: AccessControl;
   readonly audit: AuditLog;
 }
@@ -42,6 +42,8 @@ export interface Restored extends Pick<BackupSummary, 'keys' | 'bytes' | 'leased
   readonly createdAt: string;
   readonly generation: number;
   readonly credentials: 'restored' | 'skipped' | 'absent';
+  /** Absent if there are none. */
+  readonly warnings?: readonly string[];
 }
 
 /** A restore that has accepted the file's header. */
@@ -66,14 +68,17 @@ export class RestoreService {
 
   async restore(principal: Principal, request: RestoreRequest): Promise<Restored | Refusal> {
     const { access, audit } = this.#ports;
-    const steps = this.#stepsFor(principal, 'restore', request.isWanted);
+    const progress: { target?: string; closed?: true; run?: Run; committing?: true } = {};
+    // The credentials may have revoked the caller, who must still be able to finish.
+    const steps = this.#stepsFor(principal, 'restore', request.isWanted, () => progress.committing !== true);
     if (isRefusal(steps)) return steps;
     const audited = { action: 'restore', credentials: request.credentials, ...access.actorOf(principal) };
-    const progress: { target?: string; closed?: true; run?: Run } = {};
+    const credentials = this.#credentialsFor(principal);
     const outcome = await refusalOr(async () => {
       const summary = await request.read({
         onHeader: async (header) => {
           progress.target = header.id;
+          if (request.credentials) await credentials.check(header);
           progress.run = await this.#begin(steps, header, request, () => {
             progress.closed = true;
             audit.change({ ...audited, target: header.id, outcome: 'started' });
@@ -84,13 +89,39 @@ export class RestoreService {
           return progress.run?.loading?.importer.add(records);
         },
       });
-      return isRefusal(summary) ? summary : this.#finish(progress.run as Run, summary, principal, request);
+      // Safety: a summary exists only if the whole file was intact.
+      if (isRefusal(summary)) return summary;
+      const { header } = summary;
+      const { generation, loading } = progress.run as Run;
+      await loading?.importer.finish();
+      // Before the commit, so that no revoked token reads the keys, and another attempt completes the credentials too.
+      const warnings = await (request.credentials ? credentials.restore(header) : credentials.skip(header));
+      if (request.credentials) progress.committing = true;
+      await loading?.attempt.commit(header.id);
+      return resultOf(summary, { generation, withCredentials: request.credentials, warnings });
     });
     const { target, closed, run } = progress;
     const result = isRefusal(outcome) ? { outcome: outcome.code } : { outcome: 'done', keys: outcome.keys };
     audit.change({ ...audited, target, generation: run?.generation, ...result });
     const leftClosed = isRefusal(outcome) && closed === true && outcome.code !== 'change_refused';
     return leftClosed ? { ...outcome, detail: `${outcome.detail} ${stillClosed}` } : outcome;
+  }
+
+  /** Restores only the roles and tokens, also into a cluster that holds keys. */
+  async restoreCredentials(principal: Principal, read: RestoreRequest['read']): Promise<Restored | Refusal> {
+    const credentials = this.#credentialsFor(principal);
+    return (
+      this.#ports.access.check(principal, 'admin', 'restore') ??
+      refusalOr(async () => {
+        const summary = await read({ onHeader: (header) => credentials.check(header) });
+        if (isRefusal(summary)) return summary;
+        const warnings = await credentials.restore(summary.header);
+        return resultOf(
+          { ...summary, keys: 0, bytes: 0, leasedKeys: 0 },
+          { generation: 0, withCredentials: true, warnings },
+        );
+      })
+    );
   }
 
   /** Deletes what an unfinished restore has imported, and opens the cluster. `aborted` is false if there was none. */
@@ -114,14 +145,24 @@ export class RestoreService {
     return outcome;
   }
 
+  #credentialsFor(principal: Principal): CredentialRestore {
+    const { auth, access, kv } = this.#ports;
+    return new CredentialRestore({ auth, access, clock: kv.clock }, principal);
+  }
+
   /** A restore can take long, so its caller is authorized again before every step. */
-  #stepsFor(principal: Principal, action: string, isWanted: () => boolean): Steps | Refusal {
+  #stepsFor(
+    principal: Principal,
+    action: string,
+    isWanted: () => boolean,
+    needsToken = (): boolean => true,
+  ): Steps | Refusal {
     const { backend, kv, access } = this.#ports;
     const forbidden = (): Refusal | undefined => access.check(principal, 'admin', action);
     const disabled = featureRefusal('restore', kv.backend.activeLevel());
     const objection = (): Refusal | undefined => {
       if (!isWanted()) return callerLeft;
-      const refused = forbidden();
+      const refused = needsToken() ? forbidden() : undefined;
       // An election in the metadata group is no reason to give up.
       return refused?.code === 'auth_unavailable' ? undefined : refused;
     };
@@ -163,27 +204,20 @@ export class RestoreService {
     });
     return { generation, loading: { attempt, importer } };
   }
+}
 
-  /** Safety: `summary` exists only if the whole file was intact. */
-  async #finish(
-    { generation, loading }: Run,
-    { header, keys, bytes, leasedKeys }: BackupSummary,
-    principal: Principal,
-    request: RestoreRequest,
-  ): Promise<Restored | Refusal> {
-    await loading?.importer.finish();
-    // Before the commit, so that running the restore again also completes the credentials.
-    if (request.credentials && header.credentials !== undefined) {
-      const refused = await this.#ports.auth.restoreCredentials(header.credentials, principal, stepTimeoutMs);
-      if (refused !== undefined) {
-        return refusal('restore_failed', `The roles and tokens could not be restored. ${refused.detail}`);
-      }
-    }
-    await loading?.attempt.commit(header.id);
-    const { id: backupId, clusterId, createdAt } = header;
-    const credentials = header.credentials === undefined ? 'absent' : request.credentials ? 'restored' : 'skipped';
-    return { backupId, clusterId, createdAt, keys, bytes, leasedKeys, generation, credentials };
-  }
+function resultOf(
+  { header, keys, bytes, leasedKeys }: BackupSummary,
+  {
+    generation,
+    withCredentials,
+    warnings,
+  }: { generation: number; withCredentials: boolean; warnings: readonly string[] },
+): Restored {
+  const { id: backupId, clusterId, createdAt } = header;
+  const credentials = header.credentials === undefined ? 'absent' : withCredentials ? 'restored' : 'skipped';
+  const restored: Restored = { backupId, clusterId, createdAt, keys, bytes, leasedKeys, generation, credentials };
+  return warnings.length === 0 ? restored : { ...restored, warnings };
 }
 
 async function refusalOr<Result>(work: () => Promise<Result>): Promise<Result | Refusal> {
@@ -208,10 +242,7 @@ async function maybeAbort(steps: Steps, states: Survey): Promise<boolean> {
   return true;
 }
 
-function checkRequest(header: BackupHeader, { generation, credentials }: RestoreRequest): void {
-  if (credentials && header.credentials === undefined) {
-    throw stopped('invalid_request', 'This backup has no roles or tokens. Restore it without credentials.');
-  }
+function checkRequest(header: BackupHeader, { generation }: RestoreRequest): void {
   if (generation !== undefined && generation <= header.generation) {
     const detail = `The generation must be above the backup's, which is ${header.generation}`;
     throw stopped('invalid_request', `${detail}, or revisions and fencing tokens would go back.`);
@@ -233,7 +264,9 @@ function notEmpty(states: Survey, header: BackupHeader): RestoreStopped {
   const holds = `The cluster is not empty: it holds ${keys} ${keys === 1 ? 'key' : 'keys'}. No key was changed.`;
   const isRepeat = states.every(({ record }) => record.backupId === header.id);
   const advice = isRepeat ? 'An earlier restore of this backup has finished here.' : 'Restore into a new cluster.';
-  return stopped('change_refused', `${holds} ${advice}`);
+  const other =
+    header.credentials === undefined ? '' : ' To restore only its roles and tokens, use --credentials-only.';
+  return stopped('change_refused', `${holds} ${advice}${other}`);
 }
 
 function checkRecord({ key, value, contentType, ttlMs }: BackupRecord, limits: LimitsConfig): void {

@@ -1,0 +1,68 @@
+import { expect, test } from 'vitest';
+import { newToken, tokenHash, tokenIdOf } from '../../../src/base/tokens.ts';
+import { restoreSaved } from '../../../src/cluster/auth/policy-changes.ts';
+import { emptyPolicy, type Policy, type TokenRecord } from '../../../src/cluster/auth/policy.ts';
+import { principalOf } from '../../../src/service/access.ts';
+import { AuthWorld } from './world.ts';
+
+const id = (secret: string): string => tokenIdOf(tokenHash(secret));
+const token = (secret: string, more: Partial<TokenRecord> = {}): TokenRecord => {
+  return { hash: tokenHash(secret), name: secret, roles: ['admin'], createdAt: 1, expiresAt: 0, ...more };
+};
+const rotated = (secret: string, at: number, expiresAt = 0): TokenRecord =>
+  token(secret, { expiresAt, rotation: { id: id('a'), at, previous: [] } });
+
+/** The names of the tokens afterwards, or the refusal. */
+function restore(here: Partial<Policy>, there: Partial<Policy>): string[] | string {
+  const changed = restoreSaved({ ...emptyPolicy, ...here }, { ...emptyPolicy, ...there }, 100);
+  return changed.type === 'refused' ? changed.detail : changed.policy.tokens.map(({ name }) => name);
+}
+
+test('what either side has revoked stays revoked', () => {
+  const both = { tokens: [token('a'), token('b')] };
+  for (const revoking of [{ bootstrapped: [id('a')] }, { revoked: [id('a')] }]) {
+    expect([restore(both, revoking), restore(revoking, both)]).toEqual([['b'], ['b']]);
+  }
+  expect(restore(both, { tokens: [token('a')], bootstrapped: [id('a')] })).toEqual(['a', 'b']);
+});
+
+test('the later rotation wins, even if it has expired', () => {
+  expect(restore({ tokens: [token('a')] }, { tokens: [rotated('a1', 5)] })).toEqual(['a1']);
+  expect(restore({ tokens: [rotated('a2', 6)] }, { tokens: [rotated('a1', 5)] })).toEqual(['a2']);
+  expect(restore({ tokens: [token('a')] }, { tokens: [rotated('a1', 5, 50)] })).toEqual([]);
+  expect(restore({ tokens: [token('a1', { name: 'bootstrap' })] }, { tokens: [rotated('a1', 5)] })).toEqual(['a1']);
+});
+
+test("a token never moves between the built-in backup role and a user's", () => {
+  const [own, builtIn] = [
+    { roles: [{ name: 'backup', read: [''], write: [] }] },
+    { tokens: [token('b', { roles: ['backup'] })] },
+  ];
+  expect([restore(own, builtIn), restore(builtIn, own)]).toEqual([
+    expect.stringContaining('built-in'),
+    expect.stringContaining('built-in'),
+  ]);
+  expect([restore({}, builtIn), restore(own, { ...own, ...builtIn })]).toEqual([['b'], ['b']]);
+});
+
+test.each([2, 3])('at feature level %i, a restore revokes the replaced bootstrap token that runs it', async (level) => {
+  const world = await AuthWorld.start({ required: true }, { supportedLevels: { n3: level } });
+  const next = newToken();
+  const saved = {
+    ...emptyPolicy,
+    tokens: [token(next, { name: 'next' })],
+    bootstrapped: [principalOf(world.admin).id],
+  };
+  await world.must((auth, call) => auth.restoreCredentials(saved, () => call));
+  await world.pass(2500);
+  expect([world.decision('n3', next), world.decision('n3', world.admin)]).toEqual(['allowed', 'unauthenticated']);
+});
+
+test('a token that was revoked after the backup is not revived in the same cluster', async () => {
+  const world = await AuthWorld.start({ required: true });
+  const secret = await world.createToken('admin');
+  await world.revoke(secret);
+  const saved = { ...emptyPolicy, tokens: [token(secret, { name: 'old' })] };
+  await world.must((auth, call) => auth.restoreCredentials(saved, () => call));
+  expect(world.decision('n1', secret)).toBe('unauthenticated');
+});
