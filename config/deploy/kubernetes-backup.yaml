@@ -1,7 +1,8 @@
 # Backs up the cluster of kubernetes.yaml every night, and then deletes backups older than 14 days. Set `image`, then run:
-#   flotilla token create backup --role admin > token
+#   flotilla token create backup --role backup > token
 #   kubectl create secret generic flotilla-backup --from-file cluster/ca.pem --from-file token && rm token
 #   kubectl apply -f config/deploy/kubernetes-backup.yaml
+# Restore a file with: flotilla restore FILE --credentials
 apiVersion: v1
 kind: PersistentVolumeClaim
 metadata:
@@ -43,7 +44,7 @@ spec:
               # The second command also deletes the partial files of killed runs.
               args:
                 - |
-                  flotilla backup --timeout 30s "flotilla-`date -u +%Y%m%dT%H%M%SZ`.ndjson.gz"
+                  flotilla backup --credentials --timeout 30s "flotilla-`date -u +%Y%m%dT%H%M%SZ`.ndjson.gz"
                   find . -maxdepth 1 -type f -name '*flotilla-*.ndjson.gz*' -mtime +13 -delete
               env:
                 - { name: FLOTILLA_SERVER, value: 'flotilla:7001' }

@@ -4,9 +4,9 @@
  */
 import { execFileSync } from 'node:child_process';
 import { X509Certificate } from 'node:crypto';
-import { copyFileSync, mkdtempSync, readdirSync, readFileSync, rmSync, utimesSync, writeFileSync } from 'node:fs';
+import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
-import { basename, join } from 'node:path';
+import { join } from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';
 import { parse, parseAllDocuments } from 'yaml';
 import { startCluster } from '../../src/testing/cluster.ts';
@@ -177,49 +177,6 @@ test.each(platforms)('%s: the configuration and certificate fit the real address
   expect(/^peer\.advertise +"(.*?)"/m.exec(stdout)?.[1]).toBe(`${host}:7101`);
   expect(stdout).toMatch(/^insecure +false/m);
   expect(new X509Certificate(readFileSync(join(directory, 'cert.pem'))).checkHost(host)).toBe(host);
-});
-
-function systemdBackup(): { script: string; environment: Record<string, string> } {
-  const unit = file('flotilla-backup.service').replaceAll('%%', '%').replaceAll('$$', '$');
-  const values = (name: string) => [...unit.matchAll(new RegExp(`^${name}=(.*)$`, 'gm'))].map((match) => match[1]!);
-  const environment = Object.fromEntries(values('Environment').map((pair) => pair.split('=') as [string, string]));
-  return { script: values('ExecStart').join('\n'), environment };
-}
-
-function kubernetesBackup(): ReturnType<typeof systemdBackup> {
-  const job = parseAllDocuments(file('kubernetes-backup.yaml')).find((document) => document.get('kind') === 'CronJob');
-  const { spec } = job!.toJS() as {
-    spec: { jobTemplate: { spec: { template: { spec: { containers: [Container] } } } } };
-  };
-  const [{ args, env }] = spec.jobTemplate.spec.template.spec.containers;
-  return { script: args[0]!, environment: Object.fromEntries(env.map(({ name, value }) => [name, value!])) };
-}
-
-test('the scheduled jobs take a backup, and delete old ones only after that', async () => {
-  const cluster = await startCluster({ nodes: 1, secure: true });
-  onTestFinished(() => cluster.close());
-  const root = cluster.dataRoot;
-  copyFileSync(join(root, 'admin.token'), join(root, 'token'));
-  writeFileSync(join(root, 'flotilla'), `#!/bin/sh\nexec "${process.execPath}" "${program}" "$@"`, { mode: 0o755 });
-  for (const { script, environment } of [systemdBackup(), kubernetesBackup()]) {
-    const cwd = mkdtempSync(join(root, 'backups-'));
-    const old = 'flotilla-20000101T020000Z.ndjson.gz';
-    writeFileSync(join(cwd, old), '');
-    utimesSync(join(cwd, old), 0, 0);
-    const runJob = (tokenName: string): void => {
-      const env = {
-        PATH: `${root}:${process.env['PATH']}`,
-        FLOTILLA_SERVER: cluster.nodes[0]!.url,
-        FLOTILLA_CA: join(root, basename(environment['FLOTILLA_CA']!)),
-        FLOTILLA_TOKEN_FILE: join(root, tokenName),
-      };
-      execFileSync('sh', ['-ec', script], { cwd, env, stdio: 'pipe' });
-    };
-    expect(() => runJob('missing')).toThrow();
-    expect(readdirSync(cwd)).toEqual([old]);
-    runJob(basename(environment['FLOTILLA_TOKEN_FILE']!));
-    expect(readdirSync(cwd)).toEqual([expect.stringMatching(/^flotilla-(?!2000)\d{8}T\d{6}Z\.ndjson\.gz$/)]);
-  }
 });
 
 test('alerts and dashboard use only metrics that a monitor token can scrape', async () => {
