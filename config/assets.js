@@ -37,7 +37,9 @@ export async function docsAssets(directory) {
     'swagger-ui.LICENSE.txt': ['NOTICE', 'LICENSE'].map((name) => readFileSync(`${swaggerUiRoot}/${name}`)).join('\n'),
   };
   const page = readFileSync(new URL('../src/api-viewer/index.html', import.meta.url), 'utf8');
-  return { ...files, 'docs.html': pinScripts(page, files) };
+  const html = pinScripts(page, files);
+  // Links are relative, so that they work under a proxy's path prefix. `/docs/` is one level deeper than `/docs`.
+  return { ...files, 'docs.html': html, 'docs-slash.html': html.replaceAll(/="(?=assets\/|openapi)/g, '="../') };
 }
 
 /**
@@ -46,7 +48,7 @@ export async function docsAssets(directory) {
  */
 export function pinScripts(html, files) {
   const sources = [];
-  const pinned = html.replaceAll(/(?<=<script [^>]*)src="\/assets\/([^"]+)"/g, (attribute, name) => {
+  const pinned = html.replaceAll(/(?<=<script [^>]*)src="assets\/([^"]+)"/g, (attribute, name) => {
     const hash = `sha256-${createHash('sha256').update(files[name]).digest('base64')}`;
     sources.push(`'${hash}'`);
     return `${attribute} integrity="${hash}"`;

@@ -4,7 +4,7 @@ import { canTry, deepLink, forViewer, type ViewedDocument } from './document.ts'
 // The server is compiled without the DOM's types.
 declare const SwaggerUIBundle: (options: object) => unknown;
 declare const document: { readonly documentElement: { readonly classList: { add(name: string): void } } };
-declare const location: { readonly hash: string };
+declare const location: { readonly hash: string; readonly origin: string; readonly pathname: string };
 declare const matchMedia: (query: string) => { readonly matches: boolean };
 
 interface SwaggerSystem {
@@ -13,6 +13,8 @@ interface SwaggerSystem {
 
 /** Swagger UI rewrites the fragment as it starts. */
 const fragment = location.hash;
+/** A proxy may serve the API under a path prefix. */
+const base = location.origin + location.pathname.replace(/\/[^/]*\/?$/, '');
 let viewed: ViewedDocument | undefined;
 
 const plugin = {
@@ -23,7 +25,7 @@ const plugin = {
           if (text === '') return update(text);
           viewed = forViewer(JSON.parse(text) as ViewedDocument);
           system.layoutActions.parseDeepLinkHash(deepLink(viewed, fragment));
-          return update(JSON.stringify(viewed));
+          return update(JSON.stringify({ ...viewed, servers: [{ url: base }] }));
         },
       },
       wrapSelectors: {
@@ -37,7 +39,7 @@ const plugin = {
 if (matchMedia('(prefers-color-scheme: dark)').matches) document.documentElement.classList.add('dark-mode');
 
 SwaggerUIBundle({
-  url: '/openapi.json',
+  url: `${base}/openapi.json`,
   dom_id: '#reference',
   plugins: [plugin],
   deepLinking: true,

@@ -1,4 +1,4 @@
-/** Parses the addresses that a user gives (`localhost:7001`, `https://db1:7001`) and those that a cluster advertises. */
+/** Parses the addresses that a user gives (`localhost:7001`, `https://proxy/flotilla`) and those that a cluster advertises. */
 import { redactTokens } from '../base/tokens.ts';
 import { invalidArgument } from './flotilla-error.ts';
 
@@ -25,11 +25,16 @@ export function usesTls(node: string): boolean {
   return node.startsWith('https:');
 }
 
-/** The same host and port as `address`, reached with or without TLS. Undefined unless it is an HTTP or HTTPS URL. */
+/** The same host, port and path as `address`, reached with or without TLS. Undefined unless it is an HTTP or HTTPS URL. */
 export function withTls(address: string, tls: boolean): string | undefined {
   const url = parseUrl(address);
   if (url?.protocol !== 'http:' && url?.protocol !== 'https:') return undefined;
-  return new URL(`${tls ? 'https' : 'http'}://${url.hostname}:${portOf(url)}`).origin;
+  return new URL(`${tls ? 'https' : 'http'}://${url.hostname}:${portOf(url)}`).origin + prefixOf(url);
+}
+
+/** The path under which a proxy serves the API, without a trailing slash. Empty for a node's own address. */
+export function prefixOf({ pathname }: URL): string {
+  return pathname.replace(/\/+$/, '');
 }
 
 /** The name or IP address, without brackets. */
@@ -52,16 +57,16 @@ function parseServer(word: string, protocol: 'http:' | 'https:'): string {
   if (url === undefined || url.hostname === '') throw bad(word, 'is not a valid address');
   if (url.username !== '' || url.password !== '') throw bad(word, 'must not contain credentials');
   if (url.protocol !== 'http:' && url.protocol !== 'https:') throw bad(word, 'must use HTTP or HTTPS');
-  if (url.pathname !== '/' || url.search !== '' || url.hash !== '')
-    throw bad(word, 'must not have a path, query or fragment');
+  if (url.search !== '' || url.hash !== '') throw bad(word, 'must not have a query or fragment');
+  if (/^\/v1(\/kv(\/|$)|$)/.test(prefixOf(url))) throw bad(word, 'must not include /v1, which the client adds');
   if (url.protocol !== protocol) {
     throw invalidArgument(
       `The server ${quoted(word)} uses plain HTTP, but a CA or another address asks for TLS. Write it with https://.`,
     );
   }
   // A URL means its scheme's port, a bare host a node's.
-  if (!hasScheme && !/:\d+$/.test(word)) url.port = String(portDefault);
-  return url.origin;
+  if (!hasScheme && !/^[^/]*:\d+(\/|$)/.test(word)) url.port = String(portDefault);
+  return url.origin + prefixOf(url);
 }
 
 function parseUrl(text: string): URL | undefined {

@@ -2,6 +2,7 @@
 import type { IncomingHttpHeaders } from 'node:http';
 import { asSentence, type Outcome, type Problem } from '../api/errors.ts';
 import { FlotillaError, type FlotillaErrorDetails } from './flotilla-error.ts';
+import { exceedsProxyLimit, foreignReason, isProxyStatus } from './foreign-response.ts';
 import type { HttpAnswer } from './http-exchange.ts';
 
 /** The error that a refusal becomes, unless something better comes of another attempt. */
@@ -25,7 +26,7 @@ export function judge(answer: HttpAnswer, node: string): Verdict {
   const problem = problemOf(answer);
   if (problem === undefined) return unreadable(node, status);
   const refusal = refusalOf(problem, headers);
-  const location = status === 307 ? originOf(headers.location) : undefined;
+  const location = status === 307 ? originOf(headers.location, node) : undefined;
   if (location !== undefined) return { type: 'redirect', node: location, refusal };
   return refusedWith(problem, refusal);
 }
@@ -132,10 +133,11 @@ function problemOf({ headers, body }: HttpAnswer): Problem | undefined {
   return typeof value?.code === 'string' && typeof value.detail === 'string' ? (value as Problem) : undefined;
 }
 
-/** A proxy that found no node behind it will perhaps find one later; what it passed on nobody knows. */
+/** A proxy that reached no node may reach one later. Unless it refused the request's size, a node may have applied it. */
 function foreign({ status }: HttpAnswer, node: string): Verdict {
-  const detail = `${node} responded ${status}, but not as a Flotilla node. Check the address.`;
-  const refusal: Refusal = { code: 'unexpected_answer', detail, outcome: 'unknown', retryable: false, status };
+  const detail = `${node} ${foreignReason(status)}.${isProxyStatus(status) ? '' : ' Check the address.'}`;
+  const outcome = exceedsProxyLimit(status) ? 'not_applied' : 'unknown';
+  const refusal: Refusal = { code: 'unexpected_answer', detail, outcome, retryable: false, status };
   return { type: 'refused', again: status === 502 || status === 503 || status === 504, refusal };
 }
 
@@ -145,10 +147,14 @@ function unreadable(node: string, status: number): Verdict {
   return { type: 'refused', again: false, refusal };
 }
 
-/** The rest of a location is the request's own path, which a URL parser would normalise: `a/../b` is a key. */
-function originOf(location: string | undefined): string | undefined {
-  if (location === undefined || !URL.canParse(location)) return undefined;
-  const { protocol, origin } = new URL(location);
+/**
+ * The rest of a location is the request's own path, which a URL parser would normalise: `a/../b` is a key. A proxy may
+ * have rewritten the location to its own address, which is then `asked` with its path prefix.
+ */
+function originOf(location: string | undefined, asked: string): string | undefined {
+  if (location === undefined || !URL.canParse(location, asked)) return undefined;
+  const { protocol, origin } = new URL(location, asked);
+  if (origin === new URL(asked).origin) return asked;
   return protocol === 'http:' || protocol === 'https:' ? origin : undefined;
 }
 

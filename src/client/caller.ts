@@ -340,6 +340,8 @@ export class Caller {
     const { key } = journey.call;
     const { headers } = answer;
     if (headers['flotilla-node'] !== undefined) this.#nodes.answered(node);
+    // A proxy may refuse an upload after it has passed a part of it on.
+    else if (journey.call.upload !== undefined) journey.mayApply = true;
     if (verdict.type === 'redirect') return this.#redirected(journey, verdict, headers);
     if (isFinal(verdict) && key !== undefined) this.routing.learn(node, key, headers);
     if (verdict.type === 'result') return 'result';

@@ -1,5 +1,6 @@
 /** Asks addresses which cluster they belong to. */
 import { errorTable } from '../api/errors.ts';
+import { prefixOf } from './addresses.ts';
 import { failureOf, type HttpAnswer, type HttpExchanger, type HttpFailure } from './http-exchange.ts';
 import { clientLimits } from './limits.ts';
 
@@ -24,6 +25,10 @@ export async function identify(exchanger: HttpExchanger, node: string, timeoutMs
   }
   const refused = plaintextRefused(health);
   if (refused !== undefined) return refused;
+  const prefix = prefixOf(new URL(node));
+  if (prefix !== '' && 'flotilla-node' in health.headers && [401, 404].includes(health.status)) {
+    return failureOf(`the node does not know the path ${prefix}; omit it, or have the proxy remove it`);
+  }
   const header = health.headers['flotilla-cluster'];
   if (typeof header === 'string') return { type: 'node', clusterId: header };
 

@@ -15,6 +15,7 @@ import { errorTable } from '../api/errors.ts';
 import { hostNames } from '../base/host-names.ts';
 import { hostOf } from './addresses.ts';
 import { identify, mostCommonCluster, plaintextRefused } from './cluster-identity.ts';
+import { exceedsProxyLimit, foreignReason } from './foreign-response.ts';
 import { failureOf, type HttpAnswer, type HttpExchanger, type HttpFailure, type HttpRequest } from './http-exchange.ts';
 import { waitForAddress } from './name-wait.ts';
 import type { Nodes } from './nodes.ts';
@@ -64,7 +65,7 @@ export class ClusterPin {
       return admitted;
     }
     const response = await this.#exchanger.send(this.#pinned(admitted));
-    return this.#checkResponse(node, response) ?? response;
+    return this.#checkResponse(request, response) ?? response;
   }
 
   /** Like `openLines`. Always checks: a stream has its own connection, so it would not notice dead pooled ones. */
@@ -72,7 +73,7 @@ export class ClusterPin {
     const admitted = await this.#admit(request, signal);
     if ('type' in admitted) return admitted;
     const response = await openLines(this.#pinned(admitted), this.#exchanger.streamAgent, signal);
-    const failure = this.#checkResponse(request.node, response);
+    const failure = this.#checkResponse(request, response);
     if (failure !== undefined && response.type === 'stream') response.close();
     return failure ?? response;
   }
@@ -136,9 +137,9 @@ export class ClusterPin {
   }
 
   /** The failure to report instead of `response`, if any. */
-  #checkResponse(node: string, response: LineStream | HttpAnswer | HttpFailure): HttpFailure | undefined {
-    const failure = response.type === 'failure' ? response : this.#checkSender(node, response);
-    return failure === undefined ? undefined : this.#failed(node, failure);
+  #checkResponse(request: HttpRequest, response: LineStream | HttpAnswer | HttpFailure): HttpFailure | undefined {
+    const failure = response.type === 'failure' ? response : this.#checkSender(request, response);
+    return failure === undefined ? undefined : this.#failed(request.node, failure);
   }
 
   /** After any failure but a slow response, the address must identify itself again. */
@@ -149,11 +150,17 @@ export class ClusterPin {
     return failure;
   }
 
-  #checkSender(node: string, response: LineStream | HttpAnswer): HttpFailure | undefined {
+  #checkSender({ node, upload }: HttpRequest, response: LineStream | HttpAnswer): HttpFailure | undefined {
     const refused = response.type === 'answer' ? plaintextRefused(response) : undefined;
     if (refused !== undefined) return refused;
     const { status, headers } = response;
     if (headers['flotilla-node'] === undefined) {
+      // A node that is known to work may take a request that is too large for this proxy. An upload cannot be resent.
+      if (exceedsProxyLimit(status)) {
+        return upload === undefined && this.#nodes.hasUsable(node)
+          ? { ...notANode(status), noEffect: true }
+          : undefined;
+      }
       // With no other address left to try, the caller reports the response itself.
       return this.#nodes.hasRested(new Set([node])) ? notANode(status) : undefined;
     }
@@ -188,5 +195,5 @@ function within(check: Promise<Rejection | undefined>, timeoutMs: number, signal
 }
 
 function notANode(status: number): HttpFailure {
-  return failureOf(`responded ${status}, but not as a Flotilla node`);
+  return failureOf(foreignReason(status));
 }

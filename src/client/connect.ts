@@ -38,7 +38,7 @@ export type { Store } from './store.ts';
 export type { TlsOptions } from './tls.ts';
 
 /**
- * Creates a client. `servers` is an address (`localhost:7001`, `https://10.0.0.1:7001`), a comma-separated list or an
+ * Creates a client. `servers` is an address (`localhost:7001`, `https://proxy/flotilla`), a comma-separated list or an
  * array. Connections open on demand, so an unreachable address is reported by the first call. Throws a FlotillaError
  * (`invalid_argument`) for a malformed address or option.
  */

@@ -12,7 +12,7 @@ import {
 import { performance } from 'node:perf_hooks';
 import type { TLSSocket } from 'node:tls';
 import { hostNames } from '../base/host-names.ts';
-import { portOf } from './addresses.ts';
+import { portOf, prefixOf } from './addresses.ts';
 import { FreeConnections } from './free-connections.ts';
 import { clientLimits } from './limits.ts';
 import { PooledConnections } from './pooled-connections.ts';
@@ -21,7 +21,7 @@ import { Upload } from './upload.ts';
 
 export interface HttpRequest {
   readonly method: string;
-  /** Without a trailing slash. */
+  /** A URL without a trailing slash. It may have a path prefix. */
   readonly node: string;
   /** Path and query; sent as it is. */
   readonly path: string;
@@ -177,7 +177,7 @@ export function beginRequest(request: HttpRequest, agent: Agent): ClientRequest 
   const host = url.hostname.replace(/^\[|\]$/g, '');
   const length = body === undefined || body.length === 0 ? {} : { 'Content-Length': String(body.length) };
   return httpRequest({
-    ...{ method, protocol: url.protocol, host, port: portOf(url), path, agent },
+    ...{ method, protocol: url.protocol, host, port: portOf(url), path: prefixOf(url) + path, agent },
     headers: { ...headers, ...length },
   });
 }

@@ -79,6 +79,10 @@ export class Nodes {
     return this.#health.get(url)?.works === true && !this.isCooling(url);
   }
 
+  hasUsable(except: string): boolean {
+    return [...this.#health.keys()].some((url) => url !== except && this.isUsable(url));
+  }
+
   /** The addresses that are not known to work. */
   toProbe(): string[] {
     return [...this.#health].flatMap(([url, { works }]) => (works ? [] : url));

@@ -9,6 +9,7 @@ import type { IncomingHttpHeaders } from 'node:http';
 import { performance } from 'node:perf_hooks';
 import { numberHeader } from './answers.ts';
 import type { ClusterPin } from './cluster-pin.ts';
+import { foreignReason } from './foreign-response.ts';
 import type { HttpExchanger } from './http-exchange.ts';
 import { Leaders } from './leaders.ts';
 import { clientLimits } from './limits.ts';
@@ -111,7 +112,7 @@ export class Routing {
       this.#probing.delete(node);
       if (response.type === 'failure') nodes.failed(node, response.reason, response.tlsFailed);
       else if (response.headers['flotilla-node'] !== undefined) nodes.answered(node);
-      else nodes.failed(node, `responded ${response.status}, but not as a Flotilla node`);
+      else nodes.failed(node, foreignReason(response.status));
     });
   }
 }

@@ -59,7 +59,7 @@ export function Shell({ self }: { readonly self: SelfBody }) {
                 {title}
               </a>
             ))}
-          <a href="/docs">API</a>
+          <a href="docs">API</a>
         </nav>
         <span class="where muted">
           {cluster && `${cluster.name} · through ${connectedNode() ?? 'an unknown node'}`}

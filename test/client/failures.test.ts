@@ -81,7 +81,9 @@ describe('a wrong address', () => {
   it.each([
     ['', 'No server address was given'],
     ['ftp://a:1', 'must use HTTP or HTTPS'],
-    ['http://a:1/v1', 'must not have a path, query or fragment'],
+    ['http://a:1/v1', 'must not include /v1'],
+    ['http://a:1/v1/kv/key', 'must not include /v1'],
+    ['http://a:1/?route=forward', 'must not have a query or fragment'],
     ['u:p@a:1', 'must not contain credentials'],
     ['a b', 'is not a valid address'],
     ['localhost:99999', 'is not a valid address'],

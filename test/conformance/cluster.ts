@@ -109,7 +109,7 @@ export function clusterCases(way: Way): void {
     expect(policy).not.toContain('unsafe');
     const parts = Array.from(html.matchAll(/(?:src|href)="([^"]*)"/g), ([, path = '']) => path);
     expect(parts).toHaveLength(3);
-    for (const path of parts) expect((await ask(way, { path })).status).toBe(200);
+    for (const path of parts) expect((await ask(way, { path: `/${path}` })).status).toBe(200);
     const script = (await ask(way, { path: '/assets/console.js' })).body;
     expect(html).toContain(`content="script-src 'sha256-${createHash('sha256').update(script).digest('base64')}'"`);
     expect(html).not.toMatch(/<style|<script[^>]*>[^<]/);

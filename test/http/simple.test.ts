@@ -209,6 +209,6 @@ describe('dashboard', () => {
     const body = expectJson(await get('/dashboard'), 'dashboard');
     expect(body).toMatchObject({ cluster: { name: 'test' }, partitions: [{ id: 1 }] });
     const answer = await ask({ path: '/dashboard', headers: { Accept: 'text/html,*/*;q=0.8' } });
-    expect(answer).toMatchObject({ status: 303, headers: { location: '/', vary: 'Accept' } });
+    expect(answer).toMatchObject({ status: 303, headers: { location: './', vary: 'Accept' } });
   });
 });

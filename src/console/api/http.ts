@@ -1,4 +1,5 @@
 /** Sends every request of the console, to the node that served it. */
+import { urlOf } from '../base-url.ts';
 import { currentToken, tokenRefused } from '../session/token.ts';
 import type { Problem } from './types.ts';
 
@@ -21,10 +22,13 @@ export interface RequestOptions {
 /** A failed request. `problem` is undefined if the node did not respond. */
 export class ApiError extends Error {
   readonly problem: Problem | undefined;
+  /** A write may have taken effect. */
+  readonly mayApply: boolean;
 
-  constructor(cause: Problem | string) {
+  constructor(cause: Problem | string, mayApply = true) {
     super(typeof cause === 'string' ? cause : cause.detail);
     this.problem = typeof cause === 'string' ? undefined : cause;
+    this.mayApply = mayApply && this.problem?.outcome !== 'not_applied';
   }
 }
 
@@ -71,17 +75,26 @@ export async function request(path: string, options: RequestOptions = {}): Promi
   let response: Response;
   try {
     // No redirect is followed, so the token reaches only the node that served the page.
-    response = await fetch(path, { method, headers, body, signal, cache: 'no-store', redirect: 'error' });
+    response = await fetch(urlOf(path), { method, headers, body, signal, cache: 'no-store', redirect: 'error' });
   } catch (error) {
     throw connectionError(error);
   }
   noteOrigin(response.headers);
-  if (response.ok) return response;
-  if (response.status === 401 && token !== undefined) tokenRefused(token);
+  const isProxyPage = !response.headers.has('Flotilla-Node') && /html/.test(response.headers.get('Content-Type') ?? '');
+  if (response.ok && !isProxyPage) return response;
   const problem = (await response.json().catch(() => undefined)) as Partial<Problem> | null | undefined;
-  // Any other body comes from a proxy.
-  if (problem?.detail === undefined) throw new ApiError(`The request failed with HTTP status ${response.status}.`);
+  if (problem?.detail === undefined) throw proxyError(response.status);
+  if (response.status === 401 && token !== undefined) tokenRefused(token);
   throw new ApiError(problem as Problem);
+}
+
+const proxyLimits: Readonly<Record<number, string>> = { 413: 'request body', 414: 'URL', 431: 'request headers' };
+
+function proxyError(status: number): ApiError {
+  const limit = proxyLimits[status];
+  const start = `A proxy responded with HTTP status ${status}`;
+  if (limit !== undefined) return new ApiError(`${start}. Raise its limit on the size of the ${limit}.`, false);
+  return new ApiError(status >= 502 ? `${start}: it got no response from a node.` : `${start} in place of a node.`);
 }
 
 function noteOrigin(headers: Headers): void {

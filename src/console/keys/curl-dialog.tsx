@@ -1,5 +1,6 @@
 import { asError } from '../api/http.ts';
 import { writeRequest, type Write } from '../api/keys.ts';
+import { urlOf } from '../base-url.ts';
 import { covers, useAccess } from '../session/access.ts';
 import { currentToken } from '../session/token.ts';
 import { Copyable } from '../ui/copy.tsx';
@@ -24,7 +25,7 @@ export function CurlDialog({ name, write, onClose }: CurlDialogProps) {
       const request = write();
       const { path, headers } = writeRequest(request);
       const text = curlCommand({
-        url: location.origin + path,
+        url: urlOf(path),
         method: 'PUT',
         headers,
         body: request.bytes,
@@ -39,7 +40,7 @@ export function CurlDialog({ name, write, onClose }: CurlDialogProps) {
   return (
     <Dialog title="Copy as curl" onClose={onClose}>
       {covers(access.read, name) && (
-        <Copyable label="Read the key" text={curlCommand({ url: location.origin + keyPath(name), needsToken })} />
+        <Copyable label="Read the key" text={curlCommand({ url: urlOf(keyPath(name)), needsToken })} />
       )}
       {covers(access.write, name) && writeCommand()}
       <p class="muted">

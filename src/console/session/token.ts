@@ -2,12 +2,14 @@
  * The token is kept in the tab's sessionStorage and sent only in the Authorization header. Unlike a cookie, it is never
  * attached to a request that another site causes.
  */
+import { pathPrefix } from '../base-url.ts';
 
-const storageKey = 'flotilla.token';
+/** One origin may serve several clusters under different prefixes. */
+const storageKey = (): string => `flotilla.token${pathPrefix()}`;
 
 type Listener = (reason: 'changed' | 'refused') => void;
 
-let token = withStorage((storage) => storage.getItem(storageKey)) ?? undefined;
+let token = withStorage((storage) => storage.getItem(storageKey())) ?? undefined;
 let listener: Listener | undefined;
 
 export const currentToken = (): string | undefined => token;
@@ -18,7 +20,9 @@ export function onTokenChange(next: Listener): void {
 
 export function setToken(next: string | undefined, reason: 'changed' | 'refused' = 'changed'): void {
   token = next;
-  withStorage((storage) => (next === undefined ? storage.removeItem(storageKey) : storage.setItem(storageKey, next)));
+  withStorage((storage) =>
+    next === undefined ? storage.removeItem(storageKey()) : storage.setItem(storageKey(), next),
+  );
   listener?.(reason);
 }
 

@@ -10,7 +10,7 @@ interface Parent {
 }
 
 export function Logo() {
-  return <img src="/assets/console.svg" alt="" width={22} height={22} />;
+  return <img src="assets/console.svg" alt="" width={22} height={22} />;
 }
 
 /** A view's title, which takes the focus after navigation, and its actions. */
@@ -60,7 +60,7 @@ export function Note({ tone, children }: Parent & { readonly tone: Tone }) {
 export function ErrorNote({ error, isWrite }: { readonly error: Error | undefined; readonly isWrite?: boolean }) {
   if (error === undefined) return null;
   const problem = error instanceof ApiError ? error.problem : undefined;
-  const isUnknown = isWrite === true && error instanceof ApiError && problem?.outcome !== 'not_applied';
+  const isUnknown = isWrite === true && error instanceof ApiError && error.mayApply;
   return (
     <Note tone="bad">
       {problem !== undefined && <strong>{problem.title}. </strong>}

@@ -14,7 +14,9 @@ export const dashboardRoute: Route = {
     if (maybeRefuseQuery(exchange)) return;
     const vary = ['Vary', 'Accept'];
     if (exchange.request.headers.accept?.includes('text/html') === true) {
-      return exchange.answer(303, ['Location', '/', 'Cache-Control', 'no-store', ...vary], '');
+      // Relative, so that it works under a proxy's path prefix.
+      const location = exchange.request.url?.includes('/dashboard/') ? '../' : './';
+      return exchange.answer(303, ['Location', location, 'Cache-Control', 'no-store', ...vary], '');
     }
     const [cluster, partitions] = await Promise.all([
       clusterStatusFor(context, exchange),

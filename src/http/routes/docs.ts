@@ -13,6 +13,7 @@ export const docsRoute: Route = {
   methods: reading,
   isStatic: true,
   answer: (_context, exchange) => {
-    if (!maybeRefuseQuery(exchange)) answerHtml(exchange, 'docs.html', allowed);
+    if (maybeRefuseQuery(exchange)) return;
+    answerHtml(exchange, exchange.request.url?.includes('/docs/') ? 'docs-slash.html' : 'docs.html', allowed);
   },
 };
