@@ -20,18 +20,16 @@ const entry = join(dist, 'main.js');
 /** The same program in a few files, which load faster. */
 const bundle = join(dist, 'flotilla.js');
 const bundler = join(root, 'config', 'bundle.js');
-const nodeVersionMin = [20, 19];
 
 checkNodeVersion();
 if (!isBuilt()) build();
 await import(pathToFileURL(existsSync(bundle) ? bundle : entry).href);
 
+/** The range is that of `engines` in package.json. */
 function checkNodeVersion() {
   const [major, minor] = process.versions.node.split('.').map(Number);
-  if (major > nodeVersionMin[0] || (major === nodeVersionMin[0] && minor >= nodeVersionMin[1])) return;
-  fail(
-    `Flotilla needs Node ${nodeVersionMin.join('.')} or newer; this is ${process.versions.node} (${process.execPath})`,
-  );
+  if (major > 22 || (major === 22 && minor >= 12) || (major === 20 && minor >= 19)) return;
+  fail(`Flotilla needs Node 20 from 20.19, or 22.12 or newer; this is ${process.versions.node} (${process.execPath})`);
 }
 
 /** True when every source has an output at least as new. Without sources or a compiler, any build counts. */

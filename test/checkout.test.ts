@@ -1,0 +1,32 @@
+/** What a checkout needs from Git and from Node.js. */
+import { execFileSync, spawnSync } from 'node:child_process';
+import { existsSync, mkdtempSync, readFileSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { fileURLToPath } from 'node:url';
+import { expect, it, onTestFinished } from 'vitest';
+
+const root = fileURLToPath(new URL('..', import.meta.url));
+
+it.skipIf(!existsSync(join(root, '.git')))('core.autocrlf changes no file', () => {
+  const directory = mkdtempSync(join(tmpdir(), 'flotilla-checkout-'));
+  onTestFinished(() => rmSync(directory, { recursive: true }));
+  const git = (words: string[], input = ''): string => execFileSync('git', words, { cwd: root, input }).toString();
+  git(['-c', 'core.autocrlf=true', 'checkout-index', '--all', `--prefix=${directory}/`]);
+  const files = git(['ls-files', '--stage']).trimEnd().split('\n');
+  const paths = files.map((line) => join(directory, line.slice(line.indexOf('\t') + 1)));
+  const hashes = git(['hash-object', '--no-filters', '--stdin-paths'], paths.join('\n')).split('\n');
+  expect(files.filter((line, at) => line.split(' ')[1] !== hashes[at]).slice(0, 5)).toEqual([]);
+});
+
+it('requires the Node.js versions that its strictest dependency does', () => {
+  const rangeOf = (path: string): unknown =>
+    (JSON.parse(readFileSync(join(root, path, 'package.json'), 'utf8')) as { engines: { node: string } }).engines.node;
+  expect(rangeOf('.')).toBe(rangeOf('node_modules/@peculiar/asn1-cms'));
+});
+
+it.each(['20.18.3', '21.7.3', '22.11.0'])('the launcher refuses Node.js %s', (version) => {
+  const pretend = `data:text/javascript,Object.defineProperty(process.versions, 'node', { value: '${version}' })`;
+  const { status, stderr } = spawnSync(process.execPath, ['--import', pretend, join(root, 'src/flotilla.js'), '-v']);
+  expect([status, stderr.toString()]).toEqual([1, expect.stringContaining(`this is ${version}`)]);
+});
