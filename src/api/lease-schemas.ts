@@ -25,6 +25,7 @@ const renewal = {
 export const leaseSchemas = {
   leaseGrant: object(granted),
   leaseRenewals: object({ results: list(renewal) }),
+  revokedLeases: object({ revoked: count }, { cursor: name }),
   lease: object(standing, { owner: name, keys: list(withKey({})), moreKeys: { const: true } }),
   leases: object({ leases: list(object(standing, { owner: name })) }, { cursor: name }),
 } as const satisfies Record<string, JsonSchema>;

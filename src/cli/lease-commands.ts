@@ -57,9 +57,15 @@ function addLease(lease: Command): void {
     .action(async (words: ClientWords) => (await leases()).runList(words));
   clientCommand(lease, 'revoke')
     .aliases(['del', 'delete', 'rm'])
-    .description('end a lease and delete its keys')
-    .argument('<id>')
-    .action(async (id: string, words: ClientWords) => (await leases()).runRevoke(id, words));
+    .description('end a lease, or all leases of a token, and delete their keys')
+    .argument('[id]')
+    .option('--owner <token-id>', 'end all leases of this token, even if it is revoked')
+    .action(async (id: string | undefined, words: ClientWords & { readonly owner?: string }) => {
+      const { owner } = words;
+      if (id !== undefined && owner === undefined) await (await leases()).runRevoke(id, words);
+      else if (id === undefined && owner !== undefined) await (await leases()).runRevokeAll(owner, words);
+      else lease.error('flotilla: give either the id of a lease or --owner with the id of a token');
+    });
 }
 
 function addLock(program: Command): void {

@@ -57,6 +57,13 @@ export function runRevoke(id: string, words: ClientWords): Promise<void> {
   });
 }
 
+export function runRevokeAll(owner: string, words: ClientWords): Promise<void> {
+  return withStore(words, async ({ leases }) => {
+    const { revoked } = await leases.revokeAll(owner);
+    return printLines(words, { owner, revoked }, [`revoked ${revoked} ${revoked === 1 ? 'lease' : 'leases'}`]);
+  });
+}
+
 function leaseLines(leases: readonly LeaseInfo[]): string[] {
   const rows = leases.map(({ id, ttlMs, remainingMs, owner }) => [
     id,

@@ -236,6 +236,7 @@ export const optionCheckers = {
   getLease: optionsOf<Leases.GetLeaseOptions>('leases.get', { keys: flag('withKeys'), ...call }),
   listLeases: optionsOf<Options.CallOptions>('leases.list', call),
   revokeLease: optionsOf<Options.CallOptions>('revoke', change),
+  revokeAllLeases: optionsOf<Options.CallOptions>('leases.revokeAll', change),
   lock: optionsOf<Leases.LockOptions>('lock', { ...held, ...waiting }),
   tryLock: optionsOf<Leases.TryLockOptions>('tryLock', { ...held, ...call }),
   release: optionsOf<Options.CallOptions>('release', change),

@@ -1,7 +1,8 @@
 /** The lease routes on a real cluster that requires tokens. n1 has the fast path on, the others off. */
-import { afterAll, beforeAll, expect, it, vi } from 'vitest';
+import { afterAll, beforeAll, expect, it, onTestFinished, vi } from 'vitest';
 import { Ajv } from 'ajv';
 import { schemas, type SchemaName } from '../../src/api/schemas.ts';
+import { connect } from '../../src/client/connect.ts';
 import { startCluster, type SecureTestCluster, type TestNode } from '../../src/testing/cluster.ts';
 
 let cluster: SecureTestCluster;
@@ -183,4 +184,23 @@ it.each([
   ['DELETE /v1/kv/k?lease=1-1', undefined, 'invalid_request'],
 ])('refuses %s', async (line, body, code) => {
   expect(await send(line, { body })).toMatchObject({ status: 400, code });
+});
+
+it('revokes all leases of a token by its id, also through the client', async () => {
+  const { json } = await send('POST /v1/auth/tokens', { as: 'admin', body: { name: 'gone', roles: ['all'] } });
+  const [owner, token] = [json['id'] as string, json['token'] as string];
+  const [urls, tls] = [cluster.nodes.map(({ url }) => url), { ca: cluster.ca }];
+  const [gone, admin] = [connect(urls, { tls, token }), connect(urls, { tls, token: tokens.admin })];
+  onTestFinished(async () => void (await Promise.all([gone.close(), admin.close()])));
+  for (const key of ['gone/1', 'gone/2'])
+    await gone.set(key, 'v', { lease: (await gone.leases.grant({ ttl: '1h' })).id });
+  await admin.auth.revokeToken(owner);
+  expect((await send(`DELETE /v1/leases?owner=${owner}`)).code).toBe('forbidden');
+  expect((await send('DELETE /v1/leases', { as: 'admin' })).code).toBe('invalid_request');
+  await expect(admin.leases.revokeAll(token)).rejects.toMatchObject({ code: 'invalid_argument' });
+  expect(await keysOf('gone/')).toHaveLength(2);
+  await admin.leases.revokeAll(owner);
+  expect(await keysOf('gone/')).toEqual([]);
+  const again = await send(`DELETE /v1/leases?owner=${owner}`, { as: 'admin', schema: 'revokedLeases' });
+  expect(again.json).toMatchObject({ revoked: 0 });
 });

@@ -38,6 +38,17 @@ export const leaseRouteDescriptions: readonly RouteDescription[] = [
         answers: [json(201, 'leaseGrant', 'The lease.')],
         problems: [...withBody, 'invalid_ttl', 'invalid_key', 'disk_full'],
       },
+      delete: {
+        ...common,
+        operationId: 'revokeLeases',
+        summary: 'Revoke all leases of a token',
+        description:
+          'Also deletes their keys, which releases their locks. The token may be revoked or expired already. An ' +
+          'administrator may name any token, and other callers their own.',
+        parameters: ['leaseOwner', 'leaseCursor', ...common.parameters],
+        answers: [json(200, 'revokedLeases', 'How many were revoked. Repeat the request with `cursor`, if present.')],
+        problems: changing,
+      },
     },
   },
   {

@@ -58,6 +58,7 @@ export const parameters = {
   leaseKeys: inQuery('keys', 'Also lists the attached keys, at most 1,000.', { type: 'boolean', default: false }),
   leaseLimit: inQuery('limit', 'The most leases in a page.', { ...count, minimum: 1, maximum: 1000, default: 100 }),
   leaseCursor: inQuery('cursor', 'The cursor of the previous page.'),
+  leaseOwner: { ...inQuery('owner', 'The id of a token.'), required: true, example: '5d41402abc4b2a76' },
   lockName: { ...inPath('name', 'The name of the lock, without braces.'), example: 'nightly-report' },
   lockLease: { ...inQuery('lease', 'The lease of the holder or waiter.'), required: true, example: '3-42' },
   lockToken: inQuery('token', 'Releases only this grant, and no later one of the same lease.', {

@@ -1,4 +1,5 @@
 /** Calls on leases by id. */
+import { jsonOf } from '../answers.ts';
 import { isLeaseId, optionCheckers } from '../arguments.ts';
 import type { Connection } from '../connection.ts';
 import { invalidArgument } from '../flotilla-error.ts';
@@ -10,7 +11,7 @@ import { leasePath } from './keeper.ts';
 import type { LeaseState } from './lease-state.ts';
 import { Lease } from './lease.ts';
 import type { GetLeaseOptions, LeaseInfo, LeaseOptions, LeaseTerm } from './options.ts';
-import { hasCode, list, read } from './requests.ts';
+import { change, hasCode, list, read } from './requests.ts';
 
 interface LeaseBody extends Omit<LeaseInfo, 'keys'> {
   readonly keys?: readonly Parameters<typeof keyOf>[0][];
@@ -71,6 +72,26 @@ export class LeaseCalls {
   async revoke(id: string, options: CallOptions = {}): Promise<{ readonly revoked: boolean }> {
     optionCheckers.revokeLease.check(options);
     return { revoked: await this.#connection.keeper.revoke(checkedId(id), this.#connection.limits(options)) };
+  }
+
+  /**
+   * Ends all leases of the token with the id `owner`, even if it is revoked, and deletes their keys. Only an administrator
+   * may name another token. `timeoutMs` applies to each request. `revoked` omits those of an attempt that was retried.
+   */
+  async revokeAll(owner: string, options: CallOptions = {}): Promise<{ readonly revoked: number }> {
+    optionCheckers.revokeAllLeases.check(options);
+    // Anything else may be the token's secret, which must not go into a URL.
+    if (typeof owner !== 'string' || !/^[0-9a-f]{16}$/.test(owner)) {
+      throw invalidArgument('Pass the id of a token, 16 hex digits. It is the owner in the list of leases.');
+    }
+    const query = new URLSearchParams({ owner });
+    for (let revoked = 0; ;) {
+      const call = { ...change('DELETE', `/v1/leases?${query.toString()}`), ...this.#connection.limits(options) };
+      const page = jsonOf(await this.#connection.caller.call(call), 'unknown') as { revoked: number; cursor?: string };
+      revoked += page.revoked;
+      if (page.cursor === undefined) return { revoked };
+      query.set('cursor', page.cursor);
+    }
   }
 }
 

@@ -2,9 +2,9 @@
 import { errorTable } from '../../api/errors.ts';
 import { explainDuration, parseTtl } from '../../api/ttl.ts';
 import { asBuffer } from '../../base/bytes.ts';
-import { formatLeaseId, parseLeaseId, type Lease } from '../../service/leases/leases.ts';
+import { formatLeaseId, parseLeaseId, type Lease, type LeaseId } from '../../service/leases/leases.ts';
 import { isRefusal, type Refusal } from '../../service/refusal.ts';
-import { failure } from '../failure.ts';
+import { failure, type Failure } from '../failure.ts';
 import { readJson } from '../parse/json-body.ts';
 import { parseJsonKey } from '../parse/json-operations.ts';
 import { parseSwitch } from '../parse/key-options.ts';
@@ -15,7 +15,11 @@ import type { Route } from './route.ts';
 const listLimitDefault = 100;
 
 export const leaseRoutes: readonly Route[] = [
-  jsonRoute('/v1/leases', 'lease', { GET: [['limit', 'cursor'], list], POST: [[], grant] }),
+  jsonRoute('/v1/leases', 'lease', {
+    GET: [['limit', 'cursor'], list],
+    POST: [[], grant],
+    DELETE: [['owner', 'cursor'], revokeAll],
+  }),
   jsonRoute('/v1/leases/keepalive', 'lease', { POST: [[], keepManyAlive] }),
   jsonRoute('/v1/leases/{id}/keepalive', 'lease', { POST: [[], keepAlive] }),
   jsonRoute('/v1/leases/', 'lease', { GET: [['keys'], get], DELETE: [[], revoke] }),
@@ -73,15 +77,25 @@ async function revoke({ front, context, variable }: JsonRequest): Promise<Reply>
   return isRefusal(revoked) ? revoked : { type: 'reply', status: 204 };
 }
 
+async function revokeAll({ front, context, query }: JsonRequest): Promise<Reply> {
+  const after = parseCursor(query.get('cursor'));
+  if (after !== undefined && 'type' in after) return after;
+  const done = await front.kv.leases.revokeAll({ owner: query.get('owner') ?? '', after }, context);
+  return isRefusal(done) ? done : ok({ revoked: done.count, cursor: done.last && formatLeaseId(done.last) });
+}
+
 async function list({ front, context, query }: JsonRequest): Promise<Reply> {
-  const cursor = query.get('cursor');
-  const after = cursor === undefined ? undefined : parseLeaseId(cursor);
-  if (after !== undefined && formatLeaseId(after) !== cursor) {
-    return failure('invalid_request', "Invalid cursor. Pass the previous page's cursor unchanged, or omit it.");
-  }
+  const after = parseCursor(query.get('cursor'));
+  if (after !== undefined && 'type' in after) return after;
   const page = await front.kv.leases.list({ limit: Number(query.get('limit') ?? listLimitDefault), after }, context);
   if (isRefusal(page)) return page;
   return ok({ leases: page.leases.map(leaseInJson), cursor: page.last && formatLeaseId(page.last) });
+}
+
+function parseCursor(cursor: string | undefined): LeaseId | undefined | Failure {
+  const after = cursor === undefined ? undefined : parseLeaseId(cursor);
+  if (after === undefined || formatLeaseId(after) === cursor) return after;
+  return failure('invalid_request', "Invalid cursor. Pass the previous page's cursor unchanged, or omit it.");
 }
 
 function grantInJson({ id, ttlMs }: Lease): object {

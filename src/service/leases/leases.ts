@@ -4,6 +4,7 @@
  */
 import { leaseTtlMsMax, leaseTtlMsMin, operationsMax } from '../../api/limits.ts';
 import { featureRefusal } from '../../base/feature-levels.ts';
+import { isTokenId } from '../../cluster/auth/policy.ts';
 import type { Operation } from '../../kv/commands/table.ts';
 import { formatLeaseId, isStub, unknownLease, type LeaseId, type LeaseRecord } from '../../kv/leases.ts';
 import type { KeyAccess } from '../access.ts';
@@ -14,6 +15,7 @@ import { isRefusal, refusal, rejections, type Refusal } from '../refusal.ts';
 import { cleanUp } from './cleanup.ts';
 import { Homes } from './homes.ts';
 import { byPartition, LeasePartitions } from './partitions.ts';
+import { revokeAll, type RevokeAllRequest, type RevokedLeases } from './revoke-all.ts';
 import { Stubs, type Target } from './stubs.ts';
 
 export { formatLeaseId, parseLeaseId, type LeaseId } from '../../kv/leases.ts';
@@ -144,6 +146,16 @@ export class Leases {
     return refusal('outcome_unknown', `${detail} ${failure.detail}`);
   }
 
+  /** Works for a token that no longer exists, because the policy is not consulted about `owner`. */
+  async revokeAll(request: RevokeAllRequest, context: RequestContext): Promise<RevokedLeases | Refusal> {
+    return (
+      this.#admit(context) ??
+      checkTokenId(request.owner) ??
+      this.#checkOwner(request.owner, context) ??
+      revokeAll(this.#ports, request, timeoutOf(this.#ports, context))
+    );
+  }
+
   /** Lists by partition and then by age. A caller who is no administrator sees only its own leases. */
   async list(
     { limit, after }: { readonly limit: number; readonly after: LeaseId | undefined },
@@ -251,6 +263,11 @@ export function namesLease(operation: Operation): boolean {
 export function checkLeaseTtl(ttlMs: number): Refusal | undefined {
   if (ttlMs >= leaseTtlMsMin && ttlMs <= leaseTtlMsMax) return undefined;
   return refusal('invalid_ttl', 'The ttl of a lease must be from 1 second to 24 hours.');
+}
+
+function checkTokenId(owner: string): Refusal | undefined {
+  if (isTokenId(owner)) return undefined;
+  return refusal('invalid_request', 'owner must be the id of a token, 16 hex digits. The list of leases shows it.');
 }
 
 function checkListLimit(limit: number): Refusal | undefined {

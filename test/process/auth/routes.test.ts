@@ -66,6 +66,7 @@ const samples: Readonly<Record<string, Sample>> = {
   'POST /v1/sessions': ['token'],
   'GET /v1/leases': ['token'],
   'POST /v1/leases': ['token', () => ['/v1/leases', { ttl: 1 }]],
+  'DELETE /v1/leases': ['token'],
   'POST /v1/leases/keepalive': ['token', () => ['/v1/leases/keepalive', { ids: ['1-1'] }]],
   'POST /v1/leases/{id}/keepalive': ['token', () => ['/v1/leases/1-1/keepalive']],
   'GET /v1/leases/': ['token', () => ['/v1/leases/1-1']],
