@@ -11,12 +11,16 @@ export interface GrantsBody {
 }
 
 /** The request of `PUT /v1/auth/roles/{name}`, which responds with a `RoleBody`: 201 if it is new, else 200. */
-export type PutRoleBody = Partial<GrantsBody>;
+export interface PutRoleBody extends Partial<GrantsBody> {
+  /** Operations per second, for each token on each node. Without it there is no limit. */
+  readonly rate?: number;
+}
 
 export interface RoleBody extends GrantsBody {
   readonly name: string;
   /** `admin`, `monitor`, `join` and `backup` cannot be changed or deleted. */
   readonly builtIn: boolean;
+  readonly rate?: number;
 }
 
 /** The request of `POST /v1/auth/tokens`, which responds with 201 and a `CreatedTokenBody`. */
@@ -88,7 +92,8 @@ const flag: JsonSchema = { type: 'boolean' };
 const grants = { read: list(text), write: list(text) };
 const binaryGrants = { readBase64: list(base64), writeBase64: list(base64) };
 const tokenFields = { id: name, name, roles: list(name), createdAt: time };
-const role = object({ name, builtIn: flag, ...grants }, binaryGrants);
+const rate: JsonSchema = { type: 'integer', minimum: 1, maximum: 1_000_000_000 };
+const role = object({ name, builtIn: flag, ...grants }, { ...binaryGrants, rate });
 const tokenTimes = { expiresAt: time, rotatedAt: time, overlapEndsAt: time };
 const token = object(tokenFields, tokenTimes);
 
@@ -122,7 +127,7 @@ export interface AuthRequestBodies {
 const prefixes: JsonSchema = { ...list(text), maxItems: authLimits.prefixesPerRoleMax };
 
 export const authRequestSchemas = {
-  putRole: object({}, { read: prefixes, write: prefixes, readBase64: prefixes, writeBase64: prefixes }),
+  putRole: object({}, { read: prefixes, write: prefixes, readBase64: prefixes, writeBase64: prefixes, rate }),
   createToken: object(
     {
       name: { ...name, maxLength: authLimits.tokenNameCharactersMax },

@@ -31,6 +31,7 @@ export const featureLevels = {
   backupRole: 3,
   tokenRotation: 3,
   revocationList: 3,
+  roleRate: 3,
 } as const satisfies Record<string, number>;
 
 export type Feature = keyof typeof featureLevels;

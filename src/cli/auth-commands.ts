@@ -1,5 +1,5 @@
 /** The commands for roles, tokens and authentication. */
-import { Option, type Command } from 'commander';
+import { InvalidArgumentError, Option, type Command } from 'commander';
 import type { EnableWords, RevokeWords, RoleWords, RotateWords, TokenWords } from './auth-run.ts';
 import { clientCommand } from './client-commands.ts';
 import type { ClientWords } from './client-session.ts';
@@ -15,10 +15,11 @@ export function addAuthCommands(program: Command): void {
 function addRoleCommands(role: Command): void {
   clientCommand(role, 'put')
     .alias('set')
-    .description('create a role, or replace all its grants')
+    .description('create a role, or replace all its grants and its rate')
     .argument('<name>')
     .addOption(repeatable('--read <prefix>', 'allow reading keys with this prefix, or "" for all keys'))
     .addOption(repeatable('--write <prefix>', 'allow writing keys with this prefix, or "" for all keys'))
+    .option('--rate <number>', 'limit each token to this many operations per second on each node', parseRate)
     .action(async (name: string, words: RoleWords) => (await load()).runRolePut(name, words));
   clientCommand(role, 'get')
     .description('show the grants of a role')
@@ -80,4 +81,9 @@ function addStateCommands(auth: Command): void {
 function repeatable(flags: string, description: string): Option {
   const append = (text: string, previous: readonly string[] = []): readonly string[] => [...previous, text];
   return new Option(flags, `${description}; repeatable`).argParser(append);
+}
+
+function parseRate(text: string): number {
+  if (/^[1-9]\d{0,8}$/.test(text)) return Number(text);
+  throw new InvalidArgumentError('Expected a whole number of operations per second. Omit --rate for no limit.');
 }

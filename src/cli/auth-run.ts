@@ -9,6 +9,7 @@ import { escapeField } from './terminal-text.ts';
 export interface RoleWords extends ClientWords {
   readonly read?: readonly string[];
   readonly write?: readonly string[];
+  readonly rate?: number;
 }
 
 export interface TokenWords extends ClientWords {
@@ -33,7 +34,7 @@ const enableAdvice = 'Enabling needs an admin token. Create one with: flotilla t
 
 export function runRolePut(name: string, words: RoleWords): Promise<void> {
   return withStore(words, async ({ auth }) => {
-    const role = await auth.putRole(name, { read: words.read ?? [], write: words.write ?? [] });
+    const role = await auth.putRole(name, { read: words.read ?? [], write: words.write ?? [], rate: words.rate });
     return printLines(words, withJsonGrants(role), roleLines([role]));
   });
 }
@@ -104,7 +105,11 @@ export function runTokenList(words: ClientWords): Promise<void> {
 export function runTokenRevoke(id: string, words: RevokeWords): Promise<void> {
   return withStore(words, async ({ auth }) => {
     const result = await auth.revokeToken(id, { force: words.force === true });
-    return result.deleted ? printLines(words, result, ['revoked']) : notFound('token', result.id);
+    if (!result.deleted) return notFound('token', result.id);
+    printNotice(
+      `its leases and locks last until they expire; to end them now, run "flotilla lease revoke --owner ${result.id}"`,
+    );
+    return printLines(words, result, ['revoked']);
   });
 }
 
@@ -148,11 +153,11 @@ function notFound(kind: 'role' | 'token', name: string): void {
 }
 
 function roleLines(roles: readonly Role[]): string[] {
-  const rows = roles.map(({ name, read, write, builtIn }) => [
+  const rows = roles.map(({ name, read, write, rate, builtIn }) => [
     name,
     prefixes(read),
     prefixes(write),
-    builtIn ? 'built in' : '',
+    builtIn ? 'built in' : rate === undefined ? '' : `${rate} operations/s`,
   ]);
   return table([['ROLE', 'READ', 'WRITE', ''], ...rows]);
 }

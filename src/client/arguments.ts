@@ -357,6 +357,7 @@ export const partCheckers = {
   grants: new OptionChecker('the grants', {
     read: hinted(list('readOnly', 'prefix', 'prefixes'), hints.read),
     write: hinted(list(), hints.write),
+    rate: number('rateLimit', 'rps', 'qps'),
     // Ignored, so that a role from `getRole` can be passed back.
     name: text(),
     builtIn: flag(),

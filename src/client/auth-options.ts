@@ -5,6 +5,8 @@ import type { CallOptions, Key } from './options.ts';
 export interface Grants {
   readonly read: readonly Key[];
   readonly write: readonly Key[];
+  /** Only in a role: operations per second, for each token on each node. Default: no limit. */
+  readonly rate?: number | undefined;
 }
 
 export interface Role extends Grants {

@@ -34,11 +34,12 @@ export class AuthCalls {
     this.#limitsOf = limitsOf;
   }
 
-  /** Creates a role, or replaces all its grants. Safe to retry. */
+  /** Creates a role, or replaces all its grants and its rate. Safe to retry. */
   async putRole(name: string, grants: Partial<Grants>, options: CallOptions = {}): Promise<Role> {
     optionCheckers.putRole.check(options);
     partCheckers.grants.check(grants);
-    const request = { method: 'PUT', path: rolePath(name), json: grantsInJson(grants), repeatable: true } as const;
+    const json = { ...grantsInJson(grants), rate: grants.rate };
+    const request = { method: 'PUT', path: rolePath(name), json, repeatable: true } as const;
     return roleOf(await this.#send<RoleBody>(request, options));
   }
 
@@ -188,7 +189,7 @@ function grantsOf({ read, write, readBase64 = [], writeBase64 = [] }: GrantsBody
 }
 
 function roleOf(body: RoleBody): Role {
-  return { name: body.name, builtIn: body.builtIn, ...grantsOf(body) };
+  return { name: body.name, builtIn: body.builtIn, ...grantsOf(body), ...(body.rate && { rate: body.rate }) };
 }
 
 function tokenOf({ id, name, roles, createdAt, expiresAt, rotatedAt, overlapEndsAt }: TokenBody): TokenInfo {

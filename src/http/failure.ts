@@ -33,9 +33,9 @@ const temporaryCodes: readonly ErrorCode[] = [
 ];
 
 /** Renders a refusal of the service. */
-export function refusalFailure({ code, detail }: Refusal): Failure {
+export function refusalFailure({ code, detail, retryAfterS = 1 }: Refusal): Failure {
   if (code === 'unauthenticated')
     return failure(code, detail, { headers: ['WWW-Authenticate', 'Bearer realm="flotilla"'] });
   const isTemporary = temporaryCodes.includes(code);
-  return failure(code, detail, isTemporary ? { headers: ['Retry-After', '1'] } : undefined);
+  return failure(code, detail, isTemporary ? { headers: ['Retry-After', String(retryAfterS)] } : undefined);
 }

@@ -32,7 +32,15 @@ export function authGauges(registry: Registry): (readings: NodeReadings) => void
     labelNames: ['kind'],
     registers,
   });
-  return ({ auth }) => {
+  const refusals = new Counter({
+    name: 'flotilla_quota_refusals_total',
+    help: "Counter, requests: refused on this node because of a token's quota or request rate, by quota.",
+    labelNames: ['quota'],
+    registers,
+  });
+  return ({ auth, quotaRefusals }) => {
+    refusals.reset();
+    for (const [quota, count] of Object.entries(quotaRefusals)) refusals.inc({ quota }, count);
     required.set(auth.required ? 1 : 0);
     policyAge.set((auth.policyAgeMs ?? 0) / 1000);
     expiry.reset();

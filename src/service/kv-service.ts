@@ -12,6 +12,7 @@ import type { PutOperation } from '../kv/commands/put.ts';
 import type { Operation } from '../kv/commands/table.ts';
 import type { TransactionCommand } from '../kv/commands/transaction.ts';
 import type { AccessKind, KeyAccess, KeyBounds } from './access.ts';
+import type { RequestRates } from './auth/request-rates.ts';
 import { guardScan, guardWatch } from './auth/streams.ts';
 import type { ServicePorts } from './backend.ts';
 import { Batches, type BatchOutcome } from './batch/batches.ts';
@@ -58,21 +59,23 @@ export class KvService {
   readonly locks: Locks;
   readonly #ports: ServicePorts;
   readonly #access: KeyAccess;
+  readonly #rates: RequestRates | undefined;
   readonly #batches: Batches;
 
-  constructor(ports: ServicePorts, access: KeyAccess) {
+  constructor(ports: ServicePorts, access: KeyAccess, rates?: RequestRates) {
     this.memory = new MemoryBudget(ports.limits);
     this.transactions = new Transactions(ports);
     this.leases = new Leases(ports, access);
     this.locks = new Locks(ports, access, this.leases, this.memory);
     this.#ports = ports;
     this.#access = access;
+    this.#rates = rates;
     this.#batches = new Batches(ports);
   }
 
   get(key: Uint8Array, consistency: Consistency, context: RequestContext, caller: Caller): void {
     const ports = this.#ports;
-    const refused = this.#admitKey(context, 'read', key);
+    const refused = this.#admitKey(context, 'read', key) ?? this.charge(context);
     if (refused !== undefined) return caller.answer(refused);
     const { level } = consistency;
     if (level === 'linearizable') {
@@ -85,7 +88,10 @@ export class KvService {
 
   /** Puts or deletes one key. */
   write(operation: PutOperation | DeleteOperation, context: RequestContext, caller: Caller): void {
-    const refused = this.#admitOperation(context, operation) ?? checkSession(this.#ports, context.idempotencyKey);
+    const refused =
+      this.#admitOperation(context, operation) ??
+      checkSession(this.#ports, context.idempotencyKey) ??
+      this.charge(context);
     if (refused !== undefined) return caller.answer(refused);
     const options = routed(this.#ports, context);
     if (namesLease(operation)) this.#writeLeased(operation, context, { options, caller }).catch(caller.fail);
@@ -112,6 +118,7 @@ export class KvService {
     return (
       this.#admitOperations(context, operations) ??
       checkSession(this.#ports, context.idempotencyKey) ??
+      this.charge(context, operations.length) ??
       this.#withLeases(operations, context, (checked, rest) => this.#batches.run(checked, rest, memory))
     );
   }
@@ -124,6 +131,7 @@ export class KvService {
       this.#admitOperations(context, then) ??
       this.#admitOperations(context, otherwise) ??
       checkSession(this.#ports, context.idempotencyKey) ??
+      this.charge(context, compare.length + Math.max(then.length, otherwise.length)) ??
       this.#withLeases([...then, ...otherwise], context, (checked, rest) => {
         const branches = { then: checked.slice(0, then.length), otherwise: checked.slice(then.length) };
         const run = (named: RequestContext) => this.transactions.run({ ...transaction, ...branches }, named);
@@ -152,6 +160,7 @@ export class KvService {
     return (
       checkKey(request.prefix, this.#ports.limits.keyBytesMax) ??
       recheck() ??
+      this.charge(context) ??
       deletePrefix(this.#ports, request, context, recheck)
     );
   }
@@ -161,13 +170,21 @@ export class KvService {
     const { type, bytes } = request.target;
     const keys = type === 'key' ? bytes : prefixBounds(bytes);
     const recheck = (): Refusal | undefined => this.#authorize(context, 'read', keys);
-    const refused = type === 'key' ? this.#admitKey(context, 'read', bytes) : recheck();
+    const refused = (type === 'key' ? this.#admitKey(context, 'read', bytes) : recheck()) ?? this.charge(context);
     if (refused !== undefined) return refused;
     const lists = request.from === undefined ? request.initial === true : request.from.unlistedSuffix !== undefined;
     const list = lists ? listingReader(this.#ports, this.memory, request.target, context) : undefined;
     const byTag = featureRefusal('taggedWatch', this.#ports.backend.activeLevel()) === undefined;
     const call = { ...request, owner: context.principal.id, list, byTag, deadlineAt: deadlineOf(this.#ports, context) };
     return guardWatch(this.#ports.backend, call, { access: this.#access, recheck });
+  }
+
+  /**
+   * Counts operations against the caller's rate. The methods of this class do so themselves. A protocol does it for a
+   * call of `leases` or `locks`, because those also call each other.
+   */
+  charge({ principal }: RequestContext, operations = 1): Refusal | undefined {
+    return this.#rates?.charge(principal, operations);
   }
 
   issueSession(): IssuedSession | Refusal {
@@ -237,7 +254,7 @@ export class KvService {
 
   #admitScan(context: RequestContext, { query, limit }: ScanRequest): Refusal | undefined {
     const refused = limit === undefined ? undefined : checkScanLimit(limit, this.#ports.limits.scanKeysMax);
-    return refused ?? this.#authorize(context, 'read', query);
+    return refused ?? this.#authorize(context, 'read', query) ?? this.charge(context);
   }
 
   /** Safety: every key and range of every operation passes here before anything is sent or replayed. */

@@ -13,6 +13,8 @@ export interface Refusal {
   readonly detail: string;
   /** Set if a partition rejected the operation when it applied it. */
   readonly origin?: Origin;
+  /** How long a retry should wait, if that is known. */
+  readonly retryAfterS?: number;
 }
 
 export function refusal(code: Refusal['code'], detail: string): Refusal {

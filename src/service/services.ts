@@ -1,9 +1,11 @@
 /** The services that a node offers to protocols. All of them authorize through the same `AccessControl`. */
+import { Quotas } from '../base/quotas.ts';
 import type { Config } from '../config/config.ts';
 import type { AdminBackend } from './admin-backend.ts';
 import { AdminService } from './admin-service.ts';
 import { AccessControl, type AccessControlPorts } from './auth/access-control.ts';
 import { AuthService, type AuthBackend } from './auth/auth-service.ts';
+import { RequestRates } from './auth/request-rates.ts';
 import type { ServicePorts } from './backend.ts';
 import { BackupService, type BackupBackend } from './backup/backup-service.ts';
 import { KvService } from './kv-service.ts';
@@ -32,8 +34,10 @@ export function createServices({ kv, admin, auth, backup, restore, policy, audit
   const { clock, limits } = kv;
   const access = new AccessControl({ policy, audit, clock });
   const authService = new AuthService({ backend: auth, access, audit, clock, limits });
+  const rates = new RequestRates(clock, kv.quotas ?? new Quotas(() => policy.required));
+  access.onChange(() => rates.update(policy.current()));
   return {
-    kv: new KvService(kv, access),
+    kv: new KvService(kv, access, rates),
     admin: new AdminService({ backend: admin, access, audit }),
     auth: authService,
     backups: new BackupService({ ...backup, auth, clusterId: () => admin.clusterId(), access, audit, clock }),

@@ -6,6 +6,7 @@ import type { TransactionCommand } from '../../src/kv/commands/transaction.ts';
 import { principalOf } from '../../src/service/access.ts';
 import type { RequestContext } from '../../src/service/context.ts';
 import type { KvService } from '../../src/service/kv-service.ts';
+import { revokeAll, type RevokeAllRequest, type RevokedLeases } from '../../src/service/leases/revoke-all.ts';
 import { AuthWorld } from '../cluster/auth/world.ts';
 import { put } from '../kv/partition.ts';
 import type { NodesOptions } from './world.ts';
@@ -137,3 +138,44 @@ test('a token that floods locks with waiters leaves a queue to the others', asyn
   await wait(greedy, (n) => `free ${n}`, 10);
   expect(refusals('lock_waiters')).toBe(205);
 });
+
+test('a rate needs feature level 3, and then reaches every node', async () => {
+  const terms = { read: [], write: [Buffer.from('k')], rate: 2 };
+  const old = await AuthWorld.start({ required: true }, { supportedLevels: { n3: 2 } });
+  const refused = await old.call('n1', old.admin, (auth, call) => auth.putRole('slow', terms, call));
+  expect(refused).toMatchObject({ code: 'feature_not_enabled' });
+  const { world, burst } = await start();
+  await world.must((auth, call) => auth.putRole('slow', terms, call));
+  const token = await world.createToken('slow');
+  expect(await burst(30, 'done', (at) => world.beginPut(at, token, 'k'))).toBe(2 * names.length);
+});
+
+test('an administrator revokes the leases of a revoked token, which releases its locks', async () => {
+  const { world, other, kv, done, burst } = await start({ partitions: 2 });
+  await world.must((auth, call) => auth.putRole('app', { read: [Buffer.alloc(0)], write: [Buffer.alloc(0)] }, call));
+  const [token, stranger] = [await world.createToken('app'), await world.createToken('app')];
+  const grant = (by: string) => (at: string) => kv(at).leases.grant({ ttlMs: 86_400_000 }, as(by));
+  const lock = { name: 'l', lease: { ttlMs: 86_400_000 }, value: Buffer.alloc(0), waitMs: 0, stay: false };
+  expect(await done(kv().locks.acquire(lock, as(token)))).toMatchObject({ type: 'granted' });
+  expect([await burst(2100, 'lease', grant(token)), await burst(3, 'lease', grant(stranger))]).toEqual([2100, 3]);
+  await world.revoke(token);
+  expect(await done(kv().locks.acquire(lock, as(other)))).toMatchObject({ code: 'lock_held' });
+
+  const request: RevokeAllRequest = { owner: principalOf(token).id, after: undefined };
+  expect(await done(kv().leases.revokeAll(request, as(stranger)))).toMatchObject({ code: 'forbidden' });
+  expect(await done(kv().leases.revokeAll({ ...request, owner: '' }, as(other)))).toMatchObject({
+    code: 'invalid_request',
+  });
+  // A clock that races makes each request stop after one page.
+  const ports = world.nodes.node('n1').servicePorts() ?? expect.unreachable();
+  let aheadMs = 0;
+  const clock = { ...ports.clock, monotonicMs: () => ports.clock.monotonicMs() + (aheadMs += 5000) };
+  const first = await done(revokeAll({ ...ports, clock }, request, 5000));
+  expect(first).toMatchObject({ type: 'revoked', last: { home: 1 } });
+  const { count, last } = first as RevokedLeases;
+  const rest = await done(kv().leases.revokeAll({ ...request, after: last }, as(other)));
+  expect(rest).toEqual({ type: 'revoked', count: 2101 - count, last: undefined });
+  expect(await done(kv().locks.acquire(lock, as(other)))).toMatchObject({ type: 'granted' });
+  const own = { ...request, owner: principalOf(stranger).id };
+  expect(await done(kv().leases.revokeAll(own, as(stranger)))).toMatchObject({ count: 3 });
+}, 120_000);

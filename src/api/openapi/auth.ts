@@ -79,7 +79,8 @@ export const authRouteDescriptions: readonly RouteDescription[] = [
         ...ofRole,
         operationId: 'putRole',
         summary: 'Create or replace a role',
-        description: 'Grants read and write on key prefixes. Write does not include read. `""` covers all keys.',
+        description:
+          'Grants read and write on key prefixes. Write does not include read. `""` covers all keys. `rate` limits each token of the role to that many operations per second on each node.',
         body: { type: 'json', schema: 'putRole' },
         answers: [json(200, 'role', 'The role was replaced.'), json(201, 'role', 'The role was created.')],
         problems: [...withBody, 'invalid_key'],

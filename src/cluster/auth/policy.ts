@@ -20,6 +20,8 @@ export interface RoleRecord {
   readonly name: string;
   readonly read: readonly string[];
   readonly write: readonly string[];
+  /** Operations per second, for each token on each node. From feature level 3. */
+  readonly rate?: number;
 }
 
 /** Times are wall time in ms since 1970. `hash` and `expiresAt` belong to the newest secret. */
@@ -126,8 +128,10 @@ export function decodePolicy(value: unknown): Policy | undefined {
 }
 
 export function decodeRole(value: unknown): RoleRecord | undefined {
-  const { name, read, write } = fieldsOf(value);
-  return typeof name === 'string' && areTexts(read) && areTexts(write) ? { name, read, write } : undefined;
+  const { name, read, write, rate } = fieldsOf(value);
+  if (typeof name !== 'string' || !areTexts(read) || !areTexts(write)) return undefined;
+  if (rate === undefined) return { name, read, write };
+  return isCount(rate) && rate > 0 ? { name, read, write, rate } : undefined;
 }
 
 export function decodeToken(value: unknown): TokenRecord | undefined {

@@ -64,7 +64,7 @@ async function oneRole({ auth, call, method, name, body }: AuthRequest): Promise
   const [read, write] = [parsePrefixes(json.value, 'read'), parsePrefixes(json.value, 'write')];
   if (!Array.isArray(read)) return read;
   if (!Array.isArray(write)) return write;
-  const role = await auth.putRole(name, { read, write }, call);
+  const role = await auth.putRole(name, { read, write, rate: json.value.rate }, call);
   return reply(role, roleInJson, !isRefusal(role) && role.created ? 201 : 200);
 }
 
@@ -179,7 +179,7 @@ function grantsInJson({ read, write }: Grants): GrantsBody {
 }
 
 function roleInJson(role: Role): RoleBody {
-  return { name: role.name, builtIn: role.builtIn, ...grantsInJson(role) };
+  return { name: role.name, builtIn: role.builtIn, ...grantsInJson(role), ...(role.rate && { rate: role.rate }) };
 }
 
 function tokenInJson({ id, name, roles, createdAt, expiresAt, rotation }: Token): TokenBody {

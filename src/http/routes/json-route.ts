@@ -64,6 +64,11 @@ function parseRequest(
     : { context: plainContext(exchange, timeoutMs), query: query.values };
 }
 
+/** Counts the request against the caller's rate. Renewals and releases are not metered: refusing them would cost locks. */
+export function metered(serve: Handler[1]): Handler[1] {
+  return async (request) => request.front.kv.charge(request.context) ?? serve(request);
+}
+
 export function ok(body: object): Reply {
   return { type: 'reply', status: 200, body };
 }

@@ -9,20 +9,20 @@ import { readJson } from '../parse/json-body.ts';
 import { parseJsonKey } from '../parse/json-operations.ts';
 import { parseSwitch } from '../parse/key-options.ts';
 import { keyInJson } from '../parse/key.ts';
-import { jsonRoute, ok, type JsonRequest, type Reply } from './json-route.ts';
+import { jsonRoute, metered, ok, type JsonRequest, type Reply } from './json-route.ts';
 import type { Route } from './route.ts';
 
 const listLimitDefault = 100;
 
 export const leaseRoutes: readonly Route[] = [
   jsonRoute('/v1/leases', 'lease', {
-    GET: [['limit', 'cursor'], list],
-    POST: [[], grant],
-    DELETE: [['owner', 'cursor'], revokeAll],
+    GET: [['limit', 'cursor'], metered(list)],
+    POST: [[], metered(grant)],
+    DELETE: [['owner', 'cursor'], metered(revokeAll)],
   }),
   jsonRoute('/v1/leases/keepalive', 'lease', { POST: [[], keepManyAlive] }),
   jsonRoute('/v1/leases/{id}/keepalive', 'lease', { POST: [[], keepAlive] }),
-  jsonRoute('/v1/leases/', 'lease', { GET: [['keys'], get], DELETE: [[], revoke] }),
+  jsonRoute('/v1/leases/', 'lease', { GET: [['keys'], metered(get)], DELETE: [[], revoke] }),
 ];
 
 async function grant({ front: { kv, config }, exchange, memory, context }: JsonRequest): Promise<Reply> {

@@ -10,16 +10,16 @@ import { isRefusal } from '../../service/refusal.ts';
 import { failure, type Failure } from '../failure.ts';
 import { readJson } from '../parse/json-body.ts';
 import { percentDecode } from '../parse/target.ts';
-import { jsonRoute, ok, type JsonRequest, type Reply } from './json-route.ts';
+import { jsonRoute, metered, ok, type JsonRequest, type Reply } from './json-route.ts';
 import type { Route } from './route.ts';
 
 const listLimitDefault = 100;
 
 export const lockRoutes: readonly Route[] = [
-  jsonRoute('/v1/locks', 'lock', { GET: [['prefix', 'limit', 'cursor'], list] }),
+  jsonRoute('/v1/locks', 'lock', { GET: [['prefix', 'limit', 'cursor'], metered(list)] }),
   jsonRoute('/v1/locks/', 'lock', {
-    GET: [[], named(get)],
-    POST: [[], named(acquire)],
+    GET: [[], metered(named(get))],
+    POST: [[], metered(named(acquire))],
     DELETE: [['lease', 'token'], named(release)],
   }),
 ];

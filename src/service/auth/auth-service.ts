@@ -58,7 +58,12 @@ export interface Grants {
   readonly write: readonly Uint8Array[];
 }
 
-export interface Role extends Grants {
+export interface RoleTerms extends Grants {
+  /** Operations per second, for each token on each node. Undefined for no limit. */
+  readonly rate?: number | undefined;
+}
+
+export interface Role extends RoleTerms {
   readonly name: string;
   readonly builtIn: boolean;
 }
@@ -143,8 +148,9 @@ export class AuthService {
   async roles(call: AuthCall): Promise<readonly Role[] | Refusal> {
     const policy = this.#check(call, 'role.read') ?? (await this.#readPolicy(call.deadlineAt));
     if (isRefusal(policy)) return policy;
-    return allRoles(policy).map(({ name }) => ({
+    return allRoles(policy).map(({ name, rate }) => ({
       name,
+      rate,
       builtIn: isBuiltIn(policy, name),
       ...grantsOf(policy, [name]),
     }));
@@ -156,19 +162,36 @@ export class AuthService {
   }
 
   /** Creates or replaces the role. */
-  async putRole(name: string, grants: Grants, call: AuthCall): Promise<(Role & { created: boolean }) | Refusal> {
-    const refused = this.#check(call, 'role.put') ?? checkRoleName(name) ?? this.#checkGrants(grants);
+  async putRole(name: string, grants: RoleTerms, call: AuthCall): Promise<(Role & { created: boolean }) | Refusal> {
+    const { rate } = grants;
+    const refused =
+      this.#check(call, 'role.put') ??
+      checkRoleName(name) ??
+      this.#checkGrants(grants) ??
+      (rate === undefined ? undefined : this.#checkFeature('roleRate'));
     if (refused !== undefined) return refused;
-    const role = { name, read: encodePrefixes(grants.read), write: encodePrefixes(grants.write) };
+    const role = {
+      name,
+      read: encodePrefixes(grants.read),
+      write: encodePrefixes(grants.write),
+      ...(rate && { rate }),
+    };
     const [read, write] = [grants.read, grants.write].map((list) => list.map(shownPrefix));
     const changed = await this.#change({ type: 'put_role', role }, call, {
       action: 'role.put',
       target: name,
       read,
       write,
+      rate,
     });
     if (isRefusal(changed)) return changed;
-    return { name, builtIn: false, created: changed.created, ...grantsOf({ ...emptyPolicy, roles: [role] }, [name]) };
+    return {
+      name,
+      rate,
+      builtIn: false,
+      created: changed.created,
+      ...grantsOf({ ...emptyPolicy, roles: [role] }, [name]),
+    };
   }
 
   async deleteRole(name: string, call: AuthCall): Promise<Changed> {
