@@ -30,6 +30,8 @@ export type Operation =
   | 'page'
   | 'none';
 
+export type BatchedOperation = 'get' | 'put' | 'delete' | 'increment' | 'touch' | 'txn';
+
 /** What it came to, by the answer's status. `gone`: the client went away before its request was whole. */
 export type RequestOutcome =
   | 'ok'
@@ -47,6 +49,8 @@ export type RequestOutcome =
 export interface RequestMeter {
   /** `ms`: from its headers until its answer was handed to the connection; of a stream, until that began. */
   answered(operation: Operation, outcome: RequestOutcome, ms: number): void;
+  /** One operation or transaction within a `batch` or `batches` request has ended. */
+  batched(operation: BatchedOperation, outcome: RequestOutcome): void;
   /** It was answered with a problem. */
   refused(code: ErrorCode): void;
   /** It took longer than `limits.slowRequestMs`. */
@@ -86,6 +90,8 @@ export interface StorageMeter {
 /** What the node below the front knows at the moment of a scrape. What is called a total has only ever grown since this start of the node. */
 export interface NodeReadings {
   readonly ready: boolean;
+  /** In the whole cluster, including the metadata group. */
+  readonly partitions: number;
   /** Of the replicas here, those in doubt and those being removed among them; with the metadata group. */
   readonly replicas: readonly ReplicaStatus[];
   /** Of all groups together. */

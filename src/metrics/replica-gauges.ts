@@ -8,6 +8,7 @@ const states = ['ok', 'snapshot', 'in_doubt', 'stopped'] as const;
 
 export class ReplicaGauges {
   readonly #partitionsMax: number;
+  readonly #all: Gauge;
   readonly #hosted: Gauge;
   readonly #leading: Gauge;
   readonly #leftOut: Gauge;
@@ -18,6 +19,11 @@ export class ReplicaGauges {
   constructor(registry: Registry, partitionsMax: number) {
     const registers = [registry];
     this.#partitionsMax = partitionsMax;
+    this.#all = new Gauge({
+      name: 'flotilla_partitions',
+      help: 'Gauge, partitions: of the whole cluster, including the metadata group (0).',
+      registers,
+    });
     this.#hosted = new Gauge({
       name: 'flotilla_partitions_hosted',
       help:
@@ -46,7 +52,8 @@ export class ReplicaGauges {
     this.#each = new PartitionGauges(registry);
   }
 
-  take({ replicas }: NodeReadings): void {
+  take({ partitions, replicas }: NodeReadings): void {
+    this.#all.set(partitions);
     this.#hosted.set(replicas.length);
     this.#leading.set(replicas.filter(({ role }) => role === 'leader').length);
     for (const state of states) {

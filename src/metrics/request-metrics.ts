@@ -2,7 +2,7 @@
 import { Counter, Gauge, type Registry } from 'prom-client';
 import { errorTable, type ErrorCode } from '../api/errors.ts';
 import type { Counters } from '../cluster/admin/node-stats.ts';
-import type { FrontReadings, Operation, RequestMeter, RequestOutcome } from './ports.ts';
+import type { BatchedOperation, FrontReadings, Operation, RequestMeter, RequestOutcome } from './ports.ts';
 import { TalliedHistogram, type Tally } from './tallies.ts';
 
 /** Seconds. A put of a quiet node takes a few ms, most of it for the disk; a deadline is 5 s unless a client says otherwise. */
@@ -30,6 +30,7 @@ export class RequestMetrics implements RequestMeter {
   /** As many as there are pairs at most; each is made when first needed. */
   readonly #tallies = new Map<Operation, Map<RequestOutcome, Tally<Labels>>>();
   readonly #refusals = new Map<ErrorCode, Counter.Internal>();
+  readonly #batched = new Map<BatchedOperation, Map<RequestOutcome, number>>();
   readonly #slow: Counter;
   readonly #connectionsRefused: Counter;
 
@@ -43,9 +44,16 @@ export class RequestMetrics implements RequestMeter {
       bounds: durationBounds,
       registry,
     });
+    const operations: Counter<Labels> = new Counter({
+      name: 'flotilla_operations_total',
+      help: 'Counter, operations: on data, by operation and outcome. Those in a batch count one by one.',
+      labelNames: ['operation', 'outcome'],
+      registers,
+      collect: () => this.#collectOperations(operations),
+    });
     const refusals = new Counter({
       name: 'flotilla_http_refusals_total',
-      help: 'Counter, requests: error responses by code, including key_not_found and precondition_failed.',
+      help: 'Counter, requests: error responses and failed operations of batches by code, including key_not_found and precondition_failed.',
       labelNames: ['reason'],
       registers,
     });
@@ -75,23 +83,46 @@ export class RequestMetrics implements RequestMeter {
     tally.observe(ms / 1000);
   }
 
-  /** Sums up the requests for data, and those that were shed before their operation was known. */
+  batched(operation: BatchedOperation, outcome: RequestOutcome): void {
+    let outcomes = this.#batched.get(operation);
+    if (outcomes === undefined) this.#batched.set(operation, (outcomes = new Map<RequestOutcome, number>()));
+    outcomes.set(outcome, (outcomes.get(outcome) ?? 0) + 1);
+  }
+
+  /** Derived at a scrape, so that a single-key request costs nothing more. A batch counts itself only if refused whole. */
+  #collectOperations(counter: Counter<Labels>): void {
+    counter.reset();
+    for (const { operation, outcome, count } of this.#dataRequests()) {
+      const isBatch = operation === 'batch' || operation === 'batches';
+      if (!isBatch || outcome !== 'ok') counter.inc({ operation, outcome }, count);
+    }
+    for (const [operation, outcomes] of this.#batched) {
+      for (const [outcome, count] of outcomes) counter.inc({ operation, outcome }, count);
+    }
+  }
+
   summary(): Counters['requests'] {
     let counts = [...durationBounds, Infinity].map(() => 0);
     let [total, errors] = [0, 0];
-    for (const tally of [...this.#tallies.values()].flatMap((outcomes) => [...outcomes.values()])) {
-      const { operation, outcome } = tally.labels as { operation: Operation; outcome: RequestOutcome };
-      const isError = errorOutcomes.includes(outcome);
-      // A redirected request counts at the leader.
-      const isData = dataOperations.includes(operation) && outcome !== 'redirected';
-      if (!isData && !(operation === 'none' && isError)) continue;
-      const count = tally.counts.reduce((sum, one) => sum + one);
+    for (const { operation, outcome, count, tally } of this.#dataRequests()) {
       total += count;
-      if (isError) errors += count;
+      if (errorOutcomes.includes(outcome)) errors += count;
       // Waiting for a lock says nothing about the node's speed.
-      if (isData && operation !== 'lock') counts = counts.map((sum, at) => sum + (tally.counts[at] ?? 0));
+      if (operation !== 'none' && operation !== 'lock') counts = counts.map((sum, at) => sum + (tally.counts[at] ?? 0));
     }
     return { total, errors, seconds: { bounds: durationBounds, counts } };
+  }
+
+  /** The requests for data, and those that were shed before their operation was known. */
+  *#dataRequests(): Generator<{ operation: Operation; outcome: RequestOutcome; count: number; tally: Tally<Labels> }> {
+    for (const [operation, outcomes] of this.#tallies) {
+      for (const [outcome, tally] of outcomes) {
+        // A redirected request counts at the leader.
+        const isData = dataOperations.includes(operation) && outcome !== 'redirected';
+        if (!isData && !(operation === 'none' && errorOutcomes.includes(outcome))) continue;
+        yield { operation, outcome, count: tally.counts.reduce((sum, one) => sum + one), tally };
+      }
+    }
   }
 
   refused(code: ErrorCode): void {

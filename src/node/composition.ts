@@ -430,6 +430,7 @@ export async function composeNode(parts: NodeParts): Promise<ComposedNode> {
     replica: (partition) => hosted.replicas.replica(partition),
     readings: () => ({
       ready: admin.readiness().ready,
+      partitions: map.partitions.length + 1,
       ...hosted.readings(),
       pendingBytes: storage.pendingBytes(),
       writesUnderWay: parts.admission.underWay,

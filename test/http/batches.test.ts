@@ -13,6 +13,28 @@ const parseLines = (text: string) =>
 const linesOf = ({ body }: Answer) => parseLines(body.toString()).toSorted((one, other) => one.batch - other.batch);
 
 describe('batches', () => {
+  test('count each of their operations and errors in the metrics, like single requests', async () => {
+    const { post, request } = await startServer();
+    await request({ method: 'PUT', path: '/v1/kv/single', body: 'x' });
+    await post('/v1/batch', { ops: [put('a'), put('b'), get('missing')] });
+    const invalid = { ops: [put('c'), put('c', 'v', { ttl: 'soon' })] };
+    await post('/v1/batches', {
+      batches: [{ ops: [put('d'), increment('n')] }, invalid, { txn: { then: [put('e')] } }],
+    });
+    await post('/v1/batches', '{');
+    const lines = (await request({ path: '/metrics' })).body.toString().split('\n');
+    const prefix = 'flotilla_operations_total';
+    expect(lines.flatMap((line) => (line.startsWith(prefix) ? line.slice(prefix.length) : [])).toSorted()).toEqual([
+      '{operation="batches",outcome="refused"} 1',
+      '{operation="get",outcome="not_found"} 1',
+      '{operation="increment",outcome="ok"} 1',
+      '{operation="put",outcome="ok"} 4',
+      '{operation="put",outcome="refused"} 2',
+      '{operation="txn",outcome="ok"} 1',
+    ]);
+    expect(lines).toContain('flotilla_http_refusals_total{reason="key_not_found"} 1');
+  });
+
   test('succeed or fail independently, each under its own idempotency key', async () => {
     const { post } = await startServer();
     const batches = [

@@ -179,6 +179,7 @@ describe('what is read at a scrape', () => {
     const families = await scrape();
     expect(valueOf(families, 'flotilla_partitions_hosted')).toBe(3);
     expect(valueOf(families, 'flotilla_partitions_left_out')).toBe(3);
+    expect(valueOf(families, 'flotilla_partitions')).toBe(13);
     expect(families.get('flotilla_partition_term')?.samples).toEqual([]);
     expect(families.get('flotilla_partition_role')?.samples).toEqual([]);
     expect(families.get('flotilla_partition_follower_lag_entries')?.samples).toEqual([]);
@@ -201,6 +202,7 @@ describe('what is read at a scrape', () => {
 function nodeWith(partitions: readonly number[]): NodeReadings {
   return {
     ready: true,
+    partitions: 13,
     replicas: partitions.map((id) => ({
       partition: id as PartitionId,
       nodeId: 'n1' as NodeId,

@@ -4,6 +4,7 @@ import type { BatchFailure, BatchResult } from '../../service/batch/run.ts';
 import type { Config } from '../../config/config.ts';
 import type { Operation } from '../../kv/commands/table.ts';
 import type { Exchange } from '../server/exchange.ts';
+import { countBatched } from '../batch-metrics.ts';
 import { failure, refusalFailure, type Failure } from '../failure.ts';
 import type { FrontContext } from '../front-context.ts';
 import { readJson } from '../parse/json-body.ts';
@@ -43,12 +44,16 @@ interface BatchRequest {
 }
 
 export async function runJsonBatch(
-  { kv, config: { limits } }: FrontContext,
+  context: FrontContext,
   exchange: Exchange,
   { ops, request, memory }: BatchRequest,
 ): Promise<
   { readonly type: 'results'; readonly results: JsonResult[]; readonly servedBy: readonly string[] } | Failure
 > {
+  const {
+    kv,
+    config: { limits },
+  } = context;
   const operations = parseOperations(ops, limits);
   if (!Array.isArray(operations)) return operations;
   const outcome = await kv.batch(operations, request, memory);
@@ -64,7 +69,9 @@ export async function runJsonBatch(
     const timeOfDay = (expiresAt: number): string => kv.expiryOf(expiresAt, result.logTime).toISOString();
     return resultInJson(key, result.result, { partition, requestId, timeOfDay });
   };
-  return { type: 'results', results: outcome.results.map(inJson), servedBy: outcome.servedBy };
+  const results = outcome.results.map(inJson);
+  ops.forEach(({ op }, i) => countBatched(context, op, results[i]?.error?.code));
+  return { type: 'results', results, servedBy: outcome.servedBy };
 }
 
 function failureOf(

@@ -7,6 +7,7 @@ import { operationsMax } from '../../api/limits.ts';
 import type { JsonBatch } from '../../api/schemas.ts';
 import type { RequestContext } from '../../service/context.ts';
 import type { RequestMemory } from '../../service/memory-budget.ts';
+import { countBatched } from '../batch-metrics.ts';
 import { failure, type Failure } from '../failure.ts';
 import type { FrontContext } from '../front-context.ts';
 import { readJson } from '../parse/json-body.ts';
@@ -50,6 +51,9 @@ async function answerBatches(
     const done = await ('ops' in one
       ? runJsonBatch(context, exchange, { ops: one.ops, request, memory })
       : runJsonTransaction({ context, exchange }, one.txn, request));
+    const error = done.type === 'failure' ? done.code : undefined;
+    if ('txn' in one) countBatched(context, 'txn', error);
+    else if (error !== undefined) for (const { op } of one.ops) countBatched(context, op, error);
     if (done.type === 'failure') lines.add({ batch, error: problem({ ...done, requestId: exchange.requestId() }) });
     else if (done.type === 'results') lines.add({ batch, servedBy: done.servedBy, results: done.results });
     else lines.add({ batch, servedBy: done.servedBy, ...done.body });

@@ -66,7 +66,7 @@ function numberIn(headers: readonly string[], name: string): number | undefined 
   return at === -1 ? undefined : Number(headers[at + 1]);
 }
 
-function outcomeOf(status: number): RequestOutcome {
+export function outcomeOf(status: number): RequestOutcome {
   switch (status) {
     case 303:
     case 304:
