@@ -1,13 +1,35 @@
-# These rules expect one scrape job per cluster, with "flotilla" in its name.
+# These rules expect one scrape job per cluster, with "flotilla" in its name. Each has test cases in test/deploy/.
 groups:
   - name: flotilla
+    # With the default of a minute, an outage could take over three minutes to page.
+    interval: 15s
     rules:
+      # Needs no metric of a node, so it also fires when every scrape is refused.
+      - alert: FlotillaMajorityDown
+        expr: avg by (job) (up{job=~".*flotilla.*"}) <= 0.5
+        for: 1m
+        labels: { severity: critical }
+        annotations:
+          summary: 'Prometheus can scrape only {{ $value | humanizePercentage }} of the nodes of {{ $labels.job }}.'
+          description: Run "flotilla doctor". If the nodes are up, check the token and the CA of the scrape job.
+
+      # Service discovery drops the targets of deleted pods and machines, which leaves no "up" to be 0.
+      - alert: FlotillaTargetsMissing
+        expr: >-
+          (group by (job) (max_over_time(up{job=~".*flotilla.*"}[1h])) unless group by (job) (up))
+          or on () absent(up{job=~".*flotilla.*"})
+        for: 1m
+        labels: { severity: critical }
+        annotations:
+          summary: 'Prometheus has no targets for {{ or $labels.job "Flotilla" }}.'
+          description: Check that the nodes exist, and that the name of their scrape job contains "flotilla".
+
       - alert: FlotillaNodeDown
         expr: up{job=~".*flotilla.*"} == 0
         for: 2m
         labels: { severity: warning }
         annotations:
-          summary: 'Prometheus cannot reach {{ $labels.instance }}.'
+          summary: 'Prometheus cannot scrape {{ $labels.instance }}.'
           description: Check the process and its log. Three replicas tolerate one failed node.
 
       - alert: FlotillaNodeNotReady
@@ -18,8 +40,16 @@ groups:
           summary: '{{ $labels.instance }} is not ready.'
           description: GET /readyz on the node gives the reason.
 
+      # The second part finds partitions without series: all their replicas are down or quarantined, or the nodes have
+      # more than metrics.partitionsMax. It is off while a running node, which may lead them, is not scraped.
       - alert: FlotillaPartitionWithoutLeader
-        expr: count by (job) (max by (job, partition) (flotilla_partition_leader_known) == 0)
+        expr: >-
+          count by (job) (max by (job, partition) (flotilla_partition_leader_known) == 0)
+          or (
+            max by (job) (flotilla_partitions) - sum by (job) (flotilla_partitions_led) > 0
+            unless count by (job) (flotilla_partitions_led)
+              <= max by (job) (sum by (job, instance) (flotilla_peer_connected))
+          )
         for: 1m
         labels: { severity: critical }
         annotations:
@@ -48,6 +78,16 @@ groups:
         annotations:
           summary: '{{ $labels.instance }} rejects writes because a disk is nearly full.'
           description: GET /readyz names the node. Free disk space or delete keys.
+
+      - alert: FlotillaOperationsFailing
+        expr: >-
+          sum by (job) (rate(flotilla_operations_total{outcome=~"unavailable|unknown|error"}[5m]))
+          / sum by (job) (rate(flotilla_operations_total[5m])) > 0.05
+        for: 10m
+        labels: { severity: warning }
+        annotations:
+          summary: '{{ $value | humanizePercentage }} of operations fail with a server error.'
+          description: flotilla_http_refusals_total gives the error codes. Run "flotilla doctor".
 
       - alert: FlotillaOverloaded
         expr: rate(flotilla_http_refusals_total{reason="overloaded"}[5m]) > 1
@@ -97,10 +137,24 @@ groups:
           summary: '{{ $labels.instance }} cannot load its TLS files.'
           description: It still uses the previous ones, but would not start again. Its log gives the reason.
 
-      # A node forgets the time when it restarts, hence the range. Remove this rule if you take no backups.
+      - alert: FlotillaTokenExpiring
+        expr: max by (job, token_id) (flotilla_auth_token_expiry_timestamp_seconds) - time() < 7 * 86400
+        for: 10m
+        labels: { severity: warning }
+        annotations:
+          summary: 'Token {{ $labels.token_id }} expires in {{ $value | humanizeDuration }}.'
+          description: Find it with "flotilla token ls". Run "flotilla token rotate", or revoke it if it is unused.
+
+      # A node forgets the time when it restarts, hence the range. A cluster that reports no backup at all counts only
+      # once it has been scraped for 26 hours. Remove this rule if you take no backups.
       - alert: FlotillaBackupMissing
-        expr: time() - max by (job) (max_over_time(flotilla_backup_last_success_timestamp_seconds[26h])) > 26 * 3600
-        for: 1h
+        expr: >-
+          time() - max by (job) (max_over_time(flotilla_backup_last_success_timestamp_seconds[26h])) > 26 * 3600
+          and (
+            max by (job) (flotilla_backup_last_success_timestamp_seconds) > 0
+            or count by (job) (count_over_time(flotilla_backup_last_success_timestamp_seconds[1w] offset 26h))
+          )
+        for: 10m
         labels: { severity: warning }
         annotations:
           summary: 'No backup has succeeded in the last 26 hours.'

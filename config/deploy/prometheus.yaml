@@ -3,9 +3,11 @@
 rule_files: [prometheus-alerts.yaml]
 scrape_configs:
   - job_name: flotilla
+    scrape_interval: 15s
     scheme: https
     tls_config: { ca_file: ca.pem }
     authorization: { credentials_file: monitor.token }
     static_configs:
-      # Use the hosts given to `flotilla init`, which the certificates name.
+      # List every node, with the hosts given to `flotilla init`, which the certificates name. Or copy the list that
+      # `init` writes, and replace static_configs by: file_sd_configs: [{ files: [prometheus-targets.json] }]
       - targets: ['n1.example.com:7001', 'n2.example.com:7001', 'n3.example.com:7001']

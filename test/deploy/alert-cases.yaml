@@ -1,0 +1,415 @@
+# Run with: promtool test rules test/deploy/alert-cases.yaml
+# Every alert needs a check that expects it and one that does not. Samples are a minute apart unless stated.
+rule_files: [../../config/deploy/prometheus-alerts.yaml]
+tests:
+  - name: two of three nodes fail
+    interval: 1m
+    input_series:
+      - { series: 'up{job="flotilla",instance="n1"}', values: 1x9 }
+      - { series: 'up{job="flotilla",instance="n2"}', values: 1 1 0x7 }
+      - { series: 'up{job="flotilla",instance="n3"}', values: 1 1 0x7 }
+    alert_rule_test:
+      - { alertname: FlotillaMajorityDown, eval_time: 2m, exp_alerts: [] }
+      - alertname: FlotillaMajorityDown
+        eval_time: 3m
+        exp_alerts:
+          - exp_labels: { severity: critical, job: flotilla }
+            exp_annotations:
+              summary: Prometheus can scrape only 33.33% of the nodes of flotilla.
+              description: Run "flotilla doctor". If the nodes are up, check the token and the CA of the scrape job.
+
+  - name: all nodes are down or refuse the scrape
+    interval: 1m
+    input_series:
+      - { series: 'up{job="flotilla",instance="n1"}', values: 0x5 }
+      - { series: 'up{job="flotilla",instance="n2"}', values: 0x5 }
+      - { series: 'up{job="flotilla",instance="n3"}', values: 0x5 }
+    alert_rule_test:
+      - alertname: FlotillaMajorityDown
+        eval_time: 1m
+        exp_alerts:
+          - exp_labels: { severity: critical, job: flotilla }
+            exp_annotations:
+              summary: Prometheus can scrape only 0% of the nodes of flotilla.
+              description: Run "flotilla doctor". If the nodes are up, check the token and the CA of the scrape job.
+
+  - name: one node is down, and so is another job
+    interval: 1m
+    input_series:
+      - { series: 'up{job="flotilla",instance="n1"}', values: 1x9 }
+      - { series: 'up{job="flotilla",instance="n2"}', values: 1x9 }
+      - { series: 'up{job="flotilla",instance="n3"}', values: 0x9 }
+      - { series: 'up{job="other",instance="x"}', values: 0x9 }
+    alert_rule_test:
+      - { alertname: FlotillaMajorityDown, eval_time: 9m, exp_alerts: [] }
+
+  - name: the targets of one of two clusters vanish
+    interval: 1m
+    input_series:
+      - { series: 'up{job="flotilla",instance="n1"}', values: 1 1 stale }
+      - { series: 'up{job="flotilla-b",instance="x"}', values: 1x9 }
+    alert_rule_test:
+      - { alertname: FlotillaTargetsMissing, eval_time: 1m, exp_alerts: [] }
+      - alertname: FlotillaTargetsMissing
+        eval_time: 3m
+        exp_alerts:
+          - exp_labels: { severity: critical, job: flotilla }
+            exp_annotations:
+              summary: Prometheus has no targets for flotilla.
+              description: Check that the nodes exist, and that the name of their scrape job contains "flotilla".
+
+  - name: no job has "flotilla" in its name
+    interval: 1m
+    input_series:
+      - { series: 'up{job="other",instance="x"}', values: 1x9 }
+    alert_rule_test:
+      - alertname: FlotillaTargetsMissing
+        eval_time: 1m
+        exp_alerts:
+          - exp_labels: { severity: critical }
+            exp_annotations:
+              summary: Prometheus has no targets for Flotilla.
+              description: Check that the nodes exist, and that the name of their scrape job contains "flotilla".
+
+  - name: one node is down
+    interval: 1m
+    input_series:
+      - { series: 'up{job="flotilla",instance="n1"}', values: 0x9 }
+      - { series: 'up{job="flotilla",instance="n2"}', values: 1x9 }
+    alert_rule_test:
+      - { alertname: FlotillaNodeDown, eval_time: 1m, exp_alerts: [] }
+      - alertname: FlotillaNodeDown
+        eval_time: 2m
+        exp_alerts:
+          - exp_labels: { severity: warning, job: flotilla, instance: n1 }
+            exp_annotations:
+              summary: Prometheus cannot scrape n1.
+              description: Check the process and its log. Three replicas tolerate one failed node.
+
+  - name: one node stays unready
+    interval: 1m
+    input_series:
+      - { series: 'flotilla_ready{job="flotilla",instance="n1"}', values: 0x9 }
+      - { series: 'flotilla_ready{job="flotilla",instance="n2"}', values: 1x9 }
+    alert_rule_test:
+      - { alertname: FlotillaNodeNotReady, eval_time: 4m, exp_alerts: [] }
+      - alertname: FlotillaNodeNotReady
+        eval_time: 5m
+        exp_alerts:
+          - exp_labels: { severity: warning, job: flotilla, instance: n1 }
+            exp_annotations:
+              summary: n1 is not ready.
+              description: GET /readyz on the node gives the reason.
+
+  - name: one partition loses its leader
+    interval: 1m
+    input_series:
+      - { series: 'flotilla_partition_leader_known{job="flotilla",instance="n1",partition="1"}', values: 1 0x8 }
+      - { series: 'flotilla_partition_leader_known{job="flotilla",instance="n2",partition="1"}', values: 1 0x8 }
+      - { series: 'flotilla_partition_leader_known{job="flotilla",instance="n1",partition="2"}', values: 1x9 }
+      - { series: 'flotilla_partition_leader_known{job="flotilla",instance="n2",partition="2"}', values: 1x9 }
+    alert_rule_test:
+      - { alertname: FlotillaPartitionWithoutLeader, eval_time: 1m, exp_alerts: [] }
+      - alertname: FlotillaPartitionWithoutLeader
+        eval_time: 2m
+        exp_alerts:
+          - exp_labels: { severity: critical, job: flotilla }
+            exp_annotations:
+              summary: 1 partitions have no leader.
+              description: Their keys are unavailable. Bring back a majority of their nodes.
+
+  - name: one node is cut off
+    interval: 1m
+    input_series:
+      - { series: 'flotilla_partition_leader_known{job="flotilla",instance="n1",partition="1"}', values: 0x9 }
+      - { series: 'flotilla_partition_leader_known{job="flotilla",instance="n2",partition="1"}', values: 1x9 }
+      - { series: 'flotilla_partitions{job="flotilla",instance="n1"}', values: 13x9 }
+      - { series: 'flotilla_partitions{job="flotilla",instance="n2"}', values: 13x9 }
+      - { series: 'flotilla_partitions_led{job="flotilla",instance="n1"}', values: 0x9 }
+      - { series: 'flotilla_partitions_led{job="flotilla",instance="n2"}', values: 13x9 }
+    alert_rule_test:
+      - { alertname: FlotillaPartitionWithoutLeader, eval_time: 9m, exp_alerts: [] }
+
+  - name: every replica of four partitions is down
+    interval: 1m
+    input_series:
+      - { series: 'flotilla_partitions{job="flotilla",instance="n1"}', values: 13x9 }
+      - { series: 'flotilla_partitions{job="flotilla",instance="n2"}', values: 13x9 }
+      - { series: 'flotilla_partitions_led{job="flotilla",instance="n1"}', values: 5x9 }
+      - { series: 'flotilla_partitions_led{job="flotilla",instance="n2"}', values: 4x9 }
+      - { series: 'flotilla_peer_connected{job="flotilla",instance="n1",peer="n2"}', values: 1x9 }
+      - { series: 'flotilla_peer_connected{job="flotilla",instance="n1",peer="n3"}', values: 0x9 }
+    alert_rule_test:
+      - alertname: FlotillaPartitionWithoutLeader
+        eval_time: 1m
+        exp_alerts:
+          - exp_labels: { severity: critical, job: flotilla }
+            exp_annotations:
+              summary: 4 partitions have no leader.
+              description: Their keys are unavailable. Bring back a majority of their nodes.
+
+  - name: a running leader is not scraped
+    interval: 1m
+    input_series:
+      - { series: 'flotilla_partitions{job="flotilla",instance="n1"}', values: 13x9 }
+      - { series: 'flotilla_partitions{job="flotilla",instance="n2"}', values: 13x9 }
+      - { series: 'flotilla_partitions_led{job="flotilla",instance="n1"}', values: 5x9 }
+      - { series: 'flotilla_partitions_led{job="flotilla",instance="n2"}', values: 4x9 }
+      - { series: 'flotilla_peer_connected{job="flotilla",instance="n1",peer="n2"}', values: 1x9 }
+      - { series: 'flotilla_peer_connected{job="flotilla",instance="n1",peer="n3"}', values: 1x9 }
+    alert_rule_test:
+      - { alertname: FlotillaPartitionWithoutLeader, eval_time: 9m, exp_alerts: [] }
+
+  - name: the only node has stopped a replica
+    interval: 1m
+    input_series:
+      - { series: 'flotilla_partitions{job="flotilla",instance="n1"}', values: 13x9 }
+      - { series: 'flotilla_partitions_led{job="flotilla",instance="n1"}', values: 12x9 }
+    alert_rule_test:
+      - alertname: FlotillaPartitionWithoutLeader
+        eval_time: 1m
+        exp_alerts:
+          - exp_labels: { severity: critical, job: flotilla }
+            exp_annotations:
+              summary: 1 partitions have no leader.
+              description: Their keys are unavailable. Bring back a majority of their nodes.
+
+  - name: a replica is quarantined
+    interval: 1m
+    input_series:
+      - { series: 'flotilla_replicas{job="flotilla",instance="n1",state="in_doubt"}', values: 0 0 1x7 }
+      - { series: 'flotilla_replicas{job="flotilla",instance="n1",state="ok"}', values: 9x9 }
+    alert_rule_test:
+      - { alertname: FlotillaReplicaQuarantined, eval_time: 2m, exp_alerts: [] }
+      - alertname: FlotillaReplicaQuarantined
+        eval_time: 3m
+        exp_alerts:
+          - exp_labels: { severity: warning, job: flotilla, instance: n1, state: in_doubt }
+            exp_annotations:
+              summary: n1 has quarantined a replica.
+              description: The replica is rebuilt from its peers. Check the disk for errors.
+
+  - name: snapshots keep failing
+    interval: 1m
+    input_series:
+      - { series: 'flotilla_snapshots_failing{job="flotilla",instance="n1"}', values: 2x9 }
+      - { series: 'flotilla_snapshots_failing{job="flotilla",instance="n2"}', values: 0x9 }
+    alert_rule_test:
+      - { alertname: FlotillaSnapshotFailing, eval_time: 4m, exp_alerts: [] }
+      - alertname: FlotillaSnapshotFailing
+        eval_time: 5m
+        exp_alerts:
+          - exp_labels: { severity: warning, job: flotilla, instance: n1 }
+            exp_annotations:
+              summary: n1 keeps failing to send 2 snapshots.
+              description: A replica cannot be rebuilt. The log of this node and "flotilla ops" give the reason.
+
+  - name: writes are refused once
+    interval: 1m
+    input_series:
+      - { series: 'flotilla_http_refusals_total{job="flotilla",instance="n1",reason="disk_full"}', values: 0 0 0 1x12 }
+    alert_rule_test:
+      - { alertname: FlotillaDiskFull, eval_time: 2m, exp_alerts: [] }
+      - alertname: FlotillaDiskFull
+        eval_time: 3m
+        exp_alerts:
+          - exp_labels: { severity: critical, job: flotilla, instance: n1, reason: disk_full }
+            exp_annotations:
+              summary: n1 rejects writes because a disk is nearly full.
+              description: GET /readyz names the node. Free disk space or delete keys.
+      - { alertname: FlotillaDiskFull, eval_time: 12m, exp_alerts: [] }
+
+  - name: a tenth of the operations fail
+    interval: 1m
+    input_series:
+      - {
+          series: 'flotilla_operations_total{job="flotilla",instance="n1",operation="put",outcome="ok"}',
+          values: 0+90x20,
+        }
+      - {
+          series: 'flotilla_operations_total{job="flotilla",instance="n1",operation="lock",outcome="unavailable"}',
+          values: 0+10x20,
+        }
+    alert_rule_test:
+      - { alertname: FlotillaOperationsFailing, eval_time: 9m, exp_alerts: [] }
+      - alertname: FlotillaOperationsFailing
+        eval_time: 15m
+        exp_alerts:
+          - exp_labels: { severity: warning, job: flotilla }
+            exp_annotations:
+              summary: 10% of operations fail with a server error.
+              description: flotilla_http_refusals_total gives the error codes. Run "flotilla doctor".
+
+  - name: few operations fail, and many keys are missing
+    interval: 1m
+    input_series:
+      - {
+          series: 'flotilla_operations_total{job="flotilla",instance="n1",operation="get",outcome="not_found"}',
+          values: 0+99x20,
+        }
+      - {
+          series: 'flotilla_operations_total{job="flotilla",instance="n1",operation="txn",outcome="unknown"}',
+          values: 0+1x20,
+        }
+    alert_rule_test:
+      - { alertname: FlotillaOperationsFailing, eval_time: 15m, exp_alerts: [] }
+
+  - name: one node sheds two requests a second
+    interval: 1m
+    input_series:
+      - { series: 'flotilla_http_refusals_total{job="flotilla",instance="n1",reason="overloaded"}', values: 0+120x20 }
+      - { series: 'flotilla_http_refusals_total{job="flotilla",instance="n2",reason="overloaded"}', values: 0+30x20 }
+    alert_rule_test:
+      - { alertname: FlotillaOverloaded, eval_time: 9m, exp_alerts: [] }
+      - alertname: FlotillaOverloaded
+        eval_time: 15m
+        exp_alerts:
+          - exp_labels: { severity: warning, job: flotilla, instance: n1, reason: overloaded }
+            exp_annotations:
+              summary: n1 rejects requests with status 429.
+              description: Reduce the load, use faster disks or add nodes.
+
+  - name: a tenth of the fsyncs of one node are slow
+    interval: 1m
+    input_series:
+      - {
+          series: 'flotilla_storage_batch_duration_seconds_bucket{job="flotilla",instance="n1",database="log",le="0.25"}',
+          values: 0+90x20,
+        }
+      - {
+          series: 'flotilla_storage_batch_duration_seconds_bucket{job="flotilla",instance="n1",database="log",le="1"}',
+          values: 0+100x20,
+        }
+      - {
+          series: 'flotilla_storage_batch_duration_seconds_bucket{job="flotilla",instance="n1",database="log",le="+Inf"}',
+          values: 0+100x20,
+        }
+      - {
+          series: 'flotilla_storage_batch_duration_seconds_bucket{job="flotilla",instance="n2",database="log",le="0.25"}',
+          values: 0+100x20,
+        }
+      - {
+          series: 'flotilla_storage_batch_duration_seconds_bucket{job="flotilla",instance="n2",database="log",le="+Inf"}',
+          values: 0+100x20,
+        }
+    alert_rule_test:
+      - { alertname: FlotillaSlowDisk, eval_time: 9m, exp_alerts: [] }
+      - alertname: FlotillaSlowDisk
+        eval_time: 15m
+        exp_alerts:
+          - exp_labels: { severity: warning, job: flotilla, instance: n1, database: log }
+            exp_annotations:
+              summary: The p99 fsync time of n1 exceeds 250 ms.
+              description: Every write waits for an fsync. Look for other users of the disk.
+
+  - name: elections go on, and then stop
+    interval: 1m
+    input_series:
+      - { series: 'flotilla_elections_won_total{job="flotilla",instance="n1"}', values: 0+1x35 35x15 }
+    alert_rule_test:
+      - { alertname: FlotillaFrequentElections, eval_time: 29m, exp_alerts: [] }
+      - alertname: FlotillaFrequentElections
+        eval_time: 35m
+        exp_alerts:
+          - exp_labels: { severity: warning, job: flotilla }
+            exp_annotations:
+              summary: Leaders have kept changing for 30 minutes.
+              description: Look for packet loss, CPU throttling and restarting nodes.
+      - { alertname: FlotillaFrequentElections, eval_time: 45m, exp_alerts: [] }
+
+  - name: one follower lags
+    interval: 1m
+    input_series:
+      - {
+          series: 'flotilla_partition_follower_lag_entries{job="flotilla",instance="n1",partition="1",peer="n2"}',
+          values: 20000x12,
+        }
+      - {
+          series: 'flotilla_partition_follower_lag_entries{job="flotilla",instance="n1",partition="1",peer="n3"}',
+          values: 500x12,
+        }
+    alert_rule_test:
+      - { alertname: FlotillaFollowerLagging, eval_time: 9m, exp_alerts: [] }
+      - alertname: FlotillaFollowerLagging
+        eval_time: 10m
+        exp_alerts:
+          - exp_labels: { severity: warning, job: flotilla, peer: n2 }
+            exp_annotations:
+              summary: Node n2 lags by 20000 entries.
+              description: Check its disk and network.
+
+  - name: one certificate lasts 10 more days, another 20
+    interval: 1m
+    input_series:
+      - {
+          series: 'flotilla_tls_certificate_expiry_timestamp_seconds{job="flotilla",instance="n1",certificate="node"}',
+          values: 864600x12,
+        }
+      - {
+          series: 'flotilla_tls_certificate_expiry_timestamp_seconds{job="flotilla",instance="n2",certificate="node"}',
+          values: 1728000x12,
+        }
+    alert_rule_test:
+      - { alertname: FlotillaCertificateExpiring, eval_time: 9m, exp_alerts: [] }
+      - alertname: FlotillaCertificateExpiring
+        eval_time: 10m
+        exp_alerts:
+          - exp_labels: { severity: warning, job: flotilla, instance: n1, certificate: node }
+            exp_annotations:
+              summary: The node certificate of n1 expires in 10d 0h 0m 0s.
+              description: Renew it. Clients and other nodes refuse an expired certificate.
+
+  - name: one node cannot reload
+    interval: 1m
+    input_series:
+      - { series: 'flotilla_tls_reload_failed{job="flotilla",instance="n1"}', values: 1x12 }
+      - { series: 'flotilla_tls_reload_failed{job="flotilla",instance="n2"}', values: 0x12 }
+    alert_rule_test:
+      - { alertname: FlotillaCertificateReloadFailed, eval_time: 9m, exp_alerts: [] }
+      - alertname: FlotillaCertificateReloadFailed
+        eval_time: 10m
+        exp_alerts:
+          - exp_labels: { severity: warning, job: flotilla, instance: n1 }
+            exp_annotations:
+              summary: n1 cannot load its TLS files.
+              description: It still uses the previous ones, but would not start again. Its log gives the reason.
+
+  - name: one token lasts 6 more days, another 8
+    interval: 1m
+    input_series:
+      - {
+          series: 'flotilla_auth_token_expiry_timestamp_seconds{job="flotilla",instance="n1",token_id="a"}',
+          values: 519000x12,
+        }
+      - {
+          series: 'flotilla_auth_token_expiry_timestamp_seconds{job="flotilla",instance="n2",token_id="a"}',
+          values: 519000x12,
+        }
+      - {
+          series: 'flotilla_auth_token_expiry_timestamp_seconds{job="flotilla",instance="n1",token_id="b"}',
+          values: 691200x12,
+        }
+    alert_rule_test:
+      - { alertname: FlotillaTokenExpiring, eval_time: 9m, exp_alerts: [] }
+      - alertname: FlotillaTokenExpiring
+        eval_time: 10m
+        exp_alerts:
+          - exp_labels: { severity: warning, job: flotilla, token_id: a }
+            exp_annotations:
+              summary: Token a expires in 6d 0h 0m 0s.
+              description: Find it with "flotilla token ls". Run "flotilla token rotate", or revoke it if it is unused.
+
+  - name: a transaction stays unresolved
+    interval: 1m
+    input_series:
+      - { series: 'flotilla_txn_oldest_unresolved_seconds{job="flotilla",instance="n1"}', values: 0+60x9 }
+      - { series: 'flotilla_txn_oldest_unresolved_seconds{job="flotilla",instance="n2"}', values: 2x9 }
+    alert_rule_test:
+      - { alertname: FlotillaTransactionStalled, eval_time: 1m, exp_alerts: [] }
+      - alertname: FlotillaTransactionStalled
+        eval_time: 2m
+        exp_alerts:
+          - exp_labels: { severity: warning, job: flotilla, instance: n1 }
+            exp_annotations:
+              summary: A transaction on n1 has been unresolved for 2m 0s.
+              description: Its keys may be locked. It resolves once all its partitions are available.
