@@ -58,7 +58,7 @@ describe('roles and tokens', () => {
     expect(statuses.map(({ status }) => status)).toEqual([201, 200]);
     expect(expectJson(await as(admin, 'GET /v1/auth/roles/r'), 'role')).toEqual(role);
     expect(expectJson(await as(admin, 'GET /v1/auth/roles'), 'roles')).toMatchObject({
-      roles: [{ name: 'admin', builtIn: true }, { name: 'monitor' }, { name: 'join' }, role],
+      roles: [{ name: 'admin', builtIn: true }, { name: 'monitor' }, { name: 'join' }, { name: 'backup' }, role],
     });
 
     const { token, ...listed } = await createToken({ name: 'nightly job', roles: ['r', 'monitor'], ttl: '1d' });
