@@ -4,16 +4,14 @@ import { asBuffer } from '../../base/bytes.ts';
 import type { Feature, FeatureRefusal } from '../../base/feature-levels.ts';
 import { newSecretOf, newToken, redactTokens, tokenHash, tokenIdOf } from '../../base/tokens.ts';
 import type { MemberReports } from '../../cluster/auth/members.ts';
-import { noSuchRole, noSuchToken, restoreSaved, type PolicyChange } from '../../cluster/auth/policy-changes.ts';
+import { noSuchRole, noSuchToken, type PolicyChange } from '../../cluster/auth/policy-changes.ts';
 import type { ChangeAnswer, ChangeRequest } from '../../cluster/auth/policy-leader.ts';
 import {
   allRoles,
   emptyPolicy,
   findToken,
   idOf,
-  indexBySecret,
   isBuiltIn,
-  isExpired,
   isTokenId,
   type AuthState,
   type Policy,
@@ -26,7 +24,7 @@ import { checkKey } from '../limits.ts';
 import { isRefusal, refusal, type Refusal } from '../refusal.ts';
 import { prefixesOf, type AccessControl } from './access-control.ts';
 import type { AuditLog } from './audit-log.ts';
-import { stepsOf, type RestorePlan } from './restore-plan.ts';
+import { featuresOf, planOf, stepsOf, type RestorePlan } from './restore-plan.ts';
 import { rotate, type RotationRequest } from './rotation.ts';
 
 /** The port through which the service reaches the policy. Undefined means that no leader responded in time. */
@@ -270,31 +268,17 @@ export class AuthService {
   /** What `restoreCredentials` would do now. */
   async planRestore(saved: Policy, call: AuthCall): Promise<RestorePlan | Refusal> {
     const decoded = (prefixes: readonly string[]): Buffer[] => prefixes.map((prefix) => Buffer.from(prefix, 'base64'));
-    const usesBackupRole = isBuiltIn(saved, 'backup') && saved.tokens.some(({ roles }) => roles.includes('backup'));
     const checks = [
       ...saved.roles.map(
         ({ name, read, write }) =>
           checkRoleName(name) ?? this.#checkGrants({ read: decoded(read), write: decoded(write) }),
       ),
-      ...saved.tokens.map(
-        ({ name, rotation }) => checkTokenName(name) ?? (rotation && this.#checkFeature('tokenRotation')),
-      ),
-      usesBackupRole ? this.#checkFeature('backupRole') : undefined,
+      ...saved.tokens.map(({ name }) => checkTokenName(name)),
+      ...featuresOf(saved).map((feature) => this.#checkFeature(feature)),
     ];
-    const before =
+    const policy =
       this.#check(call, 'token.restore') ?? checks.find(isRefusal) ?? (await this.#readPolicy(call.deadlineAt));
-    if (isRefusal(before)) return before;
-    const wallMs = this.#ports.clock.wallMs();
-    const changed = restoreSaved(before, saved, wallMs);
-    if (changed.type === 'refused') return refusal(changed.code, changed.detail);
-    const merged = changed.policy;
-    const [old, valid] = [indexBySecret(before.tokens), indexBySecret(merged.tokens)];
-    const works = (token: TokenRecord | undefined): boolean => token !== undefined && !isExpired(token, wallMs);
-    return {
-      merged,
-      added: merged.tokens.filter(({ hash }) => !old.has(hash)),
-      ended: before.tokens.filter((token) => works(token) && !works(valid.get(token.hash))),
-    };
+    return isRefusal(policy) ? policy : planOf(policy, saved, this.#ports.clock.wallMs());
   }
 
   /** Merges a backup's roles and tokens into the policy. It may be repeated, unless it has revoked the caller. */

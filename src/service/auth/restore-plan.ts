@@ -1,7 +1,9 @@
 /** What restoring a backup's roles and tokens does to a policy. */
-import type { PolicyChange } from '../../cluster/auth/policy-changes.ts';
-import { idOf, type Policy, type TokenRecord } from '../../cluster/auth/policy.ts';
+import type { Feature } from '../../base/feature-levels.ts';
+import { restoreSaved, type PolicyChange } from '../../cluster/auth/policy-changes.ts';
+import { idOf, indexBySecret, isBuiltIn, isExpired, type Policy, type TokenRecord } from '../../cluster/auth/policy.ts';
 import type { Principal } from '../access.ts';
+import { refusal, type Refusal } from '../refusal.ts';
 
 export interface RestorePlan {
   readonly merged: Policy;
@@ -13,6 +15,29 @@ export interface RestorePlan {
 interface Step {
   readonly change: PolicyChange;
   readonly audited: { readonly action: string; readonly target: string; readonly [detail: string]: unknown };
+}
+
+export function planOf(policy: Policy, saved: Policy, wallMs: number): RestorePlan | Refusal {
+  const changed = restoreSaved(policy, saved, wallMs);
+  if (changed.type === 'refused') return refusal(changed.code, changed.detail);
+  const merged = changed.policy;
+  const [before, after] = [indexBySecret(policy.tokens), indexBySecret(merged.tokens)];
+  const works = (token: TokenRecord | undefined): boolean => token !== undefined && !isExpired(token, wallMs);
+  return {
+    merged,
+    added: merged.tokens.filter(({ hash }) => !before.has(hash)),
+    ended: policy.tokens.filter((token) => works(token) && !works(after.get(token.hash))),
+  };
+}
+
+/** The features that the saved roles and tokens use. Older nodes would drop their fields. */
+export function featuresOf(saved: Policy): Feature[] {
+  const { roles, tokens } = saved;
+  const features: Feature[] = [];
+  if (roles.some(({ rate }) => rate !== undefined)) features.push('roleRate');
+  if (tokens.some(({ rotation }) => rotation !== undefined)) features.push('tokenRotation');
+  if (isBuiltIn(saved, 'backup') && tokens.some((token) => token.roles.includes('backup'))) features.push('backupRole');
+  return features;
 }
 
 /** The plan as single changes. The caller's own token is revoked last. */

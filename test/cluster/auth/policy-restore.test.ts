@@ -66,3 +66,14 @@ test('a token that was revoked after the backup is not revived in the same clust
   await world.must((auth, call) => auth.restoreCredentials(saved, () => call));
   expect(world.decision('n1', secret)).toBe('unauthenticated');
 });
+
+test('what older nodes would drop is not restored before the upgrade is finalized', async () => {
+  const world = await AuthWorld.start({ required: true }, { supportedLevels: { n3: 2 } });
+  const roles = [{ name: 'slow', read: [], write: [], rate: 5 }];
+  for (const saved of [{ roles }, { tokens: [rotated('a1', 5)] }, { tokens: [token('b', { roles: ['backup'] })] }]) {
+    const plan = await world.call('n1', world.admin, (auth, call) =>
+      auth.planRestore({ ...emptyPolicy, ...saved }, call),
+    );
+    expect(plan).toMatchObject({ code: 'feature_not_enabled' });
+  }
+});
