@@ -25,11 +25,11 @@ export function usesTls(node: string): boolean {
   return node.startsWith('https:');
 }
 
-/** The same host, port and path as `address`, reached with or without TLS. Undefined unless it is an HTTP or HTTPS URL. */
+/** The same host and port as `address`, reached with or without TLS. Undefined unless it is an HTTP or HTTPS URL. */
 export function withTls(address: string, tls: boolean): string | undefined {
   const url = parseUrl(address);
   if (url?.protocol !== 'http:' && url?.protocol !== 'https:') return undefined;
-  return new URL(`${tls ? 'https' : 'http'}://${url.hostname}:${portOf(url)}`).origin + prefixOf(url);
+  return new URL(`${tls ? 'https' : 'http'}://${url.hostname}:${portOf(url)}`).origin;
 }
 
 /** The path under which a proxy serves the API, without a trailing slash. Empty for a node's own address. */
