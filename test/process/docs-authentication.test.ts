@@ -54,7 +54,7 @@ test('rotate a token while a client and a command hold locks and watch', async (
   );
   const lease = await store.leases.grant({ ttl: 60 });
   const lock = await store.lock('report', { ttl: 60 });
-  const watch = store.watch({ prefix: 'shop/', bookmarks: true });
+  const watch = store.watch({ prefix: 'shop/', bookmarks: true })[Symbol.asyncIterator]();
   await watch.next();
   const count = () => store.increment('shop/count', { idempotencyKey: 'first-visit' });
   const counted = await count();
@@ -78,7 +78,10 @@ test('rotate a token while a client and a command hold locks and watch', async (
   await cluster.request('PUT', '/v1/auth/roles/other', { body: '{}' });
   await store.set('shop/last', 'v');
   const keys: unknown[] = [];
-  for await (const event of watch) if (event.type === 'put' && keys.push(event.key) === 2) break;
+  while (keys.length < 2) {
+    const next = await watch.next();
+    if (next.done !== true && next.value.type === 'put') keys.push(next.value.key);
+  }
   expect(keys).toEqual(['shop/count', 'shop/last']);
 });
 

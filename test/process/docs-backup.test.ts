@@ -96,7 +96,8 @@ async function startTarget(secure: boolean): Promise<{ target: TestCluster; oper
   const target = await startCluster({ ...small, secure, environment: () => settings });
   const credentials = { FLOTILLA_CA: join(target.dataRoot, 'ca.pem'), FLOTILLA_TOKEN: source.token };
   const operator = await PageShell.open(secure ? credentials : {});
-  onTestFinished(async () => void (await Promise.all([target.close(), operator.close()])));
+  onTestFinished(() => target.close());
+  onTestFinished(() => operator.close());
   if (secure) {
     settings['FLOTILLA_AUTH_BOOTSTRAP_TOKEN_HASH'] = tokenHash(source.token);
     await target.nodes[0]!.restart();
