@@ -191,7 +191,8 @@ it('revokes all leases of a token by its id, also through the client', async () 
   const [owner, token] = [json['id'] as string, json['token'] as string];
   const [urls, tls] = [cluster.nodes.map(({ url }) => url), { ca: cluster.ca }];
   const [gone, admin] = [connect(urls, { tls, token }), connect(urls, { tls, token: tokens.admin })];
-  onTestFinished(async () => void (await Promise.all([gone.close(), admin.close()])));
+  onTestFinished(() => gone.close());
+  onTestFinished(() => admin.close());
   for (const key of ['gone/1', 'gone/2'])
     await gone.set(key, 'v', { lease: (await gone.leases.grant({ ttl: '1h' })).id });
   await admin.auth.revokeToken(owner);

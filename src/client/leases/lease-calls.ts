@@ -17,6 +17,9 @@ interface LeaseBody extends Omit<LeaseInfo, 'keys'> {
   readonly keys?: readonly Parameters<typeof keyOf>[0][];
 }
 
+/** One request revokes thousands of leases and deletes their keys. */
+const revokeAllTimeoutMsMin = 30_000;
+
 /** Available as `store.leases`. Only `resume` renews a lease in the background. */
 export class LeaseCalls {
   readonly #connection: Connection;
@@ -76,7 +79,7 @@ export class LeaseCalls {
 
   /**
    * Ends all leases of the token with the id `owner`, even if it is revoked, and deletes their keys. Only an administrator
-   * may name another token. `timeoutMs` applies to each request. `revoked` omits those of an attempt that was retried.
+   * may name another token. Each request gets `timeoutMs`, but at least 30 s. `revoked` omits the work of a failed attempt.
    */
   async revokeAll(owner: string, options: CallOptions = {}): Promise<{ readonly revoked: number }> {
     optionCheckers.revokeAllLeases.check(options);
@@ -84,10 +87,15 @@ export class LeaseCalls {
     if (typeof owner !== 'string' || !/^[0-9a-f]{16}$/.test(owner)) {
       throw invalidArgument('Pass the id of a token, 16 hex digits. It is the owner in the list of leases.');
     }
+    const limits = this.#connection.limits(options);
+    const timeoutMs = Math.max(limits.timeoutMs, revokeAllTimeoutMsMin);
     const query = new URLSearchParams({ owner });
     for (let revoked = 0; ;) {
-      const call = { ...change('DELETE', `/v1/leases?${query.toString()}`), ...this.#connection.limits(options) };
-      const page = jsonOf(await this.#connection.caller.call(call), 'unknown') as { revoked: number; cursor?: string };
+      const call = { ...change('DELETE', `/v1/leases?${query.toString()}`), ...limits, timeoutMs };
+      const page = jsonOf(await this.#connection.caller.call(call), 'unknown') as {
+        revoked: number;
+        cursor?: string;
+      };
       revoked += page.revoked;
       if (page.cursor === undefined) return { revoked };
       query.set('cursor', page.cursor);

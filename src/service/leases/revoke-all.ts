@@ -19,14 +19,17 @@ export interface RevokedLeases {
   readonly last: LeaseId | undefined;
 }
 
-/** Each page has the whole timeout, and none starts after half of it. Leases granted meanwhile may be missed. */
+/** No page starts after this long, or after half of the timeout. */
+const workMsMax = 2500;
+
+/** Each page has the whole timeout. Leases that are granted meanwhile may be missed. */
 export async function revokeAll(
   ports: ServicePorts,
   { owner, after }: RevokeAllRequest,
   timeoutMs: number,
 ): Promise<RevokedLeases | Refusal> {
   const { backend, clock } = ports;
-  const stopAt = clock.monotonicMs() + timeoutMs / 2;
+  const stopAt = clock.monotonicMs() + Math.min(workMsMax, timeoutMs / 2);
   let count = 0;
   for (const home of backend.partitions().toSorted((a, b) => a - b)) {
     if (after !== undefined && home < after.home) continue;
