@@ -9,6 +9,7 @@ import { version } from './cli/version.ts';
 import { AssertionError } from './base/assert.ts';
 import { hostNames } from './base/host-names.ts';
 import { lookUpIsolated } from './base/system-lookup.ts';
+import { findRemovalNotice, NodeRemoved, removalAdvice } from './base/removal-notice.ts';
 import type { WaitingServer } from './http/server/waiting-server.ts';
 import type { Logger } from './base/logger.ts';
 import type { Metrics } from './metrics/metrics.ts';
@@ -35,10 +36,13 @@ await runCommandLine(process.argv.slice(2), (start) => {
 async function runNode({ config, advertiseOrigins, notices }: NodeStart): Promise<void> {
   const nodePart = import('./node/node.ts');
   const joinPart = import('./cli/join.ts');
-  const ask: NodeOptions['askToJoin'] = async (addresses, { http, peer }) => {
-    const own = { ...config, http: { ...config.http, advertise: http }, peer: { ...config.peer, advertise: peer } };
-    await (await joinPart).askToJoin({ config: own, addresses, onWaiting: (reason) => logger.info(reason) });
-  };
+  const ask =
+    (onRemoved: () => void): NodeOptions['askToJoin'] =>
+    async (addresses, { http, peer }) => {
+      const own = { ...config, http: { ...config.http, advertise: http }, peer: { ...config.peer, advertise: peer } };
+      const onWaiting = (reason: string): void => (findRemovalNotice(reason) ? onRemoved() : logger.info(reason));
+      await (await joinPart).askToJoin({ config: own, addresses, onWaiting });
+    };
   const startNode = (joinAt: readonly string[] | undefined): Promise<RunningNode> =>
     reportingWaits({ config, certificates, logger }, async (onWaiting) =>
       (await nodePart).startNode({
@@ -48,7 +52,7 @@ async function runNode({ config, advertiseOrigins, notices }: NodeStart): Promis
         logger,
         auditLogger,
         joinAt,
-        askToJoin: ask,
+        askToJoin: ask(() => onWaiting(removalAdvice(config.nodeId))),
         onWaiting,
         meter,
         figures: processFigures({ version: version(), certificates, counters: () => metrics?.counters() }),
@@ -114,9 +118,14 @@ async function runNode({ config, advertiseOrigins, notices }: NodeStart): Promis
       if (!isSaid) process.stdout.write(`ready nodeId=${config.nodeId} http=${node.advertised.http}\n`);
       isSaid = true;
       failure = await node.failed;
-    } else if (node.comesBack(failure) === undefined) {
+    } else if (!(failure instanceof NodeRemoved) && node.comesBack(failure) === undefined) {
       // Until it is ready a failure is a reason not to start: a founder of another cluster, say.
       exitForFailedStart(failure);
+    }
+    if (failure instanceof NodeRemoved) {
+      // The next start finds the removal in the data directory, and serves only the health checks.
+      await (ending.ended ??= http.close(config.limits.drainTimeoutMs).then(() => node.close()));
+      continue;
     }
     joinAt = node.comesBack(failure);
     if (joinAt === undefined || joinAt.length === 0) stopForGood(failure, logger);

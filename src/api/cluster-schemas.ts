@@ -1,5 +1,6 @@
 /** What is said of the cluster: who is in it, what it consists of, how it is changed and what moves. */
 import { replicationFactors } from '../base/replication.ts';
+import { serialPattern } from '../base/serial-numbers.ts';
 import { httpAddress, labels, nodeId, peerAddress } from './member-fields.ts';
 import { count, hash, list, name, nodeIdOrNull, object, text, time, type JsonSchema } from './schema-parts.ts';
 
@@ -44,6 +45,22 @@ const replication: JsonSchema = object({
 
 export const setReplicas: JsonSchema = object({ factor: { enum: replicationFactors } });
 
+export const revokeCertificate: JsonSchema = object(
+  { serial: { type: 'string', pattern: serialPattern, description: 'The serial number in hexadecimal.' } },
+  { force: { type: 'boolean', description: 'Revoke it even if a partition loses its majority.' } },
+);
+
+export const certificates: JsonSchema = object({
+  nodes: list(
+    object({
+      nodeId: name,
+      reachable: { type: 'boolean' },
+      serial: { type: ['string', 'null'], description: 'Null if the node is unreachable or has no peer TLS.' },
+    }),
+  ),
+  revoked: list(object({ serial: name, nodeId: nodeIdOrNull, revokedAt: time })),
+});
+
 export const cluster: JsonSchema = object({
   clusterId: text,
   name,
@@ -84,16 +101,19 @@ const operation: JsonSchema = object(
 export const operations: JsonSchema = object({ operations: list(operation) });
 
 export const restoreSchemas = {
-  restored: object({
-    backupId: text,
-    clusterId: { ...text, description: 'The cluster that the backup was taken from.' },
-    createdAt: time,
-    keys: count,
-    bytes: count,
-    leasedKeys: { ...count, description: 'The keys that the backup omits because they were attached to leases.' },
-    generation: count,
-    credentials: { enum: ['restored', 'skipped', 'absent'] },
-  }),
+  restored: object(
+    {
+      backupId: text,
+      clusterId: { ...text, description: 'The cluster that the backup was taken from.' },
+      createdAt: time,
+      keys: count,
+      bytes: count,
+      leasedKeys: { ...count, description: 'The keys that the backup omits because they were attached to leases.' },
+      generation: count,
+      credentials: { enum: ['restored', 'skipped', 'absent'] },
+    },
+    { warnings: list(text) },
+  ),
   restoreAborted: object({ aborted: { type: 'boolean' } }),
 };
 

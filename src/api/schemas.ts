@@ -3,11 +3,13 @@ import { authRequestSchemas, authSchemas, type AuthRequestBodies } from './auth-
 import { monitorSchemas } from './monitor-schemas.ts';
 import {
   addNode,
+  certificates,
   cluster,
   operations,
   partition,
   plan,
   restoreSchemas,
+  revokeCertificate,
   setReplicas,
   upgrade,
   type AddNodeBody,
@@ -140,6 +142,7 @@ export const schemas = {
   leader: object({ id: count, leader: name, term: count }),
   plan,
   operations,
+  certificates,
   upgrade,
   ...restoreSchemas,
   ...monitorSchemas,
@@ -222,6 +225,7 @@ export interface RequestBodies extends AuthRequestBodies, LeaseRequestBodies, Lo
   readonly transaction: JsonTransaction;
   readonly moveLeader: { readonly nodeId: string };
   readonly addNode: AddNodeBody;
+  readonly revokeCertificate: { readonly serial: string; readonly force?: boolean };
   readonly setReplicas: { readonly factor: number };
   readonly simpleSet: KeyFields & {
     readonly value?: unknown;
@@ -302,6 +306,7 @@ export const requestSchemas = {
   transaction,
   moveLeader: object({ nodeId: name }),
   addNode,
+  revokeCertificate,
   setReplicas,
   ...authRequestSchemas,
   ...leaseRequestSchemas,

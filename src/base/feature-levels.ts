@@ -32,6 +32,7 @@ export const featureLevels = {
   tokenRotation: 3,
   revocationList: 3,
   roleRate: 3,
+  certificateRevocation: 3,
 } as const satisfies Record<string, number>;
 
 export type Feature = keyof typeof featureLevels;

@@ -2,6 +2,7 @@
 import { InvalidArgumentError, Option, type Command } from 'commander';
 import { eventsDefault, eventsMax } from '../api/limits.ts';
 import { isReplicationFactor } from '../base/replication.ts';
+import type { RevokeWords } from './certificates-run.ts';
 import { clientCommand } from './client-commands.ts';
 import type { ClientWords } from './client-session.ts';
 import type { AddWords, ChangeWords, EventsWords } from './cluster-run.ts';
@@ -12,6 +13,7 @@ export function addClusterCommands(program: Command): void {
   addNodeList(node);
   addNodeAdd(node);
   addNodeDrain(node);
+  addNodeReadmit(node);
   const partition = program.command('partition').description('list partitions and transfer leadership');
   addPartitionList(partition);
   addPartitionTransfer(partition);
@@ -22,6 +24,25 @@ export function addClusterCommands(program: Command): void {
   const upgrade = program.command('upgrade').description('inspect and finalize a rolling upgrade');
   addUpgradeStatus(upgrade);
   addUpgradeFinalize(upgrade);
+}
+
+/** The subcommands of `cert` that act on a running cluster. */
+export function addRevocationCommands(cert: Command): void {
+  clientCommand(cert, 'ls')
+    .description('list the serial numbers of the certificates in use, and of the revoked ones')
+    .action(async (words: ClientWords) => {
+      const { runCertificateList } = await import('./certificates-run.ts');
+      await runCertificateList(words);
+    });
+  clientCommand(cert, 'revoke')
+    .description('make the members close and refuse peer connections that use a node certificate')
+    .argument('<certificate>', 'a certificate file, or a serial number')
+    .option('--force', 'revoke it even if a partition loses its majority')
+    .addOption(dryRunOption())
+    .action(async (certificate: string, words: RevokeWords) => {
+      const { runCertificateRevoke } = await import('./certificates-run.ts');
+      await runCertificateRevoke(certificate, words);
+    });
 }
 
 function addNodeList(node: Command): void {
@@ -57,6 +78,17 @@ function addNodeDrain(node: Command): void {
     .action(async (nodeId: string, words: ChangeWords) => {
       const { runNodeDrain } = await import('./cluster-run.ts');
       await runNodeDrain(nodeId, words);
+    });
+}
+
+function addNodeReadmit(node: Command): void {
+  clientCommand(node, 'readmit')
+    .description('let a removed node id join again, with an empty data directory')
+    .argument('<nodeId>')
+    .addOption(dryRunOption())
+    .action(async (nodeId: string, words: ChangeWords) => {
+      const { runNodeReadmit } = await import('./cluster-run.ts');
+      await runNodeReadmit(nodeId, words);
     });
 }
 

@@ -45,6 +45,15 @@ export async function runNodeDrain(nodeId: string, words: ChangeWords): Promise<
   });
 }
 
+export async function runNodeReadmit(nodeId: string, words: ChangeWords): Promise<void> {
+  await withStore(words, async ({ cluster }) => {
+    const dryRun = words.dryRun === true;
+    const plan = await cluster.readmitNode(nodeId, { dryRun }).catch(adviseOfOldNode);
+    const said = `${nodeId} may join again. Start it with an empty data directory.`;
+    return printLines(words, plan, [dryRun ? 'Dry run: nothing was changed.' : said]);
+  });
+}
+
 export async function runRebalance(words: ChangeWords): Promise<void> {
   await withStore(words, async ({ cluster }) => {
     const plan = await cluster.rebalance({ dryRun: words.dryRun === true });

@@ -2,6 +2,7 @@
 import { shortPath } from './report.ts';
 import { performance } from 'node:perf_hooks';
 import { setTimeout as delay } from 'node:timers/promises';
+import { removalAdvice } from '../base/removal-notice.ts';
 import type { HttpClient } from '../testing/http.ts';
 import { keyReads } from '../testing/readiness.ts';
 import type { DevNode } from './dev.ts';
@@ -52,12 +53,19 @@ export function watchNodes(given: WatchOptions): void {
   }
 }
 
-async function followLeaders(cluster: Cluster, up: ReadonlySet<string>): Promise<void> {
+export async function isRemoved(client: HttpClient, { config }: DevNode): Promise<boolean> {
+  const response = await client.request('GET', `${config.http.advertise}/readyz`).catch(() => undefined);
+  if (response?.status !== 503) return false;
+  return (response.json() as { readonly reasons?: readonly string[] }).reasons?.[0] === removalAdvice(config.nodeId);
+}
+
+async function followLeaders(cluster: Cluster, up: Set<string>): Promise<void> {
   while (!cluster.isStopping()) {
     await delay(leadersPollMs);
     const asked = cluster.nodes.find(({ config }) => up.has(config.nodeId));
     const leaders = asked && (await leadersAt(cluster.client, asked.config.http.advertise));
     if (leaders !== undefined) cluster.looks = [leaders, cluster.looks[0]];
+    else if (asked !== undefined && (await isRemoved(cluster.client, asked))) up.delete(asked.config.nodeId);
   }
 }
 

@@ -3,6 +3,7 @@ import { existsSync, mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { performance } from 'node:perf_hooks';
+import { setTimeout as delay } from 'node:timers/promises';
 import { isDeepStrictEqual } from 'node:util';
 import type { Config } from '../config/config.ts';
 import { HttpClient } from '../testing/http.ts';
@@ -15,7 +16,7 @@ import { configKeys } from '../config/schema.ts';
 import { describeProblem, type Setting } from '../config/draft.ts';
 import { loadConfiguration, type Flag } from '../config/configuration.ts';
 import { leadersAt, readyBlock } from './dev-block.ts';
-import { watchNodes } from './dev-watch.ts';
+import { isRemoved, watchNodes } from './dev-watch.ts';
 import { reportProblems, shortPath } from './report.ts';
 import { onStopRequest } from './stop-signals.ts';
 
@@ -41,6 +42,7 @@ const replicationFactorMax = 3;
 /** Above the HTTP port, as in the one-node store. */
 const peerPortOffset = 100;
 const readyTimeoutMs = 30_000;
+const removalPollMs = 500;
 const startFailedExitCode = 1;
 
 /** Keys that differ from node to node: dev chooses them. */
@@ -78,15 +80,15 @@ export async function runDev(options: DevOptions): Promise<void> {
     stopAtOnce: end,
   });
   try {
-    await Promise.all(nodes.map((node) => node.process.start()));
-    const [first] = nodes;
-    if (first === undefined) return;
+    const members = (await Promise.all(nodes.map((node) => startIfMember(node, client)))).flat();
+    const [first] = members;
+    if (first === undefined) throw new Error(`all nodes in ${shortPath(root)} were removed from their cluster`);
     const keys = await everyPartitionReads({ client, url: first.config.http.advertise, timeoutMs: readyTimeoutMs });
     const tookMs = performance.now() - startedAtMs;
     const leaders = (await leadersAt(client, first.config.http.advertise)) ?? new Map<number, null>();
-    process.stdout.write(await readyBlock({ nodes, client, leaders, tookMs }));
+    process.stdout.write(await readyBlock({ nodes: members, client, leaders, tookMs }));
     watchNodes({
-      nodes,
+      nodes: members,
       client,
       keys,
       leaders,
@@ -98,6 +100,18 @@ export async function runDev(options: DevOptions): Promise<void> {
     process.stderr.write(`${reason(error)}\n`);
     end(startFailedExitCode);
   }
+}
+
+/** Resolves with the node once it is ready. A removed node never will be, so it is stopped and omitted. */
+async function startIfMember(node: DevNode, client: HttpClient): Promise<DevNode[]> {
+  const ready = node.process.start().then(() => true);
+  while (!(await Promise.race([ready, delay(removalPollMs, false)]))) {
+    if (!(await isRemoved(client, node))) continue;
+    await node.process.kill('SIGTERM');
+    process.stdout.write(`${node.config.nodeId} was removed from the cluster, and stays stopped\n`);
+    return [];
+  }
+  return [node];
 }
 
 async function takenPort(nodes: readonly DevNode[]): Promise<string | undefined> {

@@ -58,6 +58,7 @@ export const helpGroups: Readonly<Record<string, Examples>> = {
       'flotilla node ls',
       'flotilla node add n4 --http http://10.0.0.4:7001 --peer 10.0.0.4:7101 --label zone=a',
       'flotilla node drain n2 --dry-run',
+      'flotilla node readmit n2',
     ],
     partition: ['flotilla partition ls', 'flotilla partition transfer 3 n2'],
     rebalance: ['flotilla rebalance --dry-run'],
@@ -72,6 +73,8 @@ export const helpGroups: Readonly<Record<string, Examples>> = {
     cert: [
       'flotilla cert issue n4=db4 --dir cluster',
       'flotilla cert renew --dir cluster --days 365',
+      'flotilla cert ls',
+      'flotilla cert revoke cluster/n2/cert.pem',
       'flotilla cert forget n2 --dir cluster',
     ],
     role: [

@@ -1,5 +1,6 @@
 /** Declares `flotilla init` and `flotilla cert`. Their code is loaded only when they run. */
 import { InvalidArgumentError, Option, type Command } from 'commander';
+import { addRevocationCommands } from './cluster-commands.ts';
 import type { CertOptions, InitOptions, IssueOptions } from './init-run.ts';
 
 const nodesHelp = 'ID=HOST or ID=HOST:HTTPPORT:PEERPORT, separated by commas';
@@ -23,7 +24,7 @@ export function addInitCommands(program: Command): void {
     .addOption(daysOption())
     .action(async (options: InitOptions) => (await import('./init-run.ts')).runInit(options));
 
-  const cert = program.command('cert').description('issue and renew certificates with the CA that init created');
+  const cert = program.command('cert').description('issue, renew and revoke node certificates');
   certOptions(cert.command('issue'))
     .description('create the certificate and configuration of a node that joins the cluster')
     .argument('<nodes...>', nodesHelp, list)
@@ -42,6 +43,7 @@ export function addInitCommands(program: Command): void {
     .description('drop removed nodes from the inventory, to free their addresses and stop renewing them')
     .argument('<nodeIds...>', 'nodes that were removed from the cluster', list)
     .action(async (ids: string[], options: CertOptions) => (await import('./init-run.ts')).runForget(ids, options));
+  addRevocationCommands(cert);
 }
 
 function certOptions(command: Command): Command {

@@ -3,6 +3,7 @@
  * the same as its option, given the option's `usage`. Any other name belongs among the lookalikes in `option-hints.ts`.
  */
 import type { EnableAuthOptions, NewToken, RevokeOptions, Role, RotateOptions } from './auth-options.ts';
+import type { RevokeCertificateOptions } from './certificate-options.ts';
 import type { ChangeOptions, EventsOptions, NewNode } from './cluster-options.ts';
 import { invalidArgument } from './flotilla-error.ts';
 import type * as Leases from './leases/options.ts';
@@ -256,6 +257,9 @@ export const optionCheckers = {
   }),
   addNode: optionsOf<ChangeOptions>('addNode', { dryRun, ...call }),
   removeNode: optionsOf<ChangeOptions>('removeNode', { dryRun, ...call }),
+  readmitNode: optionsOf<ChangeOptions>('readmitNode', { dryRun, ...call }),
+  revokeCertificate: optionsOf<RevokeCertificateOptions>('revokeCertificate', { force: flag(), dryRun, ...call }),
+  certificates: optionsOf<Options.CallOptions>('certificates', call),
   rebalance: optionsOf<ChangeOptions>('rebalance', { dryRun, ...call }),
   setReplicas: optionsOf<ChangeOptions>('setReplicas', { dryRun, ...call }),
   moveLeader: optionsOf<Options.CallOptions>('moveLeader', change),

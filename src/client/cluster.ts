@@ -3,6 +3,7 @@ import { isReplicationFactor } from '../base/replication.ts';
 import { jsonOf } from './answers.ts';
 import { optionCheckers, partCheckers } from './arguments.ts';
 import type { Call, Caller, CallLimits } from './caller.ts';
+import type { CertificateStatus, RevokeCertificateOptions } from './certificate-options.ts';
 import type {
   ChangeOptions,
   ClusterEvent,
@@ -48,6 +49,35 @@ export class ClusterCalls {
     optionCheckers.removeNode.check(options);
     checkNodeId(nodeId);
     return this.#change({ method: 'DELETE', path: `/v1/cluster/nodes/${encodeURIComponent(nodeId)}` }, options);
+  }
+
+  /** Lets a removed node id join again, with an empty data directory. Members refuse it until then. */
+  async readmitNode(nodeId: string, options: ChangeOptions = {}): Promise<Plan> {
+    optionCheckers.readmitNode.check(options);
+    checkNodeId(nodeId);
+    const path = `/v1/cluster/nodes/${encodeURIComponent(nodeId)}/readmit`;
+    return this.#change({ method: 'POST', path, newRoute: true }, options);
+  }
+
+  /** Makes members close and refuse peer connections with a certificate. The plan's `risks` name the nodes cut off. */
+  async revokeCertificate(serial: string, options: RevokeCertificateOptions = {}): Promise<Plan> {
+    optionCheckers.revokeCertificate.check(options);
+    if (typeof serial !== 'string') throw invalidArgument('The serial number must be a string of hexadecimal digits.');
+    const body = jsonBody({ serial, force: options.force });
+    return this.#change({ method: 'POST', path: '/v1/cluster/certificates/revoke', ...body, newRoute: true }, options);
+  }
+
+  /** Lists the serial numbers of the certificates that the members use, and of the revoked ones. */
+  async certificates(options: CallOptions = {}): Promise<CertificateStatus> {
+    optionCheckers.certificates.check(options);
+    const call = {
+      method: 'GET',
+      path: '/v1/cluster/certificates',
+      newRoute: true,
+      ...this.#limitsOf(options),
+    } as const;
+    const { nodes, revoked } = jsonOf(await this.#caller.call(call), 'not_applied') as CertificateStatus;
+    return { nodes, revoked: revoked.map((one) => ({ ...one, revokedAt: new Date(one.revokedAt) })) };
   }
 
   /** Balances replicas across the nodes. */

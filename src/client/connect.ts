@@ -23,6 +23,7 @@ import { trustedCas } from './tls.ts';
 export { FlotillaError, type ClientErrorCode } from './flotilla-error.ts';
 export type { AuthCalls } from './auth.ts';
 export type * from './auth-options.ts';
+export type * from './certificate-options.ts';
 export type { ClusterCalls } from './cluster.ts';
 export type * from './cluster-options.ts';
 export type { Election } from './leases/election.ts';

@@ -96,6 +96,7 @@ export class NodeGauges {
         'level: the highest feature level of this version.',
         ({ featureLevels }) => featureLevels.supported,
       ),
+      gauge('revoked_certificates', 'certificates: that this node refuses.', (node) => node.revokedCertificates),
       gauge('leases', 'leases: active in the partitions that this node leads.', ({ leasesActive }) => leasesActive),
       total('leases_expired', 'leases: expired by this node.', ({ leasesExpired }) => leasesExpired),
       gauge('replication_factor_target', 'replicas: the replication factor.', ({ replication }) => replication.target),

@@ -120,6 +120,7 @@ export interface NodeReadings {
   readonly featureLevels: { readonly active: number; readonly supported: number };
   readonly replication: { readonly target: number; readonly achieved: number };
   readonly restoredKeys: number;
+  readonly revokedCertificates: number;
   readonly auth: AuthReadings;
   /** `succeededAt` is wall time in ms, or 0. */
   readonly backups: { readonly succeededAt: number; readonly open: number };

@@ -1,5 +1,5 @@
 /** Implements `AdminBackend` on the parts of a node. */
-import { featureRefusal } from '../base/feature-levels.ts';
+import { featureRefusal, type Feature } from '../base/feature-levels.ts';
 import type { NodeLevels } from '../cluster/features/node-levels.ts';
 import type { Clock } from '../ports/clock.ts';
 import type { IdentityStore } from '../ports/identity.ts';
@@ -18,6 +18,7 @@ import {
   type StatusReports,
 } from '../cluster/admin/status.ts';
 import type {
+  CertificateStatus,
   ChangeOptions,
   ClusterChange,
   ClusterChangeOutcome,
@@ -50,11 +51,18 @@ export interface NodeAdminOptions {
   readonly disks: Pick<DiskWatch, 'low'>;
 }
 
+/** An older controller would ignore a new factor and move replicas back. An older node would ignore a revocation. */
+const changeFeatures: Partial<Record<ClusterChange['type'], Feature>> = {
+  set_replicas: 'replicas',
+  revoke_certificate: 'certificateRevocation',
+};
+
 export class NodeAdmin implements AdminBackend {
   readonly nodeId: NodeId;
   readonly #options: NodeAdminOptions;
   #clusterId: string | undefined;
-  #leaving = false;
+  /** Why the node is not ready for good. */
+  #leaving: string | undefined;
   #shuttingDown = false;
 
   constructor(options: NodeAdminOptions) {
@@ -98,7 +106,7 @@ export class NodeAdmin implements AdminBackend {
   }
 
   readiness(): Readiness {
-    if (this.#leaving) return { ready: false, reasons: ['the node is shutting down'] };
+    if (this.#leaving !== undefined) return { ready: false, reasons: [this.#leaving] };
     const { host, missing, connectivity, disks } = this.#options;
     const reasons = [...host.readiness.check().reasons, ...missing()];
     const warnings = [...disks.low.values()];
@@ -120,14 +128,18 @@ export class NodeAdmin implements AdminBackend {
     if (this.#shuttingDown)
       return Promise.resolve({ type: 'no_leader', detail: 'this node is shutting down; try another node' });
     const { levels, metadata } = this.#options;
-    // An older controller would ignore the new factor and move replicas back.
-    const refused = change.type === 'set_replicas' ? featureRefusal('replicas', levels.activeOrUnknown()) : undefined;
+    const feature = changeFeatures[change.type];
+    const refused = feature && featureRefusal(feature, levels.activeOrUnknown());
     if (refused !== undefined) return Promise.resolve({ type: refused.code, detail: refused.detail });
     return metadata.control.change(change, options);
   }
 
   operations(deadlineAt: number): Promise<OperationsOutcome> {
     return this.#options.metadata.control.operations(deadlineAt);
+  }
+
+  certificates(): Promise<CertificateStatus> {
+    return this.#options.metadata.revocations.status();
   }
 
   upgradeStatus(): Promise<UpgradeStatus> {
@@ -145,8 +157,8 @@ export class NodeAdmin implements AdminBackend {
   }
 
   /** Fails the readiness check so that load balancers avoid this node. Requests are still served. */
-  leave(): void {
-    this.#leaving = true;
+  leave(reason = 'the node is shutting down'): void {
+    this.#leaving ??= reason;
   }
 
   /** Refuses all further changes. */

@@ -8,6 +8,7 @@ import { assert } from '../base/assert.ts';
 import type { BootstrapConfig, Config } from '../config/config.ts';
 import type { Logger } from '../base/logger.ts';
 import { Quotas } from '../base/quotas.ts';
+import { removalAdvice } from '../base/removal-notice.ts';
 import { Announcements } from '../cluster/addresses/announcements.ts';
 import { dialList, type DialTarget } from '../cluster/addresses/dial-list.ts';
 import type { NodeAddresses } from '../cluster/map/descriptors.ts';
@@ -43,7 +44,7 @@ import type { Clock } from '../ports/clock.ts';
 import type { IdentityStore, NodeIdentity } from '../ports/identity.ts';
 import type { NodeId, PartitionId } from '../ports/ids.ts';
 import type { DiskSpace, KnownTokensStore, ReplicaDoubts, Storage } from '../ports/storage.ts';
-import type { Hello, RequestFailure, Transport, TransportHandlers } from '../ports/transport.ts';
+import type { Exclusions, Hello, RequestFailure, Transport, TransportHandlers } from '../ports/transport.ts';
 import type { Replica } from '../replica/replica.ts';
 import { DiskWatch } from './admission/disk-watch.ts';
 import { NodeAdmin } from './admin.ts';
@@ -53,6 +54,7 @@ import { MergeSpacing } from './merge-spacing.ts';
 import { MetadataHost } from './metadata-host.ts';
 import { RestoreHost } from './restore-host.ts';
 import { connectivityProblems, logWhileNotReady } from './lifecycle/connectivity.ts';
+import { exclusionsOf, isRemoved, onExclusionsChanged, takeRemovalNotice } from './lifecycle/exclusions.ts';
 import { verifyIncarnation } from './lifecycle/incarnations.ts';
 import { registerLeaving } from './lifecycle/leaving.ts';
 import { RpcServer } from '../rpc/server.ts';
@@ -67,6 +69,8 @@ export interface NodeTransport extends Transport {
   /** The cluster is formed: from now on connections name it. */
   setClusterId(clusterId: string): void;
   setPeers(peers: readonly DialTarget[]): void;
+  /** Closes the connections that the binding's `exclusions` would refuse now. */
+  dropExcluded?(): void;
   close(): Promise<void>;
   /** The connections to the other nodes, as far as there are any. */
   statistics?(): readonly PeerStatistics[];
@@ -75,6 +79,7 @@ export interface NodeTransport extends Transport {
 export interface TransportBinding {
   readonly self: Pick<NodeIdentity, 'nodeId' | 'incarnation' | 'nonce'> & Pick<Hello, 'clusterId' | 'featureLevel'>;
   readonly handlers: TransportHandlers;
+  readonly exclusions?: Exclusions | undefined;
   readonly verifyHello: (hello: Hello) => string | undefined;
 }
 
@@ -122,6 +127,10 @@ export interface NodeParts {
   readonly onWhole?: () => void;
   /** See `isSuperseded`. May be called more than once. */
   readonly onSuperseded?: () => void;
+  /** This node was removed from the cluster. It has stored that and halted. */
+  readonly onRemoved?: () => void;
+  /** The serial number of the certificate that this node presents to peers now. Absent without peer TLS. */
+  readonly ownSerial?: (() => string) | undefined;
   readonly doubts: ReplicaDoubts;
   /** Absent in the simulator. */
   readonly knownTokens?: KnownTokensStore;
@@ -148,6 +157,9 @@ export interface ComposedNode {
   /** Answers who still waits, and closes the transport. Storage and identity stay with their owner. */
   close(): Promise<void>;
 }
+
+/** Lets the response to the removal or revocation itself leave first, in case the excluded node forwarded that request. */
+const dropExcludedAfterMs = 50;
 
 const notAMember: RequestFailure = { type: 'request_failure', sent: false, reason: 'this node is not a member yet' };
 
@@ -197,7 +209,9 @@ export async function composeNode(parts: NodeParts): Promise<ComposedNode> {
         events.peerRefused(peer);
         host?.peerGone(peer);
       },
+      onDialFailed: (_peer, reason) => takeRemovalNotice(map, identity, reason),
     },
+    exclusions: exclusionsOf(map, identity),
     verifyHello: (hello) =>
       levels.refusalOf(hello) ??
       verifyIncarnation(identity, hello, (peer) => {
@@ -312,6 +326,7 @@ export async function composeNode(parts: NodeParts): Promise<ComposedNode> {
     logger,
     onFailure,
     lookAround: () => hosted.lifecycle.checkUnplaced(),
+    ownSerial: () => parts.ownSerial?.(),
     isLow: (peer) => disks.low.has(peer),
     contact: (peer, address) => {
       if (address === undefined) contacts.delete(peer);
@@ -323,6 +338,7 @@ export async function composeNode(parts: NodeParts): Promise<ComposedNode> {
   host.leavesBy((request, deadlineAt) => metadataHost.control.leave(request, deadlineAt));
   map.onChange(connect);
   map.onAnnounced(connect);
+  onExclusionsChanged(map, () => void clock.after(dropExcludedAfterMs, () => transport.dropExcluded?.()));
   host.onLeaderChanged((partition) => {
     router.leaderChanged(partition);
     transfers.leaderChanged(partition);
@@ -410,6 +426,25 @@ export async function composeNode(parts: NodeParts): Promise<ComposedNode> {
   const services = createServices({ kv: servicePorts, admin, auth, backup, restore, policy: auth.cache, audit });
   const { firstReady } = host.readiness;
   const stopReadinessLog = advertised && logWhileNotReady(() => admin.readiness(), clock, logger);
+  const halt = (): void => {
+    halted = true;
+    admin.shutDown();
+    backend.shutDown();
+    services.backups.stop();
+    cuts.stop();
+    // Whoever asks from now on hears that nothing is begun here; nobody waits for what is under way.
+    void server.drain();
+    hosted.halt();
+  };
+  const checkRemoved = (): void => {
+    if (halted || isClosing || !isRemoved(map, identity)) return;
+    admin.leave(removalAdvice(nodeId));
+    halt();
+    identity.saveMap(map.changesSince(0));
+    parts.onRemoved?.();
+  };
+  map.onChange(checkRemoved);
+  checkRemoved();
   disks
     .start()
     .then(() => formation.start())
@@ -447,6 +482,7 @@ export async function composeNode(parts: NodeParts): Promise<ComposedNode> {
       featureLevels: levels.report(),
       replication: replicationStatus(map),
       restoredKeys: services.restores.importedKeys,
+      revokedCertificates: map.revoked.length,
       auth: {
         ...auth.figures(),
         policyAgeMs: auth.cache.ageMs(),
@@ -458,16 +494,7 @@ export async function composeNode(parts: NodeParts): Promise<ComposedNode> {
         queuedBytes: peer.queuedBytes + peer.bulkQueuedBytes,
       })),
     }),
-    halt() {
-      halted = true;
-      admin.shutDown();
-      backend.shutDown();
-      services.backups.stop();
-      cuts.stop();
-      // Whoever asks from now on hears that nothing is begun here; nobody waits for what is under way.
-      void server.drain();
-      hosted.halt();
-    },
+    halt,
     async close() {
       isClosing = true;
       admin.shutDown();

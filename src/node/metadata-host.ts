@@ -11,7 +11,8 @@ import { memberNodes } from '../cluster/map/partition-map.ts';
 import { storedMap } from '../cluster/map/stored-map.ts';
 import { Control } from '../cluster/metadata/control.ts';
 import { Controller } from '../cluster/metadata/controller.ts';
-import { metadataPartition } from '../cluster/map/records.ts';
+import { mayReturn, metadataPartition } from '../cluster/map/records.ts';
+import { Revocations } from '../cluster/metadata/revocations.ts';
 import type { MetadataState } from '../cluster/metadata/state.ts';
 import { MetadataWriter } from '../cluster/metadata/writer.ts';
 import type { StatusReports } from '../cluster/admin/status.ts';
@@ -50,6 +51,8 @@ export interface MetadataHostOptions {
   readonly lookAround: () => void;
   /** Its disk has little room left, as far as is known. */
   readonly isLow: (nodeId: NodeId) => boolean;
+  /** The serial number of the certificate that this node presents to peers. */
+  readonly ownSerial: () => string | undefined;
   /** Connects to a node that the map does not have yet; `undefined` lets go of it. */
   readonly contact: (nodeId: NodeId, peer: string | undefined) => void;
 }
@@ -58,6 +61,7 @@ export class MetadataHost {
   readonly control: Control;
   readonly upgrade: Upgrade;
   readonly auth: AuthHost;
+  readonly revocations: Revocations;
   readonly #options: MetadataHostOptions;
   readonly #questions: LeaderQuestions;
   readonly #members: GroupMembers;
@@ -87,12 +91,15 @@ export class MetadataHost {
         levelExchange.poll();
       },
     });
+    const writer = new MetadataWriter(replicas);
+    this.revocations = new Revocations({ ...options, nodeId, transport, writer, limits: config.limits });
     this.#controller = new Controller({
       ...options,
       nodeId,
       transport,
       replicas,
-      writer: new MetadataWriter(replicas),
+      writer,
+      revocations: this.revocations,
       members: this.#members,
       levelExchange,
       cluster: {
@@ -155,6 +162,7 @@ export class MetadataHost {
     this.auth.register(server);
     this.#members.register(server);
     this.control.register(server);
+    this.revocations.register(server);
     server.register(memberSeenRpc, (_request, from) => seenAnswer(identity, from));
     server.register(joinStateRpc, () => {
       const { incarnation } = identity.identity();
@@ -184,10 +192,13 @@ export class MetadataHost {
 
 /**
  * What must be saved without delay. The factor keeps the last copy of a shrinking group from being quarantined. A new
- * member may take over the metadata group, after which this node deletes its only other record of that member.
+ * member may take over the metadata group, after which this node deletes its only other record of that member. Removals
+ * and revocations must hold from the first handshake after a restart.
  */
 function essentialsOf(map: LiveMap): string {
-  return [map.replicationFactor, ...memberNodes(map).map(({ nodeId }) => nodeId)].join(' ');
+  const members = memberNodes(map).map(({ nodeId }) => nodeId);
+  const returning = map.changesSince(0).nodes.flatMap(({ record }) => (mayReturn(record) ? [record.nodeId] : []));
+  return JSON.stringify([map.replicationFactor, members, returning, map.revoked.length]);
 }
 
 function clusterIdOf(identity: IdentityStore): string {

@@ -1,6 +1,8 @@
 /** One node on a real machine: its data directory, LevelDB, TCP and the machine's clocks. */
 import { randomBytes } from 'node:crypto';
 import { assert } from '../base/assert.ts';
+import { NodeRemoved, removalAdvice } from '../base/removal-notice.ts';
+import { canonicalSerial } from '../base/serial-numbers.ts';
 import type { AdvertiseOrigins, Config } from '../config/config.ts';
 import { dialList } from '../cluster/addresses/dial-list.ts';
 import type { NodeAddresses } from '../cluster/map/descriptors.ts';
@@ -33,6 +35,7 @@ import { systemClock } from './clock.ts';
 import type { NodeParts, NodeTransport, TransportBinding } from './composition.ts';
 import { addressesOfOthers, DirectoryInDoubt, irreplaceable, rebuildSources } from './quarantine/doubt.ts';
 import { advertisedAddresses, withListeners, type Advertised } from './lifecycle/advertised.ts';
+import { isRemoved } from './lifecycle/exclusions.ts';
 import { canRebuild, findOldCopy } from './lifecycle/old-copy.ts';
 import { tellOfRecoveries } from './lifecycle/recoveries.ts';
 import { planJoin, reviewQuarantined, unquarantineCommand, warnIfOnlyInitialMember } from './lifecycle/rejoin.ts';
@@ -84,7 +87,7 @@ export interface RunningNode {
 /**
  * Opens the data directory, listens for peers and starts to take part. Resolves before the cluster is formed or has
  * leaders: see `ready`. A directory that can't be believed is set aside, and the node comes in anew, as one that was emptied (`doubt.ts`).
- * Rejects with one clear line when the directory or a port can't be used.
+ * Rejects with one clear line when the directory or a port can't be used. Never settles for a removed node.
  */
 export function startNode(options: NodeOptions): Promise<RunningNode> {
   return startOrQuarantine(options, { listeners: [] });
@@ -167,6 +170,7 @@ async function startOn(options: NodeOptions, inherited: Inherited): Promise<Runn
     opened.storage = storage;
     const stale = await checkStale(options, { identity, listen });
     if (stale !== undefined) throw inDoubt(stale);
+    if (isRemoved(storedMap(identity), identity)) return await stayRemoved(options, storage);
     await joinIfNeeded(options, { identity, storage, listen });
     reviewQuarantined(config.dataDir, identity, logger);
     warnIfOnlyInitialMember(config, identity, logger);
@@ -199,6 +203,8 @@ async function startOn(options: NodeOptions, inherited: Inherited): Promise<Runn
       rebuild: rebuildNote(config.dataDir),
       onSuperseded: () =>
         failure.report(inDoubt({ kind: 'old copy', reason: 'the cluster has replaced its replicas' })),
+      onRemoved: () => failure.report(new NodeRemoved(removalAdvice(nodeId))),
+      ownSerial: tls && (() => canonicalSerial(tls.certificates.current.certificate.serialNumber)),
       onWhole: () => forgetRebuild(config.dataDir),
     });
     let isMarked = false;
@@ -237,6 +243,13 @@ async function startOn(options: NodeOptions, inherited: Inherited): Promise<Runn
   }
 }
 
+/** Waits to be stopped. If the process exited instead, its supervisor would restart it forever. */
+async function stayRemoved({ config, onWaiting }: NodeOptions, storage: Storage): Promise<never> {
+  await storage.close();
+  onWaiting(removalAdvice(config.nodeId));
+  return new Promise(() => undefined);
+}
+
 function advertisedOf({ config, advertiseOrigins: origins }: NodeOptions, identity: OpenIdentity): Advertised {
   const recorded = storedMap(identity)?.recorded(config.nodeId as NodeId);
   return advertisedAddresses({ config, origins, listeners: identity.listeners(), recorded });
@@ -269,6 +282,7 @@ async function checkStale(
     );
   const reason = await findOldCopy({
     identity,
+    map,
     members,
     lastRun: identity.lastRun(),
     liveCopy: isLiveCopy(dataDir) ? { canRebuild: canRebuild(identity), onWaiting: waitsFor } : undefined,

@@ -60,6 +60,15 @@ export interface TransportHandlers {
    * moment) and refused, because nobody listens at the peer's address. Its process is gone. Only ever a hint.
    */
   onPeerRefused(peer: NodeId): void;
+  /** An attempt to dial the main lane failed. If the peer refused the handshake, `reason` contains what it said. */
+  onDialFailed?(peer: NodeId, reason: string): void;
+}
+
+/** The peers that a node refuses. Each function returns the reason, or undefined. The result may change at any time. */
+export interface Exclusions {
+  ofNode(hello: Pick<Hello, 'nodeId' | 'clusterId'>): string | undefined;
+  /** `serial` is in the form of `canonicalSerial`. */
+  ofCertificate(serial: string): string | undefined;
 }
 
 /** Why a `Transport.request` has no answer. */

@@ -5,6 +5,7 @@
  */
 import type { LiveMap } from '../cluster/map/live-map.ts';
 import {
+  anyStart,
   encodeRecord,
   keyOfRecord,
   metadataPartition,
@@ -46,7 +47,7 @@ export function directoryOf(input: DirectoryInput): Directory | undefined {
   const { incarnation, term } = beginning;
   // What lies at or below it, its log holds already.
   const holds = own.type === 'empty' ? 0 : lastRevision(own.from);
-  const records = [...nodeRecords(input, holds), ...partitionRecords(input, holds), ...replicationRecords(map, holds)];
+  const records = [...nodeRecords(input, holds), ...partitionRecords(input, holds), ...singleRecords(map, holds)];
   const stamp = {
     logTime: own.type === 'empty' ? 0 : own.from.replica.logTime,
     rangeEpoch: map.founding.metadata.epoch,
@@ -85,19 +86,22 @@ function nodeRecords({ map, lost }: DirectoryInput, holds: number): readonly Met
     const node = map.node(nodeId);
     if (node === undefined) return [];
     const { http, peer, labels, weight } = node;
-    return [{ nodeId, http, peer, labels, weight, standing: 'removed', stay, nonce: '' }];
+    // A lost node may rejoin without its data, unless an administrator was removing it.
+    const nonce = node.standing === 'draining' ? '' : anyStart;
+    return [{ nodeId, http, peer, labels, weight, standing: 'removed', stay, nonce }];
   });
   const isLost = (nodeId: NodeId): boolean => lost.some((one) => one.nodeId === nodeId);
   const unheard = nodes.map(({ record }) => record).filter(({ nodeId }) => !isLost(nodeId));
   return [...gone, ...unheard].map((record) => ({ type: 'node', record }));
 }
 
-/** A survivor may have learned of a change of the factor that the recovered log lacks. */
-function replicationRecords(map: LiveMap, holds: number): readonly MetadataRecord[] {
-  const { replication } = map.changesSince(holds);
-  return replication !== undefined && replication.revision > holds
-    ? [{ type: 'replication', record: replication.record }]
-    : [];
+/** A survivor may have learned of a change of the factor, or of a revocation, that the recovered log lacks. */
+function singleRecords(map: LiveMap, holds: number): readonly MetadataRecord[] {
+  const { replication, revocations } = map.changesSince(holds);
+  const records: MetadataRecord[] = [];
+  if (replication && replication.revision > holds) records.push({ type: 'replication', record: replication.record });
+  if (revocations) records.push({ type: 'revocations', record: revocations.record });
+  return records;
 }
 
 function partitionRecords({ map, verdicts }: DirectoryInput, holds: number): readonly MetadataRecord[] {

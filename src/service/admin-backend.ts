@@ -1,5 +1,6 @@
 /** The port through which `AdminService` reaches the node and its cluster. It authorizes nothing. */
 import type {
+  CertificateStatus,
   ChangeOptions,
   ClusterChange,
   ClusterChangeOutcome,
@@ -34,6 +35,8 @@ export interface AdminBackend {
   changeCluster(change: ClusterChange, options: ChangeOptions): Promise<ClusterChangeOutcome>;
   /** The replica moves that are in flight or waiting. */
   operations(deadlineAt: number): Promise<OperationsOutcome>;
+  /** The certificates that the members use, and the revoked ones. Needs no leader. */
+  certificates(): Promise<CertificateStatus>;
   /** The feature levels of all members. Needs no leader. */
   upgradeStatus(): Promise<UpgradeStatus>;
   /** Activates this build's highest feature level. May overrun the deadline by `limits.statusTimeoutMs`. */

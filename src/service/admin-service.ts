@@ -3,6 +3,7 @@
  * authorizes it first, and each change is audited. The others serve the public probes. `AdminBackend` documents the calls.
  */
 import type {
+  CertificateStatus,
   ChangeOptions,
   ClusterChange,
   ClusterChangeOutcome,
@@ -27,6 +28,8 @@ export { metadataPartition } from '../cluster/map/records.ts';
 const changeActions = {
   add_node: 'node.add',
   remove_node: 'node.remove',
+  readmit_node: 'node.readmit',
+  revoke_certificate: 'certificate.revoke',
   rebalance: 'cluster.rebalance',
   set_replicas: 'cluster.replicas',
 } as const;
@@ -90,6 +93,10 @@ export class AdminService {
     return this.#access.check(principal, 'monitor', 'cluster.read') ?? this.#backend.operations(deadlineAt);
   }
 
+  async certificates(principal: Principal): Promise<CertificateStatus | Refusal> {
+    return this.#access.check(principal, 'monitor', 'cluster.read') ?? this.#backend.certificates();
+  }
+
   async upgradeStatus(principal: Principal): Promise<UpgradeStatus | Refusal> {
     return this.#access.check(principal, 'monitor', 'cluster.read') ?? this.#backend.upgradeStatus();
   }
@@ -144,7 +151,10 @@ function targetOf(change: ClusterChange): string | undefined {
     case 'add_node':
       return change.node.nodeId;
     case 'remove_node':
+    case 'readmit_node':
       return change.nodeId;
+    case 'revoke_certificate':
+      return change.serial;
     case 'set_replicas':
       return String(change.factor);
     case 'rebalance':

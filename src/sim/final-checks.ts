@@ -1,4 +1,5 @@
 /** What must hold once the faults have ended. A check advances time as needed and throws a `Violation` if it fails. */
+import { removalAdvice } from '../base/removal-notice.ts';
 import { keyHash } from '../cluster/map/hash.ts';
 import { checkHistory } from '../history/check.ts';
 import { describeViolation } from '../history/describe.ts';
@@ -314,7 +315,8 @@ function firstLeftover({ world, nodes }: Simulation): { violation: Violation; no
     for (const node of nodes) {
       if (node.state() !== 'up' || members.includes(node.nodeId)) continue;
       const stored = node.disk.recordsOf(id);
-      if (stored.length === 0) continue;
+      // A node that was removed while it was unreachable stops with its data.
+      if (stored.length === 0 || node.admin()?.readiness().reasons[0] === removalAdvice(node.nodeId)) continue;
       const what = `${node.nodeId}, which has no replica any more, still stores ${stored.length} records`;
       return { violation: new Violation('destruction', `${what}, ${stored[0] ?? ''} the first`, id), node };
     }

@@ -59,6 +59,10 @@ export class BulkLane {
     else this.#outbound.beat();
   }
 
+  dropRevoked(): void {
+    this.#outbound?.dropRevoked();
+  }
+
   /** The next request dials anew. */
   close(reason: string): void {
     const outbound = this.#outbound;

@@ -3,7 +3,7 @@ import type { TransportConfig } from '../config/config.ts';
 import type { Logger } from '../base/logger.ts';
 import type { Clock } from '../ports/clock.ts';
 import type { NodeId } from '../ports/ids.ts';
-import type { Hello, Lane, TransportHandlers } from '../ports/transport.ts';
+import type { Exclusions, Hello, Lane, TransportHandlers } from '../ports/transport.ts';
 import type { LimitedLog } from './limited-log.ts';
 import type { PeerTls } from './peer-tls.ts';
 
@@ -26,6 +26,7 @@ export interface TransportContext {
   readonly verifyHello: (hello: Hello) => string | undefined;
   /** The IP address from which `peer` is connected to this node, if it is. */
   readonly inboundAddress: (peer: NodeId) => string | undefined;
+  readonly exclusions?: Exclusions | undefined;
   readonly clock: Clock;
   /** Uniform in [0, 1). */
   readonly random: () => number;
@@ -42,7 +43,10 @@ export function helloTo(self: TransportSelf, { to, lane }: { readonly to: NodeId
  * Why not to talk to the sender of `hello`; undefined when all is well. A node that is not formed yet may talk to one
  * that is, because that is how it gets formed; `carriesRaft` decides what they may talk about.
  */
-export function refusalOf(hello: Hello, context: Pick<TransportContext, 'self' | 'verifyHello'>): string | undefined {
+export function refusalOf(
+  hello: Hello,
+  context: Pick<TransportContext, 'self' | 'exclusions' | 'verifyHello'>,
+): string | undefined {
   const self = context.self();
   if (hello.to !== self.nodeId) return `this is node ${self.nodeId}, not ${hello.to}`;
   if (hello.nodeId === self.nodeId) return `node ${self.nodeId} connected to itself, or two nodes have that name`;
@@ -52,7 +56,7 @@ export function refusalOf(hello: Hello, context: Pick<TransportContext, 'self' |
   // A snapshot is Raft's state: what is said below of Raft's messages holds for all that is bulk.
   if (hello.lane === 'bulk' && !carriesRaft(self, hello))
     return 'the bulk lane requires both nodes to be in the same formed cluster';
-  return context.verifyHello(hello);
+  return context.exclusions?.ofNode(hello) ?? context.verifyHello(hello);
 }
 
 /**

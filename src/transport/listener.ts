@@ -11,7 +11,7 @@ import { Connection } from './connection.ts';
 import { carriesRaft, helloTo, refusalOf, type TransportContext } from './context.ts';
 import type { Frame } from './frames.ts';
 import { encodePayload } from './payloads.ts';
-import { createPeerAcceptor, impersonation } from './peer-tls.ts';
+import { createPeerAcceptor, impersonation, revocation } from './peer-tls.ts';
 
 /** The peer listener could not start. `code` is stable; the message names the address for a person. */
 export class ListenError extends Error {
@@ -38,6 +38,7 @@ interface Inbound {
   readonly peer: NodeId;
   readonly lane: Lane;
   readonly incarnation: number;
+  readonly clusterId: string | undefined;
   readonly connection: Connection;
   readonly carriesRaft: boolean;
   /** At the handshake, the peer named no cluster and was unknown here. */
@@ -103,6 +104,14 @@ export class Listener {
     return address?.replace(/^::ffff:(?=\d+\.)/, '');
   }
 
+  dropExcluded(): void {
+    const { exclusions } = this.#context;
+    for (const { peer, clusterId, connection } of [...this.#established]) {
+      const reason = revocation(connection.socket, exclusions) ?? exclusions?.ofNode({ nodeId: peer, clusterId });
+      if (reason !== undefined) connection.close(reason);
+    }
+  }
+
   /** Ends all connections; those on which requests are being answered, once they are. */
   drain(reason: string): void {
     for (const connection of [...this.#pending]) connection.close(reason);
@@ -166,7 +175,9 @@ export class Listener {
     const refusal =
       hello === undefined
         ? 'the first frame must be a hello'
-        : (impersonation(connection.socket, hello.nodeId) ?? refusalOf(hello, this.#context));
+        : (impersonation(connection.socket, hello.nodeId) ??
+          revocation(connection.socket, this.#context.exclusions) ??
+          refusalOf(hello, this.#context));
     if (hello === undefined || refusal !== undefined) {
       const reason = refusal ?? '';
       this.#context.warnings.warn('handshake_failed', 'peer refused', { peer: hello?.nodeId, remote, reason });
@@ -203,6 +214,7 @@ export class Listener {
       peer,
       lane,
       incarnation,
+      clusterId: hello.clusterId,
       connection,
       carriesRaft: carriesRaft(self, hello),
       isStranger: this.#isStranger(hello),

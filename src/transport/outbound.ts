@@ -8,7 +8,7 @@ import type { Hello, Lane, PeerMessage } from '../ports/transport.ts';
 import { Connection, type ConnectionEnd, type SendResult } from './connection.ts';
 import { carriesRaft, helloTo, refusalOf, type TransportContext } from './context.ts';
 import type { Frame } from './frames.ts';
-import { dialsTls } from './peer-tls.ts';
+import { dialsTls, revocation } from './peer-tls.ts';
 import { requestFailure, RequestTable, type EncodedRequest } from './requests.ts';
 
 export interface PeerAddress {
@@ -40,6 +40,8 @@ interface OutboundOptions {
   readonly context: TransportContext;
   readonly handlers: OutboundHandlers;
 }
+
+const resets: readonly string[] = ['ECONNRESET', 'EPIPE', 'closed by the peer'];
 
 export class Outbound {
   readonly #options: OutboundOptions;
@@ -73,6 +75,8 @@ export class Outbound {
     const greet = (): void => {
       if (this.#phase === 'ended') return;
       this.#phase = 'shaking_hands';
+      const revoked = revocation(socket, context.exclusions);
+      if (revoked !== undefined) return this.#refused(revoked);
       this.#connection.sendHello(helloTo(context.self(), { to: address.nodeId, lane }));
     };
     socket.once('connect', () => {
@@ -137,6 +141,12 @@ export class Outbound {
     this.#connection.sendPing();
     this.flush();
     this.#connection.beat();
+  }
+
+  dropRevoked(): void {
+    if (this.#phase !== 'shaking_hands' && !this.up) return;
+    const revoked = revocation(this.#connection.socket, this.#options.context.exclusions);
+    if (revoked !== undefined) this.#refused(revoked);
   }
 
   /** At once, and without a call to `onEnded`. Requests that wait fail. */
@@ -215,7 +225,8 @@ export class Outbound {
     if (kind === 'bad_frame') {
       context.warnings.warn('bad_frame', 'bad frame: connection closed', { peer: nodeId, lane, host, port, reason });
     }
-    if (phase === 'securing') {
+    // A peer that restarts resets connections too. `Peer` warns if that continues.
+    if (phase === 'securing' && !resets.includes(reason)) {
       const message = 'TLS handshake with peer failed; check its certificate and that its tls.peer is not off';
       context.warnings.warn('tls_failed', message, { peer: nodeId, lane, host, port, reason });
     }

@@ -5,12 +5,15 @@
  * counter, so a forged hello could lock the real node out.
  */
 import type { Socket } from 'node:net';
+import type { PeerCertificate } from 'node:tls';
+import { canonicalSerial } from '../base/serial-numbers.ts';
 import type { TlsConfig } from '../config/config.ts';
 import type { Certificates } from '../net/certificates.ts';
 import { isTls } from '../net/listen.ts';
 import { identityProblem } from '../net/peer-identity.ts';
 import { TlsAcceptor } from '../net/tls-acceptor.ts';
 import type { NodeId } from '../ports/ids.ts';
+import type { Exclusions } from '../ports/transport.ts';
 import { reasonToBytes } from './hello.ts';
 import type { LimitedLog } from './limited-log.ts';
 import { frameOverheadBytes, FrameType, sealFrame } from './wire.ts';
@@ -46,6 +49,14 @@ export function createPeerAcceptor(options: {
 /** Returns why an accepted socket may not speak for `nodeId`. Plaintext gets this far only if the mode allows it. */
 export function impersonation(socket: Socket, nodeId: NodeId): string | undefined {
   return isTls(socket) ? identityProblem(socket.getPeerCertificate(), nodeId) : undefined;
+}
+
+/** Returns why the peer's certificate is refused although the CA signed it. Call it only after the TLS handshake. */
+export function revocation(socket: Socket, exclusions: Exclusions | undefined): string | undefined {
+  // A socket that was just destroyed has no certificate.
+  const certificate: Partial<PeerCertificate> | null = isTls(socket) ? socket.getPeerCertificate() : null;
+  const serial = certificate?.serialNumber;
+  return serial === undefined ? undefined : exclusions?.ofCertificate(canonicalSerial(serial));
 }
 
 function refusalFrame(reason: string): Buffer {

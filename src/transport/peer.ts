@@ -8,6 +8,7 @@ import type { Lane, PeerMessage } from '../ports/transport.ts';
 import { BulkLane } from './bulk-lane.ts';
 import type { TransportContext } from './context.ts';
 import { Outbound, type OutboundEnd, type PeerAddress } from './outbound.ts';
+import { dialsTls } from './peer-tls.ts';
 import { encodeRequest, requestFailure } from './requests.ts';
 
 interface PeerRequest {
@@ -22,6 +23,9 @@ type PeerState =
   | { readonly type: 'dialed'; readonly outbound: Outbound }
   | { readonly type: 'closed' };
 
+/** A restart cuts a handshake or two short. A port without TLS cuts them all. */
+const cutsBeforeWarning = 4;
+
 export class Peer {
   readonly bulk: BulkLane;
   readonly #context: TransportContext;
@@ -35,6 +39,8 @@ export class Peer {
   #failures = 1;
   /** An established connection was lost, and nothing since has shown what became of the peer. */
   #lossOpen = false;
+  /** Handshakes in a row that the peer cut short. */
+  #cuts = 0;
   #droppedMessages = 0;
 
   constructor(address: PeerAddress, context: TransportContext) {
@@ -110,6 +116,11 @@ export class Peer {
     this.bulk.beat();
   }
 
+  dropRevoked(): void {
+    this.bulk.dropRevoked();
+    if (this.#state.type === 'dialed') this.#state.outbound.dropRevoked();
+  }
+
   /** Dials now, unless a connection is up or being made. */
   dialNow(): void {
     const state = this.#state;
@@ -151,7 +162,10 @@ export class Peer {
           this.#dialFailures.clear();
           this.#context.handlers.onPeerUp(this.#address.nodeId);
         },
-        onEnded: (end) => this.#onEnded(end),
+        onEnded: (end) => {
+          this.#onEnded(end);
+          if (end.type === 'failed') this.#context.handlers.onDialFailed?.(this.#address.nodeId, end.reason);
+        },
       },
     });
     this.#state = { type: 'dialed', outbound };
@@ -161,6 +175,7 @@ export class Peer {
     const { handlers, config } = this.#context;
     const { nodeId } = this.#address;
     const lossWasOpen = this.#lossOpen;
+    this.#countCuts(end);
     if (end.type !== 'lost') this.#addressFailed(end);
     switch (end.type) {
       case 'lost':
@@ -183,6 +198,15 @@ export class Peer {
         this.#lossOpen = false;
         return this.#dialLater();
     }
+  }
+
+  #countCuts({ type, reason }: OutboundEnd): void {
+    this.#cuts = type === 'cut_short' ? this.#cuts + 1 : 0;
+    if (this.#cuts < cutsBeforeWarning || !dialsTls(this.#context.tls)) return;
+    const { nodeId, host, port } = this.#address;
+    const message =
+      'TLS handshake with peer failed repeatedly; check that it is running and that its tls.peer is not off';
+    this.#context.warnings.warn('tls_failed', message, { peer: nodeId, host, port, reason });
   }
 
   #addressFailed({ type, reason }: OutboundEnd): void {

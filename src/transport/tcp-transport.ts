@@ -3,7 +3,7 @@ import type { TransportConfig } from '../config/config.ts';
 import type { Logger } from '../base/logger.ts';
 import type { Clock } from '../ports/clock.ts';
 import type { NodeId, PartitionId } from '../ports/ids.ts';
-import type { Hello, Lane, PeerMessage, Transport, TransportHandlers } from '../ports/transport.ts';
+import type { Exclusions, Hello, Lane, PeerMessage, Transport, TransportHandlers } from '../ports/transport.ts';
 import type { TransportContext, TransportSelf } from './context.ts';
 import { LimitedLog } from './limited-log.ts';
 import { Listener } from './listener.ts';
@@ -26,6 +26,8 @@ export interface TransportOptions {
    * anything else of that connection is looked at. What must be remembered of the peer is to be durable when this returns.
    */
   readonly verifyHello: (hello: Hello) => string | undefined;
+  /** Checked before `verifyHello`, and again by `dropExcluded`. */
+  readonly exclusions?: Exclusions | undefined;
   readonly clock: Clock;
   /** Uniform in [0, 1): spreads reconnects. */
   readonly random: () => number;
@@ -57,6 +59,8 @@ export interface TcpTransport extends Transport {
    * requests of this node that wait fail with `sent: true`.
    */
   setClusterId(clusterId: string): void;
+  /** Closes the connections that `exclusions` would refuse now. `setPeers` closes those dialed to a removed node. */
+  dropExcluded(): void;
   statistics(): readonly PeerStatistics[];
   /** Waiting requests fail; no handler is called any more. Resolves once all sockets are closed. */
   close(): Promise<void>;
@@ -80,12 +84,21 @@ class TcpNodeTransport implements TcpTransport {
 
   constructor(options: TransportOptions) {
     this.#self = options.self;
-    const { config, tls, verifyHello, clock, random, logger } = options;
+    const { config, tls, verifyHello, exclusions, clock, random, logger } = options;
     const warnings = new LimitedLog(logger, clock);
     const handlers = this.#handlersUntilClosed(options.handlers);
     const inboundAddress = (peer: NodeId): string | undefined => this.#listener.addressOf(peer);
     const ports = { clock, random, logger, warnings };
-    this.#context = { self: () => this.#self, config, tls, handlers, verifyHello, inboundAddress, ...ports };
+    this.#context = {
+      self: () => this.#self,
+      config,
+      tls,
+      handlers,
+      verifyHello,
+      exclusions,
+      inboundAddress,
+      ...ports,
+    };
     // A peer that reaches us is up, and so is its listener, most likely: no need to wait out the delay.
     this.#listener = new Listener(this.#context, {
       onMet: (peer) => this.#peers.get(peer)?.dialNow(),
@@ -128,6 +141,11 @@ class TcpNodeTransport implements TcpTransport {
     const reason = 'the cluster id became known';
     this.#listener.drain(reason);
     for (const peer of this.#peers.values()) peer.redial(reason);
+  }
+
+  dropExcluded(): void {
+    this.#listener.dropExcluded();
+    for (const peer of this.#peers.values()) peer.dropRevoked();
   }
 
   send(to: NodeId, partition: PartitionId, message: PeerMessage): void {
@@ -196,6 +214,9 @@ class TcpNodeTransport implements TcpTransport {
       },
       onPeerRefused: (peer) => {
         if (!this.#closed) handlers.onPeerRefused(peer);
+      },
+      onDialFailed: (peer, reason) => {
+        if (!this.#closed) handlers.onDialFailed?.(peer, reason);
       },
     };
   }

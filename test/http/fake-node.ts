@@ -76,6 +76,7 @@ export class FakeNode implements KvBackend, AdminBackend {
   activeLevel: () => number = () => supportedLevel;
   stats: AdminBackend['stats'] = () => Promise.resolve([{ id: this.nodeId, reachable: true, figures: undefined }]);
   events: AdminBackend['events'] = () => Promise.resolve([]);
+  certificates: AdminBackend['certificates'] = () => Promise.resolve({ nodes: [], revoked: [] });
   upgradeStatus: AdminBackend['upgradeStatus'] = () => Promise.resolve(finalized);
   finalizeUpgrade: AdminBackend['finalizeUpgrade'] = () => Promise.resolve({ type: 'finalized', status: finalized });
   clusterId: () => string | undefined = () => 'c'.repeat(32);

@@ -226,6 +226,7 @@ function nodeWith(partitions: readonly number[]): NodeReadings {
     writesStalled: 3,
     snapshots: { sending: 0, receiving: 0, failing: 0, sentBytes: 6, ended: { installed: 1 }, installed: 1 },
     restoredKeys: 0,
+    revokedCertificates: 0,
     watchers: 0,
     watchQueuedBytes: 0,
     lockWaiters: 0,

@@ -17,9 +17,46 @@ export const changeRouteDescriptions: readonly RouteDescription[] = [
     path: '/v1/cluster/nodes/{id}',
     operations: {
       delete: change('removeNode', 'Remove a node', {
-        description: 'Moves the node’s replicas to other nodes, then removes it from the cluster.',
+        description:
+          'Moves the node’s replicas to other nodes, then removes it from the cluster. Members refuse its id from then on.',
         of: 'nodeId',
         problem: 'not_found',
+      }),
+    },
+  },
+  {
+    path: '/v1/cluster/nodes/{id}/readmit',
+    operations: {
+      post: change('readmitNode', 'Readmit a removed node', {
+        description: 'Lets a removed node id join again, with an empty data directory.',
+        of: 'nodeId',
+        problem: 'not_found',
+      }),
+    },
+  },
+  {
+    path: '/v1/cluster/certificates',
+    operations: {
+      get: {
+        operationId: 'listCertificates',
+        access: 'monitor',
+        tag: 'cluster',
+        summary: 'List the node certificates in use, and the revoked ones',
+        parameters: ['requestId'],
+        answers: [
+          { status: 200, description: 'Their serial numbers.', content: { type: 'json', schema: 'certificates' } },
+        ],
+        problems: [],
+      },
+    },
+  },
+  {
+    path: '/v1/cluster/certificates/revoke',
+    operations: {
+      post: change('revokeCertificate', 'Revoke a node certificate', {
+        description: 'Members close and refuse peer connections that use the certificate. This cannot be undone.',
+        body: { type: 'json', schema: 'revokeCertificate' },
+        problem: 'feature_not_enabled',
       }),
     },
   },

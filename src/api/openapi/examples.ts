@@ -22,6 +22,7 @@ export const requestExamples: RequestBodies = {
   acquireLock: { ttl: '30s', wait: '5s' },
   moveLeader: { nodeId: 'n2' },
   addNode: { nodeId: 'n4', http: 'http://127.0.0.1:7004', peer: '127.0.0.1:7104' },
+  revokeCertificate: { serial: '5F0C6B1E9A7D42C8B3E1F0A2D4C69817' },
   setReplicas: { factor: 3 },
   putRole: { read: ['config/', 'orders/'], write: ['orders/'] },
   createToken: { name: 'prometheus', roles: ['monitor'], ttl: '90d' },

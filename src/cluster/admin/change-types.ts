@@ -8,10 +8,33 @@ export interface NodeAddition extends NodeDescriptor {
   readonly weight: number;
 }
 
+export interface Revocation {
+  /** In the form of `canonicalSerial`. */
+  readonly serial: string;
+  /** Revokes the certificate even if a partition loses its majority. */
+  readonly force: boolean;
+}
+
+export interface RevokedCertificate {
+  readonly serial: string;
+  /** The member that used it when it was revoked, if one did. */
+  readonly nodeId: NodeId | null;
+  /** In ms since 1970. */
+  readonly revokedAtMs: number;
+}
+
+export interface CertificateStatus {
+  /** `serial` is null for a member that is unreachable or has no peer TLS. */
+  readonly nodes: readonly { readonly nodeId: NodeId; readonly reachable: boolean; readonly serial: string | null }[];
+  readonly revoked: readonly RevokedCertificate[];
+}
+
 /** A request to the cluster's controller. */
 export type ClusterChange =
   | { readonly type: 'add_node'; readonly node: NodeAddition }
   | { readonly type: 'remove_node'; readonly nodeId: NodeId }
+  | { readonly type: 'readmit_node'; readonly nodeId: NodeId }
+  | ({ readonly type: 'revoke_certificate' } & Revocation)
   | { readonly type: 'set_replicas'; readonly factor: number }
   | { readonly type: 'rebalance' };
 

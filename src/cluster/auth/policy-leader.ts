@@ -114,8 +114,10 @@ export class PolicyLeader {
   }
 
   async #confirm(request: ConfirmRequest, deadlineAt: number): Promise<Confirmation | undefined> {
-    const { levels, onFailure } = this.#ports;
+    const { map, levels, onFailure } = this.#ports;
     let current = await this.#read(deadlineAt);
+    // Safety: only a member's settings may add tokens. The read has made the map current.
+    if (!memberNodes(map).some(({ nodeId }) => nodeId === request.nodeId)) return undefined;
     const isMissing = current !== undefined && bootstrapPolicy(current.record, request.bootstrap, 0) !== current.record;
     if (isMissing && featureRefusal('auth', levels.active()) === undefined) {
       // The caller's first policy must hold its bootstrap tokens, or it would refuse them with 401.

@@ -4,7 +4,14 @@
  */
 import { isSameAddress } from '../../base/url-scheme.ts';
 import type { NodeId, PartitionId } from '../../ports/ids.ts';
-import type { MapChange, NodeRecord, PartitionRecord, ReplicationRecord, Revised } from './records.ts';
+import type {
+  MapChange,
+  NodeRecord,
+  PartitionRecord,
+  ReplicationRecord,
+  Revised,
+  RevocationsRecord,
+} from './records.ts';
 import { createPartitionMap, type MapNode, type PartitionMap } from './partition-map.ts';
 import { compareText } from '../placement/ring.ts';
 import type { NodeAddresses, PartitionDescriptor } from './descriptors.ts';
@@ -18,6 +25,7 @@ export class LiveMap implements PartitionMap {
   readonly #listeners: (() => void)[] = [];
   readonly #addressListeners: (() => void)[] = [];
   #replication: Revised<ReplicationRecord> | undefined;
+  #revocations: Revised<RevocationsRecord> | undefined;
   #current: PartitionMap;
 
   constructor(founding: PartitionMap) {
@@ -33,6 +41,10 @@ export class LiveMap implements PartitionMap {
   /** Safety: a change never touches `founding`, from which every replica derives its group's initial voters. */
   get replicationFactor(): number {
     return this.#current.replicationFactor;
+  }
+
+  get revoked(): RevocationsRecord['certificates'] {
+    return this.#revocations?.record.certificates ?? [];
   }
 
   get nodes(): PartitionMap['nodes'] {
@@ -67,6 +79,11 @@ export class LiveMap implements PartitionMap {
     return { nodeId, http, peer, labels, weight, standing };
   }
 
+  /** Undefined for an initial member about which nothing has changed. */
+  nodeRecord(nodeId: NodeId): Revised<NodeRecord> | undefined {
+    return this.#nodes.get(nodeId);
+  }
+
   announced(nodeId: NodeId): NodeAddresses | undefined {
     return this.#announced.get(nodeId);
   }
@@ -95,13 +112,16 @@ export class LiveMap implements PartitionMap {
   }
 
   /** Takes what is newer than what is known, in any order and from anybody who knows it. Returns whether anything was. */
-  take({ nodes, partitions, replication }: MapChange): boolean {
+  take({ nodes, partitions, replication, revocations }: MapChange): boolean {
     const newerNodes = takeNewer(this.#nodes, ({ nodeId }) => nodeId, nodes);
     const newerPartitions = takeNewer(this.#partitions, ({ id }) => id, partitions);
     const isNewFactor = replication !== undefined && replication.revision > (this.#replication?.revision ?? 0);
     if (isNewFactor) this.#replication = replication;
-    if (newerNodes === 0 && newerPartitions === 0 && !isNewFactor) return false;
-    this.#current = this.#build(Math.max(this.epoch, newerNodes, newerPartitions, replication?.revision ?? 0));
+    const isNewList = revocations !== undefined && revocations.revision > (this.#revocations?.revision ?? 0);
+    if (isNewList) this.#revocations = revocations;
+    if (newerNodes === 0 && newerPartitions === 0 && !isNewFactor && !isNewList) return false;
+    const revisions = [newerNodes, newerPartitions, replication?.revision ?? 0, revocations?.revision ?? 0];
+    this.#current = this.#build(Math.max(this.epoch, ...revisions));
     for (const listener of this.#listeners) listener();
     return true;
   }
@@ -116,6 +136,7 @@ export class LiveMap implements PartitionMap {
       nodes: [...this.#nodes.values()].filter(isNewer),
       partitions: [...this.#partitions.values()].filter(isNewer),
       ...(this.#replication && { replication: this.#replication }),
+      ...(this.#revocations && isNewer(this.#revocations) && { revocations: this.#revocations }),
     };
   }
 

@@ -88,8 +88,11 @@ export class MapExchange {
   }
 
   register(server: RpcRegistry): void {
-    const { map, transport } = this.#ports;
-    server.register(mapSinceRpc, ({ epoch }) => map.changesSince(epoch));
+    const { map, nodeId, transport } = this.#ports;
+    // A removed node may have learned of its removal without the records before it, which the caller would then skip too.
+    server.register(mapSinceRpc, ({ epoch }) =>
+      map.node(nodeId)?.standing === 'removed' ? null : map.changesSince(epoch),
+    );
     server.register(mapNewerRpc, ({ epoch }, from) => {
       if (epoch <= map.epoch) return null;
       if (transport.connected(from)) void this.#ask(from);

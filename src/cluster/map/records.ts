@@ -6,8 +6,8 @@
 import { isReplicationFactor } from '../../base/replication.ts';
 import type { ReplicaId } from '../../raft/types.ts';
 import type { NodeId, PartitionId, ReplicaDescriptor } from '../../ports/ids.ts';
-import { isCount, isFields, isNodeId, isPartitionId, type Fields } from '../../rpc/shapes.ts';
-import type { MoveReason } from '../admin/change-types.ts';
+import { fieldsOf, isCount, isFields, isNodeId, isPartitionId, type Fields } from '../../rpc/shapes.ts';
+import type { MoveReason, RevokedCertificate } from '../admin/change-types.ts';
 import { decodePolicy, type Policy } from '../auth/policy.ts';
 import type { NodeDescriptor } from './descriptors.ts';
 
@@ -29,7 +29,7 @@ export interface NodeRecord extends NodeDescriptor {
    * the stay before (`incarnationOf`), so that nobody takes an emptied node for an old copy, or an old copy for the new one.
    */
   readonly stay: number;
-  /** Of the start that is to be let in, while `joining`; empty otherwise. */
+  /** The start that may be admitted: a particular one while `joining`, `anyStart` or none while `removed`. Otherwise empty. */
   readonly nonce: string;
 }
 
@@ -70,7 +70,13 @@ export interface ReplicationRecord {
   readonly factor: number;
 }
 
+/** The node certificates that members refuse. It only grows. */
+export interface RevocationsRecord {
+  readonly certificates: readonly RevokedCertificate[];
+}
+
 export type MetadataRecord =
+  | { readonly type: 'revocations'; readonly record: RevocationsRecord }
   | { readonly type: 'replication'; readonly record: ReplicationRecord }
   | { readonly type: 'level'; readonly record: LevelRecord }
   | { readonly type: 'policy'; readonly record: Policy }
@@ -90,6 +96,7 @@ export interface MapChange {
   readonly nodes: readonly Revised<NodeRecord>[];
   readonly partitions: readonly Revised<PartitionRecord>[];
   readonly replication?: Revised<ReplicationRecord>;
+  readonly revocations?: Revised<RevocationsRecord>;
 }
 
 const staysApart = 2 ** 20;
@@ -107,6 +114,14 @@ export function stayOf(incarnation: number): number {
 /** In place of a start's nonce: no start of the node's earlier stays is taken any more, as it was given up for lost. */
 export const givenUpNonce = 'f'.repeat(32);
 
+/** Lets a removed node join again. It is a nonce, not a new field, so that older nodes pass it on with the map. */
+export const anyStart = '*';
+
+/** Whether a removed node may join again: an administrator has readmitted it, or a forced recovery removed it. */
+export function mayReturn({ standing, nonce }: NodeRecord): boolean {
+  return standing === 'removed' && nonce === anyStart;
+}
+
 export function nodeKey(nodeId: NodeId): Buffer {
   return Buffer.from(`node/${nodeId}`);
 }
@@ -121,6 +136,7 @@ export function moveKey(partition: PartitionId): Buffer {
 
 const balanceKey = Buffer.from('balance/wanted');
 const replicationKey = Buffer.from('replication/factor');
+const revocationsKey = Buffer.from('revocations/certificates');
 export const levelKey = Buffer.from('level/cluster');
 export const policyKey = Buffer.from('auth/policy');
 
@@ -136,6 +152,8 @@ export function keyOfRecord({ type, record }: MetadataRecord): Buffer {
       return balanceKey;
     case 'replication':
       return replicationKey;
+    case 'revocations':
+      return revocationsKey;
     case 'level':
       return levelKey;
     case 'policy':
@@ -171,6 +189,7 @@ const decoders: ReadonlyMap<string, (fields: Fields) => MetadataRecord | undefin
   ['move', (fields) => tagged('move', toMoveRecord(fields))],
   ['level', (fields) => tagged('level', toLevelRecord(fields))],
   ['replication', (fields) => tagged('replication', toReplicationRecord(fields))],
+  ['revocations', (fields) => tagged('revocations', toRevocationsRecord(fields))],
   ['auth', (fields) => tagged('policy', decodePolicy(fields))],
   ['balance', ({ sinceMs }) => tagged('balance', isCount(sinceMs) ? { sinceMs } : undefined)],
 ]);
@@ -239,6 +258,15 @@ function toReplicationRecord({ factor }: Fields): ReplicationRecord | undefined 
   return isReplicationFactor(factor) ? { factor } : undefined;
 }
 
+function toRevocationsRecord({ certificates }: Fields): RevocationsRecord | undefined {
+  return Array.isArray(certificates) && certificates.every(isRevoked) ? { certificates } : undefined;
+}
+
+function isRevoked(value: unknown): value is RevokedCertificate {
+  const { serial, nodeId, revokedAtMs } = fieldsOf(value);
+  return typeof serial === 'string' && (nodeId === null || isNodeId(nodeId)) && isCount(revokedAtMs);
+}
+
 function toMoveRecord(fields: Fields): MoveRecord | undefined {
   const { partition, target, reason, sinceMs } = fields;
   if (!isPartitionId(partition) || !Array.isArray(target) || !target.every(isNodeId)) return undefined;
@@ -247,8 +275,8 @@ function toMoveRecord(fields: Fields): MoveRecord | undefined {
 }
 
 /** As it travels between nodes and lies in a node's cache: plain values, which msgpack and JSON carry. */
-export function encodeMapChange({ nodes, partitions, replication }: MapChange): Fields {
-  return { nodes, partitions, ...(replication && { replication }) };
+export function encodeMapChange({ nodes, partitions, replication, revocations }: MapChange): Fields {
+  return { nodes, partitions, ...(replication && { replication }), ...(revocations && { revocations }) };
 }
 
 /** Undefined when malformed. */
@@ -257,9 +285,11 @@ export function decodeMapChange(payload: unknown): MapChange | undefined {
   const nodes = decodeList(payload['nodes'], toNodeRecord);
   const partitions = decodeList(payload['partitions'], toPartitionRecord);
   if (nodes === undefined || partitions === undefined) return undefined;
-  if (payload['replication'] === undefined) return { nodes, partitions };
   const replication = decodeRevised(payload['replication'], toReplicationRecord);
-  return replication && { nodes, partitions, replication };
+  const revocations = decodeRevised(payload['revocations'], toRevocationsRecord);
+  if (replication === undefined && payload['replication'] !== undefined) return undefined;
+  if (revocations === undefined && payload['revocations'] !== undefined) return undefined;
+  return { nodes, partitions, ...(replication && { replication }), ...(revocations && { revocations }) };
 }
 
 function decodeList<T>(list: unknown, toRecord: (fields: Fields) => T | undefined): readonly Revised<T>[] | undefined {

@@ -8,6 +8,7 @@
  * the emptied node for an old copy, nor an old copy of its disk for the new node.
  */
 import type { Logger } from '../../base/logger.ts';
+import { removalNotice } from '../../base/removal-notice.ts';
 import { isSameAddress } from '../../base/url-scheme.ts';
 import type { PlacementConfig } from '../../config/config.ts';
 import type { Clock } from '../../ports/clock.ts';
@@ -21,7 +22,7 @@ import type { NodeAddition } from '../admin/change-types.ts';
 import { joinAdmitRpc, joinStateRpc, type JoinState, type Tombstone } from './join-messages.ts';
 import { allPartitions, placementOf, placementWithout } from './placements.ts';
 import { memberNodes, onlyCopiesOn } from '../map/partition-map.ts';
-import { incarnationOf, levelKey, type MoveRecord, type NodeRecord, type Revised } from '../map/records.ts';
+import { incarnationOf, levelKey, mayReturn, type MoveRecord, type NodeRecord, type Revised } from '../map/records.ts';
 import type { MetadataState } from './state.ts';
 import { removeUnlistedLearner } from './unlisted-learners.ts';
 import type { MetadataWriter, RecordChange } from './writer.ts';
@@ -77,9 +78,13 @@ export class Admission {
 
   /** Looks who is there; changes nothing. */
   async check(node: NodeAddition, deadlineAt: number): Promise<Found | Unfit> {
-    const { map, state: records, transport, contact, nodeId: self } = this.#ports;
+    const { map, state: records, transport, contact, cluster, nodeId: self } = this.#ports;
     const { nodeId, peer, http } = node;
-    const revision = records.nodes.get(nodeId)?.revision ?? 0;
+    const { record: known, revision = 0 } = records.nodes.get(nodeId) ?? {};
+    if (known?.standing === 'removed' && !mayReturn(known)) {
+      const notice = removalNotice({ nodeId, clusterId: cluster.clusterId(), revision });
+      return { refused: `${notice}: an administrator must first run "flotilla node readmit ${nodeId}"`, mayPass: true };
+    }
     const others = memberNodes(map).filter((other) => other.nodeId !== nodeId);
     const clash = others.find((other) => other.peer === peer || isSameAddress(other.http, http));
     if (clash !== undefined) {

@@ -1,5 +1,6 @@
 /** What any node may ask of the controller, wherever it is: changes of the cluster, and which moves are under way. */
 import { isReplicationFactor } from '../../base/replication.ts';
+import { isSerial } from '../../base/serial-numbers.ts';
 import type { NodeId } from '../../ports/ids.ts';
 import { isUnanswered, type LeaderQuestions, type Question } from '../routing/leader-questions.ts';
 import { isCount, isFields, isNodeId, isPartitionId, type Fields } from '../../rpc/shapes.ts';
@@ -102,13 +103,16 @@ function decodeAsked({ change, dryRun }: Fields): Asked | undefined {
   return decoded === undefined || typeof dryRun !== 'boolean' ? undefined : { change: decoded, dryRun };
 }
 
-function decodeChange({ type, nodeId, node, factor }: Fields): ClusterChange | undefined {
+function decodeChange({ type, nodeId, node, factor, serial, force }: Fields): ClusterChange | undefined {
   switch (type) {
     case 'rebalance':
       return { type };
     case 'set_replicas':
       return isReplicationFactor(factor) ? { type, factor } : undefined;
+    case 'revoke_certificate':
+      return isSerial(serial) ? { type, serial, force: force === true } : undefined;
     case 'remove_node':
+    case 'readmit_node':
       return isNodeId(nodeId) ? { type, nodeId } : undefined;
     case 'add_node': {
       const decoded = isFields(node) ? decodeNode(node) : undefined;

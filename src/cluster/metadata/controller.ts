@@ -39,7 +39,16 @@ import {
   type Target,
 } from './placements.ts';
 import { Plans } from './plans.ts';
-import { metadataPartition, type MoveRecord, type NodeRecord } from '../map/records.ts';
+import { notWritten, withoutMoves } from './outcomes.ts';
+import type { Revocations } from './revocations.ts';
+import {
+  anyStart,
+  mayReturn,
+  metadataPartition,
+  type MoveRecord,
+  type NodeRecord,
+  type Revised,
+} from '../map/records.ts';
 import { removeUnlistedLearner } from './unlisted-learners.ts';
 import type { Written } from './writer.ts';
 import { LevelRaiser, type LevelRaiserPorts } from '../features/level-raiser.ts';
@@ -50,6 +59,7 @@ export interface ControllerPorts
   readonly config: Pick<Config, 'placement' | 'raft'>;
   readonly levels: AdmissionPorts['levels'] & LevelRaiserPorts['levels'];
   readonly levelExchange: LevelRaiserPorts['levelExchange'];
+  readonly revocations: Pick<Revocations, 'revoke'>;
   readonly replicas: Pick<LocalReplicas, 'leader' | 'execute'>;
   /** What each node that answers says of its replicas. */
   readonly reports: () => Promise<StatusReports>;
@@ -166,23 +176,21 @@ export class Controller {
       case 'add_node':
         return this.#add(change.node, options);
       case 'remove_node':
-        return this.#oneAfterTheOther(async () => {
-          if (!(await this.#isRead(options.deadlineAt))) return undefined;
-          return this.#remove(change.nodeId, options);
-        });
+        return this.#inTurn(options, () => this.#remove(change.nodeId, options));
+      case 'readmit_node':
+        return this.#inTurn(options, () => this.#readmit(change.nodeId, options));
+      case 'revoke_certificate':
+        return this.#inTurn(options, () => this.#ports.revocations.revoke(change, options));
       case 'set_replicas':
-        return this.#oneAfterTheOther(async () => {
-          if (!(await this.#isRead(options.deadlineAt))) return undefined;
-          return this.#setReplicas(change.factor, options);
-        });
+        return this.#inTurn(options, () => this.#setReplicas(change.factor, options));
       case 'rebalance':
         return this.#rebalance(options);
     }
   }
 
-  /** Removals and factor changes may be valid singly but not together, so each is checked after the previous write. */
-  #oneAfterTheOther<T>(work: () => Promise<T>): Promise<T> {
-    const done = this.#removal.then(work);
+  /** These changes may be valid singly but not together, so each is checked after the previous write. */
+  #inTurn<T>({ deadlineAt }: ChangeOptions, work: () => Promise<T>): Promise<T | undefined> {
+    const done = this.#removal.then(async () => ((await this.#isRead(deadlineAt)) ? work() : undefined));
     this.#removal = done.catch(() => undefined);
     return done;
   }
@@ -197,12 +205,13 @@ export class Controller {
     const plan = summaryOf(this.#cluster(), planFor(this.#cluster(), { balance: true, coming }));
     if (dryRun) return { type: 'accepted', plan };
     const begun = await this.#admission.begin(node, found, deadlineAt);
-    return begun ? { type: 'accepted', plan } : this.#notWritten();
+    return begun ? { type: 'accepted', plan } : notWritten;
   }
 
   async #remove(nodeId: NodeId, { dryRun, deadlineAt }: ChangeOptions): Promise<ClusterChangeOutcome> {
     const { map, state, writer } = this.#ports;
-    const node = map.node(nodeId);
+    const [node, known] = [map.node(nodeId), state.nodes.get(nodeId)];
+    if (known !== undefined && mayReturn(known.record)) return this.#setNonce(known, '', { dryRun, deadlineAt });
     if (node === undefined || node.standing === 'removed') {
       return { type: 'not_found', detail: `There is no node named ${nodeId} in this cluster.` };
     }
@@ -211,11 +220,29 @@ export class Controller {
     const plan = summaryOf(this.#cluster(), planFor(this.#cluster(), { balance: false, leaving: nodeId }));
     if (dryRun || node.standing === 'draining') return { type: 'accepted', plan };
     const { http, peer, labels, weight } = node;
-    const known = state.nodes.get(nodeId);
     const standing = node.standing === 'joining' ? 'removed' : 'draining';
     const record: NodeRecord = { nodeId, http, peer, labels, weight, standing, stay: map.stayOf(nodeId), nonce: '' };
     const put = { type: 'put', record: { type: 'node', record }, revision: known?.revision ?? 0 } as const;
-    return (await writer.write([put], deadlineAt)) === 'written' ? { type: 'accepted', plan } : this.#notWritten();
+    return (await writer.write([put], deadlineAt)) === 'written' ? { type: 'accepted', plan } : notWritten;
+  }
+
+  /** Only lifts the ban. The node then joins like a wiped member, and `#remove` restores the ban until it has. */
+  async #readmit(nodeId: NodeId, options: ChangeOptions): Promise<ClusterChangeOutcome> {
+    const { map, state } = this.#ports;
+    const known = state.nodes.get(nodeId);
+    if (known?.record.standing === 'removed') return this.#setNonce(known, anyStart, options);
+    return map.node(nodeId) === undefined
+      ? { type: 'not_found', detail: `There is no removed node named ${nodeId}. A new node needs no readmission.` }
+      : { type: 'refused', detail: `${nodeId} is still a member: only a removed node can be readmitted` };
+  }
+
+  async #setNonce(
+    { record, revision }: Revised<NodeRecord>,
+    nonce: string,
+    { dryRun, deadlineAt }: ChangeOptions,
+  ): Promise<ClusterChangeOutcome> {
+    const put = { type: 'put', record: { type: 'node', record: { ...record, nonce } }, revision } as const;
+    return dryRun || (await this.#ports.writer.write([put], deadlineAt)) === 'written' ? withoutMoves() : notWritten;
   }
 
   /** Only records the target. The planner and the moves do the rest, starting with the metadata group. */
@@ -232,7 +259,7 @@ export class Controller {
       [{ type: 'put', record, revision: state.replication?.revision ?? 0 }],
       deadlineAt,
     );
-    if (written !== 'written') return this.#notWritten();
+    if (written !== 'written') return notWritten;
     logger.info({ from: cluster.replicationFactor, to: factor }, 'replication factor set');
     return { type: 'accepted', plan };
   }
@@ -241,19 +268,12 @@ export class Controller {
     const { state } = this.#ports;
     const plan = summaryOf(this.#cluster(), planFor(this.#cluster(), { balance: true }));
     if (dryRun || state.balance !== undefined) return { type: 'accepted', plan };
-    return (await this.#startRebalance(deadlineAt)) === 'written' ? { type: 'accepted', plan } : this.#notWritten();
+    return (await this.#startRebalance(deadlineAt)) === 'written' ? { type: 'accepted', plan } : notWritten;
   }
 
   #startRebalance(deadlineAt: number): Promise<Written> {
     const record = { type: 'balance', record: { sinceMs: this.#now() } } as const;
     return this.#ports.writer.write([{ type: 'put', record, revision: 0 }], deadlineAt);
-  }
-
-  #notWritten(): ClusterChangeOutcome {
-    return {
-      type: 'unknown',
-      detail: 'the change was not confirmed: check the nodes and operations before retrying',
-    };
   }
 
   #plan(delayMs: number): void {

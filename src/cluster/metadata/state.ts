@@ -17,6 +17,7 @@ import {
   type PartitionRecord,
   type ReplicationRecord,
   type Revised,
+  type RevocationsRecord,
 } from '../map/records.ts';
 
 export interface MetadataStateOptions {
@@ -36,6 +37,7 @@ export class MetadataState {
   readonly moves = new Map<PartitionId, Revised<MoveRecord>>();
   balance: Revised<BalanceRecord> | undefined;
   replication: Revised<ReplicationRecord> | undefined;
+  revocations: Revised<RevocationsRecord> | undefined;
   level: Revised<LevelRecord> | undefined;
   policy: Revised<Policy> | undefined;
   readonly #options: MetadataStateOptions;
@@ -114,13 +116,14 @@ export class MetadataState {
     this.moves.clear();
     this.balance = undefined;
     this.replication = undefined;
+    this.revocations = undefined;
     this.level = undefined;
     this.policy = undefined;
   }
 
   #take(writes: readonly StateWrite[]): void {
     const change = { nodes: [] as Revised<NodeRecord>[], partitions: [] as Revised<PartitionRecord>[] };
-    let replication: Revised<ReplicationRecord> | undefined;
+    let singles: Pick<MapChange, 'replication' | 'revocations'> | undefined;
     for (const write of writes) {
       if (write.type === 'delete') this.#forget(write.key);
       if (write.type !== 'put') continue;
@@ -130,8 +133,11 @@ export class MetadataState {
       if (decoded.type === 'balance') {
         this.balance = { record: decoded.record, revision };
       } else if (decoded.type === 'replication') {
-        replication = { record: decoded.record, revision };
-        this.replication = replication;
+        this.replication = { record: decoded.record, revision };
+        singles = { ...singles, replication: this.replication };
+      } else if (decoded.type === 'revocations') {
+        this.revocations = { record: decoded.record, revision };
+        singles = { ...singles, revocations: this.revocations };
       } else if (decoded.type === 'level') {
         this.level = { record: decoded.record, revision };
       } else if (decoded.type === 'policy') {
@@ -146,7 +152,7 @@ export class MetadataState {
         change.partitions.push({ record: decoded.record, revision });
       }
     }
-    if (replication !== undefined) this.#options.onMapChange({ ...change, replication });
+    if (singles !== undefined) this.#options.onMapChange({ ...change, ...singles });
     else if (change.nodes.length + change.partitions.length > 0) this.#options.onMapChange(change);
   }
 

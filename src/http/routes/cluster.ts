@@ -6,6 +6,7 @@ import { isRefusal, type Refusal } from '../../service/refusal.ts';
 import { failure, refusalFailure } from '../failure.ts';
 import { clusterStatusFor } from '../member-urls.ts';
 import { keyInJson, parsePathKey } from '../parse/key.ts';
+import { certificateRoutes } from './certificates.ts';
 import { leaderRoute } from './leader.ts';
 import { monitorRoutes } from './monitor.ts';
 import { maybeRefuseQuery } from './no-query.ts';
@@ -41,6 +42,7 @@ export const clusterRoutes: readonly Route[] = [
     },
   },
   ...nodeRoutes,
+  ...certificateRoutes,
   rebalanceRoute,
   replicasRoute,
   operationsRoute,

@@ -13,7 +13,9 @@ import type { Route } from './route.ts';
 
 export const nodeRoutes: readonly Route[] = [
   { path: '/v1/cluster/nodes', access: 'join', operation: 'change_cluster', methods: ['POST'], answer: addNode },
-  { path: '/v1/cluster/nodes/', access: 'admin', operation: 'change_cluster', methods: ['DELETE'], answer: removeNode },
+  // Before the route whose variable rest would match it.
+  nodeRoute('/v1/cluster/nodes/{id}/readmit', 'POST', 'readmit_node'),
+  nodeRoute('/v1/cluster/nodes/', 'DELETE', 'remove_node'),
 ];
 
 async function addNode(context: FrontContext, exchange: Exchange, _: string, memory: RequestMemory): Promise<void> {
@@ -28,18 +30,17 @@ async function addNode(context: FrontContext, exchange: Exchange, _: string, mem
   await changeCluster(context, exchange, { change: { type: 'add_node', node }, call });
 }
 
-async function removeNode(
-  context: FrontContext,
-  exchange: Exchange,
-  variable: string,
-  memory: RequestMemory,
-): Promise<void> {
-  const call = await readBareCall(exchange, context.config.limits, memory);
-  if (call.type === 'aborted') return exchange.abandon();
-  if (call.type === 'failure') return exchange.problem(call);
-  const nodeId = parseNodeId(variable);
-  if (nodeId === undefined) return exchange.problem(failure('not_found', 'There is no node with this id.'));
-  await changeCluster(context, exchange, { change: { type: 'remove_node', nodeId }, call });
+/** A change that needs only the node id in the path. */
+function nodeRoute(path: string, method: string, type: 'remove_node' | 'readmit_node'): Route {
+  const answer: Route['answer'] = async (context, exchange, variable, memory) => {
+    const call = await readBareCall(exchange, context.config.limits, memory);
+    if (call.type === 'aborted') return exchange.abandon();
+    if (call.type === 'failure') return exchange.problem(call);
+    const nodeId = parseNodeId(variable);
+    if (nodeId === undefined) return exchange.problem(failure('not_found', 'There is no node with this id.'));
+    await changeCluster(context, exchange, { change: { type, nodeId }, call });
+  };
+  return { path, access: 'admin', operation: 'change_cluster', methods: [method], answer };
 }
 
 const nodeIdShape = new RegExp(nodeIdPattern);

@@ -1,8 +1,9 @@
-/** Holds the HTTP port while a node waits to rejoin its cluster, so that probes and clients learn why. */
+/** Holds the HTTP port while a node waits to rejoin its cluster or after its removal, so that probes and clients learn why. */
 import { problem, problemContentType } from '../../api/errors.ts';
 import type { Config } from '../../config/config.ts';
 import { assert } from '../../base/assert.ts';
 import type { Logger } from '../../base/logger.ts';
+import { removalAdvice } from '../../base/removal-notice.ts';
 import { createHttpServer, interceptConnections, listen } from '../../net/listen.ts';
 import type { FrontContext } from '../front-context.ts';
 import { createClientAcceptor } from './client-tls.ts';
@@ -40,7 +41,8 @@ export async function startWaitingServer(options: {
     request.resume().once('end', () => {
       if (path === '/livez') return send(200, { status: 'ok', nodeId });
       if (path === '/readyz') return send(503, { status: 'not_ready', nodeId, reasons: [reason()] });
-      const detail = `Node ${nodeId} is waiting to rejoin its cluster. Use another node, or see GET /readyz for the cause.`;
+      const state = reason() === removalAdvice(nodeId) ? 'was removed from' : 'is waiting to rejoin';
+      const detail = `Node ${nodeId} ${state} its cluster. Use another node, or see GET /readyz for the cause.`;
       const refusal = problem({ code: 'no_leader', detail, requestId: requestIds.next() });
       const cursor = eventSourceCursor(request);
       if (cursor === undefined) send(503, refusal, problemContentType);

@@ -1,5 +1,6 @@
 /** Explains, on `/readyz` and in the log, why a node that is not ready cannot find its cluster. */
 import type { Logger } from '../../base/logger.ts';
+import { findRemovalNotice, removalAdvice } from '../../base/removal-notice.ts';
 import type { Readiness } from '../../cluster/admin/status-types.ts';
 import type { Clock } from '../../ports/clock.ts';
 import type { PeerStatistics } from '../../transport/tcp-transport.ts';
@@ -9,6 +10,9 @@ const logEveryMs = 3000;
 
 /** `advertised` is this node's peer address. */
 export function connectivityProblems(peers: readonly PeerStatistics[], advertised: string): string[] {
+  // A node with data stops serving at such a notice. A wiped one keeps dialing, so that a readmission takes effect.
+  const removal = findRemovalNotice(peers.flatMap(({ failures }) => failures).join());
+  if (removal !== undefined) return [removalAdvice(removal.nodeId)];
   const unreachable = peers.filter(({ connected, failures }) => !connected && failures.length > 0);
   const problems = unreachable
     .slice(0, namedPeersMax)

@@ -14,19 +14,23 @@
 import type { LimitsConfig } from '../../config/config.ts';
 import type { Logger } from '../../base/logger.ts';
 import type { DialTarget } from '../../cluster/addresses/dial-list.ts';
+import type { LiveMap } from '../../cluster/map/live-map.ts';
 import { memberNodes, type MapNode } from '../../cluster/map/partition-map.ts';
 import { storedMap } from '../../cluster/map/stored-map.ts';
 import type { Clock } from '../../ports/clock.ts';
 import type { IdentityStore, PeerIncarnation } from '../../ports/identity.ts';
 import type { NodeId } from '../../ports/ids.ts';
 import type { NodeTransport, TransportBinding } from '../composition.ts';
+import { exclusionsOf, isRemoved, takeRemovalNotice } from './exclusions.ts';
 import { laterStart, memberSeenRpc, seenAnswer, verifyIncarnation } from './incarnations.ts';
 import { tryCall } from '../../rpc/rpc.ts';
 import { RpcServer } from '../../rpc/server.ts';
 import { supportedLevel } from '../../base/feature-levels.ts';
 
 export interface OldCopyOptions {
-  readonly identity: Pick<IdentityStore, 'identity' | 'peer' | 'savePeer'>;
+  readonly identity: Pick<IdentityStore, 'identity' | 'peer' | 'savePeer' | 'saveMap'>;
+  /** The stored map. If a member says that this node was removed, the check stores that and ends. */
+  readonly map?: LiveMap | undefined;
   readonly members: readonly DialTarget[];
   readonly startTransport: (
     binding: TransportBinding,
@@ -64,7 +68,7 @@ export function canRebuild(identity: Pick<IdentityStore, 'identity' | 'map'>): b
 
 /** Resolves with the reason to quarantine the directory, if there is one. Rejects if it cannot listen. */
 export async function findOldCopy(options: OldCopyOptions): Promise<string | undefined> {
-  const { identity, members, startTransport, clock, limits, logger, liveCopy } = options;
+  const { identity, map, members, startTransport, clock, limits, logger, liveCopy } = options;
   if (members.length === 0) return undefined;
   const { nodeId, incarnation, nonce, formation } = identity.identity();
   const clusterId = formation.phase === 'unformed' ? null : formation.clusterId;
@@ -86,6 +90,11 @@ export async function findOldCopy(options: OldCopyOptions): Promise<string | und
     logger.info({ unheard: [...unheard] }, 'some members did not respond to the check for a stale data directory');
     finish(undefined);
   };
+  map?.onChange(() => {
+    if (!isRemoved(map, identity)) return;
+    identity.saveMap(map.changesSince(0));
+    finish(undefined);
+  });
   const server = new RpcServer(startingReason);
   server.register(memberSeenRpc, (request, from) => {
     if (isForeign(request.clusterId)) throw new Error(startingReason);
@@ -99,7 +108,9 @@ export async function findOldCopy(options: OldCopyOptions): Promise<string | und
       onPeerUp: (peer) => void ask(peer),
       onPeerDown: () => undefined,
       onPeerRefused: () => undefined,
+      onDialFailed: (_peer, reason) => map && takeRemovalNotice(map, identity, reason),
     },
+    exclusions: map && exclusionsOf(map, identity),
     verifyHello: (hello) =>
       isForeign(hello.clusterId)
         ? `node ${hello.nodeId} belongs to another cluster`

@@ -54,6 +54,7 @@ export class Attachment {
           link.dial();
         }
       },
+      dropExcluded: () => this.#network.dropExcluded(this),
       close: () => {
         this.#network.leave(this);
         return Promise.resolve();
@@ -71,7 +72,8 @@ export class Attachment {
     if (this.#closed) return false;
     if (hello.clusterId !== undefined && this.clusterId !== undefined && hello.clusterId !== this.clusterId)
       return false;
-    return this.endpoint.binding.verifyHello(hello) === undefined;
+    const { exclusions, verifyHello } = this.endpoint.binding;
+    return (exclusions?.ofNode(hello) ?? verifyHello(hello)) === undefined;
   }
 
   isOpen(): boolean {

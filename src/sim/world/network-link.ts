@@ -104,6 +104,8 @@ export class Link {
     const peer = this.#network.attachment(this.#to);
     if (peer === undefined || this.#over || !this.#owner.isOpen() || !peer.isOpen()) return;
     if (this.#isBlocked()) return;
+    const excluded = peer.endpoint.binding.exclusions?.ofNode(this.#owner.hello(this.#to));
+    if (excluded !== undefined) return this.#owner.endpoint.binding.handlers.onDialFailed?.(this.#to, excluded);
     if (!peer.accepts(this.#owner.hello(this.#to)) || !this.#owner.accepts(peer.hello(nodeId))) return;
     this.#peer = peer;
     this.#carriesRaft = this.#owner.clusterId !== undefined && peer.clusterId !== undefined;

@@ -100,6 +100,14 @@ export class Network {
     for (const other of this.#endpoints.values()) other.redial(nodeId);
   }
 
+  /** Breaks the connections to `listener` from the nodes that it now refuses. */
+  dropExcluded(listener: Attachment): void {
+    const { nodeId, binding } = listener.endpoint;
+    for (const other of this.#endpoints.values()) {
+      if (binding.exclusions?.ofNode(other.hello(nodeId)) !== undefined) other.lose(nodeId, 'closed by the peer');
+    }
+  }
+
   attachment(nodeId: NodeId): Attachment | undefined {
     return this.#endpoints.get(nodeId);
   }

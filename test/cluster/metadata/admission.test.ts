@@ -260,8 +260,8 @@ describe('a node that was a member and comes with nothing', () => {
     },
   );
 
-  test('one that was removed and returns has another stay', async () => {
-    await world.record({ type: 'node', record: nodeRecord('n4', { standing: 'removed', stay: 3 }) });
+  test('one that was removed and readmitted has another stay', async () => {
+    await world.record({ type: 'node', record: nodeRecord('n4', { standing: 'removed', stay: 3, nonce: '*' }) });
     await world.asked('n4');
     expect(world.known()).toMatchObject({ standing: 'joining', stay: 4 });
   });

@@ -18,6 +18,7 @@ export class ControllerWorld extends MetadataWorld {
   readonly controller = new Controller({
     ...this.ports(),
     levelExchange: { raiseAll: () => expect.unreachable('no raise was begun') },
+    revocations: { revoke: () => expect.unreachable('nothing is revoked') },
     reports: () => Promise.resolve(this.#reports()),
     onFailure: (error) => void this.failures.push(error),
   });

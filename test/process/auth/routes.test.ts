@@ -34,6 +34,12 @@ const samples: Readonly<Record<string, Sample>> = {
   'GET /v1/locate/': ['token', (key) => [`/v1/locate/${key}`]],
   'POST /v1/cluster/nodes': ['join', () => ['/v1/cluster/nodes?dry_run=true', {}]],
   'DELETE /v1/cluster/nodes/': ['admin', () => ['/v1/cluster/nodes/n3?dry_run=true']],
+  'POST /v1/cluster/nodes/{id}/readmit': ['admin', () => ['/v1/cluster/nodes/n3/readmit?dry_run=true']],
+  'GET /v1/cluster/certificates': ['monitor'],
+  'POST /v1/cluster/certificates/revoke': [
+    'admin',
+    () => ['/v1/cluster/certificates/revoke?dry_run=true', { serial: 'AB' }],
+  ],
   'POST /v1/cluster/rebalance': ['admin', () => ['/v1/cluster/rebalance?dry_run=true']],
   'PUT /v1/cluster/replicas': ['admin', () => ['/v1/cluster/replicas?dry_run=true', { factor: 3 }]],
   'POST /v1/cluster/upgrade/finalize': ['admin'],

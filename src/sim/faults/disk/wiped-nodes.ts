@@ -5,6 +5,7 @@
  * The guarantees cover one wiped node at a time: every group must have removed the replicas of the previous one, and
  * must keep a majority. The checkers treat the wiped replicas as permanently down.
  */
+import { findRemovalNotice } from '../../../base/removal-notice.ts';
 import type { NodeId } from '../../../ports/ids.ts';
 import type { Happened } from '../../report.ts';
 import type { SimNode } from '../../world/sim-node.ts';
@@ -97,6 +98,9 @@ class WipedNodes implements FaultHooks {
           const detail = 'detail' in outcome ? outcome.detail : '';
           world.trace.text(`again ${outcome.type}`);
           world.trace.note(() => `${nodeId} asks to rejoin: ${outcome.type} ${detail}`);
+          if (findRemovalNotice(detail) === undefined) return;
+          const readmission = admin.changeCluster({ type: 'readmit_node', nodeId }, options);
+          asked.counted(readmission).catch((error: unknown) => world.violated(error));
         },
         (error: unknown) => world.violated(error),
       );
