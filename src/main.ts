@@ -15,6 +15,7 @@ import type { Logger } from './base/logger.ts';
 import type { Metrics } from './metrics/metrics.ts';
 import type { StorageMeter } from './metrics/ports.ts';
 import type { Certificates } from './net/certificates.ts';
+import { fitToMemory } from './node/cache-sizes.ts';
 import { systemClock } from './node/clock.ts';
 import { fitToDescriptors } from './node/descriptor-budget.ts';
 import type { NodeOptions, RunningNode } from './node/node.ts';
@@ -28,8 +29,9 @@ const closeTimeoutMs = 5000;
 ignoreBrokenPipes();
 hostNames.use(lookUpIsolated);
 await runCommandLine(process.argv.slice(2), (start) => {
-  const { config, notices } = fitToDescriptors(start.config);
-  return runNode({ ...start, config, notices: [...start.notices, ...notices] });
+  const fitted = fitToDescriptors(start.config);
+  const { config, notices } = fitToMemory(fitted.config);
+  return runNode({ ...start, config, notices: [...start.notices, ...fitted.notices, ...notices] });
 });
 
 /** The process lives until it is asked to stop, or the node can't go on. */
