@@ -25,7 +25,7 @@ const long = [
 
 /** These starve next to another file, so they run last and one at a time. */
 const serial =
-  /^(process\/(bank|client-load|crash|bad-input|move-kills|overload|lease-faults)|cluster\/placement\/planner-scale)$/;
+  /^(process\/(bank|client-load|crash|bad-input|move-kills|overload|lease-faults|host-loss)|cluster\/placement\/planner-scale)$/;
 
 /**
  * These leave child processes, environment variables or patched modules behind, so each gets a process of its own. The
