@@ -14,6 +14,7 @@ const nodeStats: JsonSchema = object(
     uptimeMs: count,
     timeMs: { ...count, description: 'The node’s clock, in milliseconds since the Unix epoch.' },
     memoryBytes: count,
+    storage: object({ cachedKeysMax: count, tables: count, openTablesMax: count }),
     disk: object({ freeBytes: count, totalBytes: count }),
     descriptors: object({ open: count, limit: count }),
     certificate: object({ expiresAt: time }),

@@ -107,6 +107,8 @@ export interface NodeStats {
   /** The node's clock, in milliseconds since the Unix epoch. */
   readonly timeMs?: number;
   readonly memoryBytes?: number;
+  /** The node's LevelDB tables, and the numbers of keys and tables beyond which requests slow down. */
+  readonly storage?: { readonly cachedKeysMax: number; readonly tables: number; readonly openTablesMax: number };
   readonly disk?: { readonly freeBytes: number; readonly totalBytes: number };
   readonly descriptors?: { readonly open: number; readonly limit: number };
   /** When the node's certificate or one of its issuers expires, whichever is first. Absent without TLS. */

@@ -191,7 +191,10 @@ async function startOn(options: NodeOptions, inherited: Inherited): Promise<Runn
       storage,
       disk,
       mergeCycle: storage.mergeCycle,
-      figures: options.figures,
+      figures: () => {
+        const measured = options.figures?.();
+        return measured && { ...measured, storage: storage.capacity() };
+      },
       admission,
       onDiskChange: (isLow) => storage.saveSpace(isLow),
       onDiskFull: full.report,

@@ -7,6 +7,7 @@ import { FlotillaError } from '../../src/client/flotilla-error.ts';
 
 const [GiB, dayMs, nowMs] = [1024 ** 3, 86_400_000, 1_900_000_000_000];
 const ids = ['n1', 'n2', 'n3'];
+const storage = { cachedKeysMax: 5_000_000, tables: 10, openTablesMax: 5000 };
 const fsyncs = (...counts: number[]) => ({ seconds: { bounds: [0.005, 0.05, 0.25, 1], counts } });
 const expiring = (days: number) => ({ expiresAt: new Date(nowMs + days * dayMs) });
 const failure = (code: FlotillaError['code']) =>
@@ -31,7 +32,7 @@ interface Changes {
 function observation(changes: Changes): Observation {
   const each = <Item>(make: (id: string) => Item, change: object | undefined): Item[] =>
     ids.map((id) => ({ ...make(id), ...(id === 'n2' && change) }));
-  const node = { peer: 'peer:1', labels: {}, state: 'up', leads: 1, replicas: 1 } as const;
+  const node = { labels: {}, state: 'up', leads: 1, replicas: 1 } as const;
   const replica = { role: 'follower', matchIndex: 1, lag: 0, state: 'ok' } as const;
   const replicas = each((nodeId) => ({ nodeId, ...replica }), changes.replica);
   const partition = { id: 1, range: [0, 1], leader: 'n1', term: 1, commitIndex: 1, appliedIndex: 1 } as const;
@@ -41,6 +42,7 @@ function observation(changes: Changes): Observation {
     timeMs: nowMs,
     disk: { freeBytes: 50 * GiB, totalBytes: 100 * GiB },
     descriptors: { open: 100, limit: 65_536 },
+    storage,
     certificate: expiring(100),
     auth: { ...auth, ...changes.auth },
     fsync: fsyncs(990, 5, 4, 1, 0),
@@ -49,7 +51,10 @@ function observation(changes: Changes): Observation {
     status: {
       clusterId: 'c',
       name: 'test',
-      nodes: each((nodeId) => ({ nodeId, http: `https://${nodeId}.test`, ...node }), changes.node),
+      nodes: each(
+        (nodeId) => ({ nodeId, http: `https://${nodeId}.test`, peer: `${nodeId}.peer:1`, ...node }),
+        changes.node,
+      ),
       partitions: [{ ...partition, replicas, ...changes.partition }],
       replication: { target: 3, achieved: 3, pending: changes.pending ?? 0 },
     },
@@ -107,6 +112,11 @@ it.each<[Changes, RegExp]>([
   [{ stats: { fsync: fsyncs(900, 0, 0, 0, 100) } }, /^warn fsync: .*p99 off the scale/],
   [{ stats: { descriptors: { open: 50, limit: 1024 } } }, /^warn descriptors: n2: 50 of 1,024 .*65536/],
   [{ stats: { descriptors: { open: 40_000, limit: 65_536 } } }, /^warn descriptors: .*131072/],
+  [{ stats: { storage: { ...storage, tables: 5001 } } }, /^warn capacity: n2: 5,001 tables.*LimitNOFILE/],
+  [
+    { stats: { storage: { ...storage, cachedKeysMax: 9 } }, partition: { keys: 10 } },
+    /^warn capacity: n2: 10 keys.*storage\.headerCacheBytes/,
+  ],
   [{ stats: { timeMs: nowMs + 5000 } }, /^warn clocks: n2 is 5 s ahead of n1.*NTP/],
 ])('%j gives one finding, with advice', (changes, expected) => {
   expect(problems(changes)).toEqual([expect.stringMatching(expected)]);
@@ -130,5 +140,5 @@ it.each([
   const all = { stats: failure(code), upgrade: failure(code) };
   const [first, ...skipped] = problems({ all, partition: { leader: null } });
   expect(first).toMatch(/^fail redundancy/);
-  expect(skipped).toEqual(Array(7).fill(expect.stringMatching(`^skip .*${advice}`)));
+  expect(skipped).toEqual(Array(8).fill(expect.stringMatching(`^skip .*${advice}`)));
 });

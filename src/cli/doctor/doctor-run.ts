@@ -4,8 +4,10 @@ import { trustedCas } from '../../client/tls.ts';
 import { credentialsOf } from '../client-credentials.ts';
 import { exitCodes, line, print, printLines, withStore, type ClientWords } from '../client-session.ts';
 import { escapeField } from '../terminal-text.ts';
+import { capacity } from './capacity-check.ts';
 import { reachability, redundancy, versions } from './cluster-checks.ts';
 import { fail, type Finding } from './finding.ts';
+import { hosts } from './host-check.ts';
 import { certificates, clocks, descriptors, disk, fsync } from './node-checks.ts';
 import { observe, type Observation } from './observe.ts';
 import { tokens } from './token-check.ts';
@@ -20,10 +22,12 @@ type NamedFinding = Finding & { readonly check: string };
 const checks = {
   reachability,
   redundancy,
+  hosts,
   versions,
   certificates: withTrust(certificates),
   tokens,
   disk,
+  capacity,
   fsync,
   descriptors,
   clocks,

@@ -25,6 +25,8 @@ export interface NodeFigures extends Counters {
   readonly memoryBytes: number;
   readonly disk?: { readonly freeBytes: number; readonly totalBytes: number } | undefined;
   readonly descriptors?: { readonly open: number; readonly limit: number } | undefined;
+  readonly storage?:
+    { readonly cachedKeysMax: number; readonly tables: number; readonly openTablesMax: number } | undefined;
   readonly transactions?:
     { readonly conflicts: number; readonly unresolved: number; readonly oldestMs: number } | undefined;
   readonly certificateExpiresAtMs?: number | undefined;
@@ -71,6 +73,7 @@ function decodeFigures(payload: unknown): NodeFigures | undefined {
     ...process,
     disk: decodeCounts(fields['disk'], 'freeBytes', 'totalBytes'),
     descriptors: decodeCounts(fields['descriptors'], 'open', 'limit'),
+    storage: decodeCounts(fields['storage'], 'cachedKeysMax', 'tables', 'openTablesMax'),
     transactions: decodeCounts(fields['transactions'], 'conflicts', 'unresolved', 'oldestMs'),
     certificateExpiresAtMs: isWallMs(certificateExpiresAtMs) ? certificateExpiresAtMs : undefined,
     tls: decodeTls(fields['tls']),

@@ -1,0 +1,39 @@
+/** Whether a node holds more keys than its header cache covers, or more tables than it keeps open. */
+import { FlotillaError } from '../../client/connect.ts';
+import { formatCount } from '../progress.ts';
+import { statsMissing } from './cluster-checks.ts';
+import { orOk, skip, warn, type Check } from './finding.ts';
+
+const MiB = 1024 * 1024;
+/** An entry of the header cache, with room to grow by half. */
+const advisedBytesPerKey = 45;
+
+export const capacity: Check = ({ status: { partitions }, stats }) => {
+  if (stats instanceof FlotillaError) return [statsMissing(stats)];
+  const nodes = stats.flatMap(({ id, storage }) => {
+    if (storage === undefined) return [];
+    const hosted = partitions.filter(({ replicas }) => replicas.some(({ nodeId }) => nodeId === id));
+    const keys = hosted.reduce((sum, partition) => sum + (partition.keys ?? 0), 0);
+    const use = Math.max(keys / (storage.cachedKeysMax || 1), storage.tables / storage.openTablesMax);
+    return { id, keys, use, ...storage };
+  });
+  const [fullest] = nodes.toSorted((one, other) => other.use - one.use);
+  if (fullest === undefined) return [skip('no node reports it', 'Upgrade the nodes.')];
+  return orOk(
+    nodes.flatMap(({ id, keys, cachedKeysMax, tables, openTablesMax }) => [
+      keys > cachedKeysMax &&
+        warn(
+          `${id}: ${formatCount(keys)} keys, but its header cache covers ${formatCount(cachedKeysMax)}`,
+          `Writes slow down. Raise storage.headerCacheBytes to ${Math.ceil((keys * advisedBytesPerKey) / MiB) * MiB}, ` +
+            'and the memory limit with it, or add nodes.',
+        ),
+      tables > openTablesMax &&
+        warn(
+          `${id}: ${formatCount(tables)} tables, but it keeps only ${formatCount(openTablesMax)} open`,
+          'Reads slow down. Raise the open file limit (ulimit -n or LimitNOFILE) or storage.tableBytesMax, or add nodes.',
+        ),
+    ]),
+    `${fullest.id}: ${formatCount(fullest.keys)} of ${formatCount(fullest.cachedKeysMax)} keys, ` +
+      `${formatCount(fullest.tables)} of ${formatCount(fullest.openTablesMax)} tables`,
+  );
+};
