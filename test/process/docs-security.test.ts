@@ -143,6 +143,19 @@ describe('a cluster from the quick start', () => {
     await run(security.block('Remove a node').replaceAll('n4', 'n5'));
   });
 
+  // Before any renewal, so that the open connections of n2 use the certificate in its directory.
+  test('revokes a certificate, and takes the node back with a new one', async () => {
+    const [revoke = '', ...rest] = tls.block('Revoke a certificate').split('\n');
+    const { serialNumber } = await site.served(2);
+    // A revocation is refused while a partition depends on the node.
+    await vi.waitFor(() => run(revoke), patiently);
+    await site.expectState('n2', 'down');
+    const revoked = new RegExp(`^n2 +0*${serialNumber.replace(/^0+/, '')} +revoked`, 'im');
+    expect(await run(rest.join('\n'))).toMatch(revoked);
+    await site.expectState('n2', 'up');
+    await site.expectWrites(2);
+  });
+
   test('renews its certificates', async () => {
     expect(await renewAndCopy()).toContain('Renewed n1, n2, n3 in');
     for (const n of [1, 2, 3]) await site.expectServed(n, `cluster/n${n}/cert.pem`);
