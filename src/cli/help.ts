@@ -34,6 +34,7 @@ export const helpGroups: Readonly<Record<string, Examples>> = {
       'flotilla lease get "$id" --keys',
       'flotilla lease list',
       'flotilla lease revoke "$id"',
+      'flotilla lease revoke --owner "$token_id"',
     ],
   },
   'Back up and migrate': {
