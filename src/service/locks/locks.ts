@@ -49,6 +49,8 @@ export interface ListLocksRequest {
 const reservedWaiters = 256;
 
 export class Locks {
+  /** The requests in flight that try or wait for a lock. */
+  waiters = 0;
   grants = 0;
   readonly #ports: ServicePorts;
   readonly #access: KeyAccess;
@@ -66,11 +68,6 @@ export class Locks {
     this.#memory = memory;
     this.#queues = new LockQueues(ports, memory);
     this.#renewals = new Renewals(ports);
-  }
-
-  /** The requests in flight that try or wait for a lock. */
-  get waiters(): number {
-    return this.#waitersByName.total;
   }
 
   /** Repeating a request with the same lease keeps its place and its value, and returns the same grant. */
@@ -143,6 +140,7 @@ export class Locks {
   }
 
   #count(name: string, owner: string, change: number): void {
+    this.waiters += change;
     this.#waitersByName.add(name, change);
     this.#waitersByOwner.add(owner, change);
   }
