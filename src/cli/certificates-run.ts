@@ -21,7 +21,11 @@ export async function runCertificateList(words: ClientWords): Promise<void> {
     const inUse = status.nodes
       .filter(({ serial }) => !status.revoked.some((revoked) => revoked.serial === serial))
       .map(({ nodeId, reachable, serial }) => {
-        return [nodeId, serial ?? '-', serial !== null ? 'in use' : reachable ? 'no peer TLS' : 'unreachable'];
+        return [
+          nodeId,
+          serial ?? '-',
+          serial !== null ? 'in use' : reachable ? 'no peer TLS' : 'unreachable or not upgraded',
+        ];
       });
     const revoked = status.revoked.map(({ nodeId, serial, revokedAt }) => {
       return [nodeId ?? '-', serial, `revoked ${revokedAt.toISOString()}`];

@@ -277,3 +277,11 @@ test('a replication factor that only a survivor has learned is written to the re
   const bodies = decided(surveys, twoOf).directory?.entries.map(({ body }) => Buffer.from(body).toString('latin1'));
   expect(bodies?.join()).toMatch(/replication\/factor.*\{"factor":5\}/s);
 });
+
+test('a revocation that only a survivor has learned is written to the recovered metadata group', () => {
+  const certificates = [{ serial: 'AB', nodeId: null, revokedAtMs: 1 }];
+  const map: MapChange = { ...noRecords, revocations: { record: { certificates }, revision: 50 } };
+  const surveys = left(...others).map((one) => (one.nodeId === third ? one : { ...one, map }));
+  const bodies = decided(surveys, twoOf).directory?.entries.map(({ body }) => Buffer.from(body).toString('latin1'));
+  expect(bodies?.join()).toMatch(/revocations\/certificates.*"serial":"AB"/s);
+});
