@@ -64,7 +64,7 @@ describe.skipIf(browserMissing() !== undefined)('the console', () => {
     await tab.page.evaluate(`{
       const real = fetch;
       const broken = new ReadableStream({ start: (c) => c.enqueue(new Uint8Array(9)), pull: (c) => c.error(new TypeError()) });
-      fetch = async (path, options) => (path.startsWith('/v1/backup') ? new Response(broken) : real(path, options));
+      fetch = async (path, options) => (String(path).includes('v1/backup') ? new Response(broken) : real(path, options));
     }`);
     await press('Download backup');
     await sees('The backup was interrupted, so no file was saved');
