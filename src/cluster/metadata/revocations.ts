@@ -83,7 +83,7 @@ export class Revocations {
       return { type: 'refused', detail: `${loss}. ${advice}` };
     }
     const accepted = withoutMoves([
-      ...holders.map((nodeId) => `${nodeId} is cut off until it has a new certificate`),
+      ...holders.map((nodeId) => `${nodeId} cannot connect to peers until it has a new certificate`),
       ...(holders.length === 0 ? ['no reachable member uses this certificate now'] : []),
       ...(lost.length > 0 ? [loss] : []),
     ]);
