@@ -13,7 +13,7 @@ import { findRemovalNotice, NodeRemoved, removalAdvice } from './base/removal-no
 import type { WaitingServer } from './http/server/waiting-server.ts';
 import type { Logger } from './base/logger.ts';
 import type { Metrics } from './metrics/metrics.ts';
-import type { StorageMeter } from './metrics/ports.ts';
+import type { StorageMeter } from './ports/meters.ts';
 import type { Certificates } from './net/certificates.ts';
 import { fitToMemory } from './node/cache-sizes.ts';
 import { systemClock } from './node/clock.ts';

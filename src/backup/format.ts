@@ -9,7 +9,7 @@
  * Readers ignore unknown fields. A change that an older reader must not ignore needs a new version.
  */
 import { asBuffer } from '../base/bytes.ts';
-import { fieldsOf, isCount, type Fields } from '../rpc/shapes.ts';
+import { fieldsOf, isCount, type Fields } from '../base/shapes.ts';
 
 export const formatName = 'flotilla-backup';
 export const formatVersion = 1;

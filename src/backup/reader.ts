@@ -1,6 +1,6 @@
 /** Reads and verifies a backup file as a stream. Memory is bounded by the longest line. */
 import { createHash } from 'node:crypto';
-import { fieldsOf, isCount, type Fields } from '../rpc/shapes.ts';
+import { fieldsOf, isCount, type Fields } from '../base/shapes.ts';
 import { BackupError, corrupt, truncated } from './backup-error.ts';
 import { decompress, type ByteSource } from './decompress.ts';
 import {

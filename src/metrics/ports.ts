@@ -3,6 +3,7 @@
  * All words that become labels come from closed sets, or from who is a member of the cluster.
  */
 import type { ReplicaStatus } from '../cluster/admin/status-types.ts';
+import type { SnapshotReadings } from '../ports/meters.ts';
 import type { ReplicaQueues } from '../replica/options.ts';
 import type { ErrorCode } from '../api/errors.ts';
 
@@ -81,12 +82,6 @@ export interface FrontMetrics {
   scrape(): Promise<Exposition>;
 }
 
-/** Told of each synced batch of a database. */
-export interface StorageMeter {
-  /** A batch begins to be written. Returns what to call once it is durable. */
-  batchBegun(database: 'log' | 'state', batch: { readonly items: number; readonly bytes: number }): () => void;
-}
-
 /** What the node below the front knows at the moment of a scrape. What is called a total has only ever grown since this start of the node. */
 export interface NodeReadings {
   readonly ready: boolean;
@@ -144,18 +139,6 @@ export interface AuthReadings {
   readonly policyAgeMs: number | undefined;
   readonly requests: Readonly<Record<string, number>>;
   readonly auditSuppressed: Readonly<Record<string, number>>;
-}
-
-export interface SnapshotReadings {
-  readonly sending: number;
-  readonly receiving: number;
-  /** Outgoing transfers that keep failing. */
-  readonly failing: number;
-  readonly sentBytes: number;
-  /** Transfers that came to an end, by what came of them. */
-  readonly ended: Readonly<Record<string, number>>;
-  /** States that replicas here took over. */
-  readonly installed: number;
 }
 
 export interface PeerReading {

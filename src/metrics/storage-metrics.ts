@@ -1,7 +1,7 @@
 /** Synced batches: how long they took, and what was in them. */
 import type { Registry } from 'prom-client';
 import type { Histogram } from '../cluster/admin/node-stats.ts';
-import type { StorageMeter } from './ports.ts';
+import type { StorageMeter } from '../ports/meters.ts';
 import { TalliedHistogram, type Tally } from './tallies.ts';
 
 type Database = 'log' | 'state';

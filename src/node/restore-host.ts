@@ -19,7 +19,8 @@ import type { PartitionId } from '../ports/ids.ts';
 import type { Storage } from '../ports/storage.ts';
 import type { Replica } from '../replica/replica.ts';
 import type { RpcRegistry } from '../rpc/server.ts';
-import { isBytes, isCount, type Fields } from '../rpc/shapes.ts';
+import { isCount, type Fields } from '../base/shapes.ts';
+import { isBytes } from '../rpc/shapes.ts';
 import {
   blocked,
   type AttemptCall,

@@ -1,7 +1,8 @@
 /** A survey as a file, to be carried to the other survivors: all of them decide by the same surveys. */
 import { parseFounding } from '../cluster/bootstrap/founding.ts';
 import { decodeMapChange, encodeMapChange } from '../cluster/map/records.ts';
-import { isCount, isFields, isNodeId, isPartitionId, type Fields } from '../rpc/shapes.ts';
+import { isCount, isFields, type Fields } from '../base/shapes.ts';
+import { isNodeId, isPartitionId } from '../rpc/shapes.ts';
 import { decodeConfiguration, encodeConfiguration } from '../raft/configuration.ts';
 import type { LogIndex, ReplicaId, Term } from '../raft/types.ts';
 import type { NodeId } from '../ports/ids.ts';

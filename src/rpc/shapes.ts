@@ -1,22 +1,7 @@
 /** Type guards for peer payloads, which arrive as arbitrary msgpack values. */
+import { isCount, type Fields } from '../base/shapes.ts';
 import type { BetweenReplicas, NodeId, PartitionId } from '../ports/ids.ts';
 import type { ReplicaId, Term } from '../raft/types.ts';
-
-export type Fields = Readonly<Record<string, unknown>>;
-
-export function isFields(value: unknown): value is Fields {
-  return typeof value === 'object' && value !== null && !Array.isArray(value) && !(value instanceof Uint8Array);
-}
-
-/** For destructuring: any other value has no fields. */
-export function fieldsOf(value: unknown): Fields {
-  return isFields(value) ? value : {};
-}
-
-/** An integer from 0 to 2^53 - 1. */
-export function isCount(value: unknown): value is number {
-  return Number.isSafeInteger(value) && (value as number) >= 0;
-}
 
 export function isBytes(value: unknown): value is Uint8Array {
   return value instanceof Uint8Array;

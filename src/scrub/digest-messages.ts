@@ -4,7 +4,8 @@
  */
 import type { ReplicaId } from '../raft/types.ts';
 import type { BetweenReplicas } from '../ports/ids.ts';
-import { idOf, isBetweenReplicas, isBytesUpTo, isCount, isFields, isReplicaId, type Fields } from '../rpc/shapes.ts';
+import { isCount, isFields, type Fields } from '../base/shapes.ts';
+import { idOf, isBetweenReplicas, isBytesUpTo, isReplicaId } from '../rpc/shapes.ts';
 import type { StateDigest } from '../ports/storage.ts';
 import type { Rpc } from '../rpc/rpc.ts';
 

@@ -1,7 +1,7 @@
 /** Snapshots between this node and others: which replica needs one, which is sent one, and what is kept for them. */
 import type { Config } from '../config/config.ts';
 import type { Logger } from '../base/logger.ts';
-import type { SnapshotReadings } from '../metrics/ports.ts';
+import type { SnapshotReadings } from '../ports/meters.ts';
 import { encodeConfiguration } from '../raft/configuration.ts';
 import type { LogIndex } from '../raft/types.ts';
 import { foundingConfiguration } from '../replica/founding.ts';
@@ -16,7 +16,6 @@ import { SnapshotReceiver } from './snapshot-receiver.ts';
 import { SnapshotSender } from './snapshot-sender.ts';
 import { TransferFailures } from './transfer-failures.ts';
 import type { PartitionMap } from '../cluster/map/partition-map.ts';
-import type { DiskWatch } from '../node/admission/disk-watch.ts';
 import type { RpcRegistry } from '../rpc/server.ts';
 
 export interface SnapshotHostOptions {
@@ -27,7 +26,8 @@ export interface SnapshotHostOptions {
   readonly clock: Clock;
   readonly logger: Logger;
   readonly replica: (partition: PartitionId) => Replica | undefined;
-  readonly disks: Pick<DiskWatch, 'refusal'>;
+  /** `refusal` says why the disk cannot take this many more bytes, or returns undefined if it can. */
+  readonly disks: { refusal(bytes: number): string | undefined };
   /** A record of this node's own could not be believed. */
   readonly onFailure: (error: unknown) => void;
 }

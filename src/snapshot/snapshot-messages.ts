@@ -8,7 +8,8 @@
 import type { MachineState } from '../kv/types.ts';
 import type { SnapshotId } from '../ports/snapshot.ts';
 import type { LogIndex, Term } from '../raft/types.ts';
-import { idOf, isBetweenReplicas, isBytes, isBytesUpTo, isCount, isFields, type Fields } from '../rpc/shapes.ts';
+import { isCount, isFields, type Fields } from '../base/shapes.ts';
+import { idOf, isBetweenReplicas, isBytes, isBytesUpTo } from '../rpc/shapes.ts';
 import type { Rpc } from '../rpc/rpc.ts';
 
 /** 'snapshot.begin'. */

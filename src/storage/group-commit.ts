@@ -1,6 +1,6 @@
 import { assert } from '../base/assert.ts';
 import { Numbered } from '../base/lists.ts';
-import type { StorageMeter } from '../metrics/ports.ts';
+import type { StorageMeter } from '../ports/meters.ts';
 import type { StorageConfig } from '../config/config.ts';
 import type { DueKey, MachineState, RememberedAt, StateReader, StateWrite } from '../kv/types.ts';
 import { noReplica, type LogIndex, type LogReader, type ReplicaId } from '../raft/types.ts';

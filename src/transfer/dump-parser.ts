@@ -1,6 +1,6 @@
 /** Detects the format of a dump from its first object, decodes its records, and checks that none is missing. */
 import { formatName as backupFormatName } from '../backup/format.ts';
-import type { Fields } from '../rpc/shapes.ts';
+import type { Fields } from '../base/shapes.ts';
 import { checkEtcdShape, isEtcdResponse, nestedField } from './etcd-response.ts';
 import { encodingCheck, exportFormatName, exportFormatVersion } from './export-format.ts';
 import { InputError, quoted, unknownFormat, type Place } from './input-error.ts';

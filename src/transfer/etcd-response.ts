@@ -1,5 +1,5 @@
 /** Checks what remains of an etcd response once its records are read. Keys anywhere else in it would be lost. */
-import type { Fields } from '../rpc/shapes.ts';
+import type { Fields } from '../base/shapes.ts';
 import { InputError, quoted, unknownFormat } from './input-error.ts';
 
 const knownFields = ['header', 'kvs', 'count', 'more'];

@@ -1,6 +1,6 @@
 /** Decodes one record of each format. A field that is unknown is an error, because ignoring it could lose data. */
 import { explainDuration, parseTtl, ttlMsMax } from '../api/ttl.ts';
-import type { Fields } from '../rpc/shapes.ts';
+import type { Fields } from '../base/shapes.ts';
 import { InputError, quoted } from './input-error.ts';
 
 export interface DecodedRecord {

@@ -15,7 +15,7 @@ import type { Logger } from '../../base/logger.ts';
 import type { Transport } from '../../ports/transport.ts';
 import { tryCall, type Rpc } from '../../rpc/rpc.ts';
 import type { RpcRegistry } from '../../rpc/server.ts';
-import { fieldsOf, isCount } from '../../rpc/shapes.ts';
+import { fieldsOf, isCount } from '../../base/shapes.ts';
 import type { NodeAddresses } from '../map/descriptors.ts';
 import { haveSameAddresses, type LiveMap } from '../map/live-map.ts';
 import { stayOf } from '../map/records.ts';

@@ -14,7 +14,8 @@ import type {
 } from '../../raft/types.ts';
 import type { PartitionId } from '../../ports/ids.ts';
 import { isUnanswered, type LeaderQuestions, type Question, type Unanswered } from '../routing/leader-questions.ts';
-import { isBytes, isCount, isFields, isNodeId, type Fields } from '../../rpc/shapes.ts';
+import { isCount, isFields, type Fields } from '../../base/shapes.ts';
+import { isBytes, isNodeId } from '../../rpc/shapes.ts';
 import type { LocalReplicas } from '../routing/local-replicas.ts';
 import type { RpcRegistry } from '../../rpc/server.ts';
 

@@ -2,7 +2,7 @@
 import type { CertificateTrust } from '../../base/certificate-trust.ts';
 import type { NodeId } from '../../ports/ids.ts';
 import type { Rpc } from '../../rpc/rpc.ts';
-import { fieldsOf, isCount } from '../../rpc/shapes.ts';
+import { fieldsOf, isCount } from '../../base/shapes.ts';
 
 /** `counts[i]` values were above `bounds[i - 1]` and at most `bounds[i]`. One more count holds those above all bounds. */
 export interface Histogram {
@@ -26,9 +26,11 @@ export interface NodeFigures extends Counters {
   readonly disk?: { readonly freeBytes: number; readonly totalBytes: number } | undefined;
   readonly descriptors?: { readonly open: number; readonly limit: number } | undefined;
   readonly storage?:
-    { readonly cachedKeysMax: number; readonly tables: number; readonly openTablesMax: number } | undefined;
+    | { readonly cachedKeysMax: number; readonly tables: number; readonly openTablesMax: number }
+    | undefined;
   readonly transactions?:
-    { readonly conflicts: number; readonly unresolved: number; readonly oldestMs: number } | undefined;
+    | { readonly conflicts: number; readonly unresolved: number; readonly oldestMs: number }
+    | undefined;
   readonly certificateExpiresAtMs?: number | undefined;
   readonly tls?: TlsFigures | undefined;
   readonly auth?: AuthFigures | undefined;

@@ -3,7 +3,8 @@ import type { NodeId, PartitionId } from '../../ports/ids.ts';
 import type { Transport } from '../../ports/transport.ts';
 import { keyHash } from '../map/hash.ts';
 import { memberNodes, type MapNode, type PartitionMap } from '../map/partition-map.ts';
-import { isCount, isFields, isNodeId, isPartitionId } from '../../rpc/shapes.ts';
+import { isCount, isFields } from '../../base/shapes.ts';
+import { isNodeId, isPartitionId } from '../../rpc/shapes.ts';
 import type {
   ClusterStatus,
   KeyLocation,

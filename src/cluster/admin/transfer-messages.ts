@@ -1,6 +1,7 @@
 /** How the wish to move a leadership, and its answer, travel between nodes: plain values that msgpack carries, checked on arrival. */
 import type { LeaderHint, NodeId, PartitionId } from '../../ports/ids.ts';
-import { isCount, isFields, isNodeId, isPartitionId, isTerm, type Fields } from '../../rpc/shapes.ts';
+import { isCount, isFields, type Fields } from '../../base/shapes.ts';
+import { isNodeId, isPartitionId, isTerm } from '../../rpc/shapes.ts';
 import type { TransferOutcome } from './transfer-types.ts';
 import type { Rpc } from '../../rpc/rpc.ts';
 

@@ -6,7 +6,7 @@ import type { NodeId } from '../../ports/ids.ts';
 import type { Transport } from '../../ports/transport.ts';
 import { tryCall, type Rpc } from '../../rpc/rpc.ts';
 import type { RpcRegistry } from '../../rpc/server.ts';
-import { fieldsOf } from '../../rpc/shapes.ts';
+import { fieldsOf } from '../../base/shapes.ts';
 import { memberNodes, type PartitionMap } from '../map/partition-map.ts';
 import type { PolicyCache } from './policy-cache.ts';
 import { areTexts } from './policy.ts';

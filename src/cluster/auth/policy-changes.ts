@@ -3,7 +3,7 @@ import { authLimits } from '../../api/limits.ts';
 import { unreachable } from '../../base/assert.ts';
 import { featureLevels } from '../../base/feature-levels.ts';
 import { tokenIdOf } from '../../base/tokens.ts';
-import { fieldsOf } from '../../rpc/shapes.ts';
+import { fieldsOf } from '../../base/shapes.ts';
 import { mergeObstacle, mergeSaved } from './policy-restore.ts';
 import {
   aliasesOf,

@@ -1,6 +1,6 @@
 /** The roles and tokens of a cluster. They form one record of the metadata group, so every change is atomic. */
 import { tokenIdOf } from '../../base/tokens.ts';
-import { fieldsOf, isCount } from '../../rpc/shapes.ts';
+import { fieldsOf, isCount } from '../../base/shapes.ts';
 
 /** `enabling`: members require tokens as they learn of it, and not all are known to have. It never goes back. */
 export type AuthState = 'disabled' | 'enabling' | 'enabled';

@@ -1,5 +1,5 @@
 /** What founders tell each other, and its checks. */
-import { fieldsOf, isFields } from '../../rpc/shapes.ts';
+import { fieldsOf, isFields } from '../../base/shapes.ts';
 import type { Rpc } from '../../rpc/rpc.ts';
 import { decodeLevel, decodeLevelReport, type LevelReport } from '../features/level-report.ts';
 

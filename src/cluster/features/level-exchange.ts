@@ -11,7 +11,7 @@ import type { NodeId } from '../../ports/ids.ts';
 import type { Transport } from '../../ports/transport.ts';
 import { tryCall, type Rpc } from '../../rpc/rpc.ts';
 import type { RpcRegistry } from '../../rpc/server.ts';
-import { fieldsOf, isFields } from '../../rpc/shapes.ts';
+import { fieldsOf, isFields } from '../../base/shapes.ts';
 import { memberNodes, type PartitionMap } from '../map/partition-map.ts';
 import { joinStateRpc } from '../metadata/join-messages.ts';
 import { decodeLevelReport, decodeLevels, type LevelReport } from './level-report.ts';

@@ -9,7 +9,7 @@ import type { Transport } from '../../ports/transport.ts';
 import type { LiveMap } from './live-map.ts';
 import { decodeMapChange, encodeMapChange, type MapChange } from './records.ts';
 import { memberNodes } from './partition-map.ts';
-import { fieldsOf, isCount } from '../../rpc/shapes.ts';
+import { fieldsOf, isCount } from '../../base/shapes.ts';
 import { notification, tryCall, type Rpc } from '../../rpc/rpc.ts';
 import type { RpcRegistry } from '../../rpc/server.ts';
 

@@ -3,7 +3,8 @@ import { isReplicationFactor } from '../../base/replication.ts';
 import { isSerial } from '../../base/serial-numbers.ts';
 import type { NodeId } from '../../ports/ids.ts';
 import { isUnanswered, type LeaderQuestions, type Question } from '../routing/leader-questions.ts';
-import { isCount, isFields, isNodeId, isPartitionId, type Fields } from '../../rpc/shapes.ts';
+import { isCount, isFields, type Fields } from '../../base/shapes.ts';
+import { isNodeId, isPartitionId } from '../../rpc/shapes.ts';
 import type {
   ChangeOptions,
   ClusterChange,

@@ -2,7 +2,8 @@
 import { decodeConfiguration, encodeConfiguration } from '../../raft/configuration.ts';
 import type { Configuration } from '../../raft/types.ts';
 import type { PartitionId } from '../../ports/ids.ts';
-import { isBytes, isCount, isFields, isPartitionId, type Fields } from '../../rpc/shapes.ts';
+import { isCount, isFields, type Fields } from '../../base/shapes.ts';
+import { isBytes, isPartitionId } from '../../rpc/shapes.ts';
 import { decodeMapChange, encodeMapChange, type MapChange } from '../map/records.ts';
 import type { Rpc } from '../../rpc/rpc.ts';
 import { decodeLevelReport, decodeLevels, type LevelReport } from '../features/level-report.ts';

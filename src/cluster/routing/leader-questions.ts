@@ -10,7 +10,8 @@ import { bestHint, type Knowledge } from './best-leader.ts';
 import { Deadlines } from './deadlines.ts';
 import { afterFailure, beginSearch, peerToAsk, refute, type LeaderSearch, type Next } from './leader-search.ts';
 import { LeaderWatch } from './leader-watch.ts';
-import { fieldsOf, isCount, isFields, isNodeId, isPartitionId, isTerm, type Fields } from '../../rpc/shapes.ts';
+import { fieldsOf, isCount, isFields, type Fields } from '../../base/shapes.ts';
+import { isNodeId, isPartitionId, isTerm } from '../../rpc/shapes.ts';
 import { tryCall, type Rpc } from '../../rpc/rpc.ts';
 import type { RpcRegistry } from '../../rpc/server.ts';
 

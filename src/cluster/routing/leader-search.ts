@@ -5,7 +5,7 @@ import type { LimitsConfig } from '../../config/config.ts';
 import { askingOrder, noTerm, type Knowledge } from './best-leader.ts';
 import type { LeaderHints } from './hints.ts';
 import { memberNodes } from '../map/partition-map.ts';
-import { isFields } from '../../rpc/shapes.ts';
+import { isFields } from '../../base/shapes.ts';
 import type { PartitionDescriptor } from '../map/descriptors.ts';
 import type { KvOutcome } from './requests.ts';
 

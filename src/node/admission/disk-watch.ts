@@ -8,7 +8,7 @@
  *
  * A word that is not repeated is forgotten: whoever is dead, or cannot be heard and so acknowledges nothing either, holds up nobody.
  */
-import { fieldsOf, isCount } from '../../rpc/shapes.ts';
+import { fieldsOf, isCount } from '../../base/shapes.ts';
 import type { StorageConfig } from '../../config/config.ts';
 import type { Logger } from '../../base/logger.ts';
 import type { Clock } from '../../ports/clock.ts';

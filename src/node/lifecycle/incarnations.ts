@@ -6,7 +6,7 @@
  * old copy is told apart by its number, and two copies started from one state by their nonces.
  */
 import { givenUpNonce } from '../../cluster/map/records.ts';
-import { fieldsOf, isCount } from '../../rpc/shapes.ts';
+import { fieldsOf, isCount } from '../../base/shapes.ts';
 import type { IdentityStore, PeerIncarnation } from '../../ports/identity.ts';
 import type { NodeId } from '../../ports/ids.ts';
 import type { Hello } from '../../ports/transport.ts';

@@ -3,7 +3,7 @@ import type { IdentityStore } from '../../ports/identity.ts';
 import type { NodeId } from '../../ports/ids.ts';
 import { notification } from '../../rpc/rpc.ts';
 import type { RpcRegistry } from '../../rpc/server.ts';
-import { fieldsOf } from '../../rpc/shapes.ts';
+import { fieldsOf } from '../../base/shapes.ts';
 
 /** The nonce identifies the start that is ending. */
 export const leavingRpc = notification('leaving', (payload) => {

@@ -4,7 +4,8 @@ import type { Finish } from '../../kv/commands/two-phase.ts';
 import { branches } from '../../kv/intents.ts';
 import type { PartitionId } from '../../ports/ids.ts';
 import { notification, type Rpc } from '../../rpc/rpc.ts';
-import { fieldsOf, isBytes, isCount, isPartitionId } from '../../rpc/shapes.ts';
+import { fieldsOf, isCount } from '../../base/shapes.ts';
+import { isBytes, isPartitionId } from '../../rpc/shapes.ts';
 
 /** Names one attempt at a cut. */
 export interface CutId {
@@ -56,7 +57,8 @@ export interface ConfirmRequest extends CutId {
 }
 
 export type ConfirmResponse =
-  { readonly type: 'confirmed'; readonly partitions: readonly PartitionCut[] } | SourceFailure;
+  | { readonly type: 'confirmed'; readonly partitions: readonly PartitionCut[] }
+  | SourceFailure;
 
 /** Reading keeps no position, so a request may be repeated. */
 export interface PageRequest extends CutId {

@@ -4,7 +4,8 @@ import { revisionOf } from '../../kv/revision.ts';
 import type { Version } from '../../kv/types.ts';
 import type { ChangePoint, ChangesOutcome, EntryChanges } from '../../replica/change-log.ts';
 import type { PartitionId } from '../../ports/ids.ts';
-import { isBytes, isCount, isFields, isPartitionId, type Fields } from '../../rpc/shapes.ts';
+import { isCount, isFields, type Fields } from '../../base/shapes.ts';
+import { isBytes, isPartitionId } from '../../rpc/shapes.ts';
 import type { Rpc } from '../../rpc/rpc.ts';
 
 export interface ChangesQuestion {

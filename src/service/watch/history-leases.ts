@@ -10,7 +10,8 @@ import type { Clock } from '../../ports/clock.ts';
 import type { NodeId, PartitionId } from '../../ports/ids.ts';
 import type { Transport } from '../../ports/transport.ts';
 import type { PartitionMap } from '../../cluster/map/partition-map.ts';
-import { isCount, isPartitionId } from '../../rpc/shapes.ts';
+import { isCount } from '../../base/shapes.ts';
+import { isPartitionId } from '../../rpc/shapes.ts';
 import { notification, tryCall } from '../../rpc/rpc.ts';
 import type { RpcRegistry } from '../../rpc/server.ts';
 

@@ -2,7 +2,7 @@
 import { GroupMembers, type GroupView } from '../../../src/cluster/admin/group-members.ts';
 import { LeaderHints } from '../../../src/cluster/routing/hints.ts';
 import { LeaderQuestions, type Question, type Unanswered } from '../../../src/cluster/routing/leader-questions.ts';
-import { isCount, type Fields } from '../../../src/rpc/shapes.ts';
+import { isCount, type Fields } from '../../../src/base/shapes.ts';
 import type { ChangeResult, ConfigurationChange, LogIndex } from '../../../src/raft/types.ts';
 import type { NodeId, PartitionId } from '../../../src/ports/ids.ts';
 import {
