@@ -7,7 +7,7 @@
  * groups have quiesced, messages and payload bytes are counted for --seconds of simulated time: the mean per node and
  * the maximum. Transport pings are excluded; they do not depend on the partition count.
  */
-import { measureIdle } from '../dist/sim/idle-world.js';
+import { measureIdle } from '../dist/testing/sim/idle-world.js';
 import { parseFlags, Table, writeReport } from './lib/report.js';
 
 export async function idleNodes(args) {

@@ -1,4 +1,4 @@
-/** Writes the static files of the web pages to `assets/`, from where `src/http/assets.ts` serves them. */
+/** Writes the static files of the web pages to `assets/`, from where `src/server/http/assets.ts` serves them. */
 import { createHash } from 'node:crypto';
 import { mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { createRequire } from 'node:module';
@@ -36,7 +36,7 @@ export async function docsAssets(directory) {
     'docs.js': output[0].code,
     'swagger-ui.LICENSE.txt': ['NOTICE', 'LICENSE'].map((name) => readFileSync(`${swaggerUiRoot}/${name}`)).join('\n'),
   };
-  const page = readFileSync(new URL('../src/api-viewer/index.html', import.meta.url), 'utf8');
+  const page = readFileSync(new URL('../src/console/api-viewer/index.html', import.meta.url), 'utf8');
   const html = pinScripts(page, files);
   // Links are relative, so that they work under a proxy's path prefix. `/docs/` is one level deeper than `/docs`.
   return { ...files, 'docs.html': html, 'docs-slash.html': html.replaceAll(/="(?=assets\/|openapi)/g, '="../') };

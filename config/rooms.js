@@ -15,25 +15,29 @@ const core = ['raft', 'kv', 'replica', 'rpc', ...shared];
 
 /** @type {Record<string, Room>} */
 export const rooms = {
-  base: { values: [], types: ['ports/clock'], packages: ['node:', 'pino'] },
-  ports: { values: [], types: ['base', 'raft/types', 'kv/types'] },
+  base: { values: [], types: ['base/clock'], packages: ['node:', 'pino'] },
+  ports: { values: [], types: ['base', 'core/raft/types', 'core/kv/types'] },
   config: { values: ['base', 'api/member-fields'], packages: ['node:', 'ajv', 'jsonc-parser'] },
   net: { values: shared, packages: ['node:'] },
-  rpc: { values: ['raft/types', 'kv/types', ...shared] },
+  rpc: { values: ['core/raft/types', 'core/kv/types', ...shared] },
   raft: { values: pure },
   kv: { values: pure },
   replica: { values: core, packages: ['node:'] },
   storage: {
-    values: ['raft/types', 'kv', ...shared],
-    types: ['metrics/ports'],
+    values: ['core/raft/types', 'kv', ...shared],
+    types: ['server/metrics/ports'],
     packages: ['node:', 'classic-level', '@node-rs/crc32'],
   },
   transport: {
-    values: ['raft/types', 'kv/types', 'net', ...shared],
+    values: ['core/raft/types', 'core/kv/types', 'net', ...shared],
     packages: ['node:', '@msgpack/msgpack'],
   },
   cluster: { values: ['api/limits', 'api/member-fields', ...core], packages: ['node:'] },
-  snapshot: { values: core, types: ['metrics/ports', 'cluster/map', 'node/admission/disk-watch'], packages: ['node:'] },
+  snapshot: {
+    values: core,
+    types: ['server/metrics/ports', 'cluster/map', 'server/node/admission/disk-watch'],
+    packages: ['node:'],
+  },
   scrub: { values: core, types: ['cluster'], packages: ['node:'] },
   service: {
     values: ['api/limits', 'api/session-keys', 'api/ttl', 'cluster', ...core],
@@ -42,50 +46,50 @@ export const rooms = {
   },
   node: {
     values: ['api/limits', 'storage', 'transport', 'net', 'cluster', 'snapshot', 'scrub', 'service', ...core],
-    types: ['metrics/ports'],
+    types: ['server/metrics/ports'],
     packages: ['node:'],
   },
   /** Works on the directory of a stopped node, and runs no replica. */
   recovery: { values: ['raft', 'kv', 'replica', 'rpc', 'storage', 'cluster', ...shared], packages: ['node:'] },
-  /** Only parses and renders. Of `kv/` it may use the vocabulary of operations, but no codec, and nothing of routing. */
+  /** Only parses and renders. Of `core/kv/` it may use the vocabulary of operations, but no codec, and nothing of routing. */
   http: {
-    values: ['api', 'backup', 'service', 'kv/types', 'kv/conditions', 'net', ...shared],
+    values: ['api', 'backup', 'service', 'core/kv/types', 'core/kv/conditions', 'net', ...shared],
     types: [
-      'metrics/ports',
+      'server/metrics/ports',
       'cluster/admin',
       'cluster/features',
       'cluster/routing/requests',
-      'kv/changes',
+      'core/kv/changes',
       'kv/commands',
     ],
     packages: ['node:', 'express', 'ajv'],
   },
-  /** Other modules count through `metrics/ports`. Only this one knows the exposition format. */
+  /** Other modules count through `server/metrics/ports`. Only this one knows the exposition format. */
   metrics: {
     values: ['api/errors', ...shared],
-    types: ['cluster', 'replica/options', 'net/certificates'],
+    types: ['cluster', 'cluster/replica/options', 'network/sockets/certificates'],
     packages: ['node:', 'prom-client'],
   },
-  api: { values: shared, types: ['kv/types'], packages: ['node:', 'ajv'] },
+  api: { values: shared, types: ['core/kv/types'], packages: ['node:', 'ajv'] },
   /** The key hash is frozen and imports nothing. With it a client finds a key's leader by itself. */
-  client: { values: ['api', 'cluster/map/hash', ...shared], packages: ['node:'] },
+  client: { values: ['api', 'base/key-hash', ...shared], packages: ['node:'] },
   /** Built on the client's public calls. `keyv` is not a dependency, so the adapter for it may not import it. */
   adapters: {
     values: ['client/connect', 'client/flotilla-error', 'api/limits', 'api/ttl'],
     packages: ['node:', 'abstract-level'],
   },
   /** The backup file format, shared by the server and the command line. */
-  backup: { values: ['rpc/shapes', ...shared], packages: ['node:'] },
+  backup: { values: ['network/rpc/shapes', ...shared], packages: ['node:'] },
   /** The file formats of export and import. Built on the client's public calls. */
   transfer: {
     values: ['backup', 'client/connect', 'api/ttl', ...shared],
-    types: ['rpc/shapes'],
+    types: ['network/rpc/shapes'],
     packages: ['node:'],
   },
   /** Runs in the browser. */
   'api-viewer': { values: [] },
   /** Runs in the browser, and reaches the node only through the public API. */
-  console: { values: ['cluster/map/hash'], types: ['api/auth-schemas'], packages: ['preact', 'uplot'] },
+  console: { values: ['base/key-hash'], types: ['api/auth-schemas'], packages: ['preact', 'uplot'] },
   history: { values: shared },
   /** Issues certificates. A running node never loads it. */
   pki: {
@@ -94,14 +98,14 @@ export const rooms = {
   },
   testing: { values: ['client', 'api', 'history', 'pki', ...shared], packages: ['node:'] },
   /** Uses the simulator's random numbers, and reads the peer handshake to learn who dials. */
-  chaos: { values: ['testing', 'history', 'sim/random', 'transport', ...shared], packages: ['node:'] },
+  chaos: { values: ['testing', 'history', 'testing/sim/random', 'transport', ...shared], packages: ['node:'] },
   cli: {
     values: [
       'backup',
       'client',
       'api',
       'config',
-      'net/dial',
+      'network/sockets/dial',
       'testing',
       'history',
       'sim',
@@ -114,7 +118,7 @@ export const rooms = {
     packages: ['node:', 'commander'],
   },
   sim: {
-    types: ['backup/format'],
+    types: ['api/backup/format'],
     values: [
       'api/session-keys',
       'storage',
@@ -130,7 +134,7 @@ export const rooms = {
     packages: ['node:'],
   },
   /** Passes the code that runs a node to the command line, which does not import it. */
-  main: { values: ['cli', 'node', 'http', 'metrics', 'net/certificates', ...shared], packages: ['node:'] },
+  main: { values: ['cli', 'node', 'http', 'metrics', 'network/sockets/certificates', ...shared], packages: ['node:'] },
   /** The launcher runs before anything is built. */
   flotilla: { values: [], packages: ['node:'] },
 };

@@ -10,16 +10,16 @@ import { AssertionError } from './base/assert.ts';
 import { hostNames } from './base/host-names.ts';
 import { lookUpIsolated } from './base/system-lookup.ts';
 import { findRemovalNotice, NodeRemoved, removalAdvice } from './base/removal-notice.ts';
-import type { WaitingServer } from './http/server/waiting-server.ts';
+import type { WaitingServer } from './server/http/server/waiting-server.ts';
 import type { Logger } from './base/logger.ts';
-import type { Metrics } from './metrics/metrics.ts';
-import type { StorageMeter } from './ports/meters.ts';
-import type { Certificates } from './net/certificates.ts';
-import { fitToMemory } from './node/cache-sizes.ts';
-import { systemClock } from './node/clock.ts';
-import { fitToDescriptors } from './node/descriptor-budget.ts';
-import type { NodeOptions, RunningNode } from './node/node.ts';
-import { processFigures } from './node/process-figures.ts';
+import type { Metrics } from './server/metrics/metrics.ts';
+import type { StorageMeter } from './core/ports/meters.ts';
+import type { Certificates } from './network/sockets/certificates.ts';
+import { fitToMemory } from './server/node/cache-sizes.ts';
+import { systemClock } from './server/node/clock.ts';
+import { fitToDescriptors } from './server/node/descriptor-budget.ts';
+import type { NodeOptions, RunningNode } from './server/node/node.ts';
+import { processFigures } from './server/node/process-figures.ts';
 
 const exitCodes = { startFailed: 1, bug: 70, diskFailed: 74 } as const;
 
@@ -36,7 +36,7 @@ await runCommandLine(process.argv.slice(2), (start) => {
 
 /** The process lives until it is asked to stop, or the node can't go on. */
 async function runNode({ config, advertiseOrigins, notices }: NodeStart): Promise<void> {
-  const nodePart = import('./node/node.ts');
+  const nodePart = import('./server/node/node.ts');
   const joinPart = import('./cli/join.ts');
   const ask =
     (onRemoved: () => void): NodeOptions['askToJoin'] =>
@@ -93,8 +93,8 @@ async function runNode({ config, advertiseOrigins, notices }: NodeStart): Promis
     // Loaded while the node reads its disk. A failed start is heard below.
     starting.catch(() => undefined);
     const [{ startHttp }, { Metrics }] = await Promise.all([
-      import('./http/server/server.ts'),
-      import('./metrics/metrics.ts'),
+      import('./server/http/server/server.ts'),
+      import('./server/metrics/metrics.ts'),
     ]);
     const counted = (metrics ??= new Metrics(config.metrics, certificates));
     const node = await starting.catch(exitForFailedStart);
@@ -141,7 +141,7 @@ async function runNode({ config, advertiseOrigins, notices }: NodeStart): Promis
 /** Runs before the data directory is opened, so that a bad file changes nothing. Undefined without TLS. */
 async function openCertificates(config: NodeStart['config'], logger: Logger): Promise<Certificates | undefined> {
   if (config.tls.http === 'off' && config.tls.peer === 'off') return undefined;
-  const { Certificates } = await import('./net/certificates.ts');
+  const { Certificates } = await import('./network/sockets/certificates.ts');
   return Certificates.open({ config, clock: systemClock, logger });
 }
 
@@ -154,7 +154,7 @@ async function reportingWaits(
   const node = await start((reason) => {
     logger.warn(reason);
     waiting.reason = reason;
-    waiting.server ??= import('./http/server/waiting-server.ts').then(({ startWaitingServer }) =>
+    waiting.server ??= import('./server/http/server/waiting-server.ts').then(({ startWaitingServer }) =>
       startWaitingServer({ config, certificates, logger, reason: () => waiting.reason }),
     );
   });

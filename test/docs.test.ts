@@ -7,7 +7,7 @@ import { describe, expect, onTestFinished, test } from 'vitest';
 import { errorTable } from '../src/api/errors.ts';
 import { buildProgram } from '../src/cli/program.ts';
 import { defaults } from '../src/config/config.ts';
-import { Metrics } from '../src/metrics/metrics.ts';
+import { Metrics } from '../src/server/metrics/metrics.ts';
 
 const root = fileURLToPath(new URL('..', import.meta.url));
 const pages = [

@@ -28,51 +28,51 @@ const usesType = (source: string): string => `import type { Thing } from '${sour
 
 describe('the rooms', () => {
   it.each([
-    ['raft/quorum.ts', 'node:fs'],
-    ['raft/quorum.ts', '../kv/machine.ts'],
-    ['raft/quorum.ts', '../config/config.ts'],
-    ['raft/quorum.ts', '../base/logger.ts'],
-    ['kv/machine.ts', '../raft/types.ts'],
-    ['kv/machine.ts', 'classic-level'],
+    ['core/raft/quorum.ts', 'node:fs'],
+    ['core/raft/quorum.ts', '../kv/machine.ts'],
+    ['core/raft/quorum.ts', '../config/config.ts'],
+    ['core/raft/quorum.ts', '../base/logger.ts'],
+    ['core/kv/machine.ts', '../raft/types.ts'],
+    ['core/kv/machine.ts', 'classic-level'],
     // Applying a command must not depend on the feature level, which replicas learn at different times.
-    ['kv/machine.ts', '../base/feature-levels.ts'],
-    ['replica/replica.ts', '../storage/database.ts'],
-    ['replica/replica.ts', '../node/node.ts'],
+    ['core/kv/machine.ts', '../base/feature-levels.ts'],
+    ['cluster/replica/replica.ts', '../storage/database.ts'],
+    ['cluster/replica/replica.ts', '../node/node.ts'],
     ['storage/database.ts', '../raft/log.ts'],
     ['storage/database.ts', 'express'],
     ['storage/database.ts', '../replica/replica.ts'],
-    ['replica/replica.ts', '../snapshot/snapshot-messages.ts'],
-    ['transport/wire.ts', '../storage/keys.ts'],
+    ['cluster/replica/replica.ts', '../snapshot/snapshot-messages.ts'],
+    ['network/transport/wire.ts', '../storage/keys.ts'],
     ['cluster/placement/ring.ts', '../../http/server.ts'],
-    ['node/node.ts', '../http/server.ts'],
-    ['http/server/server.ts', '../../node/node.ts'],
-    ['http/server/server.ts', '../../raft/log.ts'],
-    ['http/routes/keys.ts', '../../storage/keys.ts'],
+    ['server/node/node.ts', '../http/server.ts'],
+    ['server/http/server/server.ts', '../../node/node.ts'],
+    ['server/http/server/server.ts', '../../raft/log.ts'],
+    ['server/http/routes/keys.ts', '../../storage/keys.ts'],
     ['api/errors.ts', '../http/server.ts'],
     ['console/shell.tsx', '../service/kv-service.ts'],
     ['console/api/http.ts', 'node:http'],
-    ['http/routes/page.ts', '../../console/route.ts'],
+    ['server/http/routes/page.ts', '../../console/route.ts'],
     ['client/client.ts', '../http/server.ts'],
     ['client/client.ts', '../cluster/router.ts'],
     ['testing/cluster.ts', '../node/node.ts'],
     ['cli/program.ts', '../node/node.ts'],
     ['main.ts', './storage/database.ts'],
     ['attic/old.ts', '../base/assert.ts'],
-    ['raft/quorum.ts', '../../test/raft/cluster.ts'],
-    ['raft/leader.ts', '../sim/mutants/load.ts'],
+    ['core/raft/quorum.ts', '../../test/raft/cluster.ts'],
+    ['core/raft/leader.ts', '../sim/mutants/load.ts'],
     ['storage/commit-queue.ts', '../sim/mutants/load.ts'],
-    ['node/node.ts', '../sim/mutants/load.ts'],
-    ['raft/quorum.ts', 'prom-client'],
+    ['server/node/node.ts', '../sim/mutants/load.ts'],
+    ['core/raft/quorum.ts', 'prom-client'],
     ['storage/commit-queue.ts', 'prom-client'],
-    ['http/server/server.ts', 'prom-client'],
-    ['http/routes/batch.ts', '../../kv/command.ts'],
-    ['http/routes/batch.ts', '../../cluster/map/hash.ts'],
-    ['http/routes/batch.ts', '../../cluster/routing/router.ts'],
-    ['service/kv-service.ts', '../http/failure.ts'],
+    ['server/http/server/server.ts', 'prom-client'],
+    ['server/http/routes/batch.ts', '../../kv/command.ts'],
+    ['server/http/routes/batch.ts', '../../cluster/map/hash.ts'],
+    ['server/http/routes/batch.ts', '../../cluster/routing/router.ts'],
+    ['server/service/kv-service.ts', '../http/failure.ts'],
     ['cluster/routing/router.ts', '../../service/watch/hub.ts'],
-    ['http/server/server.ts', '../../metrics/metrics.ts'],
+    ['server/http/server/server.ts', '../../metrics/metrics.ts'],
     ['storage/group-commit.ts', '../metrics/ports.ts'],
-    ['metrics/metrics.ts', '../http/server.ts'],
+    ['server/metrics/metrics.ts', '../http/server.ts'],
   ])('refuse src/%s the import of %s', async (path, source) => {
     expect(await broken(untyped, `src/${path}`, uses(source))).toEqual(['rooms/imports']);
   });
@@ -84,34 +84,34 @@ describe('the rooms', () => {
     ['a type', usesType('../storage/keys.ts')],
     ['a type in place', "export type Key = import('../storage/keys.ts').Key;\n"],
   ])('see through %s', async (_, code) => {
-    expect(await broken(untyped, 'src/replica/replica.ts', code)).toEqual(['rooms/imports']);
+    expect(await broken(untyped, 'src/cluster/replica/replica.ts', code)).toEqual(['rooms/imports']);
   });
 
   it.each([
-    ['raft/quorum.ts', './types.ts'],
-    ['raft/quorum.ts', '../base/assert.ts'],
-    ['kv/machine.ts', '../base/bytes.ts'],
-    ['replica/replica.ts', '../kv/machine.ts'],
-    ['replica/replica.ts', 'node:perf_hooks'],
+    ['core/raft/quorum.ts', './types.ts'],
+    ['core/raft/quorum.ts', '../base/assert.ts'],
+    ['core/kv/machine.ts', '../base/bytes.ts'],
+    ['cluster/replica/replica.ts', '../kv/machine.ts'],
+    ['cluster/replica/replica.ts', 'node:perf_hooks'],
     ['storage/database.ts', '../raft/types.ts'],
     ['storage/database.ts', 'classic-level'],
-    ['transport/wire.ts', '../config/config.ts'],
+    ['network/transport/wire.ts', '../config/config.ts'],
     ['cluster/placement/ring.ts', '../../replica/replica.ts'],
-    ['node/node.ts', '../transport/wire.ts'],
-    ['http/routes/keys.ts', '../../api/errors.ts'],
-    ['http/application.ts', 'express'],
+    ['server/node/node.ts', '../transport/wire.ts'],
+    ['server/http/routes/keys.ts', '../../api/errors.ts'],
+    ['server/http/application.ts', 'express'],
     ['cli/program.ts', '../testing/cluster.ts'],
     ['client/leaders.ts', '../cluster/map/hash.ts'],
     ['main.ts', './node/node.ts'],
     ['cli/sim.ts', '../sim/mutants/load.ts'],
-    ['metrics/metrics.ts', 'prom-client'],
+    ['server/metrics/metrics.ts', 'prom-client'],
     ['main.ts', './metrics/metrics.ts'],
   ])('let src/%s import %s', async (path, source) => {
     expect(await broken(untyped, `src/${path}`, uses(source))).toEqual([]);
   });
 
   it('let storage, node and http have the types of what is counted', async () => {
-    for (const path of ['src/storage/group-commit.ts', 'src/node/node.ts', 'src/http/application.ts']) {
+    for (const path of ['src/storage/group-commit.ts', 'src/server/node/node.ts', 'src/server/http/application.ts']) {
       expect(await broken(untyped, path, usesType('../metrics/ports.ts'))).toEqual([]);
     }
   });
@@ -125,35 +125,38 @@ describe('import cycles', () => {
     "export { thing } from './machine.ts';\n",
     "import { type Thing } from './machine.ts';\nexport type Same = Thing;\n",
   ])('are refused: %s', async (code) => {
-    expect(await broken(untyped, 'src/kv/byte-reader.ts', code)).toEqual(['rooms/cycles']);
+    expect(await broken(untyped, 'src/core/kv/byte-reader.ts', code)).toEqual(['rooms/cycles']);
   });
 
   it('are allowed for types, which are erased', async () => {
-    expect(await broken(untyped, 'src/kv/byte-reader.ts', usesType('./machine.ts'))).toEqual([]);
+    expect(await broken(untyped, 'src/core/kv/byte-reader.ts', usesType('./machine.ts'))).toEqual([]);
   });
 });
 
 describe('sockets', () => {
   it.each([
-    ['transport/listener.ts', uses('node:net'), 'no-restricted-imports'],
-    ['transport/outbound.ts', uses('node:tls'), 'no-restricted-imports'],
-    ['http/server/server.ts', uses('node:http'), 'no-restricted-imports'],
-    ['http/server/server.ts', "import http from 'node:http';\nhttp.createServer();\n", 'no-restricted-imports'],
+    ['network/transport/listener.ts', uses('node:net'), 'no-restricted-imports'],
+    ['network/transport/outbound.ts', uses('node:tls'), 'no-restricted-imports'],
+    ['server/http/server/server.ts', uses('node:http'), 'no-restricted-imports'],
+    ['server/http/server/server.ts', "import http from 'node:http';\nhttp.createServer();\n", 'no-restricted-imports'],
     ['cli/join.ts', uses('node:https'), 'no-restricted-imports'],
     ['cli/join.ts', uses('../client/connect.ts'), 'no-restricted-imports'],
-    ['node/node.ts', "await fetch('/');\n", 'no-restricted-globals'],
+    ['server/node/node.ts', "await fetch('/');\n", 'no-restricted-globals'],
     ['main.ts', "await import('node:net');\n", 'no-restricted-syntax'],
   ])('may not be opened in src/%s by %j', async (path, code, rule) => {
     expect(await broken(untyped, `src/${path}`, code)).toEqual([rule]);
   });
 
   it.each([
-    ['net/listen.ts', uses('node:net')],
+    ['network/sockets/listen.ts', uses('node:net')],
     ['client/http-exchange.ts', uses('node:http')],
     ['cli/default-server.ts', uses('node:net')],
     ['cli/join.ts', uses('../net/dial.ts')],
-    ['transport/connection.ts', usesType('node:net')],
-    ['http/server/server.ts', "import { STATUS_CODES } from 'node:http';\nexport const ok = STATUS_CODES[200];\n"],
+    ['network/transport/connection.ts', usesType('node:net')],
+    [
+      'server/http/server/server.ts',
+      "import { STATUS_CODES } from 'node:http';\nexport const ok = STATUS_CODES[200];\n",
+    ],
   ])('src/%s may contain %j', async (path, code) => {
     expect(await broken(untyped, `src/${path}`, code)).toEqual([]);
   });
@@ -183,7 +186,7 @@ describe('the pure rooms', () => {
 
   it('leave clocks and promises to the others', async () => {
     const code = impure.map(([, line]) => line).join('');
-    expect(await broken(untyped, 'src/node/clock.ts', code)).toEqual([]);
+    expect(await broken(untyped, 'src/server/node/clock.ts', code)).toEqual([]);
   });
 });
 
@@ -193,7 +196,7 @@ describe('the code', () => {
   });
 
   it('prints only in the command line', async () => {
-    expect(await broken(untyped, 'src/node/node.ts', "console.log('x');\n")).toEqual(['no-console']);
+    expect(await broken(untyped, 'src/server/node/node.ts', "console.log('x');\n")).toEqual(['no-console']);
     expect(await broken(untyped, 'src/cli/program.ts', "console.log('x');\n")).toEqual([]);
   });
 
@@ -213,7 +216,7 @@ describe('the code', () => {
       }
       async function work(): Promise<void> { await Promise.resolve(); }
     `;
-    expect((await broken(typed, 'src/node/clock.ts', code)).toSorted()).toEqual([
+    expect((await broken(typed, 'src/server/node/clock.ts', code)).toSorted()).toEqual([
       '@typescript-eslint/consistent-type-imports',
       '@typescript-eslint/no-explicit-any',
       '@typescript-eslint/no-floating-promises',

@@ -1,5 +1,5 @@
 /** What a running cluster says of its partitions, and where keys belong, without asking for each. */
-import { keyHash } from '../../dist/cluster/map/hash.js';
+import { keyHash } from '../../dist/base/key-hash.js';
 import { sleep } from './report.js';
 
 const requestTimeoutMs = 5000;

@@ -4,7 +4,7 @@
  */
 import { setImmediate } from 'node:timers';
 import { build, encodeIntoCompressedBase64 } from 'hdr-histogram-js';
-import { keyHash } from '../../dist/cluster/map/hash.js';
+import { keyHash } from '../../dist/base/key-hash.js';
 import { digits, PutConnection, writeNumber } from './put-connection.js';
 import { Queue } from './queue.js';
 

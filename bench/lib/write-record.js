@@ -1,6 +1,6 @@
 /** What was written and read, so that it can be shown afterwards that a store which keeps its word can have answered so. */
-import { checkHistory } from '../../dist/history/check.js';
-import { describeViolation } from '../../dist/history/describe.js';
+import { checkHistory } from '../../dist/testing/history/check.js';
+import { describeViolation } from '../../dist/testing/history/describe.js';
 import { partitionOf } from './partitions.js';
 import { randomText } from './report.js';
 import { inParallel } from './requests.js';

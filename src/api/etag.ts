@@ -1,4 +1,4 @@
-import type { Version } from '../kv/types.ts';
+import type { Version } from '../core/kv/types.ts';
 
 /**
  * The ETag of a key: a strong validator made of the partition's incarnation and the revision of the write that made

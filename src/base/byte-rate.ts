@@ -2,7 +2,7 @@
  * A token bucket as virtual scheduling (the generic cell rate algorithm, ITU-T I.371): instead of filling a bucket by a
  * timer it keeps the moment at which the bytes granted so far are paid for. Whoever asks is granted in order.
  */
-import type { Clock } from '../ports/clock.ts';
+import type { Clock } from './clock.ts';
 
 export interface ByteGrant {
   /** Resolves when the bytes may go, or at once when cancelled: never rejects. */

@@ -1,4 +1,4 @@
-/** The only property of a watch cursor that clients read. `service/watch/cursor.ts` defines the rest. */
+/** The only property of a watch cursor that clients read. `server/service/watch/cursor.ts` defines the rest. */
 
 /** The first byte of a cursor that was issued before the `synced` event. */
 export const listingCursorVersion = 2;

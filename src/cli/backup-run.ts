@@ -2,8 +2,8 @@
 import { createReadStream } from 'node:fs';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { getSystemErrorMap } from 'node:util';
-import { BackupError } from '../backup/backup-error.ts';
-import { readBackup, type BackupSummary } from '../backup/reader.ts';
+import { BackupError } from '../api/backup/backup-error.ts';
+import { readBackup, type BackupSummary } from '../api/backup/reader.ts';
 import { FlotillaError, type Store } from '../client/connect.ts';
 import { definedOnly } from './client-run.ts';
 import { exitCodes, line, print, printNotice, withStore, type ClientWords } from './client-session.ts';

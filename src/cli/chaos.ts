@@ -1,8 +1,8 @@
 /** `flotilla chaos`: real nodes, real faults, from a terminal. */
-import { faultKinds, type FaultKind } from '../chaos/faults.ts';
-import { run } from '../chaos/run.ts';
-import { tableOf } from '../chaos/table.ts';
-import { added, noTotals, readTotals, writeTotals, type Totals } from '../chaos/totals.ts';
+import { faultKinds, type FaultKind } from '../testing/chaos/faults.ts';
+import { run } from '../testing/chaos/run.ts';
+import { tableOf } from '../testing/chaos/table.ts';
+import { added, noTotals, readTotals, writeTotals, type Totals } from '../testing/chaos/totals.ts';
 
 export interface ChaosWords {
   readonly minutes: number;

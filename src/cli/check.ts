@@ -1,9 +1,9 @@
 /** `flotilla check`: whether a recorded history is linearizable. */
 import { createReadStream } from 'node:fs';
 import { performance } from 'node:perf_hooks';
-import { checkHistory, type CheckResult } from '../history/check.ts';
-import { describeViolation } from '../history/describe.ts';
-import { readHistory } from '../history/jsonl.ts';
+import { checkHistory, type CheckResult } from '../testing/history/check.ts';
+import { describeViolation } from '../testing/history/describe.ts';
+import { readHistory } from '../testing/history/jsonl.ts';
 import { shortPath, usageExitCode } from './report.ts';
 import { decodeStream } from '../base/text-encoding.ts';
 import { escapeField } from './terminal-text.ts';

@@ -1,8 +1,8 @@
 /** `flotilla export`. After a failure the last line is missing, by which import detects it. */
 import { getSystemErrorMap } from 'node:util';
 import type { Store } from '../client/connect.ts';
-import { ExportWriter } from '../transfer/export-format.ts';
-import { exportRecords } from '../transfer/exporter.ts';
+import { ExportWriter } from '../client/import-export/export-format.ts';
+import { exportRecords } from '../client/import-export/exporter.ts';
 import { exitCodes, print, printLines, printNotice, withStore, type ClientWords } from './client-session.ts';
 import { isStream, writeAtomically, writeStream, type Write } from './output-file.ts';
 import { Progress } from './progress.ts';

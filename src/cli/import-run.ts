@@ -1,9 +1,15 @@
 /** `flotilla import`. */
 import { FlotillaError, type Store } from '../client/connect.ts';
-import { ClusterCheck } from '../transfer/cluster-check.ts';
-import { checkDump, writeDump, type CheckedDump, type ImportCounts, type ImportOptions } from '../transfer/importer.ts';
-import { InputError } from '../transfer/input-error.ts';
-import { InputFile } from '../transfer/input-file.ts';
+import { ClusterCheck } from '../client/import-export/cluster-check.ts';
+import {
+  checkDump,
+  writeDump,
+  type CheckedDump,
+  type ImportCounts,
+  type ImportOptions,
+} from '../client/import-export/importer.ts';
+import { InputError } from '../client/import-export/input-error.ts';
+import { InputFile } from '../client/import-export/input-file.ts';
 import { printLines, printNotice, withStore, type ClientWords } from './client-session.ts';
 import { formatCount, Progress } from './progress.ts';
 import { countOf, usageExitCode } from './report.ts';

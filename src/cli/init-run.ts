@@ -1,7 +1,7 @@
 /** Runs `flotilla init` and `flotilla cert`, and prints what to do next. No secret is printed. */
 import { join, resolve } from 'node:path';
 import { redactTokens } from '../base/tokens.ts';
-import { nodeDays } from '../pki/certificates.ts';
+import { nodeDays } from '../network/pki/certificates.ts';
 import {
   addNodes,
   clusterFiles,
@@ -9,10 +9,10 @@ import {
   forgetNodes,
   renewNodes,
   type Issued,
-} from '../pki/cluster-directory.ts';
-import { nodeFiles, sharedDiskReserves, urlOf } from '../pki/node-config.ts';
-import { hostLabel, onHostOf, parseHost, parseNodes, repeatPerHost } from '../pki/node-list.ts';
-import { SetupError } from '../pki/setup-error.ts';
+} from '../network/pki/cluster-directory.ts';
+import { nodeFiles, sharedDiskReserves, urlOf } from '../network/pki/node-config.ts';
+import { hostLabel, onHostOf, parseHost, parseNodes, repeatPerHost } from '../network/pki/node-list.ts';
+import { SetupError } from '../network/pki/setup-error.ts';
 import { commandName, shellQuote } from './installation.ts';
 import { usageExitCode } from './report.ts';
 import { escapeField } from './terminal-text.ts';

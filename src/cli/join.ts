@@ -6,7 +6,7 @@ import { FlotillaError } from '../client/flotilla-error.ts';
 import { clientLimits } from '../client/limits.ts';
 import { Store } from '../client/store.ts';
 import type { Config } from '../config/config.ts';
-import { createHttpAgent, createHttpsAgent } from '../net/dial.ts';
+import { createHttpAgent, createHttpsAgent } from '../network/sockets/dial.ts';
 import { readCaFile, readTokenFile } from './credential-files.ts';
 
 type JoinConfig = Pick<Config, 'nodeId' | 'http' | 'peer' | 'labels' | 'placement' | 'tls' | 'auth' | 'insecure'>;

@@ -1,7 +1,7 @@
 /** What a recovery would do, did, and costs, as a person reads it. */
-import type { Decision } from '../recovery/decide.ts';
-import type { Survey, SurveyedReplica } from '../recovery/survey.ts';
-import { votersOf, type Held, type Verdict } from '../recovery/verdicts.ts';
+import type { Decision } from '../server/recovery/decide.ts';
+import type { Survey, SurveyedReplica } from '../server/recovery/survey.ts';
+import { votersOf, type Held, type Verdict } from '../server/recovery/verdicts.ts';
 import { shownBytes } from './cluster-lines.ts';
 import { table } from './table.ts';
 import { escapeField } from './terminal-text.ts';

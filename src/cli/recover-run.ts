@@ -1,10 +1,10 @@
 /** Runs `flotilla recover`: looks, shows, asks, does. Exit code 1 when it was refused, and then nothing was done; 2 for wrong usage. */
 import { readFileSync, writeFileSync } from 'node:fs';
 import { createInterface } from 'node:readline/promises';
-import { decide, type Decision } from '../recovery/decide.ts';
-import { decodeSurvey, encodeSurvey } from '../recovery/survey-file.ts';
-import type { Survey } from '../recovery/survey.ts';
-import { openSurvivor, type Survivor } from '../recovery/survivor.ts';
+import { decide, type Decision } from '../server/recovery/decide.ts';
+import { decodeSurvey, encodeSurvey } from '../server/recovery/survey-file.ts';
+import type { Survey } from '../server/recovery/survey.ts';
+import { openSurvivor, type Survivor } from '../server/recovery/survivor.ts';
 import { decisionLines, doneLines, surveyLines, tokenLines, transactionLines } from './recover-lines.ts';
 import { shortPath, usageExitCode } from './report.ts';
 

@@ -1,6 +1,6 @@
 /** The offline recovery commands: `flotilla recover` and `flotilla unquarantine`. */
 import { InvalidArgumentError, type Command } from 'commander';
-import type { UnquarantineOptions } from '../recovery/unquarantine.ts';
+import type { UnquarantineOptions } from '../server/recovery/unquarantine.ts';
 import type { RecoverWords } from './recover-run.ts';
 
 export function addRecover(program: Command): void {

@@ -1,15 +1,15 @@
 /** `flotilla sim` and `flotilla mutants`: the simulated world from a terminal. */
 import { createHash } from 'node:crypto';
 import { availableParallelism } from 'node:os';
-import { pairsInAll, runCampaign, type Campaign, type CampaignOptions, type Failure } from '../sim/campaign.ts';
-import { faultKinds, type FaultKind } from '../sim/faults/faults.ts';
-import { minimize } from '../sim/minimize.ts';
-import { loadSimulate } from '../sim/mutants/load.ts';
-import { seededBugs, simulatedBugs, type SeededBug } from '../sim/mutants/mutants.ts';
-import { BrokenMutantError, isCrash } from '../sim/mutants/patch.ts';
-import { suitsBug } from '../sim/mutants/seed-filters.ts';
-import { counterLabels, counters, type Happened, type SimulationReport } from '../sim/report.ts';
-import type { Swarm } from '../sim/swarm.ts';
+import { pairsInAll, runCampaign, type Campaign, type CampaignOptions, type Failure } from '../testing/sim/campaign.ts';
+import { faultKinds, type FaultKind } from '../testing/sim/faults/faults.ts';
+import { minimize } from '../testing/sim/minimize.ts';
+import { loadSimulate } from '../testing/sim/mutants/load.ts';
+import { seededBugs, simulatedBugs, type SeededBug } from '../testing/sim/mutants/mutants.ts';
+import { BrokenMutantError, isCrash } from '../testing/sim/mutants/patch.ts';
+import { suitsBug } from '../testing/sim/mutants/seed-filters.ts';
+import { counterLabels, counters, type Happened, type SimulationReport } from '../testing/sim/report.ts';
+import type { Swarm } from '../testing/sim/swarm.ts';
 import { checkoutCommit, commandName } from './installation.ts';
 import { version } from './version.ts';
 

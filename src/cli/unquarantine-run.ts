@@ -1,6 +1,6 @@
 /** Runs `flotilla unquarantine`. Exits with 1 if the directory was not restored. */
-import { unquarantine, type UnquarantineOptions } from '../recovery/unquarantine.ts';
-import type { Repair } from '../recovery/verified-copy.ts';
+import { unquarantine, type UnquarantineOptions } from '../server/recovery/unquarantine.ts';
+import type { Repair } from '../server/recovery/verified-copy.ts';
 
 const findings: Readonly<Record<Repair, string>> = {
   none: 'The log and the state are intact.',

@@ -4,7 +4,7 @@
  * Ranges come from the partition map, which is fetched once a redirect has shown that it would spare others; leaders come
  * from it, from redirects and from every answer.
  */
-import { keyHash } from '../cluster/map/hash.ts';
+import { keyHash } from '../base/key-hash.ts';
 import type { PartitionStatus } from './options.ts';
 
 export interface LeaderHint {

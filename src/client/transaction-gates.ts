@@ -8,7 +8,7 @@
 import { randomUUID } from 'node:crypto';
 import { performance } from 'node:perf_hooks';
 import { quoteKey } from '../base/quote-key.ts';
-import { keyHash } from '../cluster/map/hash.ts';
+import { keyHash } from '../base/key-hash.ts';
 import { abortedRefusal } from './abort.ts';
 import type { Refusal } from './answers.ts';
 import { labelledError } from './outcome.ts';

@@ -1,4 +1,4 @@
-import type { PartitionId } from '../ports/ids.ts';
+import type { PartitionId } from '../core/ports/ids.ts';
 
 /**
  * What was acknowledged and is not there any more, or not as it was written: a record whose checksum does not cover what

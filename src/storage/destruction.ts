@@ -12,10 +12,10 @@
  * the group's first record finds it there and walks over nothing that was deleted behind it.
  */
 import type { Scratch } from '../base/bytes.ts';
-import type { LogIndex, ReplicaId } from '../raft/types.ts';
-import type { PartitionId } from '../ports/ids.ts';
-import type { DeadReplicas } from '../ports/storage.ts';
-import { noReplica } from '../raft/types.ts';
+import type { LogIndex, ReplicaId } from '../core/raft/types.ts';
+import type { PartitionId } from '../core/ports/ids.ts';
+import type { DeadReplicas } from '../core/ports/storage.ts';
+import { noReplica } from '../core/raft/types.ts';
 import type { DatabaseBatch } from './database.ts';
 import type { GroupLog } from './log/group-log.ts';
 import { groupKey, indexKey, indexKeyBytes, RecordKind } from './format/keys.ts';

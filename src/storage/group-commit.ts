@@ -1,11 +1,11 @@
 import { assert } from '../base/assert.ts';
 import { Numbered } from '../base/lists.ts';
-import type { StorageMeter } from '../ports/meters.ts';
+import type { StorageMeter } from '../core/ports/meters.ts';
 import type { StorageConfig } from '../config/config.ts';
-import type { DueKey, MachineState, RememberedAt, StateReader, StateWrite } from '../kv/types.ts';
-import { noReplica, type LogIndex, type LogReader, type ReplicaId } from '../raft/types.ts';
-import type { Clock } from '../ports/clock.ts';
-import type { PartitionId } from '../ports/ids.ts';
+import type { DueKey, MachineState, RememberedAt, StateReader, StateWrite } from '../core/kv/types.ts';
+import { noReplica, type LogIndex, type LogReader, type ReplicaId } from '../core/raft/types.ts';
+import type { Clock } from '../base/clock.ts';
+import type { PartitionId } from '../core/ports/ids.ts';
 import type {
   DeadReplicas,
   LogWrite,
@@ -20,7 +20,7 @@ import type {
   TimeRange,
   ValuePage,
   ValueRange,
-} from '../ports/storage.ts';
+} from '../core/ports/storage.ts';
 import { BatchSequence, recoverSequence, type RecoveredSequence } from './batch-sequence.ts';
 import { CommitQueue, type Queued } from './commit-queue.ts';
 import { StorageDamage } from './damage.ts';

@@ -1,7 +1,7 @@
 import { assert } from '../base/assert.ts';
 import type { Scratch } from '../base/bytes.ts';
-import { noReplica, type LogIndex, type ReplicaId } from '../raft/types.ts';
-import type { DeadReplicas, LogWrite, RemovedReplica } from '../ports/storage.ts';
+import { noReplica, type LogIndex, type ReplicaId } from '../core/raft/types.ts';
+import type { DeadReplicas, LogWrite, RemovedReplica } from '../core/ports/storage.ts';
 import type { DatabaseBatch, Databases } from './database.ts';
 import { destroy, destroyRemains, type DestructionOptions } from './destruction.ts';
 import { type EntriesInBatch, GroupLog } from './log/group-log.ts';

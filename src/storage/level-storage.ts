@@ -11,7 +11,7 @@ import { randomInt } from 'node:crypto';
 import path from 'node:path';
 import type { StorageConfig } from '../config/config.ts';
 import type { Logger } from '../base/logger.ts';
-import type { StorageMeter } from '../ports/meters.ts';
+import type { StorageMeter } from '../core/ports/meters.ts';
 import { allOrNone } from './all-or-none.ts';
 import { prepareDirectory, syncDirectory } from './directory/data-directory.ts';
 import { storedLogStore } from './directory/identity.ts';

@@ -4,7 +4,7 @@
  */
 import { assert } from '../base/assert.ts';
 import { defaults, type StorageConfig } from '../config/config.ts';
-import type { Clock } from '../ports/clock.ts';
+import type { Clock } from '../base/clock.ts';
 import {
   inPieces,
   type DatabaseBatch,

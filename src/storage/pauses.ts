@@ -1,5 +1,5 @@
 /** Work that nobody waits for, in small pieces: it pauses between them, so that requests hardly notice, and ends early when the storage closes. */
-import type { Clock } from '../ports/clock.ts';
+import type { Clock } from '../base/clock.ts';
 
 export class Pauses {
   readonly #after: Clock['after'];

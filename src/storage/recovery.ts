@@ -1,9 +1,9 @@
 /** What the databases hold of each group, read and judged before anything is served. */
-import { emptyMachineState } from '../kv/machine.ts';
-import type { LogIndex, ReplicaId, Term } from '../raft/types.ts';
-import type { PartitionId } from '../ports/ids.ts';
-import type { DeadReplicas, RecoveredGroup, StoredConfiguration } from '../ports/storage.ts';
-import { noReplica } from '../raft/types.ts';
+import { emptyMachineState } from '../core/kv/machine.ts';
+import type { LogIndex, ReplicaId, Term } from '../core/raft/types.ts';
+import type { PartitionId } from '../core/ports/ids.ts';
+import type { DeadReplicas, RecoveredGroup, StoredConfiguration } from '../core/ports/storage.ts';
+import { noReplica } from '../core/raft/types.ts';
 import { StorageDamage } from './damage.ts';
 import type { Database, DatabaseReader, Databases } from './database.ts';
 import { allOrNone } from './all-or-none.ts';

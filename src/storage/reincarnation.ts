@@ -1,5 +1,5 @@
 /**
- * A group begins anew from the replica that lies here, when no majority of its voters is left: decided by a person (`recovery/`), on a node
+ * A group begins anew from the replica that lies here, when no majority of its voters is left: decided by a person (`server/recovery/`), on a node
  * that is stopped, and never by a node itself.
  *
  * One batch of the log holds all of it, for all groups of the node together: the entries that say who is a member now, behind all that the log
@@ -10,9 +10,9 @@
  * left out, and nothing else is ever said in their names; the new id is a member of no configuration of before.
  */
 import { assert } from '../base/assert.ts';
-import type { Entry, HardState, ReplicaId } from '../raft/types.ts';
-import type { PartitionId } from '../ports/ids.ts';
-import type { LogWrite, Storage } from '../ports/storage.ts';
+import type { Entry, HardState, ReplicaId } from '../core/raft/types.ts';
+import type { PartitionId } from '../core/ports/ids.ts';
+import type { LogWrite, Storage } from '../core/ports/storage.ts';
 
 /** How one group begins anew. */
 export interface Reincarnation {

@@ -2,7 +2,7 @@
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { newToken, tokenHash } from '../base/tokens.ts';
-import { createCa, issueNodeCertificate } from '../pki/certificates.ts';
+import { createCa, issueNodeCertificate } from '../network/pki/certificates.ts';
 
 type Section = Readonly<Record<string, unknown>>;
 

@@ -1,7 +1,7 @@
 import { setImmediate as turn } from 'node:timers/promises';
 import { expect, it } from 'vitest';
 import { HostNames } from '../../src/base/host-names.ts';
-import { FakeDns } from '../net/fake-dns.ts';
+import { FakeDns } from '../network/sockets/fake-dns.ts';
 
 function setUp() {
   const dns = new FakeDns();

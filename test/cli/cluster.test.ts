@@ -1,7 +1,7 @@
 /** The commands on the cluster itself, as a user runs them, at a node that follows a script. */
 import { afterEach, describe, expect, it } from 'vitest';
 import type { ErrorCode } from '../../src/api/errors.ts';
-import { startFront } from '../http/start-front.ts';
+import { startFront } from '../server/http/start-front.ts';
 import { ok, refusal, startStub, type Script, type StubNode } from '../client/stub-node.ts';
 import { run, type Finished } from './program.ts';
 

@@ -14,7 +14,7 @@ import { readCaFile, readTokenFile } from '../../src/cli/credential-files.ts';
 import { addressGroups, askToJoin, warnOfBadJoinToken } from '../../src/cli/join.ts';
 import type { Config } from '../../src/config/config.ts';
 import { loadConfiguration } from '../../src/config/configuration.ts';
-import { createCa, issueNodeCertificate } from '../../src/pki/certificates.ts';
+import { createCa, issueNodeCertificate } from '../../src/network/pki/certificates.ts';
 import { ok, refusal, startStub, type Script } from '../client/stub-node.ts';
 import { run } from './program.ts';
 

@@ -4,9 +4,9 @@ import { afterEach, expect, test } from 'vitest';
 import { askToJoin } from '../../src/cli/join.ts';
 import { defaults } from '../../src/config/config.ts';
 import { ok, refusal, startStub, type Script, type StubNode } from '../client/stub-node.ts';
-import { expectJson } from '../http/expect-answer.ts';
-import { send } from '../http/http-client.ts';
-import { startFront } from '../http/start-front.ts';
+import { expectJson } from '../server/http/expect-answer.ts';
+import { send } from '../server/http/http-client.ts';
+import { startFront } from '../server/http/start-front.ts';
 
 let member: StubNode | undefined;
 afterEach(() => member?.close());

@@ -5,7 +5,7 @@ import { buffer } from 'node:stream/consumers';
 import { fileURLToPath } from 'node:url';
 import { gunzipSync } from 'node:zlib';
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
-import { writeBackup } from '../../src/backup/writer.ts';
+import { writeBackup } from '../../src/api/backup/writer.ts';
 import { connect, type Store } from '../../src/client/connect.ts';
 import { startCluster, type SecureTestCluster } from '../../src/testing/cluster.ts';
 import { ok, refusal, startStub, type Script } from '../client/stub-node.ts';
@@ -37,7 +37,8 @@ function flotilla(words: readonly string[], input: string | Uint8Array = '', tok
   return run([...words, '--timeout', '60s'], { environment, input, cwd: scratch });
 }
 
-const fixture = (name: string): string => fileURLToPath(new URL(`../transfer/fixtures/${name}`, import.meta.url));
+const fixture = (name: string): string =>
+  fileURLToPath(new URL(`../client/import-export/fixtures/${name}`, import.meta.url));
 const lines = (...records: readonly object[]): string => records.map((one) => `${JSON.stringify(one)}\n`).join('');
 const text = async (key: string): Promise<string | undefined> => (await store.get(key))?.text();
 

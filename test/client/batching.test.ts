@@ -3,7 +3,7 @@ import { afterEach, describe, expect, it, onTestFinished, vi } from 'vitest';
 import { problem, type ErrorCode } from '../../src/api/errors.ts';
 import { connect, type ConnectOptions, type FlotillaError } from '../../src/client/connect.ts';
 import { clientLimits } from '../../src/client/limits.ts';
-import { keyHash } from '../../src/cluster/map/hash.ts';
+import { keyHash } from '../../src/base/key-hash.ts';
 import { ok, refusal, startStub, written, type Script, type StubRequest } from './stub-node.ts';
 
 interface SentBatch {

@@ -2,9 +2,9 @@
 import type { RequestListener } from 'node:http';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import type { Store } from '../../src/client/connect.ts';
-import { expectProblem } from '../http/expect-answer.ts';
-import { send } from '../http/http-client.ts';
-import { startFront, type Front } from '../http/start-front.ts';
+import { expectProblem } from '../server/http/expect-answer.ts';
+import { send } from '../server/http/http-client.ts';
+import { startFront, type Front } from '../server/http/start-front.ts';
 import { addressOf, nodeOf, otherId, ourId, relayTo, served } from './reused-address.ts';
 import { refusal } from './stub-node.ts';
 import { closeAll, storeOf, toClose } from './watch-stub.ts';

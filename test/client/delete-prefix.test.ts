@@ -5,12 +5,12 @@ import { setImmediate as nextTurn } from 'node:timers/promises';
 import { afterEach, describe, expect, it } from 'vitest';
 import { problem } from '../../src/api/errors.ts';
 import { connect, type Store } from '../../src/client/connect.ts';
-import { decodeCommand } from '../../src/kv/command.ts';
-import type { PartitionId } from '../../src/ports/ids.ts';
-import { expectJson, expectProblem } from '../http/expect-answer.ts';
-import { send } from '../http/http-client.ts';
-import { localOrigin, onePartition } from '../http/fake-node.ts';
-import { startFront } from '../http/start-front.ts';
+import { decodeCommand } from '../../src/core/kv/command.ts';
+import type { PartitionId } from '../../src/core/ports/ids.ts';
+import { expectJson, expectProblem } from '../server/http/expect-answer.ts';
+import { send } from '../server/http/http-client.ts';
+import { localOrigin, onePartition } from '../server/http/fake-node.ts';
+import { startFront } from '../server/http/start-front.ts';
 import { ok, refusal, startStub, type StubAnswer } from './stub-node.ts';
 
 const toClose: { close(): Promise<void> }[] = [];

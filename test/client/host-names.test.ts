@@ -1,7 +1,7 @@
 /** Nodes with host names, while DNS misbehaves. */
 import { describe, expect, it, onTestFinished } from 'vitest';
 import { connect, type ConnectOptions, type Store } from '../../src/client/connect.ts';
-import { FakeDns } from '../net/fake-dns.ts';
+import { FakeDns } from '../network/sockets/fake-dns.ts';
 import { ok, put, startStub, watched, written } from './stub-node.ts';
 
 async function storeAt(hosts: readonly string[], options: ConnectOptions): Promise<Store> {

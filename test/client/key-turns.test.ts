@@ -10,7 +10,7 @@ import type { Operations } from '../../src/client/operations.ts';
 import { runOptimistic, type OptimisticSource } from '../../src/client/optimistic.ts';
 import type { CallOptions, Key, TransactionFunction, Tx, Updater } from '../../src/client/options.ts';
 import { Update } from '../../src/client/update.ts';
-import { Random } from '../../src/sim/random.ts';
+import { Random } from '../../src/testing/sim/random.ts';
 
 beforeEach(() => {
   vi.useFakeTimers();

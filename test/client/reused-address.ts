@@ -1,7 +1,7 @@
 /** An address whose server can be replaced, in front of real HTTP servers of different clusters. */
 import { createServer, request, type RequestListener } from 'node:http';
 import type { AddressInfo } from 'node:net';
-import { startFront, type Front } from '../http/start-front.ts';
+import { startFront, type Front } from '../server/http/start-front.ts';
 import { toClose } from './watch-stub.ts';
 
 export const ourId = 'a'.repeat(32);

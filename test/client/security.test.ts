@@ -6,7 +6,7 @@ import { isLoopback, parseServers, withTls } from '../../src/client/addresses.ts
 import { connect, FlotillaError, type ConnectOptions, type Store } from '../../src/client/connect.ts';
 import { certificatesIn } from '../../src/client/tls.ts';
 import { TokenGuard } from '../../src/client/token-guard.ts';
-import { createCa, issueNodeCertificate } from '../../src/pki/certificates.ts';
+import { createCa, issueNodeCertificate } from '../../src/network/pki/certificates.ts';
 import {
   bookmark,
   ok,

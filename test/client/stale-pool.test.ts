@@ -2,7 +2,7 @@
 import { connect as dial, createServer, type AddressInfo, type Socket } from 'node:net';
 import { expect, it, onTestFinished } from 'vitest';
 import { connect } from '../../src/client/connect.ts';
-import { createCa, issueNodeCertificate } from '../../src/pki/certificates.ts';
+import { createCa, issueNodeCertificate } from '../../src/network/pki/certificates.ts';
 import { bookmark, ok, startStub, watched, written, type StubAnswer } from './stub-node.ts';
 
 const ca = await createCa();

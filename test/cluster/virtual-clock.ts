@@ -1,4 +1,4 @@
-import type { Clock } from '../../src/ports/clock.ts';
+import type { Clock } from '../../src/base/clock.ts';
 
 /** Time that moves only when a test says so. */
 export class VirtualClock implements Clock {

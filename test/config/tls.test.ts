@@ -4,7 +4,7 @@ import { expect, it } from 'vitest';
 import { isSameAddress, withScheme } from '../../src/base/url-scheme.ts';
 import type { Config } from '../../src/config/config.ts';
 import { loadConfiguration } from '../../src/config/configuration.ts';
-import { temporaryDirectory } from '../net/pki.ts';
+import { temporaryDirectory } from '../network/sockets/pki.ts';
 
 const files = { certFile: 'n1.pem', keyFile: '/keys/n1.key', caFile: '../ca.pem' };
 

@@ -1,8 +1,8 @@
 /** Bad input gets the error table's answer. None of it kills the node, none gives HTML, none changes data. */
 import { expect, it } from 'vitest';
 import type { ErrorCode } from '../../src/api/errors.ts';
-import { expectProblem } from '../http/expect-answer.ts';
-import { RawConnection } from '../http/http-client.ts';
+import { expectProblem } from '../server/http/expect-answer.ts';
+import { RawConnection } from '../server/http/http-client.ts';
 import { ask, freshPath } from './keys.ts';
 import type { Way } from './suite.ts';
 

@@ -1,8 +1,8 @@
 /** What a node says of itself and its cluster. */
 import { createHash } from 'node:crypto';
 import { expect, it } from 'vitest';
-import { expectJson, expectProblem } from '../http/expect-answer.ts';
-import type { Call } from '../http/http-client.ts';
+import { expectJson, expectProblem } from '../server/http/expect-answer.ts';
+import type { Call } from '../server/http/http-client.ts';
 import { ask, freshPath } from './keys.ts';
 import type { Way } from './suite.ts';
 

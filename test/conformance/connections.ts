@@ -1,8 +1,8 @@
 /** Connections: kept after errors, answered in order, and nothing half sent is ever applied. */
 import { Agent } from 'node:http';
 import { expect, it } from 'vitest';
-import { expectJson, expectProblem } from '../http/expect-answer.ts';
-import { RawConnection } from '../http/http-client.ts';
+import { expectJson, expectProblem } from '../server/http/expect-answer.ts';
+import { RawConnection } from '../server/http/http-client.ts';
 import { ask, freshPath } from './keys.ts';
 import type { Way } from './suite.ts';
 

@@ -1,5 +1,5 @@
 /** Both ways into the HTTP front keep the same contract. */
-import { startFront } from '../http/start-front.ts';
+import { startFront } from '../server/http/start-front.ts';
 import { conformanceSuite } from './suite.ts';
 
 conformanceSuite('the fast path', () => startFront({ limits: { fastPath: true } }));

@@ -1,8 +1,8 @@
 /** Single keys: what is put is what is got, under whatever name and of whatever bytes. */
 import { randomBytes } from 'node:crypto';
 import { expect, it } from 'vitest';
-import { expectJson, expectProblem } from '../http/expect-answer.ts';
-import { send, type Answer, type Call } from '../http/http-client.ts';
+import { expectJson, expectProblem } from '../server/http/expect-answer.ts';
+import { send, type Answer, type Call } from '../server/http/http-client.ts';
 import type { Way } from './suite.ts';
 
 interface PutBody {

@@ -5,7 +5,7 @@ import { formatJson } from '../../src/console/keys/json-format.ts';
 import { binaryOf, keyFromText, keyLabel, keyPath, type Key } from '../../src/console/keys/key.ts';
 import { editedBytes, valueText, withLineFeeds } from '../../src/console/keys/value.ts';
 import { folderHref, keyHref, parseRoute } from '../../src/console/route.ts';
-import { parseBase64UrlKey, parsePathKey } from '../../src/http/parse/key.ts';
+import { parseBase64UrlKey, parsePathKey } from '../../src/server/http/parse/key.ts';
 
 const runs = { seed: 52, numRuns: 300 };
 const awkward = fc.constantFrom('.', '..', '/', '%', '%2e', '?', '#', '\\', ' ', '\n', 'é', 'a', '\ufeff');

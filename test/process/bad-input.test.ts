@@ -5,13 +5,13 @@
 import { randomBytes } from 'node:crypto';
 import { connect } from 'node:net';
 import { expect, test } from 'vitest';
-import type { NodeId } from '../../src/ports/ids.ts';
-import type { Hello } from '../../src/ports/transport.ts';
+import type { NodeId } from '../../src/core/ports/ids.ts';
+import type { Hello } from '../../src/core/ports/transport.ts';
 import { startCluster, type TestCluster, type TestNode } from '../../src/testing/cluster.ts';
-import { encodeHello, helloBytes } from '../../src/transport/hello.ts';
-import { FrameType, frameOverheadBytes, sealFrame } from '../../src/transport/wire.ts';
-import { violations } from '../../src/chaos/versions.ts';
-import { startLoad } from '../../src/chaos/load.ts';
+import { encodeHello, helloBytes } from '../../src/network/transport/hello.ts';
+import { FrameType, frameOverheadBytes, sealFrame } from '../../src/network/transport/wire.ts';
+import { violations } from '../../src/testing/chaos/versions.ts';
+import { startLoad } from '../../src/testing/chaos/load.ts';
 
 const settings = {
   // A slow machine may hold an election of its own accord; here only garbage could cause one.

@@ -1,9 +1,9 @@
 /** The short form of `flotilla chaos`: real nodes, one fault after the other; and that it finds what it is there to find. */
 import { randomInt } from 'node:crypto';
 import { expect, onTestFinished, test } from 'vitest';
-import { faultKinds, type FaultKind } from '../../src/chaos/faults.ts';
-import { Rig } from '../../src/chaos/rig.ts';
-import { run } from '../../src/chaos/run.ts';
+import { faultKinds, type FaultKind } from '../../src/testing/chaos/faults.ts';
+import { Rig } from '../../src/testing/chaos/rig.ts';
+import { run } from '../../src/testing/chaos/run.ts';
 import { answersBeforeFsync, programWith } from './support/patched-program.ts';
 
 /** Other faults at each run; its number is printed, for the same ones again: `flotilla chaos --seed`. */

@@ -1,7 +1,7 @@
 /** One store under bursts and sustained load, and with part of the cluster unavailable. */
 import { expect, onTestFinished, test } from 'vitest';
 import { connect, type PartitionStatus, type Store } from '../../src/client/connect.ts';
-import { keyHash } from '../../src/cluster/map/hash.ts';
+import { keyHash } from '../../src/base/key-hash.ts';
 import { startCluster, type ClusterOptions, type TestCluster } from '../../src/testing/cluster.ts';
 import { sharedRequests } from './support/shared-requests.ts';
 

@@ -2,9 +2,9 @@
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import type { OperationStatus } from '../../src/cluster/admin/change-types.ts';
 import type { PartitionStatus } from '../../src/cluster/admin/status-types.ts';
-import type { NodeId, PartitionId } from '../../src/ports/ids.ts';
-import { send } from '../http/http-client.ts';
-import { startFront, type Front } from '../http/start-front.ts';
+import type { NodeId, PartitionId } from '../../src/core/ports/ids.ts';
+import { send } from '../server/http/http-client.ts';
+import { startFront, type Front } from '../server/http/start-front.ts';
 import { browserMissing } from './support/browser.ts';
 import { ConsoleTab } from './support/console-tab.ts';
 

@@ -8,7 +8,7 @@ import { fileURLToPath } from 'node:url';
 import { expect, it, onTestFinished } from 'vitest';
 import { connect } from '../../src/client/connect.ts';
 import { freePorts } from '../../src/testing/ports.ts';
-import { RawConnection } from '../http/http-client.ts';
+import { RawConnection } from '../server/http/http-client.ts';
 
 const descriptors = 256;
 const program = fileURLToPath(new URL('../../dist/main.js', import.meta.url));

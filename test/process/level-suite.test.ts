@@ -6,7 +6,7 @@ import type { Readable } from 'node:stream';
 import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
 import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
-import { FlotillaLevel } from '../../src/adapters/level.ts';
+import { FlotillaLevel } from '../../src/client/adapters/level.ts';
 import { startCluster, type TestCluster } from '../../src/testing/cluster.ts';
 
 /** What tape's object stream reports. */

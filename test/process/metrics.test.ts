@@ -2,7 +2,7 @@
 import { get } from 'node:http';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { startCluster, type TestCluster, type TestNode } from '../../src/testing/cluster.ts';
-import { parseExposition, valueOf, type Family } from '../metrics/exposition.ts';
+import { parseExposition, valueOf, type Family } from '../server/metrics/exposition.ts';
 
 let cluster: TestCluster;
 beforeAll(async () => {

@@ -9,9 +9,9 @@ import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import { afterAll, beforeAll, beforeEach, describe, expect, test, vi } from 'vitest';
 import { startCluster, type TestCluster } from '../../src/testing/cluster.ts';
-import { FaultyDisks } from '../../src/chaos/disk.ts';
-import { violations, type History } from '../../src/chaos/versions.ts';
-import { startLoad, type Load } from '../../src/chaos/load.ts';
+import { FaultyDisks } from '../../src/testing/chaos/disk.ts';
+import { violations, type History } from '../../src/testing/chaos/versions.ts';
+import { startLoad, type Load } from '../../src/testing/chaos/load.ts';
 import { logStores } from '../storage/directories.ts';
 import { answersBeforeFsync, programWith } from './support/patched-program.ts';
 

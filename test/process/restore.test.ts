@@ -1,4 +1,4 @@
-/** Restores on real processes: the command, the client and the route. `test/node/restore.test.ts` covers each step. */
+/** Restores on real processes: the command, the client and the route. `test/server/node/restore.test.ts` covers each step. */
 import { spawn } from 'node:child_process';
 import { createHash } from 'node:crypto';
 import { once } from 'node:events';
@@ -8,11 +8,11 @@ import { buffer, text } from 'node:stream/consumers';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { gunzipSync, gzipSync } from 'node:zlib';
 import { afterAll, afterEach, beforeAll, describe, expect, onTestFinished, test, vi } from 'vitest';
-import type { BackupHeader, BackupRecord } from '../../src/backup/format.ts';
-import { writeBackup } from '../../src/backup/writer.ts';
+import type { BackupHeader, BackupRecord } from '../../src/api/backup/format.ts';
+import { writeBackup } from '../../src/api/backup/writer.ts';
 import { newToken, tokenHash } from '../../src/base/tokens.ts';
 import { connect, type Store } from '../../src/client/connect.ts';
-import { revisionOf } from '../../src/kv/revision.ts';
+import { revisionOf } from '../../src/core/kv/revision.ts';
 import { startCluster, type TestCluster, type TestNode } from '../../src/testing/cluster.ts';
 import { program, run, type Finished } from '../cli/program.ts';
 

@@ -3,10 +3,10 @@ import { readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, it, onTestFinished } from 'vitest';
 import { connect, type ConnectOptions } from '../../src/client/connect.ts';
-import { createCa } from '../../src/pki/certificates.ts';
+import { createCa } from '../../src/network/pki/certificates.ts';
 import { startCluster, type TestNode } from '../../src/testing/cluster.ts';
 import { HttpClient } from '../../src/testing/http.ts';
-import { issue, writePem } from '../net/pki.ts';
+import { issue, writePem } from '../network/sockets/pki.ts';
 import { ManualPage } from './support/page-shell.ts';
 
 const writers = 4;

@@ -5,13 +5,13 @@ import { existsSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { connect, createServer, type SecureContextOptions } from 'node:tls';
 import { afterAll, beforeAll, expect, it } from 'vitest';
-import { createCa, type Credentials } from '../../src/pki/certificates.ts';
-import type { NodeId } from '../../src/ports/ids.ts';
+import { createCa, type Credentials } from '../../src/network/pki/certificates.ts';
+import type { NodeId } from '../../src/core/ports/ids.ts';
 import { startCluster, type SecureTestCluster, type TestNode } from '../../src/testing/cluster.ts';
 import { run, said } from '../cli/program.ts';
-import { issue, temporaryDirectory, writePem } from '../net/pki.ts';
-import { RawPeer } from '../transport/raw-peer.ts';
-import { helloFrom } from '../transport/world.ts';
+import { issue, temporaryDirectory, writePem } from '../network/sockets/pki.ts';
+import { RawPeer } from '../network/transport/raw-peer.ts';
+import { helloFrom } from '../network/transport/world.ts';
 
 let cluster: SecureTestCluster;
 let ca: Credentials;

@@ -4,7 +4,7 @@ import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
 import { connect, type Mirror, type Store } from '../../src/client/connect.ts';
 import { startCluster, type TestCluster } from '../../src/testing/cluster.ts';
 import { start } from '../cli/program.ts';
-import { WatchClient } from '../http/watch-client.ts';
+import { WatchClient } from '../server/http/watch-client.ts';
 
 const MiB = 1024 * 1024;
 const patient = { timeout: 60_000 };

@@ -127,9 +127,9 @@ describe('installed globally', () => {
       'dist/base/system-lookup.js',
       'dist/base/tokens.js',
       'dist/base/watch-cursor.js',
-      'dist/cluster/map/hash.js',
+      'dist/base/key-hash.js',
     ];
-    for (const path of ['package.json', 'dist/adapters', 'dist/client', ...shared]) {
+    for (const path of ['package.json', 'dist/client/adapters', 'dist/client', ...shared]) {
       cpSync(join(prefix, 'lib/node_modules/flotilla', path), join(alone, 'node_modules/flotilla', path), {
         recursive: true,
       });
@@ -146,7 +146,7 @@ test('the tarball holds the built program and its license, and no sources or tes
     'README.md',
     'dist/bundle/LICENSES.txt',
     'package.json',
-    'src/chaos/disk.c',
+    'src/testing/chaos/disk.c',
     'src/flotilla.js',
   ]);
 });

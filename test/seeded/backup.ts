@@ -1,5 +1,5 @@
 /** Stories for the seeded bugs in backups. The results are the keys in the backup: x was acknowledged before y began. */
-import { writeBetweenHolds, writePastDeposedLeader } from '../node/backup-world.ts';
+import { writeBetweenHolds, writePastDeposedLeader } from '../server/node/backup-world.ts';
 import type { Story } from './story.ts';
 
 export const stories: readonly Story[] = [

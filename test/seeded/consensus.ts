@@ -1,10 +1,10 @@
 /** Stories for the seeded bugs in elections, replication, reads and durability. */
 import { expect } from 'vitest';
 import { defaults } from '../../src/config/config.ts';
-import { encodeConfiguration } from '../../src/raft/configuration.ts';
-import { EntryKind } from '../../src/raft/types.ts';
-import type { NodeId } from '../../src/ports/ids.ts';
-import type { ReplicaOutcome } from '../../src/replica/options.ts';
+import { encodeConfiguration } from '../../src/core/raft/configuration.ts';
+import { EntryKind } from '../../src/core/raft/types.ts';
+import type { NodeId } from '../../src/core/ports/ids.ts';
+import type { ReplicaOutcome } from '../../src/cluster/replica/options.ts';
 import { openMemoryStorage } from '../../src/storage/memory-storage.ts';
 import {
   appendEntries,
@@ -20,11 +20,11 @@ import {
   replica,
   TestMember,
   voted,
-} from '../raft/member.ts';
-import { Nodes } from '../node/world.ts';
-import { Network } from '../raft/network.ts';
-import { staleUnderUnknowingLeader } from '../replica/stories.ts';
-import { World } from '../replica/world.ts';
+} from '../core/raft/member.ts';
+import { Nodes } from '../server/node/world.ts';
+import { Network } from '../core/raft/network.ts';
+import { staleUnderUnknowingLeader } from '../cluster/replica/stories.ts';
+import { World } from '../cluster/replica/world.ts';
 import { entries, hardState, logWrite, machineState, p1, put, value } from '../storage/building.ts';
 import type { Story } from './story.ts';
 

@@ -1,12 +1,12 @@
 /** Stories for the seeded bugs in retries, expiry, conditions, scans and digests. */
-import { sessionName, sessionRequestName } from '../../src/kv/sessions.ts';
-import { unconditional } from '../../src/kv/types.ts';
-import type { ReplicaOutcome } from '../../src/replica/options.ts';
-import type { LogIndex } from '../../src/raft/types.ts';
-import type { NodeId } from '../../src/ports/ids.ts';
+import { sessionName, sessionRequestName } from '../../src/core/kv/sessions.ts';
+import { unconditional } from '../../src/core/kv/types.ts';
+import type { ReplicaOutcome } from '../../src/cluster/replica/options.ts';
+import type { LogIndex } from '../../src/core/raft/types.ts';
+import type { NodeId } from '../../src/core/ports/ids.ts';
 import { openMemoryStorage, type MemoryStorage } from '../../src/storage/memory-storage.ts';
-import { named, Partition, put } from '../kv/partition.ts';
-import { World, type Asked } from '../replica/world.ts';
+import { named, Partition, put } from '../core/kv/partition.ts';
+import { World, type Asked } from '../cluster/replica/world.ts';
 import {
   append,
   entries,

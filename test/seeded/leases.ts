@@ -1,5 +1,5 @@
 /** Stories for the seeded bugs in leases. */
-import { Partition, put } from '../kv/partition.ts';
+import { Partition, put } from '../core/kv/partition.ts';
 import type { Story } from './story.ts';
 
 const id = { home: 1, revision: 1 };

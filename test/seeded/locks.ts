@@ -1,5 +1,5 @@
 /** Stories for the seeded bugs in locks. */
-import { start } from '../node/lock-world.ts';
+import { start } from '../server/node/lock-world.ts';
 import type { Story } from './story.ts';
 
 export const stories: readonly Story[] = [

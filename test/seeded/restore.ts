@@ -1,8 +1,8 @@
 /** Stories for the seeded bugs in restores. */
-import { revisionOf } from '../../src/kv/revision.ts';
-import { put } from '../kv/partition.ts';
-import { imported, RestoredPartition, steps } from '../kv/restored-partition.ts';
-import { sourceGeneration, Target } from '../node/restore-world.ts';
+import { revisionOf } from '../../src/core/kv/revision.ts';
+import { put } from '../core/kv/partition.ts';
+import { imported, RestoredPartition, steps } from '../core/kv/restored-partition.ts';
+import { sourceGeneration, Target } from '../server/node/restore-world.ts';
 import type { Story } from './story.ts';
 
 export const stories: readonly Story[] = [

@@ -1,7 +1,7 @@
 import { fileURLToPath } from 'node:url';
 import { vi } from 'vitest';
-import { mutants, type SeededBug } from '../../src/sim/mutants/mutants.ts';
-import { isCrash, moduleUrl, patchModules } from '../../src/sim/mutants/patch.ts';
+import { mutants, type SeededBug } from '../../src/testing/sim/mutants/mutants.ts';
+import { isCrash, moduleUrl, patchModules } from '../../src/testing/sim/mutants/patch.ts';
 
 /** The shortest scenario that shows a seeded bug. */
 export interface Story {

@@ -1,16 +1,16 @@
 /** Stories for the seeded bugs in transactions. Each puts x at its home and y at a participant, and sends the steps itself. */
 import type { KvOutcome } from '../../src/cluster/routing/requests.ts';
-import type { PutOperation } from '../../src/kv/commands/put.ts';
-import type { Decision, TransactionId } from '../../src/kv/intents.ts';
-import type { KvBackend } from '../../src/service/backend.ts';
-import { RequestMemory } from '../../src/service/memory-budget.ts';
-import { Resolver } from '../../src/service/transactions/resolver.ts';
-import { prefixQuery } from '../../src/sim/workload/client.ts';
-import { clientContext } from '../../src/sim/workload/context.ts';
-import { Partition, put } from '../kv/partition.ts';
-import { keyIn, lettersOf, startBackup, started, twoLeaders } from '../node/backup-world.ts';
-import { Listener } from '../node/listener.ts';
-import type { Nodes } from '../node/world.ts';
+import type { PutOperation } from '../../src/core/kv/commands/put.ts';
+import type { Decision, TransactionId } from '../../src/core/kv/intents.ts';
+import type { KvBackend } from '../../src/server/service/backend.ts';
+import { RequestMemory } from '../../src/server/service/memory-budget.ts';
+import { Resolver } from '../../src/server/service/transactions/resolver.ts';
+import { prefixQuery } from '../../src/testing/sim/workload/client.ts';
+import { clientContext } from '../../src/testing/sim/workload/context.ts';
+import { Partition, put } from '../core/kv/partition.ts';
+import { keyIn, lettersOf, startBackup, started, twoLeaders } from '../server/node/backup-world.ts';
+import { Listener } from '../server/node/listener.ts';
+import type { Nodes } from '../server/node/world.ts';
 import type { Story } from './story.ts';
 
 interface Prepared {

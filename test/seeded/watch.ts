@@ -1,17 +1,17 @@
 /** Stories for the seeded bugs in watches. */
-import { encodeCommand, stampCommand } from '../../src/kv/command.ts';
-import type { Entry, LogIndex, Term } from '../../src/raft/types.ts';
-import { ChangeLog } from '../../src/replica/change-log.ts';
-import type { PartitionId } from '../../src/ports/ids.ts';
-import { decodeChanges, encodeChanges } from '../../src/service/watch/changes-messages.ts';
-import type { WatchSink } from '../../src/service/watch/watcher.ts';
-import { clientContext } from '../../src/sim/workload/context.ts';
-import { put } from '../kv/partition.ts';
-import { lead, n, write } from '../node/backup-world.ts';
-import { Nodes } from '../node/world.ts';
-import { Clients } from '../node/clients.ts';
-import { Listener } from '../node/listener.ts';
-import { Random } from '../../src/sim/random.ts';
+import { encodeCommand, stampCommand } from '../../src/core/kv/command.ts';
+import type { Entry, LogIndex, Term } from '../../src/core/raft/types.ts';
+import { ChangeLog } from '../../src/cluster/replica/change-log.ts';
+import type { PartitionId } from '../../src/core/ports/ids.ts';
+import { decodeChanges, encodeChanges } from '../../src/server/service/watch/changes-messages.ts';
+import type { WatchSink } from '../../src/server/service/watch/watcher.ts';
+import { clientContext } from '../../src/testing/sim/workload/context.ts';
+import { put } from '../core/kv/partition.ts';
+import { lead, n, write } from '../server/node/backup-world.ts';
+import { Nodes } from '../server/node/world.ts';
+import { Clients } from '../server/node/clients.ts';
+import { Listener } from '../server/node/listener.ts';
+import { Random } from '../../src/testing/sim/random.ts';
 import type { Story } from './story.ts';
 
 /** A log from `firstIndex` to entry 6; two entries of each term, each a put of a key named after it. */

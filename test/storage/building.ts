@@ -1,10 +1,10 @@
 /** Small makers for storage tests. */
 import { assert } from '../../src/base/assert.ts';
 import { Scratch } from '../../src/base/bytes.ts';
-import type { MachineState, StateWrite, ValueRecord } from '../../src/kv/types.ts';
-import type { Entry, HardState, LogIndex, ReplicaId, Term } from '../../src/raft/types.ts';
-import type { PartitionId } from '../../src/ports/ids.ts';
-import type { LogWrite, StateSnapshot, Storage, StoredConfiguration } from '../../src/ports/storage.ts';
+import type { MachineState, StateWrite, ValueRecord } from '../../src/core/kv/types.ts';
+import type { Entry, HardState, LogIndex, ReplicaId, Term } from '../../src/core/raft/types.ts';
+import type { PartitionId } from '../../src/core/ports/ids.ts';
+import type { LogWrite, StateSnapshot, Storage, StoredConfiguration } from '../../src/core/ports/storage.ts';
 
 export const p1 = 1 as PartitionId;
 export const p2 = 2 as PartitionId;

@@ -1,9 +1,9 @@
 /** What every storage keeps to, whatever it stands on. */
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
 import type { StorageConfig } from '../../src/config/config.ts';
-import type { LogIndex, ReplicaId } from '../../src/raft/types.ts';
-import type { PartitionId } from '../../src/ports/ids.ts';
-import type { Storage } from '../../src/ports/storage.ts';
+import type { LogIndex, ReplicaId } from '../../src/core/raft/types.ts';
+import type { PartitionId } from '../../src/core/ports/ids.ts';
+import type { Storage } from '../../src/core/ports/storage.ts';
 import { digestContract } from './digest-contract.ts';
 import { keptContract } from './kept-contract.ts';
 import { recordFamilyContract } from './record-family-contract.ts';

@@ -5,9 +5,9 @@
 import fs from 'node:fs';
 import { beforeAll, describe, expect, test } from 'vitest';
 import { defaults } from '../../src/config/config.ts';
-import type { NodeId, PartitionId } from '../../src/ports/ids.ts';
-import type { Storage } from '../../src/ports/storage.ts';
-import { Random } from '../../src/sim/random.ts';
+import type { NodeId, PartitionId } from '../../src/core/ports/ids.ts';
+import type { Storage } from '../../src/core/ports/storage.ts';
+import { Random } from '../../src/testing/sim/random.ts';
 import type { LogStoreName } from '../../src/storage/database.ts';
 import { DataDirectoryError } from '../../src/storage/directory/data-directory.ts';
 import { openIdentity, type OpenIdentity } from '../../src/storage/directory/identity.ts';

@@ -4,8 +4,8 @@
  */
 import { describe, expect, test } from 'vitest';
 import { defaults } from '../../src/config/config.ts';
-import type { ReplicaId } from '../../src/raft/types.ts';
-import type { RemovedReplica } from '../../src/ports/storage.ts';
+import type { ReplicaId } from '../../src/core/raft/types.ts';
+import type { RemovedReplica } from '../../src/core/ports/storage.ts';
 import type { DatabaseName } from '../../src/storage/database.ts';
 import { groupKey, RecordKind } from '../../src/storage/format/keys.ts';
 import { openMemoryStorage, type MemoryStorage } from '../../src/storage/memory-storage.ts';

@@ -1,8 +1,8 @@
 /** What every storage keeps to when a state is summed up: of exactly one index, and the same for all that have applied the same. */
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
-import type { MachineState, StateWrite } from '../../src/kv/types.ts';
-import type { LogIndex } from '../../src/raft/types.ts';
-import type { StateDigest, StateReading, Storage } from '../../src/ports/storage.ts';
+import type { MachineState, StateWrite } from '../../src/core/kv/types.ts';
+import type { LogIndex } from '../../src/core/raft/types.ts';
+import type { StateDigest, StateReading, Storage } from '../../src/core/ports/storage.ts';
 import {
   append,
   bytes,

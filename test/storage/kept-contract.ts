@@ -1,7 +1,7 @@
 /** What every storage keeps of entries for watchers: as long as the log has the entry, through restarts, and no longer. */
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
-import type { LogIndex, ReplicaId } from '../../src/raft/types.ts';
-import type { Storage } from '../../src/ports/storage.ts';
+import type { LogIndex, ReplicaId } from '../../src/core/raft/types.ts';
+import type { Storage } from '../../src/core/ports/storage.ts';
 import { append, bytes, entries, hardState, logWrite, machineState, p1, p2, put, settled } from './building.ts';
 import type { StorageHarness } from './contract.ts';
 

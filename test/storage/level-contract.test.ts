@@ -3,7 +3,7 @@ import os from 'node:os';
 import path from 'node:path';
 import { expect } from 'vitest';
 import { defaults } from '../../src/config/config.ts';
-import type { Storage } from '../../src/ports/storage.ts';
+import type { Storage } from '../../src/core/ports/storage.ts';
 import type { LogStoreName } from '../../src/storage/database.ts';
 import { openLevelStorage } from '../../src/storage/level-storage.ts';
 import { storageContract, type StorageHarness } from './contract.ts';

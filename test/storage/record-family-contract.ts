@@ -1,9 +1,9 @@
 /** Values with a TTL and idempotency records, with their time indexes: staged, durable, reopened and in a snapshot. */
 import { createHash } from 'node:crypto';
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
-import type { MachineState, RememberedResult, StateWrite } from '../../src/kv/types.ts';
-import type { Storage } from '../../src/ports/storage.ts';
-import type { LogIndex } from '../../src/raft/types.ts';
+import type { MachineState, RememberedResult, StateWrite } from '../../src/core/kv/types.ts';
+import type { Storage } from '../../src/core/ports/storage.ts';
+import type { LogIndex } from '../../src/core/raft/types.ts';
 import {
   append,
   bytes,

@@ -1,7 +1,7 @@
 /** A disk that lost or changed single records: opening, or reading, names what is wrong. */
 import { beforeEach, describe, expect, test } from 'vitest';
 import { defaults } from '../../src/config/config.ts';
-import type { LogIndex } from '../../src/raft/types.ts';
+import type { LogIndex } from '../../src/core/raft/types.ts';
 import { groupKey, indexKey, nodePartition, RecordKind, valueKey } from '../../src/storage/format/keys.ts';
 import type { DatabaseName } from '../../src/storage/database.ts';
 import { openMemoryStorage, type MemoryStorage, type MemoryStorageOptions } from '../../src/storage/memory-storage.ts';

@@ -5,8 +5,8 @@
 import fs from 'node:fs';
 import { expect, test } from 'vitest';
 import { defaults } from '../../src/config/config.ts';
-import { EntryKind, type Entry, type LogIndex, type ReplicaId, type Term } from '../../src/raft/types.ts';
-import type { Storage } from '../../src/ports/storage.ts';
+import { EntryKind, type Entry, type LogIndex, type ReplicaId, type Term } from '../../src/core/raft/types.ts';
+import type { Storage } from '../../src/core/ports/storage.ts';
 import { openLevelStorage } from '../../src/storage/level-storage.ts';
 import { openMemoryStorage, type MemoryStorage } from '../../src/storage/memory-storage.ts';
 import type { Reincarnation } from '../../src/storage/reincarnation.ts';

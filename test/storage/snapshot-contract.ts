@@ -1,8 +1,8 @@
 /** What every storage keeps to when a log is compacted, and when a state is carried to another node and installed there. */
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
 import { Scratch } from '../../src/base/bytes.ts';
-import type { LogIndex } from '../../src/raft/types.ts';
-import type { Storage } from '../../src/ports/storage.ts';
+import type { LogIndex } from '../../src/core/raft/types.ts';
+import type { Storage } from '../../src/core/ports/storage.ts';
 import {
   append,
   bodies,

@@ -1,8 +1,8 @@
 /** Deleted entries and values stay in LevelDB's tables for a while: nobody walks over them, whatever was deleted and however often it is opened. */
 import { beforeEach, expect, test } from 'vitest';
 import { defaults } from '../../src/config/config.ts';
-import type { ReplicaId } from '../../src/raft/types.ts';
-import type { Storage } from '../../src/ports/storage.ts';
+import type { ReplicaId } from '../../src/core/raft/types.ts';
+import type { Storage } from '../../src/core/ports/storage.ts';
 import { openGroupCommit } from '../../src/storage/group-commit.ts';
 import type { Mark } from '../../src/storage/high-water.ts';
 import { areaEnd, indexKey, RecordKind, valueKey } from '../../src/storage/format/keys.ts';

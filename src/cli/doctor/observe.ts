@@ -10,7 +10,7 @@ import {
   type UpgradeStatus,
 } from '../../client/connect.ts';
 import { isRecord } from '../../client/option-checker.ts';
-import { createHttpAgent, createHttpsAgent } from '../../net/dial.ts';
+import { createHttpAgent, createHttpsAgent } from '../../network/sockets/dial.ts';
 
 /** A node's response to `/readyz` at its advertised address, or why there was none. */
 export type Probe =

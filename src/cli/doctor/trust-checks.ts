@@ -5,7 +5,7 @@
 import { dirname } from 'node:path';
 import { trusts, type CertificateTrust } from '../../base/certificate-trust.ts';
 import { FlotillaError } from '../../client/connect.ts';
-import { nodeDirectoryTrust } from '../../pki/cluster-directory.ts';
+import { nodeDirectoryTrust } from '../../network/pki/cluster-directory.ts';
 import { fail, warn, type Check, type Finding } from './finding.ts';
 import type { Observation } from './observe.ts';
 

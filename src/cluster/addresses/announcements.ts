@@ -8,13 +8,13 @@
  * only hints for dialing: every handshake checks again who responds.
  */
 import { hostPortPattern, httpUrlPattern } from '../../api/member-fields.ts';
-import type { Clock } from '../../ports/clock.ts';
-import type { IdentityStore, PeerIncarnation } from '../../ports/identity.ts';
-import type { NodeId } from '../../ports/ids.ts';
+import type { Clock } from '../../base/clock.ts';
+import type { IdentityStore, PeerIncarnation } from '../../core/ports/identity.ts';
+import type { NodeId } from '../../core/ports/ids.ts';
 import type { Logger } from '../../base/logger.ts';
-import type { Transport } from '../../ports/transport.ts';
-import { tryCall, type Rpc } from '../../rpc/rpc.ts';
-import type { RpcRegistry } from '../../rpc/server.ts';
+import type { Transport } from '../../core/ports/transport.ts';
+import { tryCall, type Rpc } from '../../network/rpc/rpc.ts';
+import type { RpcRegistry } from '../../network/rpc/server.ts';
 import { fieldsOf, isCount } from '../../base/shapes.ts';
 import type { NodeAddresses } from '../map/descriptors.ts';
 import { haveSameAddresses, type LiveMap } from '../map/live-map.ts';

@@ -1,7 +1,7 @@
 /** Where a node dials the other members. */
 import { hostAndPort, type HostAndPort } from '../../base/addresses.ts';
 import type { Config } from '../../config/config.ts';
-import type { NodeId } from '../../ports/ids.ts';
+import type { NodeId } from '../../core/ports/ids.ts';
 import type { LiveMap } from '../map/live-map.ts';
 import { memberNodes } from '../map/partition-map.ts';
 

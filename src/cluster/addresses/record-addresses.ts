@@ -1,6 +1,6 @@
 /** The controller's part in an address change: it writes announced addresses into the members' records. */
 import type { Logger } from '../../base/logger.ts';
-import type { NodeId } from '../../ports/ids.ts';
+import type { NodeId } from '../../core/ports/ids.ts';
 import { haveSameAddresses, type LiveMap } from '../map/live-map.ts';
 import type { NodeRecord } from '../map/records.ts';
 import type { MetadataState } from '../metadata/state.ts';

@@ -1,5 +1,5 @@
 /** Changes of the cluster's membership, and the replica moves that they cause. */
-import type { NodeId, PartitionId } from '../../ports/ids.ts';
+import type { NodeId, PartitionId } from '../../core/ports/ids.ts';
 import type { NodeDescriptor } from '../map/descriptors.ts';
 
 /** A node to add. */

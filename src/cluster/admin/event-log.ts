@@ -3,8 +3,8 @@
  * restart of any one of them. `events.ts` merges their observations.
  */
 import { eventsMax } from '../../api/limits.ts';
-import type { Clock } from '../../ports/clock.ts';
-import type { LeaderHint, NodeId, PartitionId } from '../../ports/ids.ts';
+import type { Clock } from '../../base/clock.ts';
+import type { LeaderHint, NodeId, PartitionId } from '../../core/ports/ids.ts';
 import type { PartitionDescriptor } from '../map/descriptors.ts';
 import type { LiveMap } from '../map/live-map.ts';
 import type { NodeStanding } from '../map/records.ts';

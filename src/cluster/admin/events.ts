@@ -1,8 +1,8 @@
 /** Cluster events: the peer call that fetches a node's observations, and how those of all nodes become one list. */
-import type { NodeId, PartitionId } from '../../ports/ids.ts';
-import type { Rpc } from '../../rpc/rpc.ts';
+import type { NodeId, PartitionId } from '../../core/ports/ids.ts';
+import type { Rpc } from '../../network/rpc/rpc.ts';
 import { fieldsOf, isCount } from '../../base/shapes.ts';
-import { isNodeId, isPartitionId } from '../../rpc/shapes.ts';
+import { isNodeId, isPartitionId } from '../../network/rpc/shapes.ts';
 import { compareText } from '../placement/ring.ts';
 import { isWallMs } from './node-stats.ts';
 

@@ -2,7 +2,7 @@
  * The members of a group, as its leader has them, and changes of them, asked from anywhere. Both may be asked twice: a view is
  * linearizable (its leader had its leadership confirmed after it was asked), and a change is made only to the configuration that it names.
  */
-import { decodeConfiguration, encodeConfiguration } from '../../raft/configuration.ts';
+import { decodeConfiguration, encodeConfiguration } from '../../core/raft/configuration.ts';
 import type {
   ChangeResult,
   Configuration,
@@ -11,13 +11,13 @@ import type {
   LogIndex,
   ProgressStatus,
   ReplicaId,
-} from '../../raft/types.ts';
-import type { PartitionId } from '../../ports/ids.ts';
+} from '../../core/raft/types.ts';
+import type { PartitionId } from '../../core/ports/ids.ts';
 import { isUnanswered, type LeaderQuestions, type Question, type Unanswered } from '../routing/leader-questions.ts';
 import { isCount, isFields, type Fields } from '../../base/shapes.ts';
-import { isBytes, isNodeId } from '../../rpc/shapes.ts';
+import { isBytes, isNodeId } from '../../network/rpc/shapes.ts';
 import type { LocalReplicas } from '../routing/local-replicas.ts';
-import type { RpcRegistry } from '../../rpc/server.ts';
+import type { RpcRegistry } from '../../network/rpc/server.ts';
 
 /** One member as its leader sees it. */
 export interface MemberProgress {

@@ -11,11 +11,11 @@
  * - No caller waits past its deadline: one bound lies around everything.
  */
 import { unreachable } from '../../base/assert.ts';
-import type { Term } from '../../raft/types.ts';
+import type { Term } from '../../core/raft/types.ts';
 import type { LimitsConfig } from '../../config/config.ts';
-import type { Clock } from '../../ports/clock.ts';
-import type { LeaderHint, NodeId, PartitionId } from '../../ports/ids.ts';
-import type { Transport } from '../../ports/transport.ts';
+import type { Clock } from '../../base/clock.ts';
+import type { LeaderHint, NodeId, PartitionId } from '../../core/ports/ids.ts';
+import type { Transport } from '../../core/ports/transport.ts';
 import { bestHint, type Knowledge } from '../routing/best-leader.ts';
 import { Deadlines } from '../routing/deadlines.ts';
 import {
@@ -32,8 +32,8 @@ import { LeaderWatch } from '../routing/leader-watch.ts';
 import { transferRpc, type TransferAnswer } from './transfer-messages.ts';
 import type { LocalLeaderships, TransferOutcome } from './transfer-types.ts';
 import type { LocalReplicas } from '../routing/local-replicas.ts';
-import { call } from '../../rpc/rpc.ts';
-import type { RpcRegistry } from '../../rpc/server.ts';
+import { call } from '../../network/rpc/rpc.ts';
+import type { RpcRegistry } from '../../network/rpc/server.ts';
 
 export interface TransferPorts extends Knowledge {
   readonly replicas: LocalReplicas & LocalLeaderships;

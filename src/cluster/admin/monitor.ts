@@ -2,11 +2,11 @@
  * Collects statistics and events from all members. Each node responds from memory without involving a Raft group, so
  * polling needs no leader and wakes no quiesced partition. A call takes at most `statusTimeoutMs`.
  */
-import type { Clock } from '../../ports/clock.ts';
-import type { NodeId } from '../../ports/ids.ts';
-import type { Transport } from '../../ports/transport.ts';
-import { tryCall } from '../../rpc/rpc.ts';
-import type { RpcRegistry } from '../../rpc/server.ts';
+import type { Clock } from '../../base/clock.ts';
+import type { NodeId } from '../../core/ports/ids.ts';
+import type { Transport } from '../../core/ports/transport.ts';
+import { tryCall } from '../../network/rpc/rpc.ts';
+import type { RpcRegistry } from '../../network/rpc/server.ts';
 import { memberNodes, type PartitionMap } from '../map/partition-map.ts';
 import { joinStateRpc } from '../metadata/join-messages.ts';
 import type { EventLog } from './event-log.ts';

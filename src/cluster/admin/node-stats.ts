@@ -1,7 +1,7 @@
 /** The resource use and counters of one node, and the peer call that fetches them. Nothing decides by them. */
 import type { CertificateTrust } from '../../base/certificate-trust.ts';
-import type { NodeId } from '../../ports/ids.ts';
-import type { Rpc } from '../../rpc/rpc.ts';
+import type { NodeId } from '../../core/ports/ids.ts';
+import type { Rpc } from '../../network/rpc/rpc.ts';
 import { fieldsOf, isCount } from '../../base/shapes.ts';
 
 /** `counts[i]` values were above `bounds[i - 1]` and at most `bounds[i]`. One more count holds those above all bounds. */

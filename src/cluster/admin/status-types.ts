@@ -1,5 +1,5 @@
 /** The status of replicas, partitions and nodes, as operators see it. */
-import type { NodeId, PartitionId } from '../../ports/ids.ts';
+import type { NodeId, PartitionId } from '../../core/ports/ids.ts';
 import type { NodeDescriptor } from '../map/descriptors.ts';
 
 /** One replica as its node reports it. Only a leader knows the `matchIndex` of its followers. */

@@ -1,10 +1,10 @@
 /** The cluster's state as one node can tell it: every reachable node's own report, merged. For people and tools; nothing decides by it. */
-import type { NodeId, PartitionId } from '../../ports/ids.ts';
-import type { Transport } from '../../ports/transport.ts';
-import { keyHash } from '../map/hash.ts';
+import type { NodeId, PartitionId } from '../../core/ports/ids.ts';
+import type { Transport } from '../../core/ports/transport.ts';
+import { keyHash } from '../../base/key-hash.ts';
 import { memberNodes, type MapNode, type PartitionMap } from '../map/partition-map.ts';
 import { isCount, isFields } from '../../base/shapes.ts';
-import { isNodeId, isPartitionId } from '../../rpc/shapes.ts';
+import { isNodeId, isPartitionId } from '../../network/rpc/shapes.ts';
 import type {
   ClusterStatus,
   KeyLocation,
@@ -14,7 +14,7 @@ import type {
   ReplicationStatus,
 } from './status-types.ts';
 import type { PartitionDescriptor } from '../map/descriptors.ts';
-import { tryCall, type Rpc } from '../../rpc/rpc.ts';
+import { tryCall, type Rpc } from '../../network/rpc/rpc.ts';
 
 /** What each node says of its replicas; a node that could not be asked is absent. */
 export type StatusReports = ReadonlyMap<NodeId, readonly ReplicaStatus[]>;

@@ -1,9 +1,9 @@
 /** How the wish to move a leadership, and its answer, travel between nodes: plain values that msgpack carries, checked on arrival. */
-import type { LeaderHint, NodeId, PartitionId } from '../../ports/ids.ts';
+import type { LeaderHint, NodeId, PartitionId } from '../../core/ports/ids.ts';
 import { isCount, isFields, type Fields } from '../../base/shapes.ts';
-import { isNodeId, isPartitionId, isTerm } from '../../rpc/shapes.ts';
+import { isNodeId, isPartitionId, isTerm } from '../../network/rpc/shapes.ts';
 import type { TransferOutcome } from './transfer-types.ts';
-import type { Rpc } from '../../rpc/rpc.ts';
+import type { Rpc } from '../../network/rpc/rpc.ts';
 
 export interface TransferRequest {
   readonly partition: PartitionId;

@@ -1,7 +1,7 @@
 /** The types of a leadership transfer. */
-import type { NodeId, PartitionId } from '../../ports/ids.ts';
-import type { Term } from '../../raft/types.ts';
-import type { TransferStanding } from '../../replica/options.ts';
+import type { NodeId, PartitionId } from '../../core/ports/ids.ts';
+import type { Term } from '../../core/raft/types.ts';
+import type { TransferStanding } from '../replica/options.ts';
 
 export type TransferOutcome =
   | { readonly type: 'done'; readonly partition: PartitionId; readonly leader: NodeId; readonly term: number }

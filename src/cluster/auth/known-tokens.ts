@@ -5,7 +5,7 @@
  * Safety: they are stored before the node acts on a new policy, so a restart never revives a token that the node knew
  * to be revoked. The local replica of the metadata group could not ensure that, and not every node has one.
  */
-import type { KnownTokensStore } from '../../ports/storage.ts';
+import type { KnownTokensStore } from '../../core/ports/storage.ts';
 import type { AuthFigures } from '../admin/node-stats.ts';
 import { decodeToken, idOf, indexBySecret, isExpired, type TokenRecord } from './policy.ts';
 

@@ -1,11 +1,11 @@
 /** Asks the members of the cluster whether they require tokens, and makes them refresh their copy of the policy. */
 import type { LimitsConfig } from '../../config/config.ts';
-import type { Clock } from '../../ports/clock.ts';
-import type { IdentityStore } from '../../ports/identity.ts';
-import type { NodeId } from '../../ports/ids.ts';
-import type { Transport } from '../../ports/transport.ts';
-import { tryCall, type Rpc } from '../../rpc/rpc.ts';
-import type { RpcRegistry } from '../../rpc/server.ts';
+import type { Clock } from '../../base/clock.ts';
+import type { IdentityStore } from '../../core/ports/identity.ts';
+import type { NodeId } from '../../core/ports/ids.ts';
+import type { Transport } from '../../core/ports/transport.ts';
+import { tryCall, type Rpc } from '../../network/rpc/rpc.ts';
+import type { RpcRegistry } from '../../network/rpc/server.ts';
 import { fieldsOf } from '../../base/shapes.ts';
 import { memberNodes, type PartitionMap } from '../map/partition-map.ts';
 import type { PolicyCache } from './policy-cache.ts';

@@ -9,9 +9,9 @@
  */
 import type { Logger } from '../../base/logger.ts';
 import type { AuthConfig } from '../../config/config.ts';
-import type { Clock } from '../../ports/clock.ts';
-import type { IdentityStore } from '../../ports/identity.ts';
-import type { KnownTokensStore } from '../../ports/storage.ts';
+import type { Clock } from '../../base/clock.ts';
+import type { IdentityStore } from '../../core/ports/identity.ts';
+import type { KnownTokensStore } from '../../core/ports/storage.ts';
 import type { Revised } from '../map/records.ts';
 import { KnownTokens } from './known-tokens.ts';
 import type { Bootstrap } from './policy-changes.ts';

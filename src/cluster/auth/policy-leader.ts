@@ -13,10 +13,10 @@
 import { authLimits } from '../../api/limits.ts';
 import { featureRefusal } from '../../base/feature-levels.ts';
 import type { LimitsConfig } from '../../config/config.ts';
-import type { Clock } from '../../ports/clock.ts';
-import type { NodeId } from '../../ports/ids.ts';
+import type { Clock } from '../../base/clock.ts';
+import type { NodeId } from '../../core/ports/ids.ts';
 import { fieldsOf, isCount, type Fields } from '../../base/shapes.ts';
-import { isNodeId } from '../../rpc/shapes.ts';
+import { isNodeId } from '../../network/rpc/shapes.ts';
 import type { NodeLevels } from '../features/node-levels.ts';
 import { memberNodes, type PartitionMap } from '../map/partition-map.ts';
 import { metadataPartition, policyKey, type Revised } from '../map/records.ts';

@@ -1,6 +1,6 @@
 /** What founders tell each other, and its checks. */
 import { fieldsOf, isFields } from '../../base/shapes.ts';
-import type { Rpc } from '../../rpc/rpc.ts';
+import type { Rpc } from '../../network/rpc/rpc.ts';
 import { decodeLevel, decodeLevelReport, type LevelReport } from '../features/level-report.ts';
 
 /** The answer to 'formation.state': what is durable at that founder. `clusterId` is null exactly when it is unformed. */

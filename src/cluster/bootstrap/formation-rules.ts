@@ -1,6 +1,6 @@
 /** What a founder does next, from its own durable state and what the others say of theirs. The argument is in `formation.ts`. */
-import type { FormationState } from '../../ports/identity.ts';
-import type { NodeId } from '../../ports/ids.ts';
+import type { FormationState } from '../../core/ports/identity.ts';
+import type { NodeId } from '../../core/ports/ids.ts';
 import type { FounderState } from './formation-messages.ts';
 import { foundingDifference, isSameApartFromScheme } from './founding.ts';
 import type { LevelReport } from '../features/level-report.ts';

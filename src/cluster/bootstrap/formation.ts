@@ -24,10 +24,10 @@
  * makes it prepared, and activates it in the write that makes it formed, so it is active before Raft starts.
  */
 import type { LimitsConfig } from '../../config/config.ts';
-import type { Clock } from '../../ports/clock.ts';
-import type { FormationState, IdentityStore } from '../../ports/identity.ts';
-import type { NodeId } from '../../ports/ids.ts';
-import type { Transport } from '../../ports/transport.ts';
+import type { Clock } from '../../base/clock.ts';
+import type { FormationState, IdentityStore } from '../../core/ports/identity.ts';
+import type { NodeId } from '../../core/ports/ids.ts';
+import type { Transport } from '../../core/ports/transport.ts';
 import {
   formationPrepareRpc,
   formationStateRpc,
@@ -36,8 +36,8 @@ import {
 } from './formation-messages.ts';
 import { initialLevel, judge, refusal, type Verdict } from './formation-rules.ts';
 import { foundingDifference } from './founding.ts';
-import { tryCall, type Rpc } from '../../rpc/rpc.ts';
-import type { RpcRegistry } from '../../rpc/server.ts';
+import { tryCall, type Rpc } from '../../network/rpc/rpc.ts';
+import type { RpcRegistry } from '../../network/rpc/server.ts';
 import { baseLevel } from '../../base/feature-levels.ts';
 
 export interface FormationPorts {

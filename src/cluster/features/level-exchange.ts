@@ -6,11 +6,11 @@
  * would never fetch them after its upgrade.
  */
 import type { LimitsConfig } from '../../config/config.ts';
-import type { IdentityStore, StoredLevels } from '../../ports/identity.ts';
-import type { NodeId } from '../../ports/ids.ts';
-import type { Transport } from '../../ports/transport.ts';
-import { tryCall, type Rpc } from '../../rpc/rpc.ts';
-import type { RpcRegistry } from '../../rpc/server.ts';
+import type { IdentityStore, StoredLevels } from '../../core/ports/identity.ts';
+import type { NodeId } from '../../core/ports/ids.ts';
+import type { Transport } from '../../core/ports/transport.ts';
+import { tryCall, type Rpc } from '../../network/rpc/rpc.ts';
+import type { RpcRegistry } from '../../network/rpc/server.ts';
 import { fieldsOf, isFields } from '../../base/shapes.ts';
 import { memberNodes, type PartitionMap } from '../map/partition-map.ts';
 import { joinStateRpc } from '../metadata/join-messages.ts';

@@ -13,7 +13,7 @@
  *   So the members are read linearizably after the promises have arrived, when no such controller can exist any more.
  */
 import type { Logger } from '../../base/logger.ts';
-import type { NodeId } from '../../ports/ids.ts';
+import type { NodeId } from '../../core/ports/ids.ts';
 import { memberNodes, type PartitionMap } from '../map/partition-map.ts';
 import type { LevelRecord } from '../map/records.ts';
 import type { MetadataState } from '../metadata/state.ts';

@@ -1,6 +1,6 @@
 /** Feature levels as fields of peer messages. Nodes that predate levels omit these fields and ignore them. */
 import { baseLevel } from '../../base/feature-levels.ts';
-import type { StoredLevels } from '../../ports/identity.ts';
+import type { StoredLevels } from '../../core/ports/identity.ts';
 import { fieldsOf, isCount } from '../../base/shapes.ts';
 
 /** `active` <= `promised` <= `supported`. */

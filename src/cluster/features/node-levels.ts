@@ -1,8 +1,8 @@
 /** This node's feature levels. They are stored in its identity, so they need no leader after a restart. */
 import { baseLevel, unknownLevel } from '../../base/feature-levels.ts';
 import type { Logger } from '../../base/logger.ts';
-import type { IdentityStore, StoredLevels } from '../../ports/identity.ts';
-import type { Hello } from '../../ports/transport.ts';
+import type { IdentityStore, StoredLevels } from '../../core/ports/identity.ts';
+import type { Hello } from '../../core/ports/transport.ts';
 import type { LevelReport } from './level-report.ts';
 
 export interface NodeLevelsPorts {

@@ -1,6 +1,6 @@
 /** The state of an upgrade, as one node can tell it from the members' reports. */
 import { featureLevels } from '../../base/feature-levels.ts';
-import type { NodeId } from '../../ports/ids.ts';
+import type { NodeId } from '../../core/ports/ids.ts';
 import type { MemberLevels } from './level-exchange.ts';
 import type { LevelReport } from './level-report.ts';
 import { tooOld } from './node-levels.ts';

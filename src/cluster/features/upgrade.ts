@@ -1,5 +1,5 @@
 /** The operator's calls, which any node serves: the status of an upgrade, and finalizing it. */
-import type { RpcRegistry } from '../../rpc/server.ts';
+import type { RpcRegistry } from '../../network/rpc/server.ts';
 import type { Fields } from '../../base/shapes.ts';
 import { metadataPartition } from '../map/records.ts';
 import type { Controller } from '../metadata/controller.ts';

@@ -1,5 +1,5 @@
 /** Partitions and nodes as the partition map describes them. */
-import type { NodeId, PartitionId, ReplicaDescriptor } from '../../ports/ids.ts';
+import type { NodeId, PartitionId, ReplicaDescriptor } from '../../core/ports/ids.ts';
 
 /** A partition owns the hashes from `from` to `to`, inclusive. The partitions cover 0 to 2^32 - 1 without gaps. */
 export interface PartitionDescriptor {

@@ -3,7 +3,7 @@
  * Only ever a directory: who is a member of a group, the group's own log decides, and a map that is old costs time, never safety.
  */
 import { isSameAddress } from '../../base/url-scheme.ts';
-import type { NodeId, PartitionId } from '../../ports/ids.ts';
+import type { NodeId, PartitionId } from '../../core/ports/ids.ts';
 import type {
   MapChange,
   NodeRecord,

@@ -3,15 +3,15 @@
  * lack. Each node also polls, because an announcement may be lost. The map only routes, so a stale one costs only time.
  */
 import type { PlacementConfig } from '../../config/config.ts';
-import type { Clock } from '../../ports/clock.ts';
-import type { NodeId } from '../../ports/ids.ts';
-import type { Transport } from '../../ports/transport.ts';
+import type { Clock } from '../../base/clock.ts';
+import type { NodeId } from '../../core/ports/ids.ts';
+import type { Transport } from '../../core/ports/transport.ts';
 import type { LiveMap } from './live-map.ts';
 import { decodeMapChange, encodeMapChange, type MapChange } from './records.ts';
 import { memberNodes } from './partition-map.ts';
 import { fieldsOf, isCount } from '../../base/shapes.ts';
-import { notification, tryCall, type Rpc } from '../../rpc/rpc.ts';
-import type { RpcRegistry } from '../../rpc/server.ts';
+import { notification, tryCall, type Rpc } from '../../network/rpc/rpc.ts';
+import type { RpcRegistry } from '../../network/rpc/server.ts';
 
 export interface MapExchangePorts {
   readonly nodeId: NodeId;

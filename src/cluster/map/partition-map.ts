@@ -1,11 +1,11 @@
 /** Which partition owns a hash, and which nodes hold the partition. */
 import { assert } from '../../base/assert.ts';
 import type { BootstrapConfig } from '../../config/config.ts';
-import type { ReplicaId } from '../../raft/types.ts';
-import type { NodeId, PartitionId } from '../../ports/ids.ts';
+import type { ReplicaId } from '../../core/raft/types.ts';
+import type { NodeId, PartitionId } from '../../core/ports/ids.ts';
 import { metadataPartition, type NodeStanding } from './records.ts';
 import { bootstrapProblems } from '../bootstrap/founding.ts';
-import { textHash } from './hash.ts';
+import { textHash } from '../../base/key-hash.ts';
 import { evenLeaders, evenReplicas } from '../placement/placement.ts';
 import { buildRing, compareText, replicasFor } from '../placement/ring.ts';
 import type { NodeDescriptor, PartitionDescriptor } from './descriptors.ts';

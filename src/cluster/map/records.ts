@@ -4,10 +4,10 @@
  * compares the revision that it had read.
  */
 import { isReplicationFactor } from '../../base/replication.ts';
-import type { ReplicaId } from '../../raft/types.ts';
-import type { NodeId, PartitionId, ReplicaDescriptor } from '../../ports/ids.ts';
+import type { ReplicaId } from '../../core/raft/types.ts';
+import type { NodeId, PartitionId, ReplicaDescriptor } from '../../core/ports/ids.ts';
 import { fieldsOf, isCount, isFields, type Fields } from '../../base/shapes.ts';
-import { isNodeId, isPartitionId } from '../../rpc/shapes.ts';
+import { isNodeId, isPartitionId } from '../../network/rpc/shapes.ts';
 import type { MoveReason, RevokedCertificate } from '../admin/change-types.ts';
 import { decodePolicy, type Policy } from '../auth/policy.ts';
 import type { NodeDescriptor } from './descriptors.ts';

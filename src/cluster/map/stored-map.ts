@@ -1,5 +1,5 @@
 /** The partition map that a data directory holds, for decisions that a node makes before it starts. */
-import type { IdentityStore } from '../../ports/identity.ts';
+import type { IdentityStore } from '../../core/ports/identity.ts';
 import { parseFounding } from '../bootstrap/founding.ts';
 import { LiveMap } from './live-map.ts';
 import { buildPartitionMap } from './partition-map.ts';

@@ -11,10 +11,10 @@ import type { Logger } from '../../base/logger.ts';
 import { removalNotice } from '../../base/removal-notice.ts';
 import { isSameAddress } from '../../base/url-scheme.ts';
 import type { PlacementConfig } from '../../config/config.ts';
-import type { Clock } from '../../ports/clock.ts';
-import type { IdentityStore } from '../../ports/identity.ts';
-import type { NodeId } from '../../ports/ids.ts';
-import type { Transport } from '../../ports/transport.ts';
+import type { Clock } from '../../base/clock.ts';
+import type { IdentityStore } from '../../core/ports/identity.ts';
+import type { NodeId } from '../../core/ports/ids.ts';
+import type { Transport } from '../../core/ports/transport.ts';
 import type { GroupMembers } from '../admin/group-members.ts';
 import { isUnanswered } from '../routing/leader-questions.ts';
 import type { LiveMap } from '../map/live-map.ts';
@@ -26,7 +26,7 @@ import { incarnationOf, levelKey, mayReturn, type MoveRecord, type NodeRecord, t
 import type { MetadataState } from './state.ts';
 import { removeUnlistedLearner } from './unlisted-learners.ts';
 import type { MetadataWriter, RecordChange } from './writer.ts';
-import { tryCall } from '../../rpc/rpc.ts';
+import { tryCall } from '../../network/rpc/rpc.ts';
 import { tooOld, type NodeLevels } from '../features/node-levels.ts';
 
 export interface AdmissionPorts {

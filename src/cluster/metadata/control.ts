@@ -1,10 +1,10 @@
 /** What any node may ask of the controller, wherever it is: changes of the cluster, and which moves are under way. */
 import { isReplicationFactor } from '../../base/replication.ts';
 import { isSerial } from '../../base/serial-numbers.ts';
-import type { NodeId } from '../../ports/ids.ts';
+import type { NodeId } from '../../core/ports/ids.ts';
 import { isUnanswered, type LeaderQuestions, type Question } from '../routing/leader-questions.ts';
 import { isCount, isFields, type Fields } from '../../base/shapes.ts';
-import { isNodeId, isPartitionId } from '../../rpc/shapes.ts';
+import { isNodeId, isPartitionId } from '../../network/rpc/shapes.ts';
 import type {
   ChangeOptions,
   ClusterChange,
@@ -26,7 +26,7 @@ import {
   type LeaveRequest,
 } from './leaving-out.ts';
 import { metadataPartition } from '../map/records.ts';
-import type { RpcRegistry } from '../../rpc/server.ts';
+import type { RpcRegistry } from '../../network/rpc/server.ts';
 
 interface Asked extends Fields {
   readonly change: ClusterChange;

@@ -10,8 +10,8 @@
  */
 import type { Logger } from '../../base/logger.ts';
 import type { Config } from '../../config/config.ts';
-import type { NodeId, PartitionId } from '../../ports/ids.ts';
-import type { Transport } from '../../ports/transport.ts';
+import type { NodeId, PartitionId } from '../../core/ports/ids.ts';
+import type { Transport } from '../../core/ports/transport.ts';
 import { recordAddresses } from '../addresses/record-addresses.ts';
 import { memberNodes } from '../map/partition-map.ts';
 import type { StatusReports } from '../admin/status.ts';

@@ -1,13 +1,13 @@
 /** What the controller and a node that is to join say to each other: plain values that msgpack carries. */
-import { decodeConfiguration, encodeConfiguration } from '../../raft/configuration.ts';
-import type { Configuration } from '../../raft/types.ts';
-import type { PartitionId } from '../../ports/ids.ts';
+import { decodeConfiguration, encodeConfiguration } from '../../core/raft/configuration.ts';
+import type { Configuration } from '../../core/raft/types.ts';
+import type { PartitionId } from '../../core/ports/ids.ts';
 import { isCount, isFields, type Fields } from '../../base/shapes.ts';
-import { isBytes, isPartitionId } from '../../rpc/shapes.ts';
+import { isBytes, isPartitionId } from '../../network/rpc/shapes.ts';
 import { decodeMapChange, encodeMapChange, type MapChange } from '../map/records.ts';
-import type { Rpc } from '../../rpc/rpc.ts';
+import type { Rpc } from '../../network/rpc/rpc.ts';
 import { decodeLevelReport, decodeLevels, type LevelReport } from '../features/level-report.ts';
-import type { StoredLevels } from '../../ports/identity.ts';
+import type { StoredLevels } from '../../core/ports/identity.ts';
 
 /** What a node that may be about to join says of itself. */
 export type JoinState = { readonly levels: LevelReport } &

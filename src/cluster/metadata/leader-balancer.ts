@@ -3,8 +3,8 @@
  * runs automatically once the cluster has been stable for `placement.evenLeadersAfterMs`.
  */
 import type { Config } from '../../config/config.ts';
-import type { Clock } from '../../ports/clock.ts';
-import type { NodeId } from '../../ports/ids.ts';
+import type { Clock } from '../../base/clock.ts';
+import type { NodeId } from '../../core/ports/ids.ts';
 import type { LeaderTransfers } from '../admin/leader-transfer.ts';
 import type { PartitionMap } from '../map/partition-map.ts';
 import { evenerLeaders } from '../placement/planner-leaders.ts';

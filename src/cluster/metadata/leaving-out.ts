@@ -6,15 +6,15 @@
  * Safety: the others decide it by a majority of all who voted until then, in which the replica counts and says nothing. Where they are no
  * majority, the group stands still.
  */
-import { decodeConfiguration, encodeConfiguration } from '../../raft/configuration.ts';
-import type { Configuration, ReplicaId } from '../../raft/types.ts';
-import type { Clock } from '../../ports/clock.ts';
-import type { NodeId, PartitionId } from '../../ports/ids.ts';
+import { decodeConfiguration, encodeConfiguration } from '../../core/raft/configuration.ts';
+import type { Configuration, ReplicaId } from '../../core/raft/types.ts';
+import type { Clock } from '../../base/clock.ts';
+import type { NodeId, PartitionId } from '../../core/ports/ids.ts';
 import type { GroupMembers } from '../admin/group-members.ts';
 import { isUnanswered } from '../routing/leader-questions.ts';
 import type { PartitionMap } from '../map/partition-map.ts';
 import { isCount, type Fields } from '../../base/shapes.ts';
-import { isBytes, isNodeId, isPartitionId } from '../../rpc/shapes.ts';
+import { isBytes, isNodeId, isPartitionId } from '../../network/rpc/shapes.ts';
 import { placementOf, placementWithout } from './placements.ts';
 import type { MoveRecord } from '../map/records.ts';
 import type { MetadataState } from './state.ts';

@@ -9,8 +9,8 @@
  * Nobody comes to a node whose disk is nearly full. A learner there goes again, which gives back what it had taken: the group, which needs no
  * regard for a learner's disk, would go on filling it; as a voter it would keep the group from taking any more.
  */
-import type { Configuration, ConfigurationChange, ReplicaId } from '../../raft/types.ts';
-import type { NodeId } from '../../ports/ids.ts';
+import type { Configuration, ConfigurationChange, ReplicaId } from '../../core/raft/types.ts';
+import type { NodeId } from '../../core/ports/ids.ts';
 import type { GroupView } from '../admin/group-members.ts';
 import type { MoveStep } from '../admin/change-types.ts';
 

@@ -8,8 +8,8 @@
  */
 import type { Logger } from '../../base/logger.ts';
 import type { PlacementConfig, RaftConfig } from '../../config/config.ts';
-import type { Clock } from '../../ports/clock.ts';
-import type { NodeId, PartitionId } from '../../ports/ids.ts';
+import type { Clock } from '../../base/clock.ts';
+import type { NodeId, PartitionId } from '../../core/ports/ids.ts';
 import type { GroupMembers, GroupView } from '../admin/group-members.ts';
 import { isUnanswered } from '../routing/leader-questions.ts';
 import type { LeaderTransfers } from '../admin/leader-transfer.ts';

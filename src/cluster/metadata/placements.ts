@@ -1,7 +1,7 @@
 /** What is to be where: from the map, the moves under way and who is there, to the moves that are still to be decided. Pure. */
 import { hostsOf, minority, replicasThatFit, spansEnoughHosts } from '../../base/hosts.ts';
-import type { Configuration } from '../../raft/types.ts';
-import type { NodeId, PartitionId } from '../../ports/ids.ts';
+import type { Configuration } from '../../core/raft/types.ts';
+import type { NodeId, PartitionId } from '../../core/ports/ids.ts';
 import { planMoves, type Plan, type PlanNode } from '../placement/planner.ts';
 import type { MapNode, PartitionMap } from '../map/partition-map.ts';
 import type { MoveReason, PlanSummary } from '../admin/change-types.ts';

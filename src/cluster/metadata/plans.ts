@@ -1,5 +1,5 @@
 /** Compares the replica placement with the desired one. Plans are expensive, so each is cached by its inputs. */
-import type { NodeId } from '../../ports/ids.ts';
+import type { NodeId } from '../../core/ports/ids.ts';
 import type { PartitionMap } from '../map/partition-map.ts';
 import {
   allPartitions,

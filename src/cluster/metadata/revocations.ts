@@ -1,13 +1,13 @@
 /**
  * Revokes node certificates. The list is one record of the metadata group and travels with the partition map, by which
- * each member closes and refuses connections (`node/lifecycle/exclusions.ts`).
+ * each member closes and refuses connections (`server/node/lifecycle/exclusions.ts`).
  */
 import type { LimitsConfig } from '../../config/config.ts';
-import type { Clock } from '../../ports/clock.ts';
-import type { NodeId, PartitionId } from '../../ports/ids.ts';
-import type { Transport } from '../../ports/transport.ts';
-import { tryCall, type Rpc } from '../../rpc/rpc.ts';
-import type { RpcRegistry } from '../../rpc/server.ts';
+import type { Clock } from '../../base/clock.ts';
+import type { NodeId, PartitionId } from '../../core/ports/ids.ts';
+import type { Transport } from '../../core/ports/transport.ts';
+import { tryCall, type Rpc } from '../../network/rpc/rpc.ts';
+import type { RpcRegistry } from '../../network/rpc/server.ts';
 import type { CertificateStatus, ChangeOptions, ClusterChangeOutcome, Revocation } from '../admin/change-types.ts';
 import type { LiveMap } from '../map/live-map.ts';
 import { memberNodes } from '../map/partition-map.ts';

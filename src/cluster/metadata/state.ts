@@ -2,9 +2,9 @@
  * The metadata group's records as the replica on this node has applied them. A follower's may be a little old; whoever decides by
  * them leads the group, and every write of his compares revisions.
  */
-import type { StateWrite } from '../../kv/types.ts';
-import type { NodeId, PartitionId } from '../../ports/ids.ts';
-import type { Storage } from '../../ports/storage.ts';
+import type { StateWrite } from '../../core/kv/types.ts';
+import type { NodeId, PartitionId } from '../../core/ports/ids.ts';
+import type { Storage } from '../../core/ports/storage.ts';
 import type { Policy } from '../auth/policy.ts';
 import {
   decodeRecord,

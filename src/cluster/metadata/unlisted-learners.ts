@@ -2,7 +2,7 @@
  * A delayed step of an abandoned move can add a learner after the move's record is gone. The directory does not list
  * that learner, so no plan removes it, and it would block a drain, a rejoin or a quarantine of its node forever.
  */
-import type { NodeId, PartitionId } from '../../ports/ids.ts';
+import type { NodeId, PartitionId } from '../../core/ports/ids.ts';
 import type { GroupMembers } from '../admin/group-members.ts';
 import { isUnanswered } from '../routing/leader-questions.ts';
 import type { MetadataState } from './state.ts';

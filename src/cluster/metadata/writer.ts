@@ -2,10 +2,10 @@
  * Changes of the metadata group's records: several at once or none of them, each only if its record is still the one that was read.
  * So a controller that was deposed and does not know it yet changes nothing that its successor has touched.
  */
-import { encodeCommand } from '../../kv/command.ts';
-import type { Operation } from '../../kv/commands/table.ts';
-import type { Comparison } from '../../kv/commands/transaction.ts';
-import { unconditional } from '../../kv/types.ts';
+import { encodeCommand } from '../../core/kv/command.ts';
+import type { Operation } from '../../core/kv/commands/table.ts';
+import type { Comparison } from '../../core/kv/commands/transaction.ts';
+import { unconditional } from '../../core/kv/types.ts';
 import type { LocalReplicas } from '../routing/local-replicas.ts';
 import { encodeRecord, keyOfRecord, metadataPartition, type MetadataRecord } from '../map/records.ts';
 

@@ -7,7 +7,7 @@
  * (Mirrokni, Thorup, Zadimoghaddam 2018) bounds the heaviest node but may still starve the last; at founding nothing is stored
  * yet and moving costs nothing, so the bound here is the best possible one.
  */
-import type { NodeId } from '../../ports/ids.ts';
+import type { NodeId } from '../../core/ports/ids.ts';
 import { compareSharing, labelSharing, type RingNode } from './ring.ts';
 
 /**

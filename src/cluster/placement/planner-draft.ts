@@ -1,8 +1,8 @@
 /** A placement while it is being planned, with all that a choice depends on: loads, quotas, labels, the ring's proposals. */
 import { assert } from '../../base/assert.ts';
 import { countsByHost, replicasThatFit } from '../../base/hosts.ts';
-import type { NodeId, PartitionId } from '../../ports/ids.ts';
-import { textHash } from '../map/hash.ts';
+import type { NodeId, PartitionId } from '../../core/ports/ids.ts';
+import { textHash } from '../../base/key-hash.ts';
 import type { PlanNode, PlanPartition, PlanRequest } from './planner.ts';
 import { quotasOf } from './planner-quotas.ts';
 import { buildRing, compareText, replicasFor, type Ring } from './ring.ts';

@@ -1,5 +1,5 @@
 /** Who is to lead which partition once loads have shifted: as even as the replicas allow, by as few transfers as that takes. */
-import type { NodeId, PartitionId } from '../../ports/ids.ts';
+import type { NodeId, PartitionId } from '../../core/ports/ids.ts';
 import { Leaderships, type Passing } from './planner-leaderships.ts';
 import { compareText } from './ring.ts';
 

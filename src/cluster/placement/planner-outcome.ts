@@ -1,5 +1,5 @@
 /** What a draft comes to: the moves, and how many no plan could do without. */
-import type { NodeId } from '../../ports/ids.ts';
+import type { NodeId } from '../../core/ports/ids.ts';
 import type { Planned } from './planner.ts';
 import type { Draft, DraftPartition, Place } from './planner-draft.ts';
 

@@ -1,5 +1,5 @@
 /** What a plan cannot place, in words for people: a line for each node or shortage, however many partitions it concerns. */
-import type { NodeId, PartitionId } from '../../ports/ids.ts';
+import type { NodeId, PartitionId } from '../../core/ports/ids.ts';
 import type { Draft } from './planner-draft.ts';
 import { gathersMajority, remaining } from './planner-outcome.ts';
 import { compareText } from './ring.ts';

@@ -6,7 +6,7 @@
  * decides, by which a node that comes or goes concerns only its own share. Deterministic, whatever the order of the lists;
  * a second plan, made of what the first one leads to, is empty.
  */
-import type { NodeId, PartitionId } from '../../ports/ids.ts';
+import type { NodeId, PartitionId } from '../../core/ports/ids.ts';
 import { balance } from './planner-balance.ts';
 import { evenLoads } from './planner-chains.ts';
 import { Draft } from './planner-draft.ts';

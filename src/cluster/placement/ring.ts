@@ -3,8 +3,8 @@
  * next after a point takes it. A node that comes or goes moves only its own share. The points depend on node ids
  * and weights alone, never on the order of a list.
  */
-import type { NodeId } from '../../ports/ids.ts';
-import { textHash } from '../map/hash.ts';
+import type { NodeId } from '../../core/ports/ids.ts';
+import { textHash } from '../../base/key-hash.ts';
 
 export interface RingNode {
   readonly nodeId: NodeId;

@@ -1,6 +1,6 @@
 /** Whom a node takes for a partition's leader, and whom it asks when it takes nobody for it. */
-import type { LeaderHint, NodeId } from '../../ports/ids.ts';
-import type { Transport } from '../../ports/transport.ts';
+import type { LeaderHint, NodeId } from '../../core/ports/ids.ts';
+import type { Transport } from '../../core/ports/transport.ts';
 import type { LeaderHints } from './hints.ts';
 import type { LeaderSearch } from './leader-search.ts';
 import type { PartitionMap } from '../map/partition-map.ts';

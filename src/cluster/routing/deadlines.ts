@@ -1,5 +1,5 @@
 /** Ends waits at their deadline, whatever becomes of the work. One timer serves all, and none runs for long while nobody waits. */
-import type { Clock } from '../../ports/clock.ts';
+import type { Clock } from '../../base/clock.ts';
 
 /** Ends once: with its work, or at its deadline. */
 export interface Wait {

@@ -3,19 +3,19 @@
  * peer's mistake must neither stop this node nor be taken for an answer.
  */
 import { asBuffer } from '../../base/bytes.ts';
-import { CommandFormatError, decodeCommand } from '../../kv/command.ts';
-import { anyCommand } from '../../kv/commands/table.ts';
-import type { KeyBounds } from '../../kv/key-bounds.ts';
-import { decodeResult, encodeResult } from '../../kv/result-codec.ts';
-import type { CommandResult, KeyValue, RangePage, ValueRecord } from '../../kv/types.ts';
-import type { PartitionId } from '../../ports/ids.ts';
+import { CommandFormatError, decodeCommand } from '../../core/kv/command.ts';
+import { anyCommand } from '../../core/kv/commands/table.ts';
+import type { KeyBounds } from '../../core/kv/key-bounds.ts';
+import { decodeResult, encodeResult } from '../../core/kv/result-codec.ts';
+import type { CommandResult, KeyValue, RangePage, ValueRecord } from '../../core/kv/types.ts';
+import type { PartitionId } from '../../core/ports/ids.ts';
 import { isCount, isFields, type Fields } from '../../base/shapes.ts';
-import { isBytes, isNodeId, isPartitionId, isTerm } from '../../rpc/shapes.ts';
+import { isBytes, isNodeId, isPartitionId, isTerm } from '../../network/rpc/shapes.ts';
 import { decodeLeaseQuery } from './lease-queries.ts';
 import { metadataPartition } from '../map/records.ts';
 import type { KvOutcome, KvRequest, Origin } from './requests.ts';
-import type { Rpc } from '../../rpc/rpc.ts';
-import { keyHash } from '../map/hash.ts';
+import type { Rpc } from '../../network/rpc/rpc.ts';
+import { keyHash } from '../../base/key-hash.ts';
 import type { PartitionMap } from '../map/partition-map.ts';
 
 export interface ForwardedRequest {

@@ -1,6 +1,6 @@
 /** Who leads which partition, as far as this node has heard. Only ever a hint: a wrong one costs time, never safety. */
 import { Numbered } from '../../base/lists.ts';
-import type { LeaderHint, PartitionId } from '../../ports/ids.ts';
+import type { LeaderHint, PartitionId } from '../../core/ports/ids.ts';
 
 export class LeaderHints {
   readonly #hints = new Numbered<LeaderHint>();

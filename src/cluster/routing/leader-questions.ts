@@ -2,18 +2,18 @@
  * Questions that only a partition's leader answers, asked of it wherever it is. Only for what may be asked twice: an answer that is
  * lost is asked for again, of whoever leads then.
  */
-import type { Clock } from '../../ports/clock.ts';
-import type { LeaderHint, PartitionId } from '../../ports/ids.ts';
-import type { Transport } from '../../ports/transport.ts';
+import type { Clock } from '../../base/clock.ts';
+import type { LeaderHint, PartitionId } from '../../core/ports/ids.ts';
+import type { Transport } from '../../core/ports/transport.ts';
 import type { LimitsConfig } from '../../config/config.ts';
 import { bestHint, type Knowledge } from './best-leader.ts';
 import { Deadlines } from './deadlines.ts';
 import { afterFailure, beginSearch, peerToAsk, refute, type LeaderSearch, type Next } from './leader-search.ts';
 import { LeaderWatch } from './leader-watch.ts';
 import { fieldsOf, isCount, isFields, type Fields } from '../../base/shapes.ts';
-import { isNodeId, isPartitionId, isTerm } from '../../rpc/shapes.ts';
-import { tryCall, type Rpc } from '../../rpc/rpc.ts';
-import type { RpcRegistry } from '../../rpc/server.ts';
+import { isNodeId, isPartitionId, isTerm } from '../../network/rpc/shapes.ts';
+import { tryCall, type Rpc } from '../../network/rpc/rpc.ts';
+import type { RpcRegistry } from '../../network/rpc/server.ts';
 
 export interface LeaderQuestionsPorts extends Knowledge {
   readonly clock: Clock;

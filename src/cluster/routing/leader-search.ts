@@ -1,6 +1,6 @@
 /** How a request looks for a partition's leader from node to node. Shared by all that go to a leader. */
-import type { Clock } from '../../ports/clock.ts';
-import type { LeaderHint, NodeId, PartitionId } from '../../ports/ids.ts';
+import type { Clock } from '../../base/clock.ts';
+import type { LeaderHint, NodeId, PartitionId } from '../../core/ports/ids.ts';
 import type { LimitsConfig } from '../../config/config.ts';
 import { askingOrder, noTerm, type Knowledge } from './best-leader.ts';
 import type { LeaderHints } from './hints.ts';

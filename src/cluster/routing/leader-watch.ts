@@ -1,6 +1,6 @@
 /** Wakes the requests that wait for a partition's leader: at once when one is known, and at a steady pace besides. */
-import type { Clock } from '../../ports/clock.ts';
-import type { PartitionId } from '../../ports/ids.ts';
+import type { Clock } from '../../base/clock.ts';
+import type { PartitionId } from '../../core/ports/ids.ts';
 
 interface Gathering {
   readonly woken: Promise<void>;

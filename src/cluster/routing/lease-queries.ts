@@ -1,7 +1,7 @@
 /** Checks a forwarded read of lease records, which travels as its plain fields. */
-import type { LeaseId, LeaseQuery } from '../../kv/leases.ts';
+import type { LeaseId, LeaseQuery } from '../../core/kv/leases.ts';
 import { isCount, isFields } from '../../base/shapes.ts';
-import { isPartitionId } from '../../rpc/shapes.ts';
+import { isPartitionId } from '../../network/rpc/shapes.ts';
 
 export function decodeLeaseQuery(query: unknown): LeaseQuery | undefined {
   if (!isFields(query)) return undefined;

@@ -1,5 +1,5 @@
 /** The replicas of this node, as the router sees them. */
-import type { LeaderHint, PartitionId } from '../../ports/ids.ts';
+import type { LeaderHint, PartitionId } from '../../core/ports/ids.ts';
 import type { KvOutcome, LeaderRequest, Restoring, StaleValue } from './requests.ts';
 
 export interface LocalReplicas {

@@ -1,11 +1,11 @@
 /** The requests that the router delivers to a partition, and their outcomes. */
-import type { KeyBounds } from '../../kv/key-bounds.ts';
-import type { LeaseQuery } from '../../kv/leases.ts';
-import type { CommandResult, KeyRange, RangePage, ValueRecord } from '../../kv/types.ts';
-import type { LeaderHint, NodeId, PartitionId } from '../../ports/ids.ts';
-import type { Term } from '../../raft/types.ts';
-import type { ChangePoint } from '../../replica/change-log.ts';
-import type { PointQuery } from '../../replica/pending.ts';
+import type { KeyBounds } from '../../core/kv/key-bounds.ts';
+import type { LeaseQuery } from '../../core/kv/leases.ts';
+import type { CommandResult, KeyRange, RangePage, ValueRecord } from '../../core/kv/types.ts';
+import type { LeaderHint, NodeId, PartitionId } from '../../core/ports/ids.ts';
+import type { Term } from '../../core/raft/types.ts';
+import type { ChangePoint } from '../replica/change-log.ts';
+import type { PointQuery } from '../replica/pending.ts';
 
 /** A request to one partition. */
 export type KvRequest =

@@ -10,13 +10,13 @@
  *   After it nothing more is attempted, because every attempt begins with a look at the same, monotonic clock.
  */
 import type { LimitsConfig } from '../../config/config.ts';
-import type { Clock } from '../../ports/clock.ts';
-import type { LeaderHint, PartitionId } from '../../ports/ids.ts';
-import type { Transport } from '../../ports/transport.ts';
+import type { Clock } from '../../base/clock.ts';
+import type { LeaderHint, PartitionId } from '../../core/ports/ids.ts';
+import type { Transport } from '../../core/ports/transport.ts';
 import { bestHint, guessLeader, type Knowledge } from './best-leader.ts';
 import { Deadlines } from './deadlines.ts';
 import { forwardRpc, type ForwardedRequest } from './forwarding.ts';
-import { keyHash } from '../map/hash.ts';
+import { keyHash } from '../../base/key-hash.ts';
 import { beginJourney, giveUp, type Journey } from './journey.ts';
 import {
   afterFailure,
@@ -35,8 +35,8 @@ import { TurnsAnswers } from './turns-answers.ts';
 import type { PartitionDescriptor } from '../map/descriptors.ts';
 import type { LocalOutcome, RoutedReplicas } from './local-replicas.ts';
 import type { Asker, KvOutcome, KvRequest, LeaderRequest, RequestOptions } from './requests.ts';
-import { call, type Rpc } from '../../rpc/rpc.ts';
-import type { RpcRegistry } from '../../rpc/server.ts';
+import { call, type Rpc } from '../../network/rpc/rpc.ts';
+import type { RpcRegistry } from '../../network/rpc/server.ts';
 
 export type RouterLimits = Pick<
   LimitsConfig,

@@ -3,15 +3,15 @@
  * are answered while a partition has neither.
  */
 import type { LimitsConfig } from '../../config/config.ts';
-import type { Clock } from '../../ports/clock.ts';
-import type { NodeId, PartitionId } from '../../ports/ids.ts';
-import type { Transport } from '../../ports/transport.ts';
+import type { Clock } from '../../base/clock.ts';
+import type { NodeId, PartitionId } from '../../core/ports/ids.ts';
+import type { Transport } from '../../core/ports/transport.ts';
 import { askingOrder, type Knowledge } from './best-leader.ts';
 import { forwardRpc } from './forwarding.ts';
 import { congested, isCongestion } from './leader-search.ts';
 import type { PartitionDescriptor } from '../map/descriptors.ts';
 import type { KvOutcome, KvRequest, RequestOptions, Restoring, StaleValue } from './requests.ts';
-import { call } from '../../rpc/rpc.ts';
+import { call } from '../../network/rpc/rpc.ts';
 
 export interface StaleReadsPorts extends Knowledge {
   readonly clock: Clock;

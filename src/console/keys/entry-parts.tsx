@@ -1,5 +1,5 @@
 /** The parts that the key browser and the overview share to show a key. */
-import { keyHash } from '../../cluster/map/hash.ts';
+import { keyHash } from '../../base/key-hash.ts';
 import { keyParameter, readEntry, type Entry } from '../api/keys.ts';
 import { useCluster } from '../cluster/cluster-state.ts';
 import { formatBytes, formatCount } from '../format.ts';

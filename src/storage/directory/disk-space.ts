@@ -1,7 +1,7 @@
 /** How much room there is where a node's data lie. */
 import { existsSync, statfs, type StatsFs } from 'node:fs';
 import path from 'node:path';
-import type { DiskSpace } from '../../ports/storage.ts';
+import type { DiskSpace } from '../../core/ports/storage.ts';
 
 /** So little is left that a write might fail: then nobody knows what the disk holds. The node stops before, in order. */
 export class DiskFullError extends Error {

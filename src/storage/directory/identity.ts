@@ -10,8 +10,8 @@ import type {
   NodeIdentity,
   PeerIncarnation,
   StoredLevels,
-} from '../../ports/identity.ts';
-import type { NodeId } from '../../ports/ids.ts';
+} from '../../core/ports/identity.ts';
+import type { NodeId } from '../../core/ports/ids.ts';
 import { ensureAnchor, readAnchor } from './anchor.ts';
 import { readChecked, writeChecked } from './checked-file.ts';
 import { StorageDamage } from '../damage.ts';

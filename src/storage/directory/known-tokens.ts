@@ -2,7 +2,7 @@
 import fs from 'node:fs';
 import path from 'node:path';
 import type { Logger } from '../../base/logger.ts';
-import type { KnownTokensStore } from '../../ports/storage.ts';
+import type { KnownTokensStore } from '../../core/ports/storage.ts';
 import { readChecked, writeChecked } from './checked-file.ts';
 import { exists } from './data-directory.ts';
 import { knownTokensName } from './layout.ts';

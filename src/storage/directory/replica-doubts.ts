@@ -1,8 +1,8 @@
 /** Which replicas of a node are in doubt, beside its databases: those may be damaged, and this has to be known before they are opened. */
 import path from 'node:path';
-import type { ReplicaId } from '../../raft/types.ts';
-import type { PartitionId } from '../../ports/ids.ts';
-import type { ReplicaDoubt, ReplicaDoubts } from '../../ports/storage.ts';
+import type { ReplicaId } from '../../core/raft/types.ts';
+import type { PartitionId } from '../../core/ports/ids.ts';
+import type { ReplicaDoubt, ReplicaDoubts } from '../../core/ports/storage.ts';
 import { readChecked, writeChecked } from './checked-file.ts';
 import { StorageDamage } from '../damage.ts';
 import { exists } from './data-directory.ts';

@@ -1,6 +1,6 @@
 /** The expiry index, which has one entry for each key with a TTL, ordered by expiry time. */
 import { readU32, readU64, type Scratch, writeU32, writeU64 } from '../../base/bytes.ts';
-import type { DueKey } from '../../kv/types.ts';
+import type { DueKey } from '../../core/kv/types.ts';
 import { expiryPrefix, timedKeyBytes, writeTimedKey, type Place } from './keys.ts';
 import { nothingCounted, type RecordFamily } from './record-family.ts';
 import { checksumBytes, decodeTimedKey, seal, unseal, version, type EncodedRecord } from './sealing.ts';

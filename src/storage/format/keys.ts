@@ -4,8 +4,8 @@
  * These numbers are stored: they never change, and a freed one is never used again.
  */
 import { readU16, readU32, readU64, writeBytes, writeU32, writeU64 } from '../../base/bytes.ts';
-import type { LogIndex } from '../../raft/types.ts';
-import type { PartitionId } from '../../ports/ids.ts';
+import type { LogIndex } from '../../core/raft/types.ts';
+import type { PartitionId } from '../../core/ports/ids.ts';
 import { StorageDamage } from '../damage.ts';
 
 export const RecordKind = {

@@ -1,4 +1,4 @@
-import type { MachineState } from '../../kv/types.ts';
+import type { MachineState } from '../../core/kv/types.ts';
 
 /** The counters of the machine state that describe the records of an area. */
 export type AreaCounts = Pick<MachineState, 'keys' | 'bytes' | 'expiring' | 'remembered'>;

@@ -1,7 +1,7 @@
 /** The records of Raft and of the node; those of the state machine are in `state-records.ts`. Golden bytes in `test/storage/format/records.test.ts` hold these layouts still. */
 import { readU32, readU64, type Scratch, viewOf, writeBytes, writeU32, writeU64 } from '../../base/bytes.ts';
-import type { Entry, EntryKind, HardState, LogIndex, ReplicaId, Term } from '../../raft/types.ts';
-import type { PartitionId } from '../../ports/ids.ts';
+import type { Entry, EntryKind, HardState, LogIndex, ReplicaId, Term } from '../../core/raft/types.ts';
+import type { PartitionId } from '../../core/ports/ids.ts';
 import {
   indexKeyBytes,
   indexOfKey,

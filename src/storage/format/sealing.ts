@@ -5,8 +5,8 @@
  */
 import { crc32 } from 'node:zlib';
 import { readU32, readU64, type Scratch, viewOf, writeBytes, writeU32, writeU64 } from '../../base/bytes.ts';
-import type { PartitionId } from '../../ports/ids.ts';
-import type { TimePlace } from '../../ports/storage.ts';
+import type { PartitionId } from '../../core/ports/ids.ts';
+import type { TimePlace } from '../../core/ports/storage.ts';
 import { StorageDamage } from '../damage.ts';
 import type { DatabaseBatch, SealedBytes } from '../database.ts';
 import {

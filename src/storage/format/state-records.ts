@@ -1,9 +1,9 @@
 /** The records of the state machine's database but values. Golden bytes in `test/storage/format/records.test.ts` hold these layouts still. */
 import { type Scratch, writeU64 } from '../../base/bytes.ts';
-import type { MachineState } from '../../kv/types.ts';
-import type { LogIndex } from '../../raft/types.ts';
-import type { PartitionId } from '../../ports/ids.ts';
-import type { StoredConfiguration } from '../../ports/storage.ts';
+import type { MachineState } from '../../core/kv/types.ts';
+import type { LogIndex } from '../../core/raft/types.ts';
+import type { PartitionId } from '../../core/ports/ids.ts';
+import type { StoredConfiguration } from '../../core/ports/storage.ts';
 import { nodePartition, partitionOfKey, RecordKind, type Area } from './keys.ts';
 import {
   checksumBytes,

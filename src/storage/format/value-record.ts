@@ -9,8 +9,8 @@ import {
   writeU32,
   writeU64,
 } from '../../base/bytes.ts';
-import type { ValueRecord } from '../../kv/types.ts';
-import type { PartitionId } from '../../ports/ids.ts';
+import type { ValueRecord } from '../../core/kv/types.ts';
+import type { PartitionId } from '../../core/ports/ids.ts';
 import { areaPrefixBytes, partitionOfKey, valuePrefix, writeValuePrefix, type Area } from './keys.ts';
 import { nothingCounted, type RecordFamily } from './record-family.ts';
 import { checksumBytes, damagedRecord, seal, unseal, version, type EncodedRecord } from './sealing.ts';

@@ -2,7 +2,7 @@ import fs from 'node:fs';
 import path from 'node:path';
 import { ClassicLevel } from 'classic-level';
 import type { StorageConfig } from '../../config/config.ts';
-import type { Clock } from '../../ports/clock.ts';
+import type { Clock } from '../../base/clock.ts';
 import { StorageDamage } from '../damage.ts';
 import { prepareDirectory } from '../directory/data-directory.ts';
 import {

@@ -9,7 +9,7 @@
  *
  * Not covered: a table that LevelDB adds to the manifest and deletes again before the event loop gets to link it.
  */
-import type { Clock } from '../../ports/clock.ts';
+import type { Clock } from '../../base/clock.ts';
 import { CompactionInputs } from './compaction-inputs.ts';
 import { Manifest, type LiveTable } from './manifest.ts';
 import { firstReaching, overlaps, scannedTables, SortedRuns } from './sorted-runs.ts';

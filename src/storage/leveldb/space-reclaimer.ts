@@ -7,7 +7,7 @@
  * meanwhile and each needs free space for its output. After a round it rests several times as long as the round took.
  */
 import type { StorageConfig } from '../../config/config.ts';
-import type { Clock } from '../../ports/clock.ts';
+import type { Clock } from '../../base/clock.ts';
 import type { Database, DatabaseBatch } from '../database.ts';
 import { behindAllKeys, nodePartition, keyPrefixBytes } from '../format/keys.ts';
 import type { LevelDatabase } from './level-database.ts';

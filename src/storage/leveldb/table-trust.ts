@@ -15,7 +15,7 @@
  */
 import fs from 'node:fs';
 import path from 'node:path';
-import type { Clock } from '../../ports/clock.ts';
+import type { Clock } from '../../base/clock.ts';
 import { readChecked, writeChecked } from '../directory/checked-file.ts';
 import { syncDirectory } from '../directory/data-directory.ts';
 import { lookRoundMs } from './live-tables.ts';

@@ -10,7 +10,7 @@
  * number of bytes, and is followed by a rest many times its duration.
  */
 import type { StorageConfig } from '../../config/config.ts';
-import type { Clock } from '../../ports/clock.ts';
+import type { Clock } from '../../base/clock.ts';
 import type { DatabaseBatch, DatabaseRecord, DatabaseSnapshot, ScanRange, StateDatabase } from '../database.ts';
 import { behindAllKeys, keyPrefixBytes } from '../format/keys.ts';
 import type { LevelDatabase } from './level-database.ts';

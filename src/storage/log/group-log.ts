@@ -1,9 +1,9 @@
 import { assert } from '../../base/assert.ts';
 import { type Scratch, writeU64 } from '../../base/bytes.ts';
 import { appended, emptyList } from '../../base/lists.ts';
-import type { Entry, LogIndex, LogReader, SnapshotPoint, Term } from '../../raft/types.ts';
-import type { PartitionId } from '../../ports/ids.ts';
-import type { LogWrite } from '../../ports/storage.ts';
+import type { Entry, LogIndex, LogReader, SnapshotPoint, Term } from '../../core/raft/types.ts';
+import type { PartitionId } from '../../core/ports/ids.ts';
+import type { LogWrite } from '../../core/ports/storage.ts';
 import { StorageDamage } from '../damage.ts';
 import type { Database, DatabaseBatch } from '../database.ts';
 import { indexKey, keyPrefixBytes, RecordKind } from '../format/keys.ts';

@@ -8,9 +8,9 @@
  *   deleted below the start, and there is no second step.
  * - All others lie between these two: they are read backwards from the last one, as many as there must be.
  */
-import type { MachineState } from '../../kv/types.ts';
-import type { LogIndex } from '../../raft/types.ts';
-import type { PartitionId } from '../../ports/ids.ts';
+import type { MachineState } from '../../core/kv/types.ts';
+import type { LogIndex } from '../../core/raft/types.ts';
+import type { PartitionId } from '../../core/ports/ids.ts';
 import { StorageDamage } from '../damage.ts';
 import type { Database } from '../database.ts';
 import { checkChain, type ChainPosition } from './group-log.ts';

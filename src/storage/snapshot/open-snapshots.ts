@@ -1,5 +1,5 @@
-import type { PartitionId } from '../../ports/ids.ts';
-import type { StateReading, StateSnapshot, StateView } from '../../ports/storage.ts';
+import type { PartitionId } from '../../core/ports/ids.ts';
+import type { StateReading, StateSnapshot, StateView } from '../../core/ports/storage.ts';
 import type { StorageDamage } from '../damage.ts';
 import type { StateDatabase, DatabaseSnapshot } from '../database.ts';
 import { DurableReading } from '../state/state-reading.ts';

@@ -16,7 +16,7 @@
 import { crc32 } from 'node:zlib';
 import { assert } from '../../base/assert.ts';
 import type { Scratch } from '../../base/bytes.ts';
-import type { PartitionId } from '../../ports/ids.ts';
+import type { PartitionId } from '../../core/ports/ids.ts';
 import { SnapshotDamage, StorageDamage } from '../damage.ts';
 import { areaCounts } from '../state/area-records.ts';
 import { areaKey, type Area } from '../format/keys.ts';

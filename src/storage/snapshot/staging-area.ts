@@ -1,10 +1,10 @@
 import { assert } from '../../base/assert.ts';
 import type { Scratch } from '../../base/bytes.ts';
-import { emptyMachineState } from '../../kv/machine.ts';
-import type { MachineState } from '../../kv/types.ts';
-import type { SnapshotPoint } from '../../raft/types.ts';
-import type { PartitionId } from '../../ports/ids.ts';
-import type { StoredConfiguration } from '../../ports/storage.ts';
+import { emptyMachineState } from '../../core/kv/machine.ts';
+import type { MachineState } from '../../core/kv/types.ts';
+import type { SnapshotPoint } from '../../core/raft/types.ts';
+import type { PartitionId } from '../../core/ports/ids.ts';
+import type { StoredConfiguration } from '../../core/ports/storage.ts';
 import { SnapshotDamage } from '../damage.ts';
 import type { Database, DatabaseBatch } from '../database.ts';
 import type { GroupState } from '../state/group-state.ts';

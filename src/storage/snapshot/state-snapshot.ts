@@ -1,8 +1,8 @@
 import { assert } from '../../base/assert.ts';
 import type { Scratch } from '../../base/bytes.ts';
-import type { MachineState } from '../../kv/types.ts';
-import type { PartitionId } from '../../ports/ids.ts';
-import type { SnapshotChunk, StateSnapshot, StoredConfiguration } from '../../ports/storage.ts';
+import type { MachineState } from '../../core/kv/types.ts';
+import type { PartitionId } from '../../core/ports/ids.ts';
+import type { SnapshotChunk, StateSnapshot, StoredConfiguration } from '../../core/ports/storage.ts';
 import { StorageDamage } from '../damage.ts';
 import type { DatabaseSnapshot } from '../database.ts';
 import { areaCounts } from '../state/area-records.ts';

@@ -1,7 +1,7 @@
 import { assert } from '../../base/assert.ts';
 import type { Scratch } from '../../base/bytes.ts';
 import { appended, emptyList } from '../../base/lists.ts';
-import { neverRestored, type RestoreRecord } from '../../kv/restore-record.ts';
+import { neverRestored, type RestoreRecord } from '../../core/kv/restore-record.ts';
 import type {
   DueKey,
   MachineState,
@@ -12,10 +12,10 @@ import type {
   StateReader,
   StateWrite,
   ValueRecord,
-} from '../../kv/types.ts';
-import { encodeLeaseId, type Attachment, type LeaseId, type LeaseRecord } from '../../kv/leases.ts';
-import { TransactionTable } from '../../kv/transaction-table.ts';
-import type { PartitionId } from '../../ports/ids.ts';
+} from '../../core/kv/types.ts';
+import { encodeLeaseId, type Attachment, type LeaseId, type LeaseRecord } from '../../core/kv/leases.ts';
+import { TransactionTable } from '../../core/kv/transaction-table.ts';
+import type { PartitionId } from '../../core/ports/ids.ts';
 import type {
   LeaseTableName,
   StoredConfiguration,
@@ -23,8 +23,8 @@ import type {
   TimeRange,
   ValuePage,
   ValueRange,
-} from '../../ports/storage.ts';
-import type { LogIndex } from '../../raft/types.ts';
+} from '../../core/ports/storage.ts';
+import type { LogIndex } from '../../core/raft/types.ts';
 import type { DatabaseBatch, StateDatabase } from '../database.ts';
 import { groupKey, RecordKind, type Area } from '../format/keys.ts';
 import { recordOverheadBytes } from '../format/records.ts';

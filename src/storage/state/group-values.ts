@@ -1,7 +1,7 @@
 import type { Scratch } from '../../base/bytes.ts';
-import type { DueKey, RecordHeader, StateWrite, ValueRecord } from '../../kv/types.ts';
-import type { PartitionId } from '../../ports/ids.ts';
-import type { TimeRange, ValuePage, ValueRange } from '../../ports/storage.ts';
+import type { DueKey, RecordHeader, StateWrite, ValueRecord } from '../../core/kv/types.ts';
+import type { PartitionId } from '../../core/ports/ids.ts';
+import type { TimeRange, ValuePage, ValueRange } from '../../core/ports/storage.ts';
 import { StorageDamage } from '../damage.ts';
 import type { DatabaseBatch, StateDatabase } from '../database.ts';
 import { decodeDue, encodeDue } from '../format/expiry-record.ts';

@@ -11,8 +11,8 @@
  * **Safety**: a key may be taken for another only if their whole hashes are the same. Among 5 million keys one lookup in 10^22 errs, if nobody chooses
  * keys for it, and for that one would have to know the secret.
  */
-import { revisionOf } from '../../kv/revision.ts';
-import type { RecordHeader } from '../../kv/types.ts';
+import { revisionOf } from '../../core/kv/revision.ts';
+import type { RecordHeader } from '../../core/kv/types.ts';
 import { KeyedHash, type HashSecret } from './keyed-hash.ts';
 
 /** What is known of a key: its record's header, or that it has none. */

@@ -4,7 +4,7 @@
  *
  * It reads group after group, as many keys at a time as LevelDB hands out at once, and pauses in between, so that requests hardly notice.
  */
-import type { Clock } from '../../ports/clock.ts';
+import type { Clock } from '../../base/clock.ts';
 import { StorageDamage } from '../damage.ts';
 import type { GroupState } from './group-state.ts';
 import { Pauses } from '../pauses.ts';

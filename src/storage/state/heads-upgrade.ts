@@ -3,7 +3,7 @@
  * else is written: so there are either all of the old ones or all of the new.
  */
 import { Scratch } from '../../base/bytes.ts';
-import type { PartitionId } from '../../ports/ids.ts';
+import type { PartitionId } from '../../core/ports/ids.ts';
 import type { Database } from '../database.ts';
 import { groupKey, RecordKind } from '../format/keys.ts';
 import { StateHeads, type StoredHeads } from './state-heads.ts';

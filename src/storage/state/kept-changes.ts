@@ -1,5 +1,5 @@
 /**
- * What is kept of entries whose changes can't be told from the entries alone (`kv/changes.ts`), by their index: durable with the applied
+ * What is kept of entries whose changes can't be told from the entries alone (`core/kv/changes.ts`), by their index: durable with the applied
  * index that covers them, for as long as the log has the entry.
  *
  * They are no part of the state: neither snapshots nor digests have them, as how long a log is differs from node to node.
@@ -9,8 +9,8 @@
  */
 import type { Scratch } from '../../base/bytes.ts';
 import { appended, emptyList } from '../../base/lists.ts';
-import type { LogIndex } from '../../raft/types.ts';
-import type { PartitionId } from '../../ports/ids.ts';
+import type { LogIndex } from '../../core/raft/types.ts';
+import type { PartitionId } from '../../core/ports/ids.ts';
 import { StorageDamage } from '../damage.ts';
 import type { Database, DatabaseBatch } from '../database.ts';
 import { indexKey, indexOfKey, RecordKind } from '../format/keys.ts';

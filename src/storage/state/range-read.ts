@@ -2,10 +2,10 @@
  * Reading values in the order of their keys: what is durable, by a scan of one moment, and what is staged beside it, which
  * comes before it. Both are taken when the read begins, so that it shows the state of that moment and nothing that comes after it.
  */
-import { afterFolder, afterKey, folderOf, isEmptyRange, isInFolder } from '../../kv/folders.ts';
-import { isDue, type DueKey, type KeyValue, type ValueRecord } from '../../kv/types.ts';
-import type { PartitionId } from '../../ports/ids.ts';
-import type { ValuePage, ValueRange } from '../../ports/storage.ts';
+import { afterFolder, afterKey, folderOf, isEmptyRange, isInFolder } from '../../core/kv/folders.ts';
+import { isDue, type DueKey, type KeyValue, type ValueRecord } from '../../core/kv/types.ts';
+import type { PartitionId } from '../../core/ports/ids.ts';
+import type { ValuePage, ValueRange } from '../../core/ports/storage.ts';
 import type { DatabaseReader, DatabaseRecord, ScanRange } from '../database.ts';
 import { areaPrefixBytes, valueKey, valuesEnd, type Area } from '../format/keys.ts';
 import { decodeValue } from '../format/value-record.ts';

@@ -6,7 +6,7 @@
  * left them. So what is stored of a group is of one moment, as if its head had a record to itself.
  */
 import { type Scratch, viewOf } from '../../base/bytes.ts';
-import type { PartitionId } from '../../ports/ids.ts';
+import type { PartitionId } from '../../core/ports/ids.ts';
 import { StorageDamage } from '../damage.ts';
 import type { DatabaseBatch, DatabaseReader } from '../database.ts';
 import { indexKey, nodePartition, RecordKind } from '../format/keys.ts';

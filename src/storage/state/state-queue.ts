@@ -1,6 +1,6 @@
 import type { StorageConfig } from '../../config/config.ts';
-import type { Clock } from '../../ports/clock.ts';
-import type { PartitionId } from '../../ports/ids.ts';
+import type { Clock } from '../../base/clock.ts';
+import type { PartitionId } from '../../core/ports/ids.ts';
 import { CommitQueue, type CommitQueueOptions, type Queued } from '../commit-queue.ts';
 import type { GroupState, StagedChange } from './group-state.ts';
 import type { StagingWrite } from '../snapshot/staging-area.ts';
@@ -16,7 +16,8 @@ interface QueuedChange extends Queued {
 
 /** Applied changes, or something that has to do with a snapshot. */
 type QueuedStateWrite =
-  QueuedChange | (Queued & { readonly type: 'staging'; readonly write: StagingWrite; readonly waiting: Waiting });
+  | QueuedChange
+  | (Queued & { readonly type: 'staging'; readonly write: StagingWrite; readonly waiting: Waiting });
 
 /** Who waits for a staging write to be durable. */
 interface Waiting {

@@ -1,6 +1,6 @@
 import { assert } from '../../base/assert.ts';
-import type { MachineState } from '../../kv/types.ts';
-import type { ReadPart, StateDigest, StateReading } from '../../ports/storage.ts';
+import type { MachineState } from '../../core/kv/types.ts';
+import type { ReadPart, StateDigest, StateReading } from '../../core/ports/storage.ts';
 import { addCounts, areaCounts, describeCounts } from './area-records.ts';
 import type { DatabaseSnapshot } from '../database.ts';
 import { areaEnd, areaKey } from '../format/keys.ts';

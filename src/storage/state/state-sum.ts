@@ -18,8 +18,8 @@
  */
 import { createHash } from 'node:crypto';
 import { writeU64 } from '../../base/bytes.ts';
-import type { MachineState } from '../../kv/types.ts';
-import type { StoredConfiguration } from '../../ports/storage.ts';
+import type { MachineState } from '../../core/kv/types.ts';
+import type { StoredConfiguration } from '../../core/ports/storage.ts';
 import { withinArea } from '../format/keys.ts';
 import { checksumBytes } from '../format/sealing.ts';
 

@@ -3,9 +3,9 @@
  * once it is durable, before the next batch begins, the database's snapshot is opened: nothing of later can be in it.
  */
 import { assert } from '../../base/assert.ts';
-import type { LogIndex } from '../../raft/types.ts';
-import type { PartitionId } from '../../ports/ids.ts';
-import type { StateReading, StateTrap } from '../../ports/storage.ts';
+import type { LogIndex } from '../../core/raft/types.ts';
+import type { PartitionId } from '../../core/ports/ids.ts';
+import type { StateReading, StateTrap } from '../../core/ports/storage.ts';
 import { StorageDamage } from '../damage.ts';
 
 /** The state of a group as the queue has it. */

@@ -1,6 +1,6 @@
 import { asBuffer } from '../../base/bytes.ts';
-import type { KeyRange, KeyValue, RangePage, StateWrite } from '../../kv/types.ts';
-import type { StateView } from '../../ports/storage.ts';
+import type { KeyRange, KeyValue, RangePage, StateWrite } from '../../core/kv/types.ts';
+import type { StateView } from '../../core/ports/storage.ts';
 import { StorageDamage } from '../damage.ts';
 import { namedKey, type Place } from '../format/keys.ts';
 import type { MomentOptions } from '../snapshot/open-snapshots.ts';

@@ -2,7 +2,7 @@
  * Reading what an area orders by time: what is durable, by a scan, and what is staged beside it. What the scan finds may be stale, as
  * it is deleted with the next batch only: each is held against the state as it is now.
  */
-import type { TimePlace, TimeRange } from '../../ports/storage.ts';
+import type { TimePlace, TimeRange } from '../../core/ports/storage.ts';
 import type { Database } from '../database.ts';
 import { keyBehind, namedKey, timedKey, type Place } from '../format/keys.ts';
 

@@ -9,7 +9,7 @@
  * nor walk them. A key has one slot of the table, which it shares with others: the later one stays.
  */
 import { viewOf, writeBytes } from '../../base/bytes.ts';
-import type { RecordHeader, ValueRecord } from '../../kv/types.ts';
+import type { RecordHeader, ValueRecord } from '../../core/kv/types.ts';
 import { slotHash } from './slot-hash.ts';
 
 /** There is one for so many bytes. */

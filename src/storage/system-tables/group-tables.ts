@@ -1,5 +1,5 @@
 import type { Scratch } from '../../base/bytes.ts';
-import type { TimePlace, TimeRange } from '../../ports/storage.ts';
+import type { TimePlace, TimeRange } from '../../core/ports/storage.ts';
 import type { DatabaseBatch, StateDatabase } from '../database.ts';
 import { namedKey, timedKey, type Place } from '../format/keys.ts';
 import type { AreaCounts } from '../format/record-family.ts';

@@ -1,5 +1,5 @@
 /**
- * The records that make writes exactly-once: results by idempotency key, and client sessions (`kv/sessions.ts`). The
+ * The records that make writes exactly-once: results by idempotency key, and client sessions (`core/kv/sessions.ts`). The
  * sweeper finds old ones by time. Rows:
  *
  * ```
@@ -8,11 +8,11 @@
  * ```
  */
 import { writeBytes, writeU16, writeU32, writeU64 } from '../../base/bytes.ts';
-import type { ByteReader } from '../../kv/byte-reader.ts';
-import { dedupDigestBytes } from '../../kv/idempotency.ts';
-import { decodeResult, resultBytes, writeResult } from '../../kv/result-codec.ts';
-import { isSessionName } from '../../kv/sessions.ts';
-import type { IdempotencyRecord, RecordedResult, RememberedResult, SessionRecord } from '../../kv/types.ts';
+import type { ByteReader } from '../../core/kv/byte-reader.ts';
+import { dedupDigestBytes } from '../../core/kv/idempotency.ts';
+import { decodeResult, resultBytes, writeResult } from '../../core/kv/result-codec.ts';
+import { isSessionName } from '../../core/kv/sessions.ts';
+import type { IdempotencyRecord, RecordedResult, RememberedResult, SessionRecord } from '../../core/kv/types.ts';
 import type { SystemTable } from './system-table.ts';
 
 /** No log time starts with this byte. */

@@ -1,5 +1,5 @@
-/** The tables of leases (`kv/leases.ts`). Their indexes order rows by a revision in place of a time. */
-import { ByteWriter } from '../../kv/byte-writer.ts';
+/** The tables of leases (`core/kv/leases.ts`). Their indexes order rows by a revision in place of a time. */
+import { ByteWriter } from '../../core/kv/byte-writer.ts';
 import {
   readLeaseId,
   readLeaseRecord,
@@ -7,7 +7,7 @@ import {
   writeLeaseRecord,
   type Attachment,
   type LeaseRecord,
-} from '../../kv/leases.ts';
+} from '../../core/kv/leases.ts';
 import type { SystemTable } from './system-table.ts';
 
 /** Leases and stubs, named by the encoded id. A renewal leaves the index unchanged. */

@@ -2,7 +2,7 @@
  * The latest written rows of one group that their table marks as hot. Reading such a row from LevelDB would verify a
  * whole block for every log entry. Rows are kept as strings, which hold on to no shared buffer.
  */
-import { ByteReader } from '../../kv/byte-reader.ts';
+import { ByteReader } from '../../core/kv/byte-reader.ts';
 import { overlayKey } from '../state/overlay.ts';
 import type { SystemTable } from './system-table.ts';
 

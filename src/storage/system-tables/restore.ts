@@ -3,7 +3,7 @@ import {
   restoreRecordBytes,
   writeRestoreRecord,
   type RestoreRecord,
-} from '../../kv/restore-record.ts';
+} from '../../core/kv/restore-record.ts';
 import type { SystemTable } from './system-table.ts';
 
 /** Has at most one row: the partition's part in the latest restore. */

@@ -6,8 +6,8 @@
  */
 import { assert } from '../../base/assert.ts';
 import { type Scratch, viewOf, writeBytes } from '../../base/bytes.ts';
-import { ByteReader, CommandFormatError } from '../../kv/byte-reader.ts';
-import type { TimePlace } from '../../ports/storage.ts';
+import { ByteReader, CommandFormatError } from '../../core/kv/byte-reader.ts';
+import type { TimePlace } from '../../core/ports/storage.ts';
 import {
   namedKeyBytes,
   partitionOfKey,

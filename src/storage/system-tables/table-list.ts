@@ -1,6 +1,6 @@
 /** All system tables, and how the state machine's writes map to their rows. */
-import { encodeLeaseId } from '../../kv/leases.ts';
-import type { StateWrite } from '../../kv/types.ts';
+import { encodeLeaseId } from '../../core/kv/leases.ts';
+import type { StateWrite } from '../../core/kv/types.ts';
 import { idempotencyTable, sessionHorizonName, sessionHorizonTable } from './idempotency.ts';
 import { attachmentTable, leaseCountName, leaseCountTable, leaseTable } from './leases.ts';
 import { restoreRowName, restoreTable } from './restore.ts';

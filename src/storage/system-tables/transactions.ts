@@ -1,7 +1,7 @@
-/** The records of transactions that span partitions (`kv/intents.ts`), in numbered slots (`kv/transaction-table.ts`). */
-import { ByteWriter } from '../../kv/byte-writer.ts';
-import { encodeTransactionRecord, readTransactionRecord, type TransactionRecord } from '../../kv/intents.ts';
-import { TransactionTable } from '../../kv/transaction-table.ts';
+/** The records of transactions that span partitions (`core/kv/intents.ts`), in numbered slots (`core/kv/transaction-table.ts`). */
+import { ByteWriter } from '../../core/kv/byte-writer.ts';
+import { encodeTransactionRecord, readTransactionRecord, type TransactionRecord } from '../../core/kv/intents.ts';
+import { TransactionTable } from '../../core/kv/transaction-table.ts';
 import type { SystemTable } from './system-table.ts';
 
 /** Named by the u16 slot. */

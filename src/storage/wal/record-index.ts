@@ -3,7 +3,7 @@
  * a log's entries are; of all others each group has a handful.
  */
 import { readU32, readU64 } from '../../base/bytes.ts';
-import type { PartitionId } from '../../ports/ids.ts';
+import type { PartitionId } from '../../core/ports/ids.ts';
 import { lowest } from '../binary-search.ts';
 import { indexKey, indexKeyBytes, keyPrefixBytes, writeKeyPrefix, type RecordKind } from '../format/keys.ts';
 import { recordHeaderBytes } from './frames.ts';

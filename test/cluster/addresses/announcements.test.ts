@@ -3,7 +3,7 @@ import { expect, test } from 'vitest';
 import { formatAddress } from '../../../src/base/addresses.ts';
 import { dialList } from '../../../src/cluster/addresses/dial-list.ts';
 import { ControllerWorld } from '../metadata/controller-world.ts';
-import { founders } from '../../node/quarantine/identities.ts';
+import { founders } from '../../server/node/quarantine/identities.ts';
 import { nodeRecord, ofNodes } from '../metadata/samples.ts';
 import { AnnouncementWorld, n2 } from './world.ts';
 

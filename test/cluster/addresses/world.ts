@@ -2,9 +2,9 @@
 import { Announcements, announceRpc } from '../../../src/cluster/addresses/announcements.ts';
 import { LiveMap } from '../../../src/cluster/map/live-map.ts';
 import { buildPartitionMap } from '../../../src/cluster/map/partition-map.ts';
-import type { NodeId } from '../../../src/ports/ids.ts';
-import { RpcServer } from '../../../src/rpc/server.ts';
-import { founders, identityOf } from '../../node/quarantine/identities.ts';
+import type { NodeId } from '../../../src/core/ports/ids.ts';
+import { RpcServer } from '../../../src/network/rpc/server.ts';
+import { founders, identityOf } from '../../server/node/quarantine/identities.ts';
 import { nodeRecord } from '../metadata/samples.ts';
 import { VirtualClock } from '../virtual-clock.ts';
 

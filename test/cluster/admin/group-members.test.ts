@@ -1,11 +1,11 @@
 /** A group's members as its leader has them, and guarded changes of them, from any node. */
 import { describe, expect, test } from 'vitest';
 import type { GroupView } from '../../../src/cluster/admin/group-members.ts';
-import type { ChangeResult, ConfigurationChange, LogIndex, ReplicaId, Term } from '../../../src/raft/types.ts';
+import type { ChangeResult, ConfigurationChange, LogIndex, ReplicaId, Term } from '../../../src/core/raft/types.ts';
 import { viewOf } from '../metadata/move-world.ts';
 import { QuestionsWorld } from '../routing/questions-world.ts';
 import { failure, limits, partition } from '../routing/router-world.ts';
-import { serve } from '../../rpc/serve.ts';
+import { serve } from '../../network/rpc/serve.ts';
 
 const view: GroupView = viewOf({
   voters: { 1: 'n1', 2: 'n2', 5: 'n3' },

@@ -3,7 +3,7 @@ import { describe, expect, test } from 'vitest';
 import type { TransferOutcome } from '../../../src/cluster/admin/transfer-types.ts';
 import { failure, hint, limits, partition } from '../routing/router-world.ts';
 import { TransferWorld } from './transfer-world.ts';
-import { serve } from '../../rpc/serve.ts';
+import { serve } from '../../network/rpc/serve.ts';
 
 const never = new Promise<never>(() => undefined);
 

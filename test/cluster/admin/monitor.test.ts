@@ -5,10 +5,10 @@ import { EventLog } from '../../../src/cluster/admin/event-log.ts';
 import { eventsRpc, mergeEvents, type Observation } from '../../../src/cluster/admin/events.ts';
 import { LiveMap } from '../../../src/cluster/map/live-map.ts';
 import { buildPartitionMap } from '../../../src/cluster/map/partition-map.ts';
-import type { NodeId } from '../../../src/ports/ids.ts';
-import type { Term } from '../../../src/raft/types.ts';
-import type { AdminBackend } from '../../../src/service/admin-backend.ts';
-import { Nodes, p1 } from '../../node/world.ts';
+import type { NodeId } from '../../../src/core/ports/ids.ts';
+import type { Term } from '../../../src/core/raft/types.ts';
+import type { AdminBackend } from '../../../src/server/service/admin-backend.ts';
+import { Nodes, p1 } from '../../server/node/world.ts';
 
 const [n1, n2, n3] = ['n1', 'n2', 'n3'] as [NodeId, NodeId, NodeId];
 

@@ -1,7 +1,7 @@
 /** The cluster's state, merged from what each node says of itself. */
 import { decode, encode } from '@msgpack/msgpack';
 import { expect, test } from 'vitest';
-import { keyHash } from '../../../src/cluster/map/hash.ts';
+import { keyHash } from '../../../src/base/key-hash.ts';
 import { buildPartitionMap } from '../../../src/cluster/map/partition-map.ts';
 import {
   clusterStatus,
@@ -12,7 +12,7 @@ import {
   type StatusReports,
 } from '../../../src/cluster/admin/status.ts';
 import type { ReplicaStatus } from '../../../src/cluster/admin/status-types.ts';
-import type { NodeId, PartitionId } from '../../../src/ports/ids.ts';
+import type { NodeId, PartitionId } from '../../../src/core/ports/ids.ts';
 import { bootstrap } from '../bootstrap/founders.ts';
 
 const map = buildPartitionMap({ ...bootstrap(3), partitions: 2 });

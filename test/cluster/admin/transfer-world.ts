@@ -4,11 +4,11 @@ import { LeaderTransfers } from '../../../src/cluster/admin/leader-transfer.ts';
 import type { LocalLeaderships, LocalTransfer } from '../../../src/cluster/admin/transfer-types.ts';
 import type { LocalReplicas } from '../../../src/cluster/routing/local-replicas.ts';
 import type { StaleValue } from '../../../src/cluster/routing/requests.ts';
-import type { TransferStanding } from '../../../src/replica/options.ts';
-import type { LeaderHint, NodeId, PartitionId } from '../../../src/ports/ids.ts';
+import type { TransferStanding } from '../../../src/cluster/replica/options.ts';
+import type { LeaderHint, NodeId, PartitionId } from '../../../src/core/ports/ids.ts';
 import { failure, hint, limits, onePartition, overTheWire, partition, type Fault } from '../routing/router-world.ts';
 import { VirtualClock } from '../virtual-clock.ts';
-import { serve } from '../../rpc/serve.ts';
+import { serve } from '../../network/rpc/serve.ts';
 
 /** A replica that answers as its own state says, or as a test makes it. */
 class FakeReplica implements LocalReplicas, LocalLeaderships {

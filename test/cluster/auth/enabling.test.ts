@@ -1,10 +1,10 @@
 /** Enabling authentication, bootstrap tokens, and nodes that restart, join or lose their disk. On virtual time. */
 import { describe, expect, test } from 'vitest';
 import { newToken, tokenHash } from '../../../src/base/tokens.ts';
-import type { NodeId } from '../../../src/ports/ids.ts';
-import { anonymous, principalOf } from '../../../src/service/access.ts';
-import type { AuthCall, AuthService } from '../../../src/service/auth/auth-service.ts';
-import { Nodes } from '../../node/world.ts';
+import type { NodeId } from '../../../src/core/ports/ids.ts';
+import { anonymous, principalOf } from '../../../src/server/service/access.ts';
+import type { AuthCall, AuthService } from '../../../src/server/service/auth/auth-service.ts';
+import { Nodes } from '../../server/node/world.ts';
 import { AuthWorld } from './world.ts';
 
 /** Simulated nodes have no TLS. */

@@ -1,8 +1,8 @@
 /** How fast a change of the policy reaches the nodes, and what a node does without one. On virtual time. */
 import { describe, expect, test } from 'vitest';
 import { metadataPartition } from '../../../src/cluster/map/records.ts';
-import type { NodeId } from '../../../src/ports/ids.ts';
-import { principalOf } from '../../../src/service/access.ts';
+import type { NodeId } from '../../../src/core/ports/ids.ts';
+import { principalOf } from '../../../src/server/service/access.ts';
 import { AuthWorld } from './world.ts';
 
 /** Five nodes, so two of them have no replica of the metadata group. */

@@ -2,7 +2,7 @@ import { expect, test } from 'vitest';
 import { newToken, tokenHash, tokenIdOf } from '../../../src/base/tokens.ts';
 import { restoreSaved } from '../../../src/cluster/auth/policy-changes.ts';
 import { emptyPolicy, type Policy, type TokenRecord } from '../../../src/cluster/auth/policy.ts';
-import { principalOf } from '../../../src/service/access.ts';
+import { principalOf } from '../../../src/server/service/access.ts';
 import { AuthWorld } from './world.ts';
 
 const id = (secret: string): string => tokenIdOf(tokenHash(secret));

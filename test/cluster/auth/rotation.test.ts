@@ -2,9 +2,9 @@ import { expect, test } from 'vitest';
 import { isToken, tokenHash, tokenIdOf } from '../../../src/base/tokens.ts';
 import { changePolicy } from '../../../src/cluster/auth/policy-changes.ts';
 import { emptyPolicy, type TokenRecord } from '../../../src/cluster/auth/policy.ts';
-import { principalOf } from '../../../src/service/access.ts';
-import { rotate } from '../../../src/service/auth/rotation.ts';
-import { isRefusal } from '../../../src/service/refusal.ts';
+import { principalOf } from '../../../src/server/service/access.ts';
+import { rotate } from '../../../src/server/service/auth/rotation.ts';
+import { isRefusal } from '../../../src/server/service/refusal.ts';
 import { AuthWorld } from './world.ts';
 
 async function start(ttlMs = 0) {

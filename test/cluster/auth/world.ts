@@ -3,15 +3,15 @@ import { expect } from 'vitest';
 import { newToken, tokenHash } from '../../../src/base/tokens.ts';
 import { metadataPartition } from '../../../src/cluster/map/records.ts';
 import type { AuthConfig } from '../../../src/config/config.ts';
-import { unconditional } from '../../../src/kv/types.ts';
-import type { NodeId } from '../../../src/ports/ids.ts';
-import { principalOf } from '../../../src/service/access.ts';
-import type { AuthCall, AuthService } from '../../../src/service/auth/auth-service.ts';
-import type { RequestContext } from '../../../src/service/context.ts';
-import type { KeyOutcome } from '../../../src/service/kv-service.ts';
-import { isRefusal, type Refusal } from '../../../src/service/refusal.ts';
-import type { Services } from '../../../src/service/services.ts';
-import { Nodes, type NodesOptions } from '../../node/world.ts';
+import { unconditional } from '../../../src/core/kv/types.ts';
+import type { NodeId } from '../../../src/core/ports/ids.ts';
+import { principalOf } from '../../../src/server/service/access.ts';
+import type { AuthCall, AuthService } from '../../../src/server/service/auth/auth-service.ts';
+import type { RequestContext } from '../../../src/server/service/context.ts';
+import type { KeyOutcome } from '../../../src/server/service/kv-service.ts';
+import { isRefusal, type Refusal } from '../../../src/server/service/refusal.ts';
+import type { Services } from '../../../src/server/service/services.ts';
+import { Nodes, type NodesOptions } from '../../server/node/world.ts';
 
 export interface OpenWatch {
   readonly keys: string[];

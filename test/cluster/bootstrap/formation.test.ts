@@ -2,10 +2,10 @@
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { canonicalFounding } from '../../../src/cluster/bootstrap/founding.ts';
-import type { NodeId } from '../../../src/ports/ids.ts';
+import type { NodeId } from '../../../src/core/ports/ids.ts';
 import { bootstrap } from './founders.ts';
 import { FoundingWorld, type CrashPoint } from './founding-world.ts';
-import { serveNow } from '../../rpc/serve.ts';
+import { serveNow } from '../../network/rpc/serve.ts';
 
 const names = ['n1', 'n2', 'n3'] as const;
 

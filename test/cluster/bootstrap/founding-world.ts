@@ -3,10 +3,10 @@ import { decode, encode } from '@msgpack/msgpack';
 import { Formation, type FormationResult } from '../../../src/cluster/bootstrap/formation.ts';
 import { canonicalFounding } from '../../../src/cluster/bootstrap/founding.ts';
 import type { BootstrapConfig } from '../../../src/config/config.ts';
-import type { FormationState, IdentityStore, NodeIdentity, StoredLevels } from '../../../src/ports/identity.ts';
-import type { NodeId } from '../../../src/ports/ids.ts';
+import type { FormationState, IdentityStore, NodeIdentity, StoredLevels } from '../../../src/core/ports/identity.ts';
+import type { NodeId } from '../../../src/core/ports/ids.ts';
 import { VirtualClock } from '../virtual-clock.ts';
-import { serveNow } from '../../rpc/serve.ts';
+import { serveNow } from '../../network/rpc/serve.ts';
 
 /** Where a founder dies: around the fsync of a phase, the first time it gets there. */
 export interface CrashPoint {

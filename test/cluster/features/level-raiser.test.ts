@@ -4,7 +4,7 @@ import { silentLogger } from '../../../src/base/logger.ts';
 import { LevelRaiser, type LevelRaiserPorts } from '../../../src/cluster/features/level-raiser.ts';
 import type { LevelReport } from '../../../src/cluster/features/level-report.ts';
 import type { Found } from '../../../src/cluster/metadata/admission.ts';
-import type { NodeId } from '../../../src/ports/ids.ts';
+import type { NodeId } from '../../../src/core/ports/ids.ts';
 import { addition, AdmissionWorld } from '../metadata/admission-world.ts';
 import type { Joiner } from '../metadata/metadata-world.ts';
 import { nodeRecord } from '../metadata/samples.ts';

@@ -5,11 +5,11 @@ import type { ClusterChangeOutcome } from '../../../src/cluster/admin/change-typ
 import type { UpgradeStatus } from '../../../src/cluster/features/upgrade-status.ts';
 import type { FinalizeOutcome } from '../../../src/cluster/features/upgrade.ts';
 import { metadataPartition } from '../../../src/cluster/map/records.ts';
-import type { NodeId } from '../../../src/ports/ids.ts';
-import type { AdminBackend } from '../../../src/service/admin-backend.ts';
-import { Nodes } from '../../node/world.ts';
-import { encodeCommand } from '../../../src/kv/command.ts';
-import { unconditional } from '../../../src/kv/types.ts';
+import type { NodeId } from '../../../src/core/ports/ids.ts';
+import type { AdminBackend } from '../../../src/server/service/admin-backend.ts';
+import { Nodes } from '../../server/node/world.ts';
+import { encodeCommand } from '../../../src/core/kv/command.ts';
+import { unconditional } from '../../../src/core/kv/types.ts';
 
 const names = ['n1', 'n2', 'n3'];
 

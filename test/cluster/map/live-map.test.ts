@@ -4,7 +4,7 @@ import { describe, expect, test } from 'vitest';
 import { LiveMap } from '../../../src/cluster/map/live-map.ts';
 import type { MapChange } from '../../../src/cluster/map/records.ts';
 import { buildPartitionMap } from '../../../src/cluster/map/partition-map.ts';
-import type { NodeId } from '../../../src/ports/ids.ts';
+import type { NodeId } from '../../../src/core/ports/ids.ts';
 import { bootstrap } from '../bootstrap/founders.ts';
 import { id, nodeRecord, ofNodes, ofPartitions, partitionRecord, withFactor } from '../metadata/samples.ts';
 

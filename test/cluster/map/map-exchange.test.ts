@@ -3,12 +3,12 @@ import { describe, expect, test } from 'vitest';
 import { LiveMap } from '../../../src/cluster/map/live-map.ts';
 import { MapExchange } from '../../../src/cluster/map/map-exchange.ts';
 import { buildPartitionMap } from '../../../src/cluster/map/partition-map.ts';
-import type { NodeId } from '../../../src/ports/ids.ts';
+import type { NodeId } from '../../../src/core/ports/ids.ts';
 import { bootstrap } from '../bootstrap/founders.ts';
 import { nodeRecord, ofNodes, ofPartitions, partitionRecord } from '../metadata/samples.ts';
 import { failure, overTheWire } from '../routing/router-world.ts';
 import { VirtualClock } from '../virtual-clock.ts';
-import { serveNow } from '../../rpc/serve.ts';
+import { serveNow } from '../../network/rpc/serve.ts';
 
 const limits = { mapPollMs: 5000, mapTimeoutMs: 2000 };
 const all = ['n1', 'n2', 'n3', 'n4'];

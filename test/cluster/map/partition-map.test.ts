@@ -4,7 +4,7 @@ import { expect, test } from 'vitest';
 import type { BootstrapConfig } from '../../../src/config/config.ts';
 import { evenLeaders } from '../../../src/cluster/placement/placement.ts';
 import { buildPartitionMap, type PartitionMap } from '../../../src/cluster/map/partition-map.ts';
-import type { NodeId, PartitionId } from '../../../src/ports/ids.ts';
+import type { NodeId, PartitionId } from '../../../src/core/ports/ids.ts';
 import { bootstrap } from '../bootstrap/founders.ts';
 
 function counts(map: PartitionMap, of: 'replicas' | 'leaders'): readonly number[] {

@@ -11,7 +11,7 @@ import {
   replicasOf,
   type MetadataRecord,
 } from '../../../src/cluster/map/records.ts';
-import type { ReplicaId } from '../../../src/raft/types.ts';
+import type { ReplicaId } from '../../../src/core/raft/types.ts';
 import { overTheWire } from '../routing/router-world.ts';
 import { moveRecord, nodeRecord, partitionRecord } from '../metadata/samples.ts';
 

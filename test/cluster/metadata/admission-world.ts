@@ -3,7 +3,7 @@ import { expect } from 'vitest';
 import { Admission } from '../../../src/cluster/metadata/admission.ts';
 import type { NodeRecord } from '../../../src/cluster/map/records.ts';
 import type { NodeAddition } from '../../../src/cluster/admin/change-types.ts';
-import type { NodeId } from '../../../src/ports/ids.ts';
+import type { NodeId } from '../../../src/core/ports/ids.ts';
 import { MetadataWorld, type Joiner } from './metadata-world.ts';
 import { nodeRecord, partitionRecord } from './samples.ts';
 

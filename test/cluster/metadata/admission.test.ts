@@ -1,7 +1,7 @@
 /** Nodes that are let in: who may come, and that an emptied one is rid of all that it was before. */
 import { beforeEach, describe, expect, test } from 'vitest';
 import { incarnationOf } from '../../../src/cluster/map/records.ts';
-import type { NodeId } from '../../../src/ports/ids.ts';
+import type { NodeId } from '../../../src/core/ports/ids.ts';
 import { addition, AdmissionWorld } from './admission-world.ts';
 import { clusterId, Joiner, levels } from './metadata-world.ts';
 import { id, moveRecord, nodeRecord, partitionRecord } from './samples.ts';

@@ -10,12 +10,12 @@ import type {
   OperationStatus,
   PlanSummary,
 } from '../../../src/cluster/admin/change-types.ts';
-import type { LeaderHint, NodeId } from '../../../src/ports/ids.ts';
+import type { LeaderHint, NodeId } from '../../../src/core/ports/ids.ts';
 import { failure, hint, limits, onePartition, overTheWire } from '../routing/router-world.ts';
 import { VirtualClock } from '../virtual-clock.ts';
 import { addition } from './admission-world.ts';
 import { id, names } from './samples.ts';
-import { serve } from '../../rpc/serve.ts';
+import { serve } from '../../network/rpc/serve.ts';
 
 const plan: PlanSummary = {
   moves: [

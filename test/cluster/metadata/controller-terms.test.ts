@@ -1,6 +1,6 @@
 /** A controller decides only where it leads, in a term in which it has read its group, and only on what it had read. */
 import { describe, expect, test } from 'vitest';
-import type { NodeId } from '../../../src/ports/ids.ts';
+import type { NodeId } from '../../../src/core/ports/ids.ts';
 import { hint } from '../routing/router-world.ts';
 import type { ControllerWorld } from './controller-world.ts';
 import { fourNodes } from './controller-world.ts';

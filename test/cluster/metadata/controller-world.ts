@@ -5,7 +5,7 @@ import { memberNodes } from '../../../src/cluster/map/partition-map.ts';
 import type { StatusReports } from '../../../src/cluster/admin/status.ts';
 import type { ClusterChange, ClusterChangeOutcome } from '../../../src/cluster/admin/change-types.ts';
 import type { ReplicaStatus } from '../../../src/cluster/admin/status-types.ts';
-import type { NodeId } from '../../../src/ports/ids.ts';
+import type { NodeId } from '../../../src/core/ports/ids.ts';
 import { addition } from './admission-world.ts';
 import { MetadataWorld } from './metadata-world.ts';
 

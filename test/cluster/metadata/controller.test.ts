@@ -1,7 +1,7 @@
 /** The controller: what it is asked for and what it sees to by itself. */
 import { describe, expect, test } from 'vitest';
 import { defaults } from '../../../src/config/config.ts';
-import type { NodeId } from '../../../src/ports/ids.ts';
+import type { NodeId } from '../../../src/core/ports/ids.ts';
 import { ControllerWorld, fourNodes } from './controller-world.ts';
 import { Joiner } from './metadata-world.ts';
 import { id, moveRecord, nodeRecord, partitionRecord } from './samples.ts';

@@ -12,7 +12,7 @@ import {
   targetsOf,
   type Cluster,
 } from '../../../src/cluster/metadata/placements.ts';
-import type { NodeId, PartitionId } from '../../../src/ports/ids.ts';
+import type { NodeId, PartitionId } from '../../../src/core/ports/ids.ts';
 import { moveRecord } from './samples.ts';
 
 interface Setup {

@@ -1,7 +1,7 @@
 /** A group as its leader shows it to the controller, and one that does what it is asked to, by the rules of the core. */
 import { expect } from 'vitest';
 import type { GroupView, MemberProgress } from '../../../src/cluster/admin/group-members.ts';
-import type { Configuration, ConfigurationChange, LogIndex, ReplicaId } from '../../../src/raft/types.ts';
+import type { Configuration, ConfigurationChange, LogIndex, ReplicaId } from '../../../src/core/raft/types.ts';
 
 export const promotionLagMax = 10;
 

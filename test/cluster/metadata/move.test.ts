@@ -2,7 +2,7 @@
 import fc from 'fast-check';
 import { afterEach, describe, expect, test } from 'vitest';
 import { nextStep, successorOf, type NextStep } from '../../../src/cluster/metadata/move.ts';
-import type { LogIndex } from '../../../src/raft/types.ts';
+import type { LogIndex } from '../../../src/core/raft/types.ts';
 import { FakeGroup, promotionLagMax, viewOf, type ViewParts } from './move-world.ts';
 import { names } from './samples.ts';
 

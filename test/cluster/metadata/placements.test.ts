@@ -15,7 +15,7 @@ import {
 } from '../../../src/cluster/metadata/placements.ts';
 import type { NodeStanding } from '../../../src/cluster/map/records.ts';
 import { buildPartitionMap } from '../../../src/cluster/map/partition-map.ts';
-import type { NodeId, PartitionId } from '../../../src/ports/ids.ts';
+import type { NodeId, PartitionId } from '../../../src/core/ports/ids.ts';
 import { bootstrap } from '../bootstrap/founders.ts';
 import { viewOf } from './move-world.ts';
 import { id, moveRecord, names, nodeRecord, ofNodes, ofPartitions, partitionRecord } from './samples.ts';

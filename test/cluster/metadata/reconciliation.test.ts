@@ -1,8 +1,8 @@
 /** The controller reaches the desired state from the current state alone, whichever events it missed. */
 import { describe, expect, test } from 'vitest';
 import { defaults } from '../../../src/config/config.ts';
-import type { ReplicaId } from '../../../src/raft/types.ts';
-import type { NodeId, PartitionId } from '../../../src/ports/ids.ts';
+import type { ReplicaId } from '../../../src/core/raft/types.ts';
+import type { NodeId, PartitionId } from '../../../src/core/ports/ids.ts';
 import { hint } from '../routing/router-world.ts';
 import { ControllerWorld, fourNodes } from './controller-world.ts';
 import { Joiner } from './metadata-world.ts';

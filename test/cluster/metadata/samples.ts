@@ -8,9 +8,9 @@ import {
   type NodeRecord,
   type PartitionRecord,
 } from '../../../src/cluster/map/records.ts';
-import type { StateWrite } from '../../../src/kv/types.ts';
-import type { ReplicaId } from '../../../src/raft/types.ts';
-import type { NodeId, PartitionId } from '../../../src/ports/ids.ts';
+import type { StateWrite } from '../../../src/core/kv/types.ts';
+import type { ReplicaId } from '../../../src/core/raft/types.ts';
+import type { NodeId, PartitionId } from '../../../src/core/ports/ids.ts';
 
 export function id(partition: number): PartitionId {
   return partition as PartitionId;

@@ -2,9 +2,9 @@
 import { expect, test } from 'vitest';
 import type { MapChange, MetadataRecord } from '../../../src/cluster/map/records.ts';
 import { MetadataState } from '../../../src/cluster/metadata/state.ts';
-import type { StateWrite } from '../../../src/kv/types.ts';
-import type { PartitionId } from '../../../src/ports/ids.ts';
-import type { ValuePage, ValueRange } from '../../../src/ports/storage.ts';
+import type { StateWrite } from '../../../src/core/kv/types.ts';
+import type { PartitionId } from '../../../src/core/ports/ids.ts';
+import type { ValuePage, ValueRange } from '../../../src/core/ports/storage.ts';
 import { settle } from '../virtual-clock.ts';
 import { deleteOf, id, moveRecord, nodeRecord, partitionRecord, putOf } from './samples.ts';
 

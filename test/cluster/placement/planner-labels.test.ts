@@ -1,6 +1,6 @@
 /** Zones and hosts: no move to even things out makes a partition share more, and what is shared is mended where it can be. */
 import { expect, test } from 'vitest';
-import { textHash } from '../../../src/cluster/map/hash.ts';
+import { textHash } from '../../../src/base/key-hash.ts';
 import { planMoves, type PlanNode, type PlanPartition } from '../../../src/cluster/placement/planner.ts';
 import { buildRing, replicasFor } from '../../../src/cluster/placement/ring.ts';
 import { after, loads, node, nodes, partitions, request, settled, sharing, standing, worse } from './planner-world.ts';

@@ -2,7 +2,7 @@
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { evenerLeaders, type LeadersRequest } from '../../../src/cluster/placement/planner-leaders.ts';
-import type { NodeId, PartitionId } from '../../../src/ports/ids.ts';
+import type { NodeId, PartitionId } from '../../../src/core/ports/ids.ts';
 
 /** `'*a b c'`: led by a, with replicas on b and c too. */
 function led(texts: readonly string[], mayLead = 'a b c d e'): LeadersRequest {

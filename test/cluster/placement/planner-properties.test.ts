@@ -7,7 +7,7 @@ import {
   type PlanPartition,
   type PlanRequest,
 } from '../../../src/cluster/placement/planner.ts';
-import type { NodeId, PartitionId } from '../../../src/ports/ids.ts';
+import type { NodeId, PartitionId } from '../../../src/core/ports/ids.ts';
 import { after, loads, node, nodes, request, settled, spread, standing, worse } from './planner-world.ts';
 
 const runs = { numRuns: 300, seed: 1 };

@@ -2,7 +2,7 @@
 import { expect, test } from 'vitest';
 import { planMoves, type Plan, type PlanRequest } from '../../../src/cluster/placement/planner.ts';
 import { evenerLeaders } from '../../../src/cluster/placement/planner-leaders.ts';
-import type { NodeId } from '../../../src/ports/ids.ts';
+import type { NodeId } from '../../../src/core/ports/ids.ts';
 import { after, loads, nodes, request, settled, spread, standing, unplaced, worse } from './planner-world.ts';
 
 const planMsMax = 1000;

@@ -8,7 +8,7 @@ import {
   type PlanRequest,
 } from '../../../src/cluster/placement/planner.ts';
 import { compareSharing, labelSharing, type LabelSharing } from '../../../src/cluster/placement/ring.ts';
-import type { NodeId, PartitionId } from '../../../src/ports/ids.ts';
+import type { NodeId, PartitionId } from '../../../src/core/ports/ids.ts';
 
 export function node(nodeId: string, more: Partial<Omit<PlanNode, 'nodeId'>> = {}): PlanNode {
   return { nodeId: nodeId as NodeId, labels: {}, weight: 1, standing: 'takes', ...more };

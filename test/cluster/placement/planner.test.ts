@@ -1,10 +1,10 @@
 /** Who is to hold what, as nodes come, go and fail: what moves, how little, and where it ends. */
 import { expect, test } from 'vitest';
-import { textHash } from '../../../src/cluster/map/hash.ts';
+import { textHash } from '../../../src/base/key-hash.ts';
 import { buildPartitionMap } from '../../../src/cluster/map/partition-map.ts';
 import { planMoves } from '../../../src/cluster/placement/planner.ts';
 import { buildRing, replicasFor } from '../../../src/cluster/placement/ring.ts';
-import type { PartitionId } from '../../../src/ports/ids.ts';
+import type { PartitionId } from '../../../src/core/ports/ids.ts';
 import { bootstrap } from '../bootstrap/founders.ts';
 import { after, loads, node, nodes, partitions, request, settled, standing } from './planner-world.ts';
 

@@ -1,8 +1,8 @@
 /** The ring: who takes a point, how evenly, and how little moves when nodes come and go. */
 import { expect, test } from 'vitest';
-import { keyHash } from '../../../src/cluster/map/hash.ts';
+import { keyHash } from '../../../src/base/key-hash.ts';
 import { buildRing, replicasFor, type RingNode } from '../../../src/cluster/placement/ring.ts';
-import type { NodeId } from '../../../src/ports/ids.ts';
+import type { NodeId } from '../../../src/core/ports/ids.ts';
 
 const virtualNodes = 64;
 const points = Array.from({ length: 20_000 }, (_, i) => keyHash(Buffer.from(`point ${i}`)));

@@ -1,6 +1,6 @@
 /** A full queue between two nodes is reported as overload, not as a missing leader. */
 import { expect, test } from 'vitest';
-import { requestFailure } from '../../../src/transport/requests.ts';
+import { requestFailure } from '../../../src/network/transport/requests.ts';
 import { read, World, write } from './router-world.ts';
 
 /** The reason that an older node gives for dropping a response. */

@@ -4,13 +4,13 @@ import { expect, test } from 'vitest';
 import type { PartitionMap } from '../../../src/cluster/map/partition-map.ts';
 import { decodeOutcome, encodeForward, encodeOutcome, forwardRpc } from '../../../src/cluster/routing/forwarding.ts';
 import type { KvOutcome, KvRequest } from '../../../src/cluster/routing/requests.ts';
-import { encodeCommand } from '../../../src/kv/command.ts';
-import type { KeyRange, KeyValue, RangePage, ValueRecord } from '../../../src/kv/types.ts';
-import type { NodeId, PartitionId } from '../../../src/ports/ids.ts';
-import type { Term } from '../../../src/raft/types.ts';
-import { decodePayload, encodePayload } from '../../../src/transport/payloads.ts';
-import { WireReader } from '../../../src/transport/wire.ts';
-import { put } from '../../kv/partition.ts';
+import { encodeCommand } from '../../../src/core/kv/command.ts';
+import type { KeyRange, KeyValue, RangePage, ValueRecord } from '../../../src/core/kv/types.ts';
+import type { NodeId, PartitionId } from '../../../src/core/ports/ids.ts';
+import type { Term } from '../../../src/core/raft/types.ts';
+import { decodePayload, encodePayload } from '../../../src/network/transport/payloads.ts';
+import { WireReader } from '../../../src/network/transport/wire.ts';
+import { put } from '../../core/kv/partition.ts';
 
 /** Requires a generator for every field, so a new field does not compile until it is covered here. */
 function fields<T>(model: { [Name in keyof Required<T>]: fc.Arbitrary<T[Name] | undefined> }): fc.Arbitrary<T> {

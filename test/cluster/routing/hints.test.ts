@@ -1,7 +1,7 @@
 /** Leader hints: the newest term wins, and only the hint that proved wrong is dropped. */
 import { expect, test } from 'vitest';
 import { LeaderHints } from '../../../src/cluster/routing/hints.ts';
-import type { PartitionId } from '../../../src/ports/ids.ts';
+import type { PartitionId } from '../../../src/core/ports/ids.ts';
 import { hint } from './router-world.ts';
 
 const [one, two] = [1 as PartitionId, 2 as PartitionId];

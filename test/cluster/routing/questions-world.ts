@@ -3,8 +3,8 @@ import { GroupMembers, type GroupView } from '../../../src/cluster/admin/group-m
 import { LeaderHints } from '../../../src/cluster/routing/hints.ts';
 import { LeaderQuestions, type Question, type Unanswered } from '../../../src/cluster/routing/leader-questions.ts';
 import { isCount, type Fields } from '../../../src/base/shapes.ts';
-import type { ChangeResult, ConfigurationChange, LogIndex } from '../../../src/raft/types.ts';
-import type { NodeId, PartitionId } from '../../../src/ports/ids.ts';
+import type { ChangeResult, ConfigurationChange, LogIndex } from '../../../src/core/raft/types.ts';
+import type { NodeId, PartitionId } from '../../../src/core/ports/ids.ts';
 import {
   failure,
   FakeReplica,
@@ -16,7 +16,7 @@ import {
   type Fault,
 } from './router-world.ts';
 import { VirtualClock } from '../virtual-clock.ts';
-import { serve } from '../../rpc/serve.ts';
+import { serve } from '../../network/rpc/serve.ts';
 
 interface Doubled extends Fields {
   readonly by: string;

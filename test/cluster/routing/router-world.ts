@@ -1,18 +1,18 @@
 /** A few nodes with a router each, over a network and replicas that do as the test says. */
-import { put } from '../../kv/partition.ts';
+import { put } from '../../core/kv/partition.ts';
 import { decode, encode } from '@msgpack/msgpack';
 import { LeaderHints } from '../../../src/cluster/routing/hints.ts';
 import { buildPartitionMap, createPartitionMap, type PartitionMap } from '../../../src/cluster/map/partition-map.ts';
 import { Router, type RouterLimits } from '../../../src/cluster/routing/router.ts';
 import type { LocalOutcome, RoutedReplicas } from '../../../src/cluster/routing/local-replicas.ts';
 import type { KvOutcome, KvRequest, RequestOptions, StaleValue } from '../../../src/cluster/routing/requests.ts';
-import { encodeCommand } from '../../../src/kv/command.ts';
-import type { Term } from '../../../src/raft/types.ts';
-import type { LeaderHint, NodeId, PartitionId } from '../../../src/ports/ids.ts';
-import type { RequestFailure } from '../../../src/ports/transport.ts';
+import { encodeCommand } from '../../../src/core/kv/command.ts';
+import type { Term } from '../../../src/core/raft/types.ts';
+import type { LeaderHint, NodeId, PartitionId } from '../../../src/core/ports/ids.ts';
+import type { RequestFailure } from '../../../src/core/ports/transport.ts';
 import { bootstrap } from '../bootstrap/founders.ts';
 import { VirtualClock } from '../virtual-clock.ts';
-import { serve } from '../../rpc/serve.ts';
+import { serve } from '../../network/rpc/serve.ts';
 
 export const limits: RouterLimits = {
   hopsMax: 1,

@@ -1,10 +1,10 @@
 /** Requests on their way to a leader that may be elsewhere, unknown, wrong, slow or dead. */
 import { describe, expect, test } from 'vitest';
 import type { KvOutcome, KvRequest } from '../../../src/cluster/routing/requests.ts';
-import { decodeCommand, stampCommand, stampedTime } from '../../../src/kv/command.ts';
-import type { PartitionId } from '../../../src/ports/ids.ts';
+import { decodeCommand, stampCommand, stampedTime } from '../../../src/core/kv/command.ts';
+import type { PartitionId } from '../../../src/core/ports/ids.ts';
 import { failure, hint, limits, partition, read, success, World, write } from './router-world.ts';
-import { serve } from '../../rpc/serve.ts';
+import { serve } from '../../network/rpc/serve.ts';
 
 const never = new Promise<never>(() => undefined);
 

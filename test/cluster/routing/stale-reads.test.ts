@@ -1,8 +1,8 @@
 /** Reads of any replica: this node's first, then those in reach; never of one that is older than was asked for. */
 import { describe, expect, test } from 'vitest';
 import type { KvRequest, StaleValue } from '../../../src/cluster/routing/requests.ts';
-import type { Term } from '../../../src/raft/types.ts';
-import type { NodeId } from '../../../src/ports/ids.ts';
+import type { Term } from '../../../src/core/raft/types.ts';
+import type { NodeId } from '../../../src/core/ports/ids.ts';
 import { failure, partition, World } from './router-world.ts';
 
 const key = Buffer.from('hello');

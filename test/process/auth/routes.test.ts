@@ -2,8 +2,8 @@
 import { afterAll, beforeAll, describe, expect, it, vi } from 'vitest';
 import { routeDescriptions } from '../../../src/api/openapi/document.ts';
 import { newToken } from '../../../src/base/tokens.ts';
-import { routes } from '../../../src/http/application.ts';
-import { base64KeyPrefix, keyMethods, keyPrefix } from '../../../src/http/routes/handlers.ts';
+import { routes } from '../../../src/server/http/application.ts';
+import { base64KeyPrefix, keyMethods, keyPrefix } from '../../../src/server/http/routes/handlers.ts';
 import { startCluster, type Response, type SecureTestCluster, type TestNode } from '../../../src/testing/cluster.ts';
 
 type Rule = 'public' | 'token' | 'monitor' | 'join' | 'backup' | 'admin';

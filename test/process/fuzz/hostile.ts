@@ -6,8 +6,8 @@ import assert from 'node:assert/strict';
 import fc from 'fast-check';
 import { problemContentType } from '../../../src/api/errors.ts';
 import type { SchemaName } from '../../../src/api/schemas.ts';
-import { expectJson } from '../../http/expect-answer.ts';
-import type { Answer, Call } from '../../http/http-client.ts';
+import { expectJson } from '../../server/http/expect-answer.ts';
+import type { Answer, Call } from '../../server/http/http-client.ts';
 import type { Move } from './stream.ts';
 
 /** The store's share: an answer in its own shape. `schema`: of a success; none where it is a value's bytes. */

@@ -1,7 +1,7 @@
 /** Moves on many keys: batches with conditions, transactions with all kinds of comparisons. */
 import assert from 'node:assert/strict';
 import fc from 'fast-check';
-import type { Call } from '../../http/http-client.ts';
+import type { Call } from '../../server/http/http-client.ts';
 import { inJson, spelling, type Spelling } from './keys.ts';
 import { conditionsOf, expectedStatus, type ConditionChoice, type Stored } from './model.ts';
 import { condition, index, keyAt } from './single-key.ts';

@@ -1,7 +1,7 @@
 /** Moves that must be refused, each with its code, and change nothing: later reads of the same keys would tell. */
 import fc from 'fast-check';
 import type { ErrorCode } from '../../../src/api/errors.ts';
-import type { Call } from '../../http/http-client.ts';
+import type { Call } from '../../server/http/http-client.ts';
 import { pathOf, spelling } from './keys.ts';
 import { index, keyAt } from './single-key.ts';
 import { expectRefusal, type Move } from './stream.ts';

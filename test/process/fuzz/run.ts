@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { Agent } from 'node:http';
 import { setTimeout as after } from 'node:timers/promises';
 import fc from 'fast-check';
-import { send, type Answer, type Call } from '../../http/http-client.ts';
+import { send, type Answer, type Call } from '../../server/http/http-client.ts';
 import { hostileMoves } from './hostile.ts';
 import { keyPools } from './keys.ts';
 import { manyKeysMoves } from './many-keys.ts';

@@ -3,7 +3,7 @@ import { isUtf8 } from 'node:buffer';
 import assert from 'node:assert/strict';
 import fc from 'fast-check';
 import type { SchemaName } from '../../../src/api/schemas.ts';
-import type { Call } from '../../http/http-client.ts';
+import type { Call } from '../../server/http/http-client.ts';
 import { inJson, inUrl, spelling, type Spelling } from './keys.ts';
 import { index, keyAt } from './single-key.ts';
 import { expectBody, expectBytes, expectKey, expectRefusal, type Move, type Stream } from './stream.ts';

@@ -1,7 +1,7 @@
 /** Moves on single keys: PUT, GET, HEAD, DELETE, repeats under an idempotency key, and keys that pass. */
 import assert from 'node:assert/strict';
 import fc from 'fast-check';
-import type { Answer, Call } from '../../http/http-client.ts';
+import type { Answer, Call } from '../../server/http/http-client.ts';
 import { pathOf, spelling } from './keys.ts';
 import { conditionsOf, expectedStatus, type ConditionChoice, type Conditions, type Stored } from './model.ts';
 import { expectBody, expectBytes, expectKey, expectRefusal, pick, type Move, type Stream } from './stream.ts';

@@ -1,7 +1,7 @@
 /** One row of requests, each sent when the one before is answered, on keys that no other row touches. */
 import assert from 'node:assert/strict';
-import { expectJson, expectProblem } from '../../http/expect-answer.ts';
-import type { Answer, Call } from '../../http/http-client.ts';
+import { expectJson, expectProblem } from '../../server/http/expect-answer.ts';
+import type { Answer, Call } from '../../server/http/http-client.ts';
 import type { SchemaName } from '../../../src/api/schemas.ts';
 import type { ErrorCode } from '../../../src/api/errors.ts';
 import { Model } from './model.ts';

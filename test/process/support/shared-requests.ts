@@ -1,5 +1,5 @@
 import type { TestCluster } from '../../../src/testing/cluster.ts';
-import { parseExposition } from '../../metrics/exposition.ts';
+import { parseExposition } from '../../server/metrics/exposition.ts';
 
 /** The number of `POST /v1/batches` requests that the nodes have served since they started. All must be running. */
 export async function sharedRequests(cluster: TestCluster): Promise<number> {

@@ -26,7 +26,7 @@ export function stallableCopy(build, directory) {
   const withheld = join(directory, 'withheld-');
   writeFileSync(list, '');
   appendFileSync(
-    join(copy, 'dist/service/transactions/resolver.js'),
+    join(copy, 'dist/server/service/transactions/resolver.js'),
     `
     import { readFileSync, writeFileSync } from 'node:fs';
     const { send } = Resolver.prototype;

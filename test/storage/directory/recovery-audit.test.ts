@@ -3,8 +3,8 @@ import fs from 'node:fs';
 import os from 'node:os';
 import path from 'node:path';
 import { afterEach, beforeEach, expect, test } from 'vitest';
-import { tellOfRecoveries } from '../../../src/node/lifecycle/recoveries.ts';
-import { isStored } from '../../../src/recovery/survivor.ts';
+import { tellOfRecoveries } from '../../../src/server/node/lifecycle/recoveries.ts';
+import { isStored } from '../../../src/server/recovery/survivor.ts';
 import {
   appendAudit,
   auditFile,

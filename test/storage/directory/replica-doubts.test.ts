@@ -3,9 +3,9 @@ import fs from 'node:fs';
 import os from 'node:os';
 import path from 'node:path';
 import { afterEach, beforeEach, expect, test } from 'vitest';
-import type { ReplicaId } from '../../../src/raft/types.ts';
-import type { PartitionId } from '../../../src/ports/ids.ts';
-import type { ReplicaDoubt } from '../../../src/ports/storage.ts';
+import type { ReplicaId } from '../../../src/core/raft/types.ts';
+import type { PartitionId } from '../../../src/core/ports/ids.ts';
+import type { ReplicaDoubt } from '../../../src/core/ports/storage.ts';
 import { StorageDamage } from '../../../src/storage/damage.ts';
 import { openReplicaDoubts } from '../../../src/storage/directory/replica-doubts.ts';
 

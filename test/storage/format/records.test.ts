@@ -5,9 +5,9 @@
 import { describe, expect, test } from 'vitest';
 import { crc32 } from 'node:zlib';
 import { Scratch } from '../../../src/base/bytes.ts';
-import { emptyMachineState } from '../../../src/kv/machine.ts';
-import type { LogIndex, ReplicaId, Term } from '../../../src/raft/types.ts';
-import type { PartitionId } from '../../../src/ports/ids.ts';
+import { emptyMachineState } from '../../../src/core/kv/machine.ts';
+import type { LogIndex, ReplicaId, Term } from '../../../src/core/raft/types.ts';
+import type { PartitionId } from '../../../src/core/ports/ids.ts';
 import { encodeMark } from '../../../src/storage/high-water.ts';
 import {
   decodeDead,

@@ -3,7 +3,7 @@ import fs from 'node:fs';
 import path from 'node:path';
 import { afterEach, beforeEach, describe, expect, test, vi } from 'vitest';
 import { defaults } from '../../../src/config/config.ts';
-import type { PartitionId } from '../../../src/ports/ids.ts';
+import type { PartitionId } from '../../../src/core/ports/ids.ts';
 import { indexKey, nodePartition, RecordKind, valueKey } from '../../../src/storage/format/keys.ts';
 import { openLevelDatabase, type LevelDatabase } from '../../../src/storage/leveldb/level-database.ts';
 import { MergeCycle } from '../../../src/storage/leveldb/merge-cycle.ts';

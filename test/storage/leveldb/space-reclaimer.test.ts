@@ -2,7 +2,7 @@
 import fs from 'node:fs';
 import path from 'node:path';
 import { describe, expect, test, vi } from 'vitest';
-import type { PartitionId } from '../../../src/ports/ids.ts';
+import type { PartitionId } from '../../../src/core/ports/ids.ts';
 import type { Database, DatabaseBatch } from '../../../src/storage/database.ts';
 import { groupKey, indexKey, nodePartition, RecordKind, namedKey, valueKey } from '../../../src/storage/format/keys.ts';
 import { SpaceReclaimer } from '../../../src/storage/leveldb/space-reclaimer.ts';

@@ -2,7 +2,7 @@
 import { crc32 } from 'node:zlib';
 import { describe, expect, test } from 'vitest';
 import { Scratch } from '../../../src/base/bytes.ts';
-import type { PartitionId } from '../../../src/ports/ids.ts';
+import type { PartitionId } from '../../../src/core/ports/ids.ts';
 import { nothingCounted } from '../../../src/storage/format/record-family.ts';
 import { valueKey, withinArea } from '../../../src/storage/format/keys.ts';
 import { ChunkWriter, decodeChunk } from '../../../src/storage/snapshot/snapshot-chunk.ts';

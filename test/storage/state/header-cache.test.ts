@@ -1,7 +1,7 @@
 /** Headers of records in memory: always what a read of the database would find, and never more than allowed. */
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
-import { revisionOf as revisionAt } from '../../../src/kv/revision.ts';
+import { revisionOf as revisionAt } from '../../../src/core/kv/revision.ts';
 import { bucketBytes, HeaderCache, type Known } from '../../../src/storage/state/header-cache.ts';
 import { KeyedHash } from '../../../src/storage/state/keyed-hash.ts';
 

@@ -2,7 +2,7 @@
 import { beforeEach, expect, test } from 'vitest';
 import { Scratch } from '../../../src/base/bytes.ts';
 import { defaults } from '../../../src/config/config.ts';
-import type { LogIndex } from '../../../src/raft/types.ts';
+import type { LogIndex } from '../../../src/core/raft/types.ts';
 import { groupKey, indexKey, nodePartition, RecordKind } from '../../../src/storage/format/keys.ts';
 import { openMemoryStorage, type MemoryStorage } from '../../../src/storage/memory-storage.ts';
 import { encodeNumbers } from '../../../src/storage/format/sealing.ts';

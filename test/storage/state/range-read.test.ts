@@ -1,7 +1,7 @@
 /** Values in the order of their keys, over what is durable and what is staged beside it. */
 import { beforeEach, describe, expect, test } from 'vitest';
-import type { StateWrite } from '../../../src/kv/types.ts';
-import type { ValuePage, ValueRange } from '../../../src/ports/storage.ts';
+import type { StateWrite } from '../../../src/core/kv/types.ts';
+import type { ValuePage, ValueRange } from '../../../src/core/ports/storage.ts';
 import { openMemoryStorage, type MemoryStorage } from '../../../src/storage/memory-storage.ts';
 import {
   append,

@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
-import type { PartitionId } from '../../../src/ports/ids.ts';
-import type { TimePlace } from '../../../src/ports/storage.ts';
+import type { PartitionId } from '../../../src/core/ports/ids.ts';
+import type { TimePlace } from '../../../src/core/ports/storage.ts';
 import type { Database } from '../../../src/storage/database.ts';
 import { timedKey } from '../../../src/storage/format/keys.ts';
 import { decodeTimedKey } from '../../../src/storage/format/sealing.ts';

@@ -1,6 +1,6 @@
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
-import type { ValueRecord } from '../../../src/kv/types.ts';
+import type { ValueRecord } from '../../../src/core/kv/types.ts';
 import { ValueCache } from '../../../src/storage/state/value-cache.ts';
 
 const key = Buffer.from('key');

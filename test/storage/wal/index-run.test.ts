@@ -1,6 +1,6 @@
 /** Places of numbered records are found as in a Map of them, whatever is put and deleted in which order. */
 import { expect, test } from 'vitest';
-import { Random } from '../../../src/sim/random.ts';
+import { Random } from '../../../src/testing/sim/random.ts';
 import { IndexRun, type Place } from '../../../src/storage/wal/index-run.ts';
 
 test('a run holds what a Map would, while its ends move and it is emptied', () => {

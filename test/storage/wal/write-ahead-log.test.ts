@@ -2,8 +2,8 @@
 import fs from 'node:fs';
 import path from 'node:path';
 import { afterEach, beforeEach, describe, expect, test, vi } from 'vitest';
-import type { PartitionId } from '../../../src/ports/ids.ts';
-import { Random } from '../../../src/sim/random.ts';
+import type { PartitionId } from '../../../src/core/ports/ids.ts';
+import { Random } from '../../../src/testing/sim/random.ts';
 import { groupKey, indexKey, RecordKind } from '../../../src/storage/format/keys.ts';
 import { blockBytes, frameHeaderBytes, recordHeaderBytes, sealFrame } from '../../../src/storage/wal/frames.ts';
 import { parseSegmentName } from '../../../src/storage/wal/segment.ts';

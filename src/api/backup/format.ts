@@ -1,0 +1,155 @@
+/**
+ * The backup file format, version 1: gzip-compressed NDJSON. `docs/backup.md` describes it for users.
+ *
+ *     {"format":"flotilla-backup","version":1,"id":…}                  the header
+ *     {"keyBase64":…,"valueBase64":…,"contentType":…,"ttlMs":…}        one line per key, in no particular order
+ *     {"end":true,"keys":…,"bytes":…,"leasedKeys":…}                   the totals
+ *     {"sha256":…}                                                     of all uncompressed bytes before this line
+ *
+ * Readers ignore unknown fields. A change that an older reader must not ignore needs a new version.
+ */
+import { asBuffer } from '../../base/bytes.ts';
+import { fieldsOf, isCount, type Fields } from '../../base/shapes.ts';
+
+export const formatName = 'flotilla-backup';
+export const formatVersion = 1;
+export const backupContentType = 'application/gzip';
+
+/** Fits the largest key, value and content type that any configuration allows: 64 MiB in base64, and a margin. */
+export const lineBytesMax = 86 * 1024 * 1024;
+/** Lower, so that a file of another kind is refused early. */
+export const headerBytesMax = 8 * 1024 * 1024;
+
+export interface BackupHeader {
+  /** Identifies this backup: 32 random hex digits. */
+  readonly id: string;
+  readonly clusterId: string;
+  /** When the cut was taken, in ISO 8601. */
+  readonly createdAt: string;
+  /** The highest recovery generation (`incarnation`) of any partition. A restore must start above it. */
+  readonly generation: number;
+  /** The revision of each data partition at the cut, partition 1 first. */
+  readonly revisions: readonly number[];
+  /** Upper bounds for the totals, which also count the expired and leased keys that the file omits. */
+  readonly keysMax: number;
+  readonly bytesMax: number;
+  /** Present only if the backup was requested with credentials. */
+  readonly credentials?: BackupCredentials;
+}
+
+/** The fields of `Policy` in `cluster/auth/policy.ts`, which decodes the optional ones. Built-in roles are not listed. */
+export interface BackupCredentials {
+  /** `read` and `write` are key prefixes in base64. */
+  readonly roles: readonly {
+    readonly name: string;
+    readonly read: readonly string[];
+    readonly write: readonly string[];
+  }[];
+  /** `hash` is the token's SHA-256 in hex. Times are ms since 1970, and `expiresAt` is 0 for never. */
+  readonly tokens: readonly {
+    readonly hash: string;
+    readonly name: string;
+    readonly roles: readonly string[];
+    readonly createdAt: number;
+    readonly expiresAt: number;
+  }[];
+  /** Token ids. Absent in the files of earlier releases. */
+  readonly bootstrapped?: readonly string[];
+  readonly revoked?: readonly string[];
+}
+
+export interface BackupRecord {
+  readonly key: Uint8Array;
+  readonly value: Uint8Array;
+  /** Empty for `application/octet-stream`, as in storage. */
+  readonly contentType: string;
+  /** The TTL that remained at the cut, or 0 if the key does not expire. */
+  readonly ttlMs: number;
+}
+
+export interface BackupTotals {
+  readonly keys: number;
+  /** Keys and values together. */
+  readonly bytes: number;
+  /** The keys that were omitted because they are attached to a lease. */
+  readonly leasedKeys: number;
+}
+
+export function encodeHeader(header: BackupHeader): string {
+  return `${JSON.stringify({ format: formatName, version: formatVersion, ...header })}\n`;
+}
+
+export function encodeRecord({ key, value, contentType, ttlMs }: BackupRecord): string {
+  const type = contentType === '' ? '' : `,"contentType":${JSON.stringify(contentType)}`;
+  const ttl = ttlMs === 0 ? '' : `,"ttlMs":${ttlMs}`;
+  return `{"keyBase64":"${toBase64(key)}","valueBase64":"${toBase64(value)}"${type}${ttl}}\n`;
+}
+
+export function encodeTotals({ keys, bytes, leasedKeys }: BackupTotals): string {
+  return `${JSON.stringify({ end: true, keys, bytes, leasedKeys })}\n`;
+}
+
+export function encodeChecksum(sha256: string): string {
+  return `{"sha256":"${sha256}"}\n`;
+}
+
+/** Like the other decoders here, returns undefined for malformed fields. */
+export function decodeHeader(fields: Fields): BackupHeader | undefined {
+  const { id, clusterId, createdAt, generation, revisions, keysMax, bytesMax, credentials } = fields;
+  if (!isHex(id, 32) || typeof clusterId !== 'string') return undefined;
+  if (typeof createdAt !== 'string' || Number.isNaN(Date.parse(createdAt))) return undefined;
+  if (!isCount(generation) || generation < 1 || !isListOf(revisions, isCount)) return undefined;
+  if (!isCount(keysMax) || !isCount(bytesMax)) return undefined;
+  const header = { id, clusterId, createdAt, generation, revisions, keysMax, bytesMax };
+  if (credentials === undefined) return header;
+  const { roles, tokens, bootstrapped, revoked } = fieldsOf(credentials);
+  if (!isListOf(roles, isRole) || !isListOf(tokens, isToken)) return undefined;
+  if (bootstrapped === undefined) return { ...header, credentials: { roles, tokens } };
+  if (!isListOf(bootstrapped, isText) || !isListOf(revoked, isText)) return undefined;
+  return { ...header, credentials: { roles, tokens, bootstrapped, revoked } };
+}
+
+export function decodeRecord(fields: Fields): BackupRecord | undefined {
+  const { contentType = '', ttlMs = 0 } = fields;
+  const key = fromBase64(fields['keyBase64']);
+  const value = fromBase64(fields['valueBase64']);
+  if (key === undefined || key.length === 0 || value === undefined) return undefined;
+  return typeof contentType === 'string' && isCount(ttlMs) ? { key, value, contentType, ttlMs } : undefined;
+}
+
+export function decodeTotals({ keys, bytes, leasedKeys }: Fields): BackupTotals | undefined {
+  return isCount(keys) && isCount(bytes) && isCount(leasedKeys) ? { keys, bytes, leasedKeys } : undefined;
+}
+
+function toBase64(bytes: Uint8Array): string {
+  return asBuffer(bytes).toString('base64');
+}
+
+/** Node skips characters that are not base64, which shows as a result shorter than the text implies. */
+function fromBase64(text: unknown): Buffer | undefined {
+  if (typeof text !== 'string' || text.length % 4 !== 0) return undefined;
+  const bytes = Buffer.from(text, 'base64');
+  return bytes.length === Buffer.byteLength(text, 'base64') ? bytes : undefined;
+}
+
+function isRole(value: unknown): value is BackupCredentials['roles'][number] {
+  const { name, read, write } = fieldsOf(value);
+  return isText(name) && isListOf(read, isText) && isListOf(write, isText);
+}
+
+function isToken(value: unknown): value is BackupCredentials['tokens'][number] {
+  const { hash, name, roles, createdAt, expiresAt } = fieldsOf(value);
+  return isHex(hash, 64) && isText(name) && isListOf(roles, isText) && isCount(createdAt) && isCount(expiresAt);
+}
+
+function isText(value: unknown): value is string {
+  return typeof value === 'string';
+}
+
+function isHex(value: unknown, digits: number): value is string {
+  return isText(value) && value.length === digits && /^[0-9a-f]*$/.test(value);
+}
+
+function isListOf<Item>(value: unknown, isItem: (item: unknown) => item is Item): value is Item[] {
+  return Array.isArray(value) && value.every(isItem);
+}

@@ -1,0 +1,228 @@
+/**
+ * An `abstract-level` database in a cluster:
+ *
+ *     const db = new FlotillaLevel('localhost:7001', { namespace: 'shop', valueEncoding: 'json' });
+ *
+ * A key is stored as `level/{namespace}/key`. The tag puts the namespace in one partition, so a batch is a transaction.
+ */
+import { AbstractChainedBatch, AbstractLevel, type AbstractDatabaseOptions } from 'abstract-level';
+import { operationsMax } from '../../api/limits.ts';
+import { FlotillaError, type ConnectOptions, type Store } from '../connect.ts';
+import { invalidArgument } from '../flotilla-error.ts';
+import { Connection } from './connection.ts';
+import { batchTooLarge, toLevelError } from './level-errors.ts';
+import { FlotillaIterator, type IteratorOptions } from './level-iterator.ts';
+import { bufferOf, rangeOf, readRange, type RangeOptions } from './level-range.ts';
+
+export interface FlotillaLevelOptions<Key = string, Value = string>
+  extends AbstractDatabaseOptions<Key, Value>, ConnectOptions {
+  /** Names the database, as a directory does in `level`: 1 to 255 bytes of text without `{` or `}`. */
+  readonly namespace: string;
+}
+
+type Operation =
+  | { readonly type: 'put'; readonly key: Buffer; readonly value: Buffer }
+  | { readonly type: 'del'; readonly key: Buffer };
+
+const manifest = {
+  encodings: { buffer: true },
+  has: true,
+  permanence: true,
+  signals: { iterators: true },
+  // A cluster keeps no old versions.
+  implicitSnapshots: false,
+  explicitSnapshots: false,
+  // A namespace is only a prefix, so it cannot be missing.
+  createIfMissing: false,
+  errorIfExists: false,
+  getSync: false,
+};
+
+/** `connect` gets all other options, so that it reports a misspelled one. */
+const levelOptions = ['namespace', 'keyEncoding', 'valueEncoding', 'createIfMissing', 'errorIfExists', 'passive'];
+/** Withheld from `abstract-level`, which hands its options to hooks. The compiler checks that the list is complete. */
+const clusterOptions = Object.keys({
+  namespace: true,
+  timeoutMs: true,
+  connectionsPerNode: true,
+  autoBatch: true,
+  failFast: true,
+  clusterId: true,
+  tls: true,
+  token: true,
+  allowTokenOverHttp: true,
+} satisfies Record<keyof ConnectOptions | 'namespace', true>);
+
+const namespaceBytesMax = 255;
+/** The keys in one transaction of `clear`. It leaves room for their JSON escapes within the default request size. */
+const clearBytesMax = 1024 * 1024;
+
+export class FlotillaLevel<Key = string, Value = string> extends AbstractLevel<Buffer, Key, Value> {
+  readonly namespace: string;
+  readonly #prefix: Buffer;
+  readonly #connect: () => Connection;
+  /** Replaced on close, because the database can be reopened. */
+  #connection: Connection;
+
+  /** `servers` and the other options are those of `connect`. Throws a FlotillaError if an argument is invalid. */
+  constructor(servers: string | readonly string[], options: FlotillaLevelOptions<Key, Value>) {
+    // Arguments are checked first, because the base constructor schedules `open()`.
+    const prefix = prefixOf(options);
+    const connectOptions = without(options, levelOptions);
+    const connect = (): Connection => new Connection(servers, connectOptions);
+    const connection = connect();
+    super(manifest, without(options, clusterOptions));
+    this.namespace = options.namespace;
+    this.#prefix = prefix;
+    this.#connect = connect;
+    this.#connection = connection;
+  }
+
+  /** Reads one key, so that a wrong address or token is reported by `open()`. */
+  protected async _open(): Promise<void> {
+    try {
+      await this.#connection.run((store) => store.get(this.#prefix));
+    } catch (error) {
+      await this._close();
+      throw error;
+    }
+  }
+
+  protected async _close(): Promise<void> {
+    await this.#connection.close();
+    this.#connection = this.#connect();
+  }
+
+  protected async _get(key: Buffer): Promise<Buffer | undefined> {
+    const entry = await this.#run((store) => store.get(this.#storedKey(key)));
+    return entry && bufferOf(entry.value);
+  }
+
+  protected async _getMany(keys: readonly Buffer[]): Promise<(Buffer | undefined)[]> {
+    const entries = await this.#run((store) => store.getMany(keys.map((key) => this.#storedKey(key))));
+    return entries.map((entry) => entry && bufferOf(entry.value));
+  }
+
+  protected async _has(key: Buffer): Promise<boolean> {
+    return (await this._get(key)) !== undefined;
+  }
+
+  protected async _hasMany(keys: readonly Buffer[]): Promise<boolean[]> {
+    return (await this._getMany(keys)).map((value) => value !== undefined);
+  }
+
+  protected async _put(key: Buffer, value: Buffer): Promise<void> {
+    await this.#run((store) => store.set(this.#storedKey(key), value));
+  }
+
+  protected async _del(key: Buffer): Promise<void> {
+    await this.#run((store) => store.delete(this.#storedKey(key)));
+  }
+
+  /** Safety: a batch is exactly one transaction. One that is too large is refused, and never split. */
+  protected async _batch(operations: readonly Operation[]): Promise<void> {
+    if (operations.length > operationsMax) {
+      throw batchTooLarge(
+        invalidArgument(`It has ${operations.length} operations; at most ${operationsMax} are allowed.`),
+      );
+    }
+    const then = operations.map((operation) => {
+      const key = this.#storedKey(operation.key);
+      return operation.type === 'put' ? ({ op: 'put', key, value: operation.value } as const) : deletion(key);
+    });
+    await this.#run(async (store) => {
+      try {
+        await store.txn({ then });
+      } catch (error) {
+        const tooLarge = error instanceof FlotillaError && error.code === 'value_too_large';
+        throw tooLarge && then.length > 1 ? batchTooLarge(error) : error;
+      }
+    });
+  }
+
+  /** Deletes in the order of the range, one transaction at a time. Not atomic. */
+  protected async _clear(options: RangeOptions): Promise<void> {
+    const read = { limit: options.limit < 0 ? Infinity : options.limit, pageSize: operationsMax, keysOnly: true };
+    await this.#run(async (store) => {
+      let keys: Buffer[] = [];
+      let bytes = 0;
+      for await (const { key } of readRange(store, rangeOf(this.#prefix, options), read)) {
+        keys.push(key);
+        bytes += key.length;
+        if (keys.length < operationsMax && bytes < clearBytesMax) continue;
+        await store.txn({ then: keys.map(deletion) });
+        [keys, bytes] = [[], 0];
+      }
+      if (keys.length > 0) await store.txn({ then: keys.map(deletion) });
+    });
+  }
+
+  protected _chainedBatch(): ChainedBatch<this> {
+    return new ChainedBatch(this, (operations) => this._batch(operations));
+  }
+
+  protected _iterator(options: IteratorOptions): FlotillaIterator<this> {
+    return new FlotillaIterator(this, this.#connection, this.#prefix, options);
+  }
+
+  #storedKey(key: Buffer): Buffer {
+    return Buffer.concat([this.#prefix, key]);
+  }
+
+  async #run<Result>(call: (store: Store) => Promise<Result>): Promise<Result> {
+    try {
+      return await this.#connection.run(call);
+    } catch (error) {
+      throw toLevelError(error);
+    }
+  }
+}
+
+/** Copies each operation when it is added, as `classic-level` does. The default would keep the caller's buffers. */
+class ChainedBatch<Database> extends AbstractChainedBatch<Database, Buffer, Buffer> {
+  readonly #commit: (operations: readonly Operation[]) => Promise<void>;
+  #operations: Operation[] = [];
+
+  constructor(db: Database, commit: (operations: readonly Operation[]) => Promise<void>) {
+    super(db);
+    this.#commit = commit;
+  }
+
+  protected _put(key: Buffer, value: Buffer): void {
+    this.#operations.push({ type: 'put', key: Buffer.from(key), value: Buffer.from(value) });
+  }
+
+  protected _del(key: Buffer): void {
+    this.#operations.push({ type: 'del', key: Buffer.from(key) });
+  }
+
+  protected _clear(): void {
+    this.#operations = [];
+  }
+
+  protected _write(): Promise<void> {
+    return this.#commit(this.#operations);
+  }
+}
+
+function without(options: object, names: readonly string[]): object {
+  return Object.fromEntries(Object.entries(options).filter(([name]) => !names.includes(name)));
+}
+
+function deletion(key: Buffer): { readonly op: 'delete'; readonly key: Buffer } {
+  return { op: 'delete', key };
+}
+
+/**
+ * Safety: the name is not empty and has no brace, so it is the whole tag, whatever braces a key contains. The closing
+ * brace also ends it, so no prefix starts with another. Unpaired surrogates would give two names the same UTF-8.
+ */
+function prefixOf(options: { readonly namespace?: unknown } | undefined): Buffer {
+  const namespace = options?.namespace;
+  const isName = typeof namespace === 'string' && /^[^{}\p{Surrogate}]+$/u.test(namespace);
+  if (isName && Buffer.byteLength(namespace) <= namespaceBytesMax) return Buffer.from(`level/{${namespace}}/`);
+  throw invalidArgument(
+    `namespace must be 1 to ${namespaceBytesMax} bytes of text without { or }, as in ` +
+      "new FlotillaLevel('localhost:7001', { namespace: 'shop' }).",
+  );
+}

@@ -1,0 +1,65 @@
+/**
+ * Writes the export format, version 1, which `docs/migration.md` describes. It is JSON Lines in UTF-8:
+ *
+ *     {"format":"flotilla-export","version":1}
+ *     {"key":…,"value":…,"contentType":…,"ttlMs":…}      one line per key, in key order
+ *     {"end":true,"keys":…}
+ *
+ * It has no checksum and no timestamp, so that it can be edited and compared.
+ */
+import { isUtf8 } from 'node:buffer';
+import { asBuffer } from '../../base/bytes.ts';
+
+export const exportFormatName = 'flotilla-export';
+export const exportFormatVersion = 1;
+
+/**
+ * Windows PowerShell decodes a program's output with the console's code page, which garbles all text outside ASCII
+ * without an error. If an export has such text, its last line carries this sample, so that import notices.
+ */
+export const encodingCheck = 'ß✓';
+
+export interface ExportRecord {
+  readonly key: string | Uint8Array;
+  readonly value: Uint8Array;
+  readonly contentType: string | undefined;
+  /** The remaining TTL. */
+  readonly ttlMs: number | undefined;
+}
+
+/** Each method returns one line. */
+export class ExportWriter {
+  keys = 0;
+  #isAscii = true;
+
+  header(): string {
+    return line({ format: exportFormatName, version: exportFormatVersion });
+  }
+
+  record({ key, value, contentType, ttlMs }: ExportRecord): string {
+    const text = line({
+      ...bytesField('key', typeof key === 'string' ? Buffer.from(key) : asBuffer(key)),
+      ...bytesField('value', asBuffer(value)),
+      contentType: contentType === 'application/octet-stream' ? undefined : contentType,
+      ttlMs,
+    });
+    this.keys += 1;
+    this.#isAscii &&= Buffer.byteLength(text) === text.length;
+    return text;
+  }
+
+  trailer(): string {
+    return line({ end: true, keys: this.keys, encodingCheck: this.#isAscii ? undefined : encodingCheck });
+  }
+}
+
+/** Control characters other than tab and line ends mark binary data, which JSON would inflate sixfold. */
+function bytesField(name: string, bytes: Buffer): Record<string, string> {
+  const text = isUtf8(bytes) ? bytes.toString() : undefined;
+  if (text !== undefined && !/[^\P{Cc}\t\n\r]/u.test(text)) return { [name]: text };
+  return { [`${name}Base64`]: bytes.toString('base64') };
+}
+
+function line(fields: object): string {
+  return `${JSON.stringify(fields)}\n`;
+}

@@ -1,0 +1,123 @@
+/** The two passes of an import: `checkDump` reads everything and changes nothing, then `writeDump` writes. */
+import { BackupError } from '../../api/backup/backup-error.ts';
+import { readBackup } from '../../api/backup/reader.ts';
+import { FlotillaError, type Store } from '../connect.ts';
+import type { ClusterCheck } from './cluster-check.ts';
+import { DumpParser, type DumpOptions, type ImportRecord } from './dump-parser.ts';
+import { InputError } from './input-error.ts';
+import { readDump, type Rereadable } from './read-dump.ts';
+import type { RecordFormat } from './records.ts';
+
+export interface ImportOptions extends DumpOptions {
+  readonly dryRun?: boolean | undefined;
+  readonly ifAbsent?: boolean | undefined;
+  readonly skipLeased?: boolean | undefined;
+}
+
+export interface CheckedDump {
+  /** Undefined for an empty array. */
+  readonly format: RecordFormat | 'backup' | undefined;
+  readonly records: number;
+  /** The number of records to import that lose their lease, or their flags. */
+  readonly dropped: { readonly lease: number; readonly flags: number };
+  /** The first problems, in the order of the input. Nothing may be written unless this is empty. */
+  readonly problems: readonly InputError[];
+  readonly moreProblems: number;
+  /** Doubts that do not prevent the import. */
+  readonly warnings: readonly string[];
+}
+
+/** What became of each record. The last three kinds were skipped. */
+export type ImportCounts = Record<'created' | 'replaced' | 'existing' | 'expired' | 'leased', number>;
+
+const problemsMax = 20;
+
+/** Writes are sent in waves of at most this size, which the client packs into batches. */
+const waveRecordsMax = 2000;
+const waveBytesMax = 4 * 1024 * 1024;
+
+export async function checkDump(read: Rereadable, cluster: ClusterCheck, options: ImportOptions): Promise<CheckedDump> {
+  const parser = new DumpParser(options);
+  const problems: InputError[] = [];
+  const dropped = { lease: 0, flags: 0 };
+  let [records, moreProblems] = [0, 0];
+  const report = (problem: InputError | undefined): void => {
+    if (problem === undefined) return;
+    if (problems.length < problemsMax) problems.push(problem);
+    else moreProblems += 1;
+  };
+  try {
+    for await (const record of readDump(read, parser)) {
+      records += 1;
+      if (record instanceof InputError) report(record);
+      else if (!isSkipped(record, options)) {
+        report(cluster.add(record));
+        if (record.dropped !== undefined) dropped[record.dropped] += 1;
+      }
+    }
+    if (parser.isBackup) await readBackup(read());
+  } catch (error) {
+    if (!(error instanceof InputError || error instanceof BackupError)) throw error;
+    problems.push(error instanceof InputError ? error : new InputError(error.message));
+  }
+  problems.push(...(await cluster.oversized()));
+  const lineOf = ({ place }: InputError): number => place?.line ?? Number.MAX_SAFE_INTEGER;
+  problems.sort((one, other) => lineOf(one) - lineOf(other));
+  const format = parser.isBackup ? 'backup' : parser.format;
+  return { format, records, dropped, problems, moreProblems, warnings: [...parser.warnings] };
+}
+
+/**
+ * Writes a dump that passed `checkDump`, and calls `onDone` for each record. After a failure, no call is in flight any
+ * more. A key appears only once in a wave, so records with the same key apply in order.
+ */
+export async function writeDump(
+  read: Rereadable,
+  store: Store,
+  options: ImportOptions,
+  onDone: (outcome: keyof ImportCounts) => void,
+): Promise<void> {
+  const wave = new Map<string, ImportRecord>();
+  let waveBytes = 0;
+  const flush = async (): Promise<void> => {
+    const writes = Array.from(wave.values(), (record) => importRecord(store, record, options).then(onDone));
+    const failure = (await Promise.allSettled(writes)).find((one) => one.status === 'rejected');
+    if (failure !== undefined) throw failure.reason;
+    wave.clear();
+    waveBytes = 0;
+  };
+  for await (const record of readDump(read, new DumpParser(options))) {
+    if (record instanceof InputError) throw record;
+    const name = record.key.toString('latin1');
+    if (wave.has(name) || wave.size >= waveRecordsMax || waveBytes >= waveBytesMax) await flush();
+    wave.set(name, record);
+    waveBytes += record.key.length + record.value.length;
+  }
+  await flush();
+}
+
+async function importRecord(store: Store, record: ImportRecord, options: ImportOptions): Promise<keyof ImportCounts> {
+  const { key, value, contentType, expiresAt } = record;
+  const ttlMs = expiresAt === undefined ? record.ttlMs : expiresAt - Date.now();
+  if (isSkipped(record, options)) return 'leased';
+  if (ttlMs !== undefined && ttlMs <= 0) return 'expired';
+  if (options.dryRun === true) {
+    if ((await store.get(key)) === undefined) return 'created';
+    return options.ifAbsent === true ? 'existing' : 'replaced';
+  }
+  try {
+    const { created } = await store.set(key, value, {
+      ...(contentType !== undefined && { contentType }),
+      ...(ttlMs !== undefined && { ttl: `${ttlMs}ms` }),
+      ...(options.ifAbsent === true && { ifNoneMatch: '*' }),
+    });
+    return created ? 'created' : 'replaced';
+  } catch (error) {
+    if (error instanceof FlotillaError && error.code === 'precondition_failed') return 'existing';
+    throw error;
+  }
+}
+
+function isSkipped({ dropped }: ImportRecord, { skipLeased }: ImportOptions): boolean {
+  return dropped === 'lease' && skipLeased === true;
+}

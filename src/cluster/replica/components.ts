@@ -1,0 +1,238 @@
+/** Builds a replica's components from its recovered state and connects them. Only `Replica` sees all of them. */
+import type { LeaseId } from '../../core/kv/leases.ts';
+import { Raft } from '../../core/raft/raft.ts';
+import type { LogIndex } from '../../core/raft/types.ts';
+import { Applier } from './applier.ts';
+import { ChangeLog, type ChangePoint } from './change-log.ts';
+import { LeaseTimers } from './expiry/lease-timers.ts';
+import { LogClock, timeOf } from './expiry/log-clock.ts';
+import { Sweeper } from './expiry/sweeper.ts';
+import { TransactionTimers } from './expiry/transaction-timers.ts';
+import { configurationOf } from './founding.ts';
+import { ReplicaLeadership } from './leadership.ts';
+import { LogCompactor } from './log-compactor.ts';
+import { MemberHosts } from './member-hosts.ts';
+import { MessageStamps } from './message-stamps.ts';
+import type { ReplicaOptions, ReplicaOutcome, StaleRead } from './options.ts';
+import { readApplied, type AppliedRead } from './read/applied-read.ts';
+import { Freshness } from './read/freshness.ts';
+import { LinearizableReads } from './read/linearizable-reads.ts';
+import { ReadAnswers } from './read/read-answers.ts';
+import { readStale } from './read/stale-read.ts';
+import { Ticks } from './ticks.ts';
+import { LockQueue } from './write/lock-queue.ts';
+import { NamedRequests } from './write/named-requests.ts';
+import { OwnerQuotas } from './write/owner-quotas.ts';
+import { Proposals } from './write/proposals.ts';
+import { tryFinishing, WriteHold, type HeldState } from './write/write-hold.ts';
+
+export interface Components {
+  readonly raft: Raft;
+  readonly hosts: MemberHosts;
+  readonly leadership: ReplicaLeadership;
+  readonly logClock: LogClock;
+  readonly compactor: LogCompactor;
+  readonly proposals: Proposals;
+  readonly quotas: OwnerQuotas;
+  readonly sweeper: Sweeper;
+  readonly leases: LeaseTimers;
+  readonly locks: LockQueue;
+  readonly transactions: TransactionTimers;
+  readonly applier: Applier;
+  readonly reads: LinearizableReads;
+  readonly freshness: Freshness;
+  readonly readStale: (key: Uint8Array) => StaleRead;
+  readonly readApplied: (key: Uint8Array, lease: LeaseId) => AppliedRead | undefined;
+  readonly changes: ChangeLog;
+  readonly writeHold: WriteHold;
+  readonly ticks: Ticks;
+  readonly stamps: MessageStamps;
+}
+
+/** `wake` requests a turn for the replica. */
+export function createComponents(options: ReplicaOptions, wake: () => void): Components {
+  const { partition, epoch, self, members, storage, clock, random, limits } = options;
+  const { campaignsFirst, lowDisks, observer, pinnedIndex, onFailure, stamps: termStamps } = options;
+  const { replicaId, nodeId } = self;
+  const { machineState: recovered, hardState, configuration: stored, logBytes } = storage.group(partition);
+  const reader = storage.state(partition);
+  const log = storage.log(partition);
+
+  // Consensus and the log.
+  const logClock = new LogClock(clock, timeOf(recovered));
+  logClock.storedIn(log, recovered.appliedIndex);
+  const configuration = configurationOf(stored, members);
+  const appliedIndex = recovered.appliedIndex as LogIndex;
+  const raft = new Raft({ replicaId, configuration, hardState, log, appliedIndex, limits, random });
+  const hosts = new MemberHosts(members, () => raft.committedConfiguration.configuration.replicaIdMax);
+  hosts.learn(raft.configuration.configuration);
+  const leadership = new ReplicaLeadership({ partition, nodeId, raft, hosts, wake });
+  const compactor = new LogCompactor({ partition, logBytes, raft, storage, pinnedIndex, limits });
+
+  // Writes.
+  const idempotency = new NamedRequests({ state: reader, kept: (): number => applier.state.remembered, limits });
+  const quotas: OwnerQuotas = new OwnerQuotas({
+    partition,
+    storage,
+    limits,
+    onFailure,
+    quotas: options.quotas,
+    state: reader,
+    machineState: () => applier.state,
+    lastIndex: () => raft.status().lastIndex,
+    leases: () => leases.usage,
+  });
+  const proposals = new Proposals({
+    epoch,
+    raft,
+    leadership,
+    hosts,
+    logClock,
+    idempotency,
+    quotas,
+    storage,
+    lowDisks,
+    limits,
+    wake,
+  });
+  const now = (): number => logClock.now();
+  const locks = new LockQueue({
+    state: reader,
+    clock,
+    now,
+    leads: () => leadership.leads,
+    limits,
+    onWait: options.onLockWait,
+    propose: (body, deadlineAt, answer) => proposals.admit(body, deadlineAt, answer),
+  });
+  const { onTransactionOverdue } = options;
+  const transactions = new TransactionTimers({ partition, state: reader, now, onTransactionOverdue, onFailure });
+  const propose = (body: Buffer, answer: (outcome: ReplicaOutcome) => void): void =>
+    proposals.admit(body, clock.monotonicMs() + limits.sweepTimeoutMs, answer);
+  const leases = new LeaseTimers({
+    partition,
+    state: reader,
+    storage,
+    now,
+    propose,
+    onLeasesDue: options.onLeasesDue,
+    onFailure,
+  });
+  const sweeper = new Sweeper({
+    partition,
+    state: reader,
+    storage,
+    clock,
+    limits,
+    propose,
+    hasLeases: () => leases.hasRecords,
+    onFailure,
+  });
+  const applier = new Applier({
+    partition,
+    epoch,
+    recovered,
+    reader,
+    storage,
+    raft,
+    logClock,
+    proposals,
+    sweeper,
+    leases,
+    quotas,
+    locks,
+    observer,
+    limits,
+  });
+
+  // Reads and watches.
+  const point = (): ChangePoint => ({ incarnation: raft.incarnation, index: applier.state.appliedIndex });
+  const answers = new ReadAnswers({
+    partition,
+    state: reader,
+    storage,
+    clock,
+    now: () => logClock.now(),
+    limits,
+    term: () => leadership.term,
+    leads: (): boolean => reads.isServing,
+    point,
+    locks,
+    propose: (body, deadlineAt, answer) => proposals.admit(body, deadlineAt, answer),
+    onFailure,
+  });
+  const reads = new LinearizableReads({
+    self: nodeId,
+    raft,
+    limits,
+    stamps: termStamps,
+    leads: () => leadership.leads,
+    appliedIndex: () => applier.state.appliedIndex,
+    wake,
+    onDue: (read) => answers.answer(read),
+  });
+  const freshness = new Freshness(replicaId, () => applier.state.appliedIndex);
+  const staleSources = { reader, applier, leadership, freshness, logClock, clock };
+  const changes = new ChangeLog({
+    partition,
+    entries: (from, to, bytesMax) => raft.entries(from, to, bytesMax),
+    firstIndex: () => raft.firstIndex,
+    now: point,
+    storage,
+  });
+  const writeHold = new WriteHold({
+    proposals,
+    leads: () => leadership.leads,
+    hasAppliedAll: () => applier.state.appliedIndex === raft.status().lastIndex,
+    capture: () => {
+      const machineState = applier.state;
+      const view = storage.openView(partition);
+      const commits = reader
+        .transactions()
+        .records()
+        .filter((record) => record.type === 'commit');
+      const finish: HeldState['finish'] = (steps) => {
+        const { writes, state } = tryFinishing({ reader, state: machineState, epoch, point: point() }, steps);
+        view.amend(writes);
+        return state;
+      };
+      return { point: point(), machineState, logTime: logClock.now(), view, commits, finish };
+    },
+    wake,
+  });
+
+  return {
+    raft,
+    hosts,
+    leadership,
+    logClock,
+    compactor,
+    proposals,
+    quotas,
+    sweeper,
+    leases,
+    locks,
+    transactions,
+    applier,
+    reads,
+    freshness,
+    readStale: (key) => readStale(staleSources, key),
+    readApplied: (key, lease) => readApplied(reader, { ...point(), logTime: logClock.now() }, key, lease),
+    changes,
+    writeHold,
+    ticks: new Ticks({
+      raft,
+      leadership,
+      compactor,
+      applier,
+      sweeper,
+      leases,
+      proposals,
+      reads,
+      logClock,
+      clock,
+      campaignsFirst,
+    }),
+    stamps: new MessageStamps({ raft, leadership, hosts, logClock, freshness, reads, termStamps }),
+  };
+}

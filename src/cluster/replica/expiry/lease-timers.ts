@@ -1,0 +1,213 @@
+/**
+ * Runs on a partition's leader and finds the lease records that need work: leases past their deadline, ended records whose
+ * cleanup is unfinished, and stubs that are due for a check with their home. The work involves other partitions, so the
+ * node does it (`server/service/leases/reaper.ts`). It also drops obsolete attachments.
+ *
+ * Nothing here is needed for safety: every step is checked again when it is applied.
+ */
+import { Usage } from '../../../base/quotas.ts';
+import { encodeCommand } from '../../../core/kv/command.ts';
+import { formatLeaseId, isStub, leaseGraceMs, type LeaseRecord } from '../../../core/kv/leases.ts';
+import type { StateWrite } from '../../../core/kv/types.ts';
+import type { ReplicaOptions, ReplicaOutcome } from '../options.ts';
+import { isAttached, KeyPage, listRecords, pageKeysMax, walk, type LeaseTables } from '../read/lease-reads.ts';
+
+export interface LeaseTimersOptions extends LeaseTables, Pick<ReplicaOptions, 'onLeasesDue' | 'onFailure'> {
+  /** Log time in ms. */
+  readonly now: () => number;
+  readonly propose: (body: Buffer, answer: (outcome: ReplicaOutcome) => void) => void;
+}
+
+/**
+ * A new leader lets holders find it before it expires their leases. A lease that is `leaseGraceMs` overdue gets no such
+ * time, so leader changes cannot keep it alive.
+ */
+const newLeaderGraceMs = 1000;
+/** Also the head start of the node that revokes a lease, which cleans up by itself. */
+const retryMs = 1000;
+const auditIntervalMs = 30_000;
+/** Pruning rests this many times as long as it ran. */
+const pruneRestFactor = 50;
+/** Per tick. */
+const dueRecordsMax = 256;
+
+interface Timer {
+  record: LeaseRecord;
+  dueAt: number;
+  /** The node is working on the record. */
+  busy: boolean;
+}
+
+/** What a leader knows. It is discarded when the leadership ends. */
+interface LeaderState {
+  /** When the first record was seen. Reading the log clock of an unused partition would start it. */
+  since: number | undefined;
+  readonly timers: Map<string, Timer>;
+  /** The timers by the owner of their record. */
+  readonly owners: Usage;
+  /** No timer is due earlier. */
+  nextAt: number;
+  pruneAt: number;
+}
+
+export class LeaseTimers {
+  readonly #options: LeaseTimersOptions;
+  #leading: LeaderState | undefined;
+
+  constructor(options: LeaseTimersOptions) {
+    this.#options = options;
+  }
+
+  /** False on a follower. */
+  get hasRecords(): boolean {
+    return this.#leading !== undefined && this.#leading.timers.size > 0;
+  }
+
+  /** The leases and stubs by owner. Undefined on a follower, and until a new leader has loaded them. */
+  get usage(): Usage | undefined {
+    const owners = this.#leading?.owners;
+    return owners?.total === this.#options.state.leaseCount() ? owners : undefined;
+  }
+
+  /** The active leases of a partition that is led here. */
+  countActive(): number {
+    let count = 0;
+    for (const { record } of this.#leading?.timers.values() ?? []) {
+      if (record.state === 'active' && !isStub(record)) count += 1;
+    }
+    return count;
+  }
+
+  /** Entries that are applied later reach `applied`, so the state need not be complete yet. */
+  lead(): void {
+    const leading: LeaderState = {
+      since: undefined,
+      timers: new Map(),
+      owners: new Usage(),
+      nextAt: Infinity,
+      pruneAt: 0,
+    };
+    this.#leading = leading;
+    if (this.#options.state.leaseCount() > 0) this.#run(leading, () => this.#load(leading));
+  }
+
+  stop(): void {
+    this.#leading = undefined;
+  }
+
+  applied(writes: readonly StateWrite[]): void {
+    const leading = this.#leading;
+    if (leading === undefined) return;
+    for (const write of writes) {
+      if (write.type !== 'lease') continue;
+      if (write.record === undefined) this.#remove(leading, formatLeaseId(write.id));
+      else this.#set(leading, write.record);
+    }
+  }
+
+  tick(): void {
+    const leading = this.#leading;
+    if (leading === undefined || leading.timers.size === 0) return;
+    const now = this.#options.now();
+    if (now >= leading.nextAt) this.#handOut(leading, now);
+    if (now < leading.pruneAt) return;
+    leading.pruneAt = Infinity;
+    this.#run(leading, () => this.#prune(leading, now));
+  }
+
+  async #load(leading: LeaderState): Promise<void> {
+    for (let after: number | undefined = 0; after !== undefined && this.#leading === leading;) {
+      const records: LeaseRecord[] = await listRecords(this.#options, { after, limit: pageKeysMax });
+      // An entry may have changed a record since it was listed.
+      for (const { id } of this.#leading === leading ? records : []) {
+        const record = this.#options.state.lease(id);
+        if (record !== undefined) this.#set(leading, record);
+      }
+      after = records[pageKeysMax - 1]?.revision;
+    }
+  }
+
+  #set(leading: LeaderState, record: LeaseRecord): void {
+    const name = formatLeaseId(record.id);
+    const timer = leading.timers.get(name) ?? { record, dueAt: 0, busy: false };
+    timer.record = record;
+    // A lease that was renewed just in time must not wait for the cleanups that were handed out with it.
+    if (record.state === 'active' && !isStub(record)) timer.busy = false;
+    if (!leading.timers.has(name)) leading.owners.add(record.owner, 1);
+    leading.timers.set(name, timer);
+    this.#schedule(leading, timer);
+  }
+
+  #remove({ timers, owners }: LeaderState, name: string): void {
+    const timer = timers.get(name);
+    if (timer !== undefined) owners.add(timer.record.owner, -1);
+    timers.delete(name);
+  }
+
+  #schedule(leading: LeaderState, timer: Timer): void {
+    const { record } = timer;
+    const now = this.#options.now();
+    leading.since ??= now;
+    if (record.state === 'ended') timer.dueAt = now + retryMs;
+    // Stubs become due together, so that their checks share requests.
+    else if (isStub(record)) timer.dueAt = now - (now % auditIntervalMs) + auditIntervalMs;
+    else {
+      const graceEndsAt = Math.min(leading.since + newLeaderGraceMs, record.expiresAt + leaseGraceMs);
+      timer.dueAt = Math.max(record.expiresAt, graceEndsAt);
+    }
+    leading.nextAt = Math.min(leading.nextAt, timer.dueAt);
+  }
+
+  #handOut(leading: LeaderState, now: number): void {
+    const overdue: Timer[] = [];
+    const others: Timer[] = [];
+    leading.nextAt = Infinity;
+    for (const timer of leading.timers.values()) {
+      if (timer.busy) continue;
+      if (timer.dueAt > now) leading.nextAt = Math.min(leading.nextAt, timer.dueAt);
+      else (timer.record.state === 'active' && !isStub(timer.record) ? overdue : others).push(timer);
+    }
+    // Cleanups that wait for an unavailable partition must not delay expiries.
+    const due = [...overdue, ...others];
+    if (due.length > dueRecordsMax) leading.nextAt = now;
+    const batch = due.slice(0, dueRecordsMax);
+    if (batch.length === 0) return;
+    for (const timer of batch) timer.busy = true;
+    this.#run(leading, async () => {
+      await this.#options.onLeasesDue(
+        this.#options.partition,
+        batch.map(({ record }) => record),
+      );
+      for (const timer of batch) {
+        timer.busy = false;
+        this.#schedule(leading, timer);
+      }
+    });
+  }
+
+  /** A write without the lease leaves the key's attachment behind, because looking for one would slow every write. */
+  async #prune(leading: LeaderState, startedAt: number): Promise<void> {
+    const { state, now, propose } = this.#options;
+    let page = new KeyPage();
+    const flush = async (): Promise<void> => {
+      const body = encodeCommand({ type: 'lease', step: 'detach', keys: page.keys, forget: [] });
+      page = new KeyPage();
+      await new Promise((resolve) => propose(body, resolve));
+    };
+    for await (const { name } of walk(this.#options, 'attachments', { from: 0, through: Infinity })) {
+      if (this.#leading !== leading) return;
+      // A locked key would hold up its whole page, so it is left for the next round.
+      if (!isAttached(state, name, now()) && !state.transactions().isLocked(name)) page.add(name);
+      if (page.isFull) await flush();
+    }
+    if (page.keys.length > 0 && this.#leading === leading) await flush();
+    leading.pruneAt = now() + Math.max(auditIntervalMs, pruneRestFactor * (now() - startedAt));
+  }
+
+  /** Storage rejects reads when the replica or the node stops, which is no failure. */
+  #run(leading: LeaderState, work: () => Promise<void>): void {
+    work().catch((error: unknown) => {
+      if (this.#leading === leading) this.#options.onFailure(error);
+    });
+  }
+}

@@ -1,0 +1,28 @@
+/** Reads a key and a lease from a replica's applied state, which is committed but may be outdated. */
+import type { LeaseId, LeaseRecord } from '../../../core/kv/leases.ts';
+import { isRestoring } from '../../../core/kv/restore-record.ts';
+import { revisionOf } from '../../../core/kv/revision.ts';
+import { isDue, type RecordHeader, type StateReader } from '../../../core/kv/types.ts';
+import type { ChangePoint } from '../change-log.ts';
+
+export interface AppliedRead {
+  readonly header: RecordHeader | undefined;
+  readonly lease: LeaseRecord | undefined;
+  readonly incarnation: number;
+  /** The revision of the last applied entry. */
+  readonly revision: number;
+  readonly logTime: number;
+}
+
+/** Undefined while a restore or a transaction keeps the key from being read. */
+export function readApplied(
+  state: StateReader,
+  { incarnation, index, logTime }: ChangePoint & { readonly logTime: number },
+  key: Uint8Array,
+  lease: LeaseId,
+): AppliedRead | undefined {
+  if (isRestoring(state.restoreRecord()) || state.transactions().isLocked(key)) return undefined;
+  const stored = state.header(key);
+  const header = stored === undefined || isDue(stored, logTime) ? undefined : stored;
+  return { header, lease: state.lease(lease), incarnation, revision: revisionOf(incarnation, index), logTime };
+}

@@ -1,0 +1,20 @@
+/** Removes the expired keys that a read has met, so that the read may report them as absent. */
+import { encodeCommand } from '../../../core/kv/command.ts';
+import type { Version } from '../../../core/kv/types.ts';
+import type { ReplicaOutcome } from '../options.ts';
+
+export type Propose = (body: Buffer, deadlineAt: number, answer: (outcome: ReplicaOutcome) => void) => void;
+
+export function removeExpired(
+  propose: Propose,
+  keys: readonly (Version & { readonly key: Uint8Array })[],
+  deadlineAt: number,
+  done: (failure?: ReplicaOutcome) => void,
+): void {
+  const expire = keys.map(({ key, revision, incarnation }) => ({ key, version: { revision, incarnation } }));
+  propose(encodeCommand({ type: 'sweep', expire, forget: [] }), deadlineAt, (outcome) => {
+    if (outcome.type === 'result') return done();
+    // The read itself had no effect, so it may be retried on any node.
+    done(outcome.type === 'overloaded' ? outcome : { type: 'not_leader' });
+  });
+}

@@ -1,0 +1,107 @@
+/** Reads a partition's lease tables. The caller has confirmed leadership. */
+import { ByteReader } from '../../../core/kv/byte-reader.ts';
+import { readLeaseId, type LeaseId, type LeaseQuery, type LeaseRecord } from '../../../core/kv/leases.ts';
+import { lockName } from '../../../core/kv/transaction-table.ts';
+import { isDue, type CommandResult, type StateReader } from '../../../core/kv/types.ts';
+import { asBuffer } from '../../../base/bytes.ts';
+import type { PartitionId } from '../../../core/ports/ids.ts';
+import type { Storage, TimePlace } from '../../../core/ports/storage.ts';
+
+export interface LeaseTables {
+  readonly partition: PartitionId;
+  readonly state: StateReader;
+  readonly storage: Pick<Storage, 'leaseIndex'>;
+}
+
+/** A page of keys fits into one command. */
+export const pageKeysMax = 1000;
+const pageBytesMax = 256 * 1024;
+
+export async function readLeases(tables: LeaseTables, query: LeaseQuery, logTime: number): Promise<CommandResult> {
+  switch (query.type) {
+    case 'records':
+      return { type: 'leases', records: recordsOf(tables, query.ids) };
+    case 'list':
+      return { type: 'leases', records: await listRecords(tables, query) };
+    case 'keys':
+      return readKeys(tables, query, logTime);
+  }
+}
+
+/** Returns fewer than `limit` records only at the end of the table. */
+export async function listRecords(
+  tables: LeaseTables,
+  { after, limit }: { readonly after: number; readonly limit: number },
+): Promise<LeaseRecord[]> {
+  const records: LeaseRecord[] = [];
+  for await (const { name } of walk(tables, 'records', { from: after + 1, through: Infinity, pageSize: limit })) {
+    const record = tables.state.lease(readLeaseId(new ByteReader(asBuffer(name))));
+    if (record !== undefined && records.push(record) === limit) break;
+  }
+  return records;
+}
+
+/**
+ * A cleanup, which asks with `includeObsolete`, deletes each page in one command, and that waits for every locked key in
+ * it. Locked keys therefore come last, in one page per transaction. The newest is first, as the least likely to be stalled.
+ */
+async function readKeys(
+  tables: LeaseTables,
+  { ids, includeObsolete }: Extract<LeaseQuery, { type: 'keys' }>,
+  logTime: number,
+): Promise<CommandResult> {
+  const page = new KeyPage();
+  let locked = { revision: -1, page: new KeyPage() };
+  let count = 0;
+  for (const { revision } of recordsOf(tables, ids)) {
+    for await (const { name } of walk(tables, 'attachments', { from: revision, through: revision })) {
+      if (!includeObsolete && !isAttached(tables.state, name, logTime)) continue;
+      if (page.isFull) return { type: 'keys', keys: page.keys, more: true };
+      count += 1;
+      const intent = includeObsolete ? tables.state.transactions().holderOf(lockName(name)) : undefined;
+      if (intent === undefined) page.add(name);
+      else if (intent.revision > locked.revision) locked = { revision: intent.revision, page: new KeyPage() };
+      if (intent?.revision === locked.revision && !locked.page.isFull) locked.page.add(name);
+    }
+  }
+  const { keys } = page.keys.length > 0 ? page : locked.page;
+  return { type: 'keys', keys, more: keys.length < count };
+}
+
+/** Whether the key's current value belongs to a lease. */
+export function isAttached(state: StateReader, key: Uint8Array, logTime: number): boolean {
+  const header = state.header(key);
+  return header !== undefined && !isDue(header, logTime) && header.revision === state.attachment(key)?.revision;
+}
+
+export class KeyPage {
+  readonly keys: Uint8Array[] = [];
+  #bytes = 0;
+
+  get isFull(): boolean {
+    return this.keys.length >= pageKeysMax || this.#bytes >= pageBytesMax;
+  }
+
+  add(key: Uint8Array): void {
+    this.keys.push(key);
+    this.#bytes += key.length;
+  }
+}
+
+/** Yields the index entries within a range of revisions, including every row that exists throughout. */
+export async function* walk(
+  { partition, storage }: LeaseTables,
+  table: 'records' | 'attachments',
+  { from, through, pageSize = 256 }: { readonly from: number; readonly through: number; readonly pageSize?: number },
+): AsyncGenerator<TimePlace> {
+  let after: TimePlace | undefined = { at: from, name: Buffer.alloc(0) };
+  while (after !== undefined) {
+    const page: readonly TimePlace[] = await storage.leaseIndex(partition, table, { after, through, limit: pageSize });
+    yield* page;
+    after = page[pageSize - 1];
+  }
+}
+
+function recordsOf({ state }: LeaseTables, ids: readonly LeaseId[]): LeaseRecord[] {
+  return ids.flatMap((id) => state.lease(id) ?? []);
+}

@@ -1,0 +1,226 @@
+/**
+ * Answers the linearizable reads that go to storage: pages of a key range, and lease queries.
+ *
+ * A read holds one of the partition's slots only while storage works for it, not while it waits for a lock or for the
+ * removal of expired keys. A read that runs out of time says why, shortly before the router would report `no_leader`.
+ */
+import { successor } from '../../../base/bytes.ts';
+import { isRestoring } from '../../../core/kv/restore-record.ts';
+import type { LeaseQuery } from '../../../core/kv/leases.ts';
+import { lockName } from '../../../core/kv/transaction-table.ts';
+import type { DueKey, KeyRange, RangePage, StateReader } from '../../../core/kv/types.ts';
+import type { ReplicaLimits, ReplicaOutcome } from '../options.ts';
+import type { WaitingRead } from '../pending.ts';
+import type { Clock } from '../../../base/clock.ts';
+import type { PartitionId } from '../../../core/ports/ids.ts';
+import type { Storage } from '../../../core/ports/storage.ts';
+import { stalledMs, type LockQueue } from '../write/lock-queue.ts';
+import { removeExpired, type Propose } from './expired-keys.ts';
+import { readLeases } from './lease-reads.ts';
+import { markLeased } from './leased-marks.ts';
+import { ReadSlots } from './read-slots.ts';
+
+type Read = WaitingRead<ReplicaOutcome>;
+type RangeQuery = Exclude<Read['query'], { readonly type: 'key' | 'point' }>;
+
+export interface RangeReadsOptions {
+  readonly partition: PartitionId;
+  readonly state: StateReader;
+  readonly storage: Pick<Storage, 'values' | 'leaseIndex'>;
+  readonly clock: Clock;
+  /** Log time now, ms. */
+  readonly now: () => number;
+  readonly limits: Pick<ReplicaLimits, 'rangeReadsMax' | 'pendingRequestsMax' | 'sweepItemsMax' | 'tickMs'>;
+  /** The current term. */
+  readonly term: () => number;
+  /** False once the replica has lost its leadership or stopped. */
+  readonly leads: () => boolean;
+  readonly locks: LockQueue;
+  readonly propose: Propose;
+  /** Called for a corrupt record, which no other component would notice. */
+  readonly onFailure: (error: unknown) => void;
+}
+
+/** A read, and when it stops waiting for a slot or a removal. */
+interface TimedRead extends Read {
+  readonly giveUpAt: number;
+}
+
+/** What a range read must do before it can return a page. */
+type Obstacle =
+  | { readonly type: 'expired'; readonly due: readonly DueKey[]; readonly moreAfter: Uint8Array | undefined }
+  | { readonly type: 'locked'; readonly range: KeyRange; readonly isStalled: boolean };
+
+const notLeader: ReplicaOutcome = { type: 'not_leader' };
+const restoring: ReplicaOutcome = { type: 'restoring' };
+const removalTooSlow: ReplicaOutcome = {
+  type: 'overloaded',
+  detail: 'the range has many expired keys, and removing them took longer than the timeout',
+};
+
+export class RangeReads {
+  readonly #options: RangeReadsOptions;
+  readonly #slots: ReadSlots;
+  /** The removals in flight, by their first key. Concurrent scans of one range share them. */
+  readonly #removals = new Map<string, Promise<ReplicaOutcome | undefined>>();
+
+  constructor(options: RangeReadsOptions) {
+    this.#options = options;
+    this.#slots = new ReadSlots(options.clock, options.limits.rangeReadsMax);
+  }
+
+  answer(query: RangeQuery, request: Read): void {
+    const { clock, limits, onFailure } = this.#options;
+    const marginMs = Math.min(2 * limits.tickMs, (request.deadlineAt - clock.monotonicMs()) / 4);
+    const read = { ...request, giveUpAt: request.deadlineAt - marginMs };
+    const reading = query.type === 'range' ? this.#readRange(query.range, read) : this.#readLeases(query.query, read);
+    void reading
+      .catch((error: unknown) => {
+        // Any other error means that storage has failed or closed, which stops the node.
+        if (error instanceof Error && error.name === 'StorageDamage') onFailure(error);
+        return notLeader;
+      })
+      .then(request.answer);
+  }
+
+  /**
+   * Returns the range as it was at one applied index. Safety: a page with expired keys is read again after their removal.
+   * Leaving them out instead would be wrong if an entry in flight still saw or renewed one and also changed another key.
+   *
+   * Removals end: entries after the first are stamped at `logTime` or later, so they add no key that expires by then,
+   * and the range shrinks to the first page.
+   */
+  async #readRange(requested: KeyRange, read: TimedRead): Promise<ReplicaOutcome> {
+    const logTime = this.#options.now();
+    let moreAfter: Uint8Array | undefined;
+    const attempt = (): Promise<ReplicaOutcome | Obstacle> =>
+      this.#inSlot(read, () => this.#readPage(requested, moreAfter, logTime));
+    for (let found = await attempt(); ;) {
+      if (found.type === 'locked') found = await this.#whenUnlocked(found, read, attempt);
+      else if (found.type === 'expired') {
+        ({ moreAfter } = found);
+        found = (await this.#remove(found.due, read)) ?? (await attempt());
+      } else return found;
+    }
+  }
+
+  /**
+   * Reads up to `last`, or else up to the first key that a stalled transaction has locked.
+   *
+   * Safety: locks are checked in the same turn in which storage takes its snapshot, so no key in the part that is read is
+   * locked. A page says nothing about the keys beyond its end, so their locks do not matter.
+   */
+  async #readPage(
+    requested: KeyRange,
+    last: Uint8Array | undefined,
+    logTime: number,
+  ): Promise<ReplicaOutcome | Obstacle> {
+    const { partition, state, storage, limits, term } = this.#options;
+    const whole = last === undefined ? requested : through(requested, last);
+    const lockedAt = this.#firstLock(whole, stalledMs);
+    const range = lockedAt === undefined ? whole : before(whole, lockedAt);
+    if (this.#firstLock(range, -Infinity) !== undefined) return { type: 'locked', range, isStalled: false };
+    const needsMarks = range.markLeased === true && state.leaseCount() > 0;
+    const found = await storage.values(partition, { ...range, dueBy: logTime, dueMax: limits.sweepItemsMax });
+    const { values, due } = found;
+    if (due.length > 0) return { type: 'expired', due, moreAfter: found.moreAfter ?? last };
+    let page: RangePage = { values, moreAfter: found.moreAfter ?? last };
+    if (lockedAt !== undefined && found.moreAfter === undefined) {
+      if (range.stopsAtLock === true) page = { values, moreAfter: undefined, lockedAt };
+      else if (values.length >= range.limit) page = { values, moreAfter: values.at(-1)?.key };
+      else return { type: 'locked', range: through(whole, lockedAt), isStalled: true };
+    }
+    return { type: 'values', term: term(), page: needsMarks ? markLeased(state, page, range) : page, logTime };
+  }
+
+  /** The first key, in the direction of reading, that has been locked for at least `ageMs`. */
+  #firstLock({ from, to, reverse }: KeyRange, ageMs: number): Buffer | undefined {
+    const table = this.#options.state.transactions();
+    if (!table.hasLocks) return undefined;
+    const [low, high, lockedBy] = [lockName(from), to && lockName(to), this.#options.now() - ageMs];
+    let first: string | undefined;
+    for (const [name, { at }] of table.locks()) {
+      if (at > lockedBy || name < low || (high !== undefined && name >= high)) continue;
+      if (first === undefined || name < first !== reverse) first = name;
+    }
+    return first === undefined ? undefined : Buffer.from(first, 'latin1');
+  }
+
+  /** Calls `attempt` in the turn in which the range is unlocked, or once a lock stalls that the page may not need. */
+  #whenUnlocked<Found>(
+    { range, isStalled }: Extract<Obstacle, { type: 'locked' }>,
+    read: Read,
+    attempt: () => Promise<Found>,
+  ): Promise<Found | ReplicaOutcome> {
+    const { deadlineAt } = read;
+    return new Promise((resolve) => {
+      const answer = (outcome: ReplicaOutcome): void =>
+        resolve(!isStalled && outcome.type === 'conflict' && outcome.stalled === true ? attempt() : outcome);
+      const request = { deadlineAt, answer, failOnStall: !isStalled || read.failOnStall };
+      this.#options.locks.whenRangeUnlocked(range, request, () => resolve(attempt()));
+    });
+  }
+
+  /** Resolves with undefined when the range should be read again. */
+  async #remove(due: readonly DueKey[], { deadlineAt, giveUpAt }: TimedRead): Promise<ReplicaOutcome | undefined> {
+    const { clock, leads, propose } = this.#options;
+    const name = lockName((due[0] as DueKey).key);
+    // Another read's failure, such as its timeout, is not this one's.
+    let removal = this.#removals.get(name)?.then((): ReplicaOutcome | undefined => undefined);
+    if (removal === undefined) {
+      removal = new Promise<ReplicaOutcome | undefined>((resolve) => {
+        removeExpired(propose, due, deadlineAt, resolve);
+      }).finally(() => this.#removals.delete(name));
+      this.#removals.set(name, removal);
+    }
+    let cancelTimer = (): void => undefined;
+    const timeout = new Promise<ReplicaOutcome>((resolve) => {
+      const delayMs = Math.max(0, giveUpAt - clock.monotonicMs());
+      cancelTimer = clock.after(delayMs, () => resolve(leads() ? removalTooSlow : notLeader));
+    });
+    const failure = await Promise.race([removal, timeout]);
+    cancelTimer();
+    return failure ?? (clock.monotonicMs() < deadlineAt ? undefined : removalTooSlow);
+  }
+
+  /** Safety: a replica that was deposed meanwhile may have replaced the state that it was reading, and missed rows. */
+  async #readLeases(query: LeaseQuery, read: TimedRead): Promise<ReplicaOutcome> {
+    const { state, now, term } = this.#options;
+    const readIn = term();
+    const work = async (): Promise<ReplicaOutcome> => {
+      const logTime = now();
+      const result = await readLeases(this.#options, query, logTime);
+      return term() === readIn ? { type: 'result', term: readIn, result, replayed: false, logTime } : notLeader;
+    };
+    if (query.type !== 'records') return this.#inSlot(read, work);
+    return isRestoring(state.restoreRecord()) ? restoring : work();
+  }
+
+  /** Starts `work` in this turn if a slot is free. Safety: a replica that stopped meanwhile may have lost its state. */
+  async #inSlot<Found>({ giveUpAt }: TimedRead, work: () => Promise<Found>): Promise<Found | ReplicaOutcome> {
+    const { state, limits, leads } = this.#options;
+    const slots = this.#slots;
+    if (!slots.maybeTake() && (slots.waiting >= limits.pendingRequestsMax || !(await slots.wait(giveUpAt)))) {
+      return {
+        type: 'overloaded',
+        detail: `${limits.rangeReadsMax + slots.waiting} range reads are in flight or waiting on this partition`,
+      };
+    }
+    try {
+      if (!leads()) return notLeader;
+      return isRestoring(state.restoreRecord()) ? restoring : await work();
+    } finally {
+      slots.release();
+    }
+  }
+}
+
+/** The part of a range up to and including `last`, in the direction of reading. */
+function through(range: KeyRange, last: Uint8Array): KeyRange {
+  return range.reverse ? { ...range, from: last } : { ...range, to: successor(last) };
+}
+
+/** The part of a range before `key`, in the direction of reading. */
+function before(range: KeyRange, key: Uint8Array): KeyRange {
+  return range.reverse ? { ...range, from: successor(key) } : { ...range, to: key };
+}

@@ -1,0 +1,72 @@
+/**
+ * Answers linearizable reads once leadership is confirmed and everything committed before them is applied.
+ *
+ * Safety: a read reports an expired key as absent only after a log entry has removed it. Otherwise a later leader with a
+ * slower clock could return the key again, or a write that was stamped earlier could still find it.
+ *
+ * Safety: a read waits for the locks on its keys, and a log position waits for or reports them. Their transactions
+ * may already be acknowledged, and visible in other partitions.
+ */
+import { lockedRanges } from '../../../core/kv/key-bounds.ts';
+import { isRestoring } from '../../../core/kv/restore-record.ts';
+import { isDue } from '../../../core/kv/types.ts';
+import type { ChangePoint } from '../change-log.ts';
+import type { ReplicaOutcome } from '../options.ts';
+import type { PointQuery, WaitingRead } from '../pending.ts';
+import type { LockQueue } from '../write/lock-queue.ts';
+import { removeExpired } from './expired-keys.ts';
+import { RangeReads, type RangeReadsOptions } from './range-reads.ts';
+
+export interface ReadAnswersOptions extends RangeReadsOptions {
+  /** Up to where everything is applied here. */
+  readonly point: () => ChangePoint;
+  readonly locks: LockQueue;
+}
+
+const restoring: ReplicaOutcome = { type: 'restoring' };
+
+export class ReadAnswers {
+  readonly #options: ReadAnswersOptions;
+  readonly #ranges: RangeReads;
+
+  constructor(options: ReadAnswersOptions) {
+    this.#options = options;
+    this.#ranges = new RangeReads(options);
+  }
+
+  answer(read: WaitingRead<ReplicaOutcome>): void {
+    const { query } = read;
+    if (query.type === 'key') return this.#answerKey(query.key, read);
+    if (query.type === 'point') return this.#answerPoint(query, read);
+    this.#ranges.answer(query, read);
+  }
+
+  #answerPoint({ ignoresIntents, reportsLocks, keys }: PointQuery, read: WaitingRead<ReplicaOutcome>): void {
+    const { state, term, point, locks } = this.#options;
+    if (isRestoring(state.restoreRecord())) return read.answer(restoring);
+    const position = () => ({ type: 'point', term: term(), ...point() }) as const;
+    if (ignoresIntents === true) return read.answer(position());
+    const table = state.transactions();
+    if (reportsLocks === true && table.hasLocks) return read.answer({ ...position(), locked: lockedRanges(table) });
+    locks.afterIntents(read, () => read.answer(position()), keys);
+  }
+
+  /**
+   * The key is read again after its removal, because an earlier entry may have replaced or renewed it. The removal was
+   * committed after the read began, so the state is recent enough.
+   */
+  #answerKey(key: Uint8Array, read: Pick<WaitingRead<ReplicaOutcome>, 'deadlineAt' | 'answer'>): void {
+    const { state, now, term, locks } = this.#options;
+    if (isRestoring(state.restoreRecord())) return read.answer(restoring);
+    if (state.transactions().isLocked(key)) return locks.whenUnlocked(key, read, () => this.#answerKey(key, read));
+    const logTime = now();
+    const record = state.get(key);
+    if (record === undefined || !isDue(record, logTime)) {
+      return read.answer({ type: 'value', term: term(), record, logTime });
+    }
+    removeExpired(this.#options.propose, [{ key, ...record }], read.deadlineAt, (failure) => {
+      if (failure === undefined) this.#answerKey(key, read);
+      else read.answer(failure);
+    });
+  }
+}

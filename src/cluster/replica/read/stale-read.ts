@@ -1,0 +1,33 @@
+/** Reads a key from the local state without contacting the leader, and reports how old that state may be. */
+import { isDue, type MachineState, type StateReader } from '../../../core/kv/types.ts';
+import type { Clock } from '../../../base/clock.ts';
+import type { LogClock } from '../expiry/log-clock.ts';
+import type { ReplicaLeadership } from '../leadership.ts';
+import type { StaleRead } from '../options.ts';
+import type { Freshness } from './freshness.ts';
+
+export interface StaleReadSources {
+  readonly reader: Pick<StateReader, 'get'>;
+  readonly applier: { readonly state: MachineState };
+  readonly leadership: Pick<ReplicaLeadership, 'term'>;
+  readonly freshness: Pick<Freshness, 'freshAt'>;
+  readonly logClock: Pick<LogClock, 'now'>;
+  readonly clock: Pick<Clock, 'wallMs'>;
+}
+
+export function readStale(sources: StaleReadSources, key: Uint8Array): StaleRead {
+  const { reader, applier, leadership, freshness, logClock, clock } = sources;
+  const appliedAt = applier.state.logTime;
+  const logTime = logClock.now();
+  const record = reader.get(key);
+  const freshAt = freshness.freshAt(appliedAt);
+  // Until a leader is heard, wall time gives an estimate: log time starts as wall time and pauses only in outages.
+  const ageMs = freshAt === undefined ? clock.wallMs() - appliedAt : logTime - freshAt;
+  return {
+    term: leadership.term,
+    record: record === undefined || isDue(record, logTime) ? undefined : record,
+    logTime,
+    stalenessMs: Math.max(0, Math.floor(ageMs)),
+    estimated: freshAt === undefined,
+  };
+}

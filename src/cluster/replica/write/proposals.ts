@@ -1,0 +1,181 @@
+/**
+ * Tracks a write from its arrival at the leader to its response. It is admitted to a queue, proposed to Raft in the
+ * replica's next turn, and then pending until its log index is applied or its deadline passes.
+ *
+ * Safety: a write that has entered the log may still be committed by a later leader. It is reported as not applied only
+ * when another entry is committed at its index. In every other failure its outcome is `unknown`.
+ */
+import { unreachable } from '../../../base/assert.ts';
+import { appended, emptyList } from '../../../base/lists.ts';
+import { decodeCommand, settlesTransaction, stampCommand } from '../../../core/kv/command.ts';
+import { anyCommand } from '../../../core/kv/commands/table.ts';
+import type { Applied } from '../../../core/kv/machine.ts';
+import type { NodeId } from '../../../core/ports/ids.ts';
+import type { Storage } from '../../../core/ports/storage.ts';
+import type { Raft } from '../../../core/raft/raft.ts';
+import { type Entry, EntryKind, type LogIndex } from '../../../core/raft/types.ts';
+import type { LogClock } from '../expiry/log-clock.ts';
+import type { ReplicaLeadership } from '../leadership.ts';
+import type { MemberHosts } from '../member-hosts.ts';
+import type { ReplicaLimits, ReplicaOutcome } from '../options.ts';
+import { PendingProposals, type Waiting } from '../pending.ts';
+import { type JoinLimits, joinProposals, type Proposed } from './join-proposals.ts';
+import type { NamedRequests, WriteRefusal } from './named-requests.ts';
+import type { OwnerQuotas } from './owner-quotas.ts';
+
+export interface ProposalsOptions {
+  /** The partition's range epoch. */
+  readonly epoch: number;
+  readonly raft: Pick<Raft, 'propose' | 'incarnation' | 'configuration'>;
+  readonly leadership: Pick<ReplicaLeadership, 'leads' | 'term'>;
+  readonly hosts: Pick<MemberHosts, 'hostOf'>;
+  readonly logClock: Pick<LogClock, 'now'>;
+  readonly idempotency: NamedRequests;
+  readonly quotas: Pick<OwnerQuotas, 'admit'>;
+  readonly storage: Pick<Storage, 'pendingBytes'>;
+  /** Nodes that are low on disk space, each with a message for the client. */
+  readonly lowDisks: ReadonlyMap<NodeId, string>;
+  readonly limits: JoinLimits & Pick<ReplicaLimits, 'pendingRequestsMax' | 'pendingBytesMax'>;
+  readonly wake: () => void;
+}
+
+const notLeader: ReplicaOutcome = { type: 'not_leader' };
+
+export class Proposals {
+  /** While set, writes stay in the queue. See `WriteHold`. */
+  isHeld = false;
+  readonly #options: ProposalsOptions;
+  #queued: Proposed[] = emptyList();
+  readonly #pending = new PendingProposals<ReplicaOutcome>();
+
+  constructor(options: ProposalsOptions) {
+    this.#options = options;
+  }
+
+  /** Writes that await a response. */
+  get size(): number {
+    return this.#queued.length + this.#pending.size;
+  }
+
+  get hasQueued(): boolean {
+    return this.#queued.length > 0;
+  }
+
+  get hasPending(): boolean {
+    return this.#pending.size > 0;
+  }
+
+  /** Queues the write or rejects it. See `Replica.propose`. */
+  admit(body: Buffer, deadlineAt: number, answer: (outcome: ReplicaOutcome) => void): void {
+    const { leadership, idempotency, quotas, wake } = this.#options;
+    if (!leadership.leads) return answer(notLeader);
+    const refusal = this.#refusal(body);
+    if (refusal !== undefined) return answer(this.#refuse(body, refusal));
+    const settle = quotas.admit(body, answer);
+    if (typeof settle === 'string') return answer(this.#refuse(body, { type: 'overloaded', detail: settle }));
+    const waiting = idempotency.admit(body, { deadlineAt, answer: settle });
+    if ('refused' in waiting) return settle(this.#refuse(body, { type: 'overloaded', detail: waiting.refused }));
+    const proposed = { body, deadlineAt: waiting.deadlineAt, answer: waiting.answer, requests: 1 };
+    this.#queued = appended(this.#queued, proposed);
+    wake();
+  }
+
+  /** Appends the queued writes to the Raft log. Small writes share an entry. */
+  proposeQueued(): void {
+    if (this.#queued.length === 0 || this.isHeld) return;
+    const { raft, logClock, epoch, limits } = this.#options;
+    const proposals = joinProposals(this.#queued, limits);
+    this.#queued = emptyList();
+    // The recovery generation comes from the log. The partition map may be stale, and a generation must never decrease.
+    const stamp = { logTime: logClock.now(), rangeEpoch: epoch, incarnation: raft.incarnation };
+    for (const { body, deadlineAt, answer, requests } of proposals) {
+      stampCommand(body, stamp);
+      const result = raft.propose(EntryKind.command, body);
+      switch (result.type) {
+        case 'appended': {
+          const displaced = this.#pending.add(result.index, result.term, { deadlineAt, answer, requests });
+          displaced?.answer({
+            type: 'unknown',
+            detail: 'Leadership changed before the write was known to be committed.',
+          });
+          break;
+        }
+        case 'not_leader':
+        case 'transferring':
+          answer(notLeader);
+          break;
+        case 'overloaded':
+          answer({ type: 'overloaded', detail: 'this partition has too many uncommitted bytes' });
+          break;
+        default:
+          unreachable(result);
+      }
+    }
+  }
+
+  /** Responds to the write proposed at this entry's index, if any. `applied` is undefined for a non-command. */
+  settle(entry: Entry, applied: Pick<Applied, 'result' | 'replayed'> | undefined): void {
+    if (this.#pending.size === 0) return;
+    const settled = this.#pending.settle(entry.index, entry.term);
+    if (settled === undefined) return;
+    // Another leader's entry was committed at this index, so the proposal never will be.
+    if (!settled.own || applied === undefined) return settled.waiting.answer(notLeader);
+    const { result, replayed } = applied;
+    const logTime = this.#options.logClock.now();
+    settled.waiting.answer({ type: 'result', term: entry.term, result, replayed, logTime });
+  }
+
+  expire(nowMs: number): void {
+    answerUnknown(this.#pending.expire(nowMs), 'No majority confirmed the write within its deadline.');
+  }
+
+  /** A snapshot up to `index` does not show which of the entries proposed here were committed. */
+  snapshotInstalled(index: LogIndex): void {
+    const detail = 'A snapshot replaced the log before the write was known to be committed.';
+    answerUnknown(this.#pending.takeUpTo(index), detail);
+  }
+
+  /** `detail` explains the unknown outcome of the writes that are already in the log. */
+  stop(detail: string): void {
+    for (const proposal of this.#queued) proposal.answer(notLeader);
+    this.#queued = emptyList();
+    answerUnknown(this.#pending.drain(), detail);
+  }
+
+  #refusal(body: Buffer): WriteRefusal | undefined {
+    const { storage, limits } = this.#options;
+    const { pendingRequestsMax, pendingBytesMax } = limits;
+    const lowDisk = this.#lowDisk(body);
+    if (lowDisk !== undefined) return { type: 'disk_full', detail: lowDisk };
+    if (this.size >= pendingRequestsMax && !settlesTransaction(body)) {
+      return { type: 'overloaded', detail: `${pendingRequestsMax} writes are already waiting for this partition` };
+    }
+    if (storage.pendingBytes() <= pendingBytesMax || settlesTransaction(body)) return undefined;
+    return { type: 'overloaded', detail: `more than ${pendingBytesMax} bytes are waiting for the disk` };
+  }
+
+  /**
+   * Describes a voter that has no space for this command. One such voter is enough to reject it: every voter must store
+   * each committed entry, even to reach the later deletes that would free its disk.
+   */
+  #lowDisk(body: Buffer): string | undefined {
+    const { lowDisks, raft, hosts } = this.#options;
+    if (lowDisks.size === 0 || !anyCommand.grows(decodeCommand(body).command)) return undefined;
+    const { voters, votersOutgoing } = raft.configuration.configuration;
+    for (const voter of [...voters, ...votersOutgoing]) {
+      const nodeId = hosts.hostOf(voter);
+      if (nodeId !== undefined && lowDisks.has(nodeId)) return lowDisks.get(nodeId);
+    }
+    return undefined;
+  }
+
+  /** The response to a write that is not proposed: `refusal`, unless an earlier attempt is known here. */
+  #refuse(body: Buffer, refusal: WriteRefusal): ReplicaOutcome {
+    const { idempotency, leadership, logClock } = this.#options;
+    return idempotency.refuse(body, refusal, { term: leadership.term, logTime: logClock.now() });
+  }
+}
+
+function answerUnknown(writes: readonly Waiting<ReplicaOutcome>[], detail: string): void {
+  for (const write of writes) write.answer({ type: 'unknown', detail });
+}

@@ -1,0 +1,110 @@
+/**
+ * Pauses a leader's writes so that its state is unchanged for a cut (`server/service/backup/cut.ts`). Writes are queued, not
+ * refused. A hold guarantees nothing: membership changes and a new leader still add entries, so the cut checks later
+ * whether the state has moved.
+ */
+import { encodeCommand, stampCommand } from '../../../core/kv/command.ts';
+import type { Commit } from '../../../core/kv/intents.ts';
+import type { Finish } from '../../../core/kv/commands/two-phase.ts';
+import { applyCommand, type Applied } from '../../../core/kv/machine.ts';
+import type { MachineState, StateReader } from '../../../core/kv/types.ts';
+import type { StateView } from '../../../core/ports/storage.ts';
+import type { ChangePoint } from '../change-log.ts';
+import type { Proposals } from './proposals.ts';
+
+/** The applied state once every entry in the log was applied. The receiver must close `view`. */
+export interface HeldState {
+  readonly point: ChangePoint;
+  readonly machineState: MachineState;
+  /** Log time in ms at that moment, by which keys have expired or not. */
+  readonly logTime: number;
+  readonly view: StateView;
+  /** The transactions that this partition has committed as their home, and not yet forgotten. */
+  readonly commits: readonly Commit[];
+  /**
+   * Makes `view` show these transactions as finished, and returns the machine state that they would leave. The replica's
+   * own state must not have moved since the capture, and does not change.
+   */
+  readonly finish: (steps: readonly Finish[]) => MachineState;
+}
+
+/** Receives undefined if the replica no longer leads. */
+export type OnHeld = (state: HeldState | undefined) => void;
+
+export interface WriteHoldOptions {
+  readonly proposals: Pick<Proposals, 'isHeld'>;
+  readonly leads: () => boolean;
+  readonly hasAppliedAll: () => boolean;
+  readonly capture: () => HeldState;
+  readonly wake: () => void;
+}
+
+export class WriteHold {
+  readonly #options: WriteHoldOptions;
+  /** `onHeld` is undefined once it was called. */
+  #hold: { onHeld: OnHeld | undefined } | undefined;
+
+  constructor(options: WriteHoldOptions) {
+    this.#options = options;
+  }
+
+  /**
+   * Returns the function that resumes writes, or undefined if they are held already. Holds never overlap, because
+   * together they could pause writes for longer than any of them allows. `onHeld` is not called after resuming.
+   */
+  begin(onHeld: OnHeld): (() => void) | undefined {
+    if (this.#hold !== undefined) return undefined;
+    const { proposals, wake } = this.#options;
+    const hold = { onHeld };
+    this.#hold = hold;
+    wake();
+    return () => {
+      if (this.#hold !== hold) return;
+      this.#hold = undefined;
+      proposals.isHeld = false;
+      wake();
+    };
+  }
+
+  /** Called at the end of every turn. A hold starts only here, so writes queued by the previous one have been proposed. */
+  advance(): void {
+    const hold = this.#hold;
+    if (hold?.onHeld === undefined) return;
+    const { proposals, leads, hasAppliedAll, capture } = this.#options;
+    proposals.isHeld = true;
+    if (leads() && !hasAppliedAll()) return;
+    const { onHeld } = hold;
+    hold.onHeld = undefined;
+    onHeld(leads() ? capture() : undefined);
+  }
+}
+
+/** Each step changes only its own intent and locked keys, so all can be tried against the same state. */
+export function tryFinishing(
+  {
+    reader,
+    state,
+    epoch,
+    point,
+  }: {
+    readonly reader: StateReader;
+    readonly state: MachineState;
+    readonly epoch: number;
+    readonly point: ChangePoint;
+  },
+  steps: readonly Finish[],
+): Pick<Applied, 'writes' | 'state'> {
+  let after = state;
+  const writes = steps.flatMap((step) => {
+    const body = encodeCommand({ type: 'two_phase', ...step });
+    stampCommand(body, { logTime: state.logTime, rangeEpoch: epoch, incarnation: point.incarnation });
+    const applied = applyCommand({ epoch }, reader, after, {
+      index: state.appliedIndex,
+      term: state.appliedTerm,
+      body,
+    });
+    after = applied.state;
+    return applied.writes;
+  });
+  return { writes, state: after };
+}

@@ -1,0 +1,147 @@
+/** Snapshots between this node and others: which replica needs one, which is sent one, and what is kept for them. */
+import type { Config } from '../../config/config.ts';
+import type { Logger } from '../../base/logger.ts';
+import type { SnapshotReadings } from '../../core/ports/meters.ts';
+import { encodeConfiguration } from '../../core/raft/configuration.ts';
+import type { LogIndex } from '../../core/raft/types.ts';
+import { foundingConfiguration } from '../replica/founding.ts';
+import type { SnapshotDue } from '../replica/options.ts';
+import type { Clock } from '../../base/clock.ts';
+import type { NodeId, PartitionId } from '../../core/ports/ids.ts';
+import type { Storage } from '../../core/ports/storage.ts';
+import type { Transport } from '../../core/ports/transport.ts';
+import type { Replica } from '../replica/replica.ts';
+import type { SnapshotId, SnapshotWanted } from '../../core/ports/snapshot.ts';
+import { SnapshotReceiver } from './snapshot-receiver.ts';
+import { SnapshotSender } from './snapshot-sender.ts';
+import { TransferFailures } from './transfer-failures.ts';
+import type { PartitionMap } from '../map/partition-map.ts';
+import type { RpcRegistry } from '../../network/rpc/server.ts';
+
+export interface SnapshotHostOptions {
+  readonly config: Config;
+  readonly map: PartitionMap;
+  readonly storage: Storage;
+  readonly transport: Pick<Transport, 'request'>;
+  readonly clock: Clock;
+  readonly logger: Logger;
+  readonly replica: (partition: PartitionId) => Replica | undefined;
+  /** `refusal` says why the disk cannot take this many more bytes, or returns undefined if it can. */
+  readonly disks: { refusal(bytes: number): string | undefined };
+  /** A record of this node's own could not be believed. */
+  readonly onFailure: (error: unknown) => void;
+}
+
+/** The limit of the chunk format. */
+const nameBytesMax = 0xffff;
+
+export class SnapshotHost {
+  readonly #options: SnapshotHostOptions;
+  readonly #sender: SnapshotSender;
+  readonly #receiver: SnapshotReceiver;
+  readonly #failures: TransferFailures;
+  /** Transfers from here that came to an end, by what came of them. */
+  readonly #ended = { installed: 0, not_needed: 0, busy: 0, refused: 0, failed: 0, unreadable: 0, cancelled: 0 };
+  #installed = 0;
+
+  constructor(options: SnapshotHostOptions) {
+    const { config, map, storage, transport, clock } = options;
+    const { frameBytesMax } = config.transport;
+    this.#options = options;
+    this.#failures = new TransferFailures(clock, options.logger);
+    this.#sender = new SnapshotSender({
+      clock,
+      limits: { ...config.snapshots, bytesPerSecondMax: config.placement.moveBytesPerSecondMax, frameBytesMax },
+      request: (...request) => transport.request(...request),
+      openSnapshot: (partition) => storage.openSnapshot(partition),
+      foundingConfiguration: (partition) =>
+        encodeConfiguration(foundingConfiguration(map.partition(partition)?.replicas ?? [])),
+    });
+    this.#receiver = new SnapshotReceiver({
+      clock,
+      // Not the limits on keys and values, which may have been higher when a record was written.
+      limits: { ...config.snapshots, nameBytesMax, recordsBytesMax: frameBytesMax },
+      storage,
+      noRoom: (bytes) => options.disks.refusal(bytes),
+      wants: (snapshot) => this.#wants(snapshot),
+      install: async (snapshot) => {
+        const outcome = await options.replica(snapshot.partition)?.install(snapshot);
+        if (outcome === 'installed') this.#installed += 1;
+        return outcome ?? 'not_needed';
+      },
+    });
+  }
+
+  /** A follower needs what the log of a leader here no longer has. */
+  due(due: SnapshotDue): void {
+    const { replica, onFailure } = this.#options;
+    const { partition, to } = due;
+    this.#failures.started(partition, to.nodeId);
+    this.#sender.send(due, (outcome) => {
+      this.#ended[outcome.type] += 1;
+      this.#failures.ended(partition, to.nodeId, outcome);
+      if (outcome.type === 'unreadable') onFailure(outcome.error);
+      else replica(partition)?.snapshotEnded(to.replicaId);
+    });
+  }
+
+  /** Describes the transfer to a node if it keeps failing. */
+  failureOf(partition: PartitionId, to: NodeId): string | undefined {
+    return this.#failures.describe(partition, to);
+  }
+
+  register(server: RpcRegistry): void {
+    this.#receiver.register(server);
+  }
+
+  /** Leadership was lost: the next leader sends what is needed. */
+  leadershipLost(partition: PartitionId): void {
+    this.#failures.forget(partition);
+    this.#sender.cancelPartition(partition);
+  }
+
+  /** The replica here is no more. Resolves once storage is asked for nothing of its partition any more; undefined when nothing is under way. */
+  end(partition: PartitionId): Promise<void> | undefined {
+    this.leadershipLost(partition);
+    return this.#receiver.end(partition);
+  }
+
+  /** Partitions whose state is on its way here. A transfer that broke off is kept for a while: it counts as long as it is of use. */
+  receiving(): ReadonlySet<PartitionId> {
+    const wanted = this.#receiver
+      .status()
+      .filter(({ snapshot, node }) => this.#wants({ ...snapshot, node }).type === 'yes');
+    return new Set(wanted.map(({ snapshot }) => snapshot.partition));
+  }
+
+  readings(): SnapshotReadings {
+    const { bytesSent, transfers } = this.#sender.status();
+    return {
+      sending: transfers.filter(({ phase }) => phase !== 'resumable').length,
+      receiving: this.#receiver.status().length,
+      failing: this.#failures.count,
+      sentBytes: bytesSent,
+      ended: { ...this.#ended },
+      installed: this.#installed,
+    };
+  }
+
+  pinnedIndex(partition: PartitionId): LogIndex | undefined {
+    return this.#sender.pinnedIndex(partition);
+  }
+
+  /** Resolves once storage may be closed. */
+  async stop(): Promise<void> {
+    this.#receiver.stop();
+    await this.#sender.stop();
+  }
+
+  #wants({ partition, from, to, term, index, node }: SnapshotId & { readonly node: NodeId }): SnapshotWanted {
+    const replica = this.#options.replica(partition);
+    if (replica === undefined) return { type: 'refused', reason: `partition ${partition} has no replica here` };
+    if (!replica.speaksFor(from, node)) {
+      return { type: 'refused', reason: `replica ${from} of partition ${partition} is not hosted on ${node}` };
+    }
+    return replica.wantsSnapshot({ to, term, index });
+  }
+}

@@ -1,0 +1,198 @@
+/**
+ * What the two ends of a snapshot transfer say to each other, and its checks: nothing has vouched yet for the shape of
+ * what a peer sends.
+ *
+ * Safety: a snapshot is known by (from, term, index). One leader's state at one index is one sequence of records, so a
+ * part that was staged under the same three can be gone on from, and nothing else can.
+ */
+import type { MachineState } from '../../core/kv/types.ts';
+import type { SnapshotId } from '../../core/ports/snapshot.ts';
+import type { LogIndex, Term } from '../../core/raft/types.ts';
+import { isCount, isFields, type Fields } from '../../base/shapes.ts';
+import { idOf, isBetweenReplicas, isBytes, isBytesUpTo } from '../../network/rpc/shapes.ts';
+import type { Rpc } from '../../network/rpc/rpc.ts';
+
+/** 'snapshot.begin'. */
+export interface SnapshotBegin extends SnapshotId {
+  /** Of the entry at `index`; not above `term`. */
+  readonly snapshotTerm: Term;
+  /** The configuration in force at `index`, and the entry that brought it: 0 for the one that the group was founded with. */
+  readonly configurationIndex: LogIndex;
+  readonly configuration: Uint8Array;
+  readonly machineState: MachineState;
+}
+
+/** 'snapshot.chunk'. The next one is sent when this one is answered. */
+export interface SnapshotChunk extends SnapshotId {
+  /** Counts the chunks of this snapshot from 0; goes on where `go` said. */
+  readonly sequence: number;
+  /** The last key of the chunk before; null for the first. */
+  readonly after: Uint8Array | null;
+  /** The last key of this one. */
+  readonly last: Uint8Array;
+  /** How many bytes of the records came before, in fragments. */
+  readonly offset?: number;
+  /** Made, checksummed and read by storage alone. Stands last: so the bulk lane does not copy it. */
+  readonly records: Uint8Array;
+}
+
+/**
+ * 'snapshot.fragment': leading bytes of a chunk that exceeds a frame, because one record does. The chunk follows with the
+ * rest. Nodes of an earlier version fail this call, and could not receive such a chunk either.
+ */
+export interface SnapshotFragment extends SnapshotId {
+  /** The chunk's sequence number. */
+  readonly sequence: number;
+  readonly offset: number;
+  /** Last, so that the bulk lane does not copy it. */
+  readonly records: Uint8Array;
+}
+
+/** 'snapshot.end': all of it was staged. */
+export interface SnapshotEnd extends SnapshotId {
+  /** The last key of the last chunk, null when the state is empty: a late one finds another there and ends nothing. */
+  readonly last: Uint8Array | null;
+  /** As the machine state has them. */
+  readonly keys: number;
+  readonly bytes: number;
+}
+
+/** Nothing was taken; `reason` is for people. */
+export interface SnapshotRefused {
+  readonly type: 'refused';
+  readonly reason: string;
+}
+
+export type BeginAnswer =
+  /** Chunks are to follow from `sequence` on, with the records after the key `after`; null: from the first. */
+  | { readonly type: 'go'; readonly after: Uint8Array | null; readonly sequence: number }
+  /** The receiver's replica has got so far by itself. */
+  | { readonly type: 'not_needed' }
+  /** The receiver takes as many transfers as it may: ask again later. */
+  | { readonly type: 'busy' }
+  | SnapshotRefused;
+
+/** `staged`: a chunk is durable at the receiver, or a fragment is in its memory. */
+export type ChunkAnswer = { readonly type: 'staged' } | SnapshotRefused;
+
+export type EndAnswer = { readonly type: 'installed' } | { readonly type: 'not_needed' } | SnapshotRefused;
+
+/** A configuration names each member in a few dozen bytes: room for more than a thousand. */
+const configurationBytesMax = 64 * 1024;
+const reasonCharactersMax = 500;
+
+export const snapshotBeginRpc = snapshotRpc('snapshot.begin', decodeBegin, decodeBeginAnswer);
+export const snapshotChunkRpc = snapshotRpc('snapshot.chunk', decodeChunk, decodeChunkAnswer);
+export const snapshotFragmentRpc = snapshotRpc('snapshot.fragment', decodeFragment, decodeChunkAnswer);
+export const snapshotEndRpc = snapshotRpc('snapshot.end', decodeEnd, decodeEndAnswer);
+
+function snapshotRpc<Request, Response>(
+  name: string,
+  decodeRequest: (payload: unknown) => Request | undefined,
+  decodeResponse: (payload: unknown) => Response | undefined,
+): Rpc<Request, Response | SnapshotRefused> {
+  return {
+    name,
+    lane: 'bulk',
+    decodeRequest,
+    decodeResponse,
+    malformedReply: malformed(name),
+    shutdownReply: shuttingDown,
+  };
+}
+
+export function decodeBegin(payload: unknown): SnapshotBegin | undefined {
+  if (!isFields(payload) || !isBetweenReplicas(payload)) return undefined;
+  const { snapshotTerm, configurationIndex, configuration, machineState } = payload as Fields;
+  if (!isCount(snapshotTerm) || snapshotTerm > payload.term) return undefined;
+  if (!isCount(configurationIndex) || configurationIndex > payload.index) return undefined;
+  if (!isBytesUpTo(configuration, configurationBytesMax) || !isMachineState(machineState)) return undefined;
+  const { appliedIndex, appliedTerm, logTime, keys, bytes, expiring, remembered } = machineState;
+  if (appliedIndex !== payload.index || appliedTerm !== snapshotTerm) return undefined;
+  return {
+    ...idOf(payload),
+    snapshotTerm: snapshotTerm as Term,
+    configurationIndex: configurationIndex as LogIndex,
+    configuration,
+    machineState: { appliedIndex, appliedTerm, logTime, keys, bytes, expiring, remembered },
+  };
+}
+
+export interface ChunkLimits {
+  readonly nameBytesMax: number;
+  readonly recordsBytesMax: number;
+}
+
+/** The receiver checks sizes, because the limits depend on its configuration. */
+export function isWithin(
+  limits: ChunkLimits,
+  { after, last, records }: Partial<Pick<SnapshotChunk, 'after' | 'records'>> & Pick<SnapshotEnd, 'last'>,
+): boolean {
+  const nameBytes = Math.max(after?.length ?? 0, last?.length ?? 0);
+  return nameBytes <= limits.nameBytesMax && (records?.length ?? 0) <= limits.recordsBytesMax;
+}
+
+function decodeChunk(payload: unknown): SnapshotChunk | undefined {
+  if (!isFields(payload) || !isBetweenReplicas(payload)) return undefined;
+  const { sequence, after, last, offset = 0, records } = payload as Fields;
+  if (!isCount(sequence) || !isBytes(last) || (after !== null && !isBytes(after))) return undefined;
+  if (!isCount(offset) || !isBytes(records) || records.length === 0) return undefined;
+  return { ...idOf(payload), sequence, after, last, offset, records };
+}
+
+function decodeFragment(payload: unknown): SnapshotFragment | undefined {
+  if (!isFields(payload) || !isBetweenReplicas(payload)) return undefined;
+  const { sequence, offset, records } = payload as Fields;
+  if (!isCount(sequence) || !isCount(offset) || !isBytes(records)) return undefined;
+  return { ...idOf(payload), sequence, offset, records };
+}
+
+function decodeEnd(payload: unknown): SnapshotEnd | undefined {
+  if (!isFields(payload) || !isBetweenReplicas(payload)) return undefined;
+  const { last, keys, bytes } = payload as Fields;
+  if ((last !== null && !isBytes(last)) || !isCount(keys) || !isCount(bytes)) return undefined;
+  return { ...idOf(payload), last, keys, bytes };
+}
+
+export function decodeBeginAnswer(answer: unknown): BeginAnswer | undefined {
+  if (!isFields(answer)) return undefined;
+  const { type, after, sequence } = answer;
+  if (type === 'not_needed' || type === 'busy') return { type };
+  if (type !== 'go') return decodeRefused(answer);
+  if (!isCount(sequence) || (after !== null && !(after instanceof Uint8Array))) return undefined;
+  return { type, after, sequence };
+}
+
+export function decodeChunkAnswer(answer: unknown): ChunkAnswer | undefined {
+  if (!isFields(answer)) return undefined;
+  return answer['type'] === 'staged' ? { type: 'staged' } : decodeRefused(answer);
+}
+
+export function decodeEndAnswer(answer: unknown): EndAnswer | undefined {
+  if (!isFields(answer)) return undefined;
+  const { type } = answer;
+  return type === 'installed' || type === 'not_needed' ? { type } : decodeRefused(answer);
+}
+
+export function refused(reason: string): SnapshotRefused {
+  return { type: 'refused', reason: reason.slice(0, reasonCharactersMax) };
+}
+
+export function malformed(name: string): SnapshotRefused {
+  return refused(`malformed: ${name}`);
+}
+
+export function shuttingDown(): SnapshotRefused {
+  return refused('the node is shutting down');
+}
+
+function decodeRefused({ type, reason }: Fields): SnapshotRefused | undefined {
+  return type === 'refused' && typeof reason === 'string' ? refused(reason) : undefined;
+}
+
+function isMachineState(value: unknown): value is MachineState {
+  if (!isFields(value)) return false;
+  return ['appliedIndex', 'appliedTerm', 'logTime', 'keys', 'bytes', 'expiring', 'remembered'].every((field) =>
+    isCount(value[field]),
+  );
+}

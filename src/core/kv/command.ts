@@ -1,0 +1,124 @@
+/**
+ * The body of a command entry. It is encoded once, and the same bytes go to the log, the network and the disk. This
+ * format is final; `test/core/kv/command.test.ts` holds its golden bytes. Integers are big-endian.
+ *
+ * ```
+ *  0  u8   command version (1)
+ *  1  u8   flags: bit 0 = an idempotency block follows the header
+ *  2  u16  reserved, 0
+ *  4  u64  log time in ms, stamped by the leader that appends it
+ * 12  u32  range epoch under which it was routed, checked again at apply
+ * 16  u32  partition incarnation
+ * 20  idempotency block (`idempotency.ts`)      if flags bit 0
+ *     the command, as its module in `commands/` describes
+ * ```
+ */
+import { asBuffer, readU64, writeU32, writeU64 } from '../../base/bytes.ts';
+import { ByteReader, CommandFormatError } from './byte-reader.ts';
+import { batchCode } from './commands/batch.ts';
+import { compoundHeadBytes } from './commands/compound.ts';
+import { isRenewal, lease, type LeaseStep } from './commands/lease.ts';
+import { anyCommand, type Command } from './commands/table.ts';
+import { dedupBytes, dedupDigestBytes, readDedup, writeDedup } from './idempotency.ts';
+import { isPrepare, isSettlement } from './commands/two-phase-codec.ts';
+import type { Dedup, RequestName } from './types.ts';
+
+export { CommandFormatError } from './byte-reader.ts';
+
+export const commandVersion = 1;
+export const commandHeaderBytes = 20;
+const dedupFlag = 1;
+
+/** The header fields that only the leader knows. */
+export interface CommandStamp {
+  readonly logTime: number;
+  readonly rangeEpoch: number;
+  readonly incarnation: number;
+}
+
+export interface DecodedCommand {
+  readonly stamp: CommandStamp;
+  readonly dedup: Dedup | undefined;
+  readonly command: Command;
+}
+
+/** Encodes with an empty stamp. The format allows keys of 1 to 65,535 bytes; `limits.keyBytesMax` is checked earlier. */
+export function encodeCommand(command: Command, dedup?: Dedup): Buffer {
+  const headBytes = commandHeaderBytes + (dedup === undefined ? 0 : dedupBytes(dedup));
+  const body = Buffer.allocUnsafe(headBytes + anyCommand.bytes(command));
+  body.fill(0, 0, commandHeaderBytes);
+  body[0] = commandVersion;
+  if (dedup !== undefined) {
+    body[1] = dedupFlag;
+    writeDedup(body, commandHeaderBytes, dedup);
+  }
+  anyCommand.write(body, headBytes, command);
+  return body;
+}
+
+/** Writes the stamp in place. Call it once, before the body is handed to Raft. */
+export function stampCommand(body: Buffer, stamp: CommandStamp): void {
+  writeU64(body, stamp.logTime, 4);
+  writeU32(body, stamp.rangeEpoch, 12);
+  writeU32(body, stamp.incarnation, 16);
+}
+
+/** The log time in an encoded command. */
+export function stampedTime(body: Uint8Array): number {
+  return readU64(asBuffer(body), 4);
+}
+
+/** Keys and values are views of `body`. Throws a CommandFormatError for anything that `encodeCommand` does not write. */
+export function decodeCommand(body: Buffer): DecodedCommand {
+  const version = body.length > 0 ? body[0] : undefined;
+  if (version !== commandVersion) {
+    throw new CommandFormatError(`command version ${version ?? 'missing'}: this node supports ${commandVersion}`);
+  }
+  const reader = new ByteReader(body, 1);
+  const flags = reader.u8();
+  if (flags > dedupFlag || reader.u16() !== 0) throw new CommandFormatError('unknown command flags');
+  const stamp = { logTime: reader.u64(), rangeEpoch: reader.u32(), incarnation: reader.u32() };
+  const dedup = flags === dedupFlag ? readDedup(reader) : undefined;
+  if (flags === dedupFlag && dedup === undefined) throw new CommandFormatError('an empty idempotency key');
+  return { stamp, dedup, command: anyCommand.read(reader) };
+}
+
+/** Whether an encoded command renews leases. */
+export function isLeaseRenewal(body: Buffer): boolean {
+  return body[1] === 0 && isRenewal(body, commandHeaderBytes);
+}
+
+/** Undefined for another kind of command, which is not decoded. */
+export function leaseStepOf(body: Buffer): LeaseStep | undefined {
+  const command = body[1] === 0 && body[commandHeaderBytes] === lease.code ? decodeCommand(body).command : undefined;
+  return command?.type === 'lease' ? command : undefined;
+}
+
+/** The idempotency record that an encoded prepare writes if its transaction fails early. */
+export function preparedRequestName(body: Buffer): RequestName | undefined {
+  const command = body[1] === 0 && isPrepare(body, commandHeaderBytes) ? decodeCommand(body).command : undefined;
+  return command?.type === 'two_phase' && command.step === 'prepare' ? command.request?.name : undefined;
+}
+
+/** Whether an encoded command is a step that ends a transaction. Refusing one would keep keys locked. */
+export function settlesTransaction(body: Buffer): boolean {
+  const nameLength = body[1] === dedupFlag ? body.readUInt8(commandHeaderBytes) : undefined;
+  return isSettlement(body, commandHeaderBytes + (nameLength === undefined ? 0 : 1 + nameLength + dedupDigestBytes));
+}
+
+/** The names of the idempotency records that an encoded command will use. Does not decode its operations. */
+export function requestNames(body: Buffer): readonly RequestName[] {
+  if (body[1] === dedupFlag) {
+    const dedup = readDedup(new ByteReader(body, commandHeaderBytes));
+    return dedup === undefined ? [] : [dedup.name];
+  }
+  if (body[commandHeaderBytes] !== batchCode) return [];
+  const reader = new ByteReader(body, commandHeaderBytes + compoundHeadBytes);
+  const names: RequestName[] = [];
+  while (!reader.isAtEnd()) {
+    const dedup = readDedup(reader);
+    if (dedup !== undefined) names.push(dedup.name);
+    reader.bytes(reader.u32());
+  }
+  return names;
+}

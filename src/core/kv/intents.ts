@@ -1,0 +1,107 @@
+/**
+ * The records of transactions that span partitions. `commands/two-phase.ts` changes them, and
+ * `server/service/transactions/coordinator.ts` explains the protocol. Integers are big-endian, and a list has a u16 count.
+ *
+ * ```
+ * id        u32 home | u64 revision of the home's prepare
+ * decision  u8 branch | list of: u32 partition, u64 revision of its prepare
+ * record    u8 0 | id | u64 log time | u32 timeout | u32 generation | u64 revision | list of keys | share, to the end
+ *           u8 1 | id | u64 log time | u32 timeout | decision
+ * ```
+ */
+import { CommandFormatError, type ByteReader } from './byte-reader.ts';
+import { ByteWriter } from './byte-writer.ts';
+import type { Version } from './types.ts';
+
+/** The home is the transaction's lowest partition. Revisions never repeat within a partition, so neither do ids. */
+export interface TransactionId {
+  readonly home: number;
+  readonly revision: number;
+}
+
+/** Stored by position. With `neither`, an operation was rejected, and nothing is written. */
+export const branches = ['then', 'otherwise', 'neither'] as const;
+
+export interface Decision {
+  readonly branch: (typeof branches)[number];
+  /** The partitions other than the home, each with the revision of the intent that the decision rests on. */
+  readonly participants: readonly { readonly partition: number; readonly revision: number }[];
+}
+
+interface Timed {
+  readonly id: TransactionId;
+  /** The log time at which the record was written. */
+  readonly at: number;
+  /** After this long the partition's leader stops waiting for the coordinator. */
+  readonly timeoutMs: number;
+}
+
+/** A partition's share of an unfinished transaction. It locks the share's keys, and its writes will have its version. */
+export interface Intent extends Timed, Version {
+  readonly type: 'intent';
+  /** Without duplicates. */
+  readonly keys: readonly Uint8Array[];
+  /** An encoded transaction with the operations of both branches. */
+  readonly share: Buffer;
+}
+
+/** Replaces the home's intent at the decision, and stays until every participant has finished. */
+export interface Commit extends Timed {
+  readonly type: 'commit';
+  readonly decision: Decision;
+}
+
+export type TransactionRecord = Intent | Commit;
+
+export function formatTransactionId({ home, revision }: TransactionId): string {
+  return `${home}-${revision}`;
+}
+
+export function writeTransactionId(writer: ByteWriter, { home, revision }: TransactionId): ByteWriter {
+  return writer.u32(home).u64(revision);
+}
+
+export function readTransactionId(reader: ByteReader): TransactionId {
+  return { home: reader.u32(), revision: reader.u64() };
+}
+
+export function writeBranch(writer: ByteWriter, branch: Decision['branch']): ByteWriter {
+  return writer.u8(branches.indexOf(branch));
+}
+
+export function readBranch(reader: ByteReader): Decision['branch'] {
+  const branch = branches[reader.u8()];
+  if (branch === undefined) throw new CommandFormatError('unknown transaction branch');
+  return branch;
+}
+
+export function writeDecision(writer: ByteWriter, { branch, participants }: Decision): ByteWriter {
+  return writeBranch(writer, branch).list(participants, ({ partition, revision }) =>
+    writer.u32(partition).u64(revision),
+  );
+}
+
+export function readDecision(reader: ByteReader): Decision {
+  const branch = readBranch(reader);
+  return { branch, participants: reader.list(() => ({ partition: reader.u32(), revision: reader.u64() })) };
+}
+
+export function encodeTransactionRecord(record: TransactionRecord): Buffer {
+  const writer = new ByteWriter().flag(record.type === 'commit');
+  writeTransactionId(writer, record.id).u64(record.at).u32(record.timeoutMs);
+  if (record.type === 'commit') return writeDecision(writer, record.decision).finish();
+  writer.u32(record.incarnation).u64(record.revision);
+  return writer
+    .list(record.keys, (key) => writer.key(key))
+    .bytes(record.share)
+    .finish();
+}
+
+export function readTransactionRecord(reader: ByteReader): TransactionRecord {
+  const isCommit = reader.flag();
+  const timed = { id: readTransactionId(reader), at: reader.u64(), timeoutMs: reader.u32() };
+  if (isCommit) return { type: 'commit', ...timed, decision: readDecision(reader) };
+  const version = { incarnation: reader.u32(), revision: reader.u64() };
+  const keys = reader.list(() => reader.bytes(reader.u16()));
+  return { type: 'intent', ...timed, ...version, keys, share: reader.rest() };
+}

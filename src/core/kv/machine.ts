@@ -1,0 +1,130 @@
+/**
+ * The deterministic state machine of one partition. Every replica applies the same entries in the same order, and so
+ * reaches the same state and results. Nothing here may depend on clocks, randomness, locale or configuration. Time
+ * comes from the entries.
+ *
+ * The order of checks is: a partition that is closed for a restore refuses the command, a command on locked keys changes
+ * nothing, a retry gets the recorded result, a command for another range epoch changes nothing, expired keys that the
+ * command accesses are removed, conditions are checked, and then the command takes effect.
+ */
+import { asBuffer } from '../../base/bytes.ts';
+import { changesToKeep } from './changes.ts';
+import { decodeCommand } from './command.ts';
+import { anyCommand, type Command } from './commands/table.ts';
+import { transactionReadBytesMax } from './commands/transaction.ts';
+import { EntryEffects } from './entry-effects.ts';
+import { runOnce } from './idempotency.ts';
+import { isRestoring } from './restore-record.ts';
+import { revisionOf } from './revision.ts';
+import type { CommandResult, Dedup, MachineState, StateEvent, StateReader, StateWrite } from './types.ts';
+
+/** A partition before its first entry. */
+export const emptyMachineState: MachineState = {
+  appliedIndex: 0,
+  appliedTerm: 0,
+  logTime: 0,
+  keys: 0,
+  bytes: 0,
+  expiring: 0,
+  remembered: 0,
+};
+
+/** The range that this state machine serves. */
+export interface RangeIdentity {
+  readonly epoch: number;
+}
+
+/** A committed command as the log holds it. */
+export interface AppliedEntry {
+  readonly index: number;
+  readonly term: number;
+  readonly body: Uint8Array;
+}
+
+/** The outcome of one entry. `writes` and `state` must be stored in one batch. */
+export interface Applied {
+  readonly writes: readonly StateWrite[];
+  readonly result: CommandResult;
+  /** The command was a retry, and `result` is the recorded one. */
+  readonly replayed: boolean;
+  readonly events: readonly StateEvent[];
+  /** The change record to store with the entry (`changes.ts`). Undefined if the entry alone shows its events. */
+  readonly kept: Uint8Array | undefined;
+  readonly state: MachineState;
+}
+
+/** The largest encoded result: the values that a transaction reads, and some hundred bytes per operation. */
+export const resultBytesMax = transactionReadBytesMax + 1024 * 1024;
+
+/** An entry without a command, such as a term's no-op, moves only the applied index. */
+export function applyNoop(state: MachineState, entry: { readonly index: number; readonly term: number }): MachineState {
+  return { ...state, appliedIndex: entry.index, appliedTerm: entry.term };
+}
+
+/**
+ * Applies one command. `reader` shows the state before it. Throws a CommandFormatError for an unknown version or
+ * operation. The replica must then stop, or it would diverge from those that know it.
+ */
+export function applyCommand(
+  range: RangeIdentity,
+  reader: StateReader,
+  state: MachineState,
+  entry: AppliedEntry,
+): Applied {
+  const { stamp, dedup, command } = decodeCommand(asBuffer(entry.body));
+  // Log time never goes back, whatever a leader stamps.
+  const logTime = Math.max(state.logTime, stamp.logTime);
+  const { incarnation } = stamp;
+  const effects = new EntryEffects(
+    reader,
+    { revision: revisionOf(incarnation, entry.index), incarnation, logTime },
+    state.keys,
+  );
+  if (command.type === 'restore' || isRestoring(reader.restoreRecord())) {
+    const result = runInRestore(effects, command);
+    // No watcher may see unverified data. A restore expires all cursors instead (`commands/restore.ts`).
+    return { ...effects.outcome(state, entry), result, replayed: false, events: [], kept: changesToKeep(command, []) };
+  }
+  if (isLocked(reader, command)) {
+    // The leader proposes it again, so this result is never recorded for retries.
+    return {
+      ...effects.outcome(state, entry),
+      result: { type: 'locked' },
+      replayed: false,
+      kept: changesToKeep(command, []),
+    };
+  }
+  // The range may have changed since the command was routed.
+  const newEpoch = stamp.rangeEpoch === range.epoch ? undefined : range.epoch;
+  const named = dedup === undefined ? undefined : runNamed(effects, command, newEpoch, dedup);
+  const result = named === undefined ? run(effects, command, newEpoch) : named.result;
+  const { writes, events, state: after } = effects.outcome(state, entry);
+  const kept = changesToKeep(command, events, effects.preparedVersion);
+  return { result, replayed: named?.replayed ?? false, kept, writes, events, state: after };
+}
+
+/** Safety: locks are checked here and not when proposing, because a prepare may be just ahead in the log. */
+function isLocked(reader: StateReader, command: Command): boolean {
+  const table = reader.transactions();
+  return table.hasLocks && command.type !== 'sweep' && anyCommand.keys(command).some((key) => table.isLocked(key));
+}
+
+/** Sweeps go on, so that imported keys expire. A refusal is not recorded for retries, which may succeed later. */
+function runInRestore(effects: EntryEffects, command: Command): CommandResult {
+  const isAllowed = command.type === 'restore' || command.type === 'sweep';
+  return isAllowed ? run(effects, command, undefined) : { type: 'restoring' };
+}
+
+/** Separate from `applyCommand`, where the closure would cost an allocation for every entry. */
+function runNamed(
+  effects: EntryEffects,
+  command: Command,
+  newEpoch: number | undefined,
+  dedup: Dedup,
+): Pick<Applied, 'result' | 'replayed'> {
+  return runOnce(effects, dedup, () => run(effects, command, newEpoch));
+}
+
+function run(effects: EntryEffects, command: Command, newEpoch: number | undefined): CommandResult {
+  return newEpoch === undefined ? anyCommand.apply(effects, command) : { type: 'wrong_epoch', epoch: newEpoch };
+}

@@ -1,0 +1,241 @@
+/**
+ * The directory that `flotilla init` creates and `flotilla cert` extends. Its top level stays with the operator. Each
+ * subdirectory goes to one node, and holds neither the CA's key nor the admin token.
+ */
+import { X509Certificate } from 'node:crypto';
+import { lstatSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { trusts, type CertificateTrust } from '../../base/certificate-trust.ts';
+import { decodeText } from '../../base/text-encoding.ts';
+import { newToken, tokenHash } from '../../base/tokens.ts';
+import { readConfigFile } from '../../config/file.ts';
+import { directoryTrust, parseAuthority, type Authority } from './authority.ts';
+import { createCa, dayMs, issueNodeCertificate } from './certificates.ts';
+import { writeFiles, type File } from './files.ts';
+import {
+  certificateHosts,
+  checkInventory,
+  formatInventory,
+  formatPrometheusTargets,
+  parseInventory,
+  type Inventory,
+} from './inventory.ts';
+import { nodeConfig, nodeFiles, type Membership } from './node-config.ts';
+import { parseNodes, type NodeAddress } from './node-list.ts';
+import { SetupError } from './setup-error.ts';
+
+export const clusterFiles = {
+  ca: 'ca.pem',
+  caKey: 'ca.key',
+  adminToken: 'admin.token',
+  joinToken: 'join.token',
+  inventory: 'inventory.json',
+  prometheusTargets: 'prometheus-targets.json',
+} as const;
+
+export interface Target {
+  readonly directory: string;
+  /** How long node certificates are valid, unless the CA expires first. */
+  readonly days: number;
+}
+
+export interface Issued {
+  readonly nodes: readonly NodeAddress[];
+  /** With all nodes of the cluster. */
+  readonly inventory: Inventory;
+  readonly expires: Date;
+}
+
+export interface Renewed extends Issued {
+  /** False if nodes with the new files and nodes with the previous ones would reject each other. */
+  readonly fitsPrevious: boolean;
+}
+
+/** Everything that is needed to issue a node's certificate. */
+interface Issuer {
+  readonly directory: string;
+  readonly inventory: Inventory;
+  readonly ca: Authority;
+  readonly expires: Date;
+}
+
+/** Creates the CA, the tokens and the directories of the initial members. */
+export async function createCluster(
+  target: Target,
+  inventory: Inventory,
+  shape: { readonly partitions: number; readonly replicationFactor: number },
+): Promise<Issued> {
+  const { directory } = target;
+  const { nodes } = checkInventory(inventory);
+  for (const name of Object.values(clusterFiles)) refuseExisting(join(directory, name));
+  const signer = await createCa();
+  const issuer = issuerOf(target, inventory, { signer, bundle: signer.cert });
+  const [adminToken, joinToken] = [newToken(), newToken()];
+  const hashes = { adminTokenHash: tokenHash(adminToken), joinTokenHash: tokenHash(joinToken) };
+  const create = [
+    { path: join(directory, clusterFiles.caKey), text: signer.key },
+    { path: join(directory, clusterFiles.ca), text: signer.cert, isPublic: true },
+    { path: join(directory, clusterFiles.adminToken), text: `${adminToken}\n` },
+    { path: join(directory, clusterFiles.joinToken), text: `${joinToken}\n` },
+    ...inventoryFiles(directory, inventory),
+    ...(await nodeDirectories(issuer, nodes, { type: 'bootstrap', nodes, ...shape, ...hashes }, joinToken)),
+  ];
+  writeFiles({ create });
+  return { nodes, inventory, expires: issuer.expires };
+}
+
+/** Creates the directories of nodes that join the cluster. `entries` are as for `parseNodes`. */
+export async function addNodes(target: Target, entries: readonly string[]): Promise<Issued> {
+  const before = readInventory(target.directory);
+  const nodes = parseNodes(entries, before.nodes);
+  const inventory = checkInventory({ ...before, nodes: [...before.nodes, ...nodes] });
+  const issuer = issuerOf(target, inventory, readCa(target.directory));
+  const joinToken = read(target.directory, clusterFiles.joinToken).trim();
+  const create = await nodeDirectories(issuer, nodes, { type: 'join', nodes: before.nodes }, joinToken);
+  whileUnchanged(target.directory, before, () =>
+    writeFiles({ create, replace: inventoryFiles(target.directory, inventory) }),
+  );
+  return { nodes, inventory, expires: issuer.expires };
+}
+
+/** Replaces the certificates, keys and CA files of these nodes, or of all if none is named. */
+export async function renewNodes(target: Target, nodeIds: readonly string[]): Promise<Renewed> {
+  const inventory = readInventory(target.directory);
+  requireKnown(inventory, nodeIds);
+  const nodes = inventory.nodes.filter(({ nodeId }) => nodeIds.length === 0 || nodeIds.includes(nodeId));
+  const issuer = issuerOf(target, inventory, readCa(target.directory));
+  const before = [...nodeDirectoryTrust(target.directory).values()];
+  writeFiles({ replace: (await Promise.all(nodes.map((node) => certificateFiles(issuer, node)))).flat() });
+  const after = nodes.flatMap(({ nodeId }) => directoryTrust(join(target.directory, nodeId)) ?? []);
+  const fitsPrevious = before.every((old) => after.every((now) => trusts(old, now) && trusts(now, old)));
+  return { nodes, inventory, expires: issuer.expires, fitsPrevious };
+}
+
+/** The CAs in each node directory that is still here, by path. Empty if `directory` has no readable inventory. */
+export function nodeDirectoryTrust(directory: string): Map<string, CertificateTrust> {
+  const found = new Map<string, CertificateTrust>();
+  try {
+    for (const { nodeId } of readInventory(directory).nodes) {
+      const trust = directoryTrust(join(directory, nodeId));
+      if (trust !== undefined) found.set(join(directory, nodeId), trust);
+    }
+  } catch (error) {
+    if (!(error instanceof SetupError || (error instanceof Error && 'syscall' in error))) throw error;
+  }
+  return found;
+}
+
+/** Drops nodes from the inventory. Their directories stay, because a node that ran in place has its data there. */
+export function forgetNodes(directory: string, nodeIds: readonly string[]): void {
+  const before = readInventory(directory);
+  requireKnown(before, nodeIds);
+  const nodes = before.nodes.filter(({ nodeId }) => !nodeIds.includes(nodeId));
+  if (nodes.length === 0) throw new SetupError('at least one node must remain, through which new nodes can join.');
+  whileUnchanged(directory, before, () => writeFiles({ replace: inventoryFiles(directory, { ...before, nodes }) }));
+}
+
+function requireKnown({ nodes }: Inventory, nodeIds: readonly string[]): void {
+  const known = nodes.map(({ nodeId }) => nodeId);
+  const unknown = nodeIds.find((nodeId) => !known.includes(nodeId));
+  if (unknown === undefined) return;
+  throw new SetupError(`unknown node ${JSON.stringify(unknown)}. Choose from ${known.join(', ')}.`);
+}
+
+/** Two commands at once must not drop each other's node from the inventory: its certificate would not be renewed. */
+function whileUnchanged(directory: string, inventory: Inventory, write: () => void): void {
+  const lock = join(directory, `${clusterFiles.inventory}.lock`);
+  const busy = `another command is changing ${directory}. Try again`;
+  try {
+    writeFileSync(lock, '', { flag: 'wx' });
+  } catch (error) {
+    if ((error as NodeJS.ErrnoException).code !== 'EEXIST') throw error;
+    throw new SetupError(`${busy}, or delete ${lock} if none is running.`);
+  }
+  try {
+    if (formatInventory(readInventory(directory)) !== formatInventory(inventory)) throw new SetupError(`${busy}.`);
+    write();
+  } finally {
+    rmSync(lock);
+  }
+}
+
+function issuerOf({ directory, days }: Target, inventory: Inventory, ca: Authority): Issuer {
+  const expires = new Date(
+    Math.min(Date.now() + days * dayMs, Date.parse(new X509Certificate(ca.signer.cert).validTo)),
+  );
+  return { directory, inventory, ca, expires };
+}
+
+async function nodeDirectories(
+  issuer: Issuer,
+  nodes: readonly NodeAddress[],
+  membership: Membership,
+  joinToken: string,
+): Promise<File[]> {
+  const files: File[] = [];
+  for (const node of nodes) {
+    if (Object.values<string>(clusterFiles).includes(node.nodeId.toLowerCase())) {
+      throw new SetupError(`the node id ${node.nodeId} is the name of one of the cluster's files. Choose another.`);
+    }
+    const directory = join(issuer.directory, node.nodeId);
+    refuseExisting(directory);
+    files.push(
+      { path: join(directory, nodeFiles.config), text: nodeConfig(issuer.inventory, node, membership) },
+      { path: join(directory, nodeFiles.joinToken), text: `${joinToken}\n` },
+      ...(await certificateFiles(issuer, node)),
+    );
+  }
+  return files;
+}
+
+async function certificateFiles({ directory, inventory, ca, expires }: Issuer, node: NodeAddress): Promise<File[]> {
+  const { nodeId } = node;
+  const hosts = certificateHosts(inventory, node);
+  const { cert, key } = await issueNodeCertificate(ca.signer, { nodeId, hosts, notAfter: expires });
+  return [
+    { path: join(directory, nodeId, nodeFiles.key), text: key },
+    { path: join(directory, nodeId, nodeFiles.cert), text: cert, isPublic: true },
+    { path: join(directory, nodeId, nodeFiles.ca), text: ca.bundle, isPublic: true },
+  ];
+}
+
+function inventoryFiles(directory: string, inventory: Inventory): File[] {
+  return [
+    { path: join(directory, clusterFiles.inventory), text: formatInventory(inventory) },
+    { path: join(directory, clusterFiles.prometheusTargets), text: formatPrometheusTargets(inventory), isPublic: true },
+  ];
+}
+
+function refuseExisting(path: string): void {
+  if (lstatSync(path, { throwIfNoEntry: false }) === undefined) return;
+  throw new SetupError(`${path} already exists, and is never overwritten. Move it away or choose another directory.`);
+}
+
+function readInventory(directory: string): Inventory {
+  const path = join(directory, clusterFiles.inventory);
+  requireFile(path);
+  const file = readConfigFile(path);
+  if (file.type === 'bad') throw new SetupError(`${file.problem.source}: expected ${file.problem.expected}.`);
+  try {
+    return parseInventory(file.content);
+  } catch (error) {
+    throw error instanceof SetupError ? new SetupError(`${path}: ${error.message}`) : error;
+  }
+}
+
+function readCa(directory: string): Authority {
+  const authority = parseAuthority(read(directory, clusterFiles.ca), read(directory, clusterFiles.caKey));
+  if (typeof authority !== 'string') return authority;
+  throw new SetupError(`cannot issue certificates with ca.pem and ca.key in ${directory}: ${authority}.`);
+}
+
+function read(directory: string, name: string): string {
+  const path = join(directory, name);
+  requireFile(path);
+  return decodeText(readFileSync(path));
+}
+
+function requireFile(path: string): void {
+  if (lstatSync(path, { throwIfNoEntry: false }) !== undefined) return;
+  throw new SetupError(`${path} does not exist. Set --dir to the directory that "flotilla init" created.`);
+}

@@ -1,0 +1,297 @@
+/** The connections that other nodes made to this one: Raft messages and requests come in here, answers go back. */
+import type { Server, Socket } from 'node:net';
+import { AssertionError } from '../../base/assert.ts';
+import type { Address } from '../sockets/dial.ts';
+import { createPeerServer, listen } from '../sockets/listen.ts';
+import { readInPlace } from '../sockets/read-in-place.ts';
+import type { TlsAcceptor } from '../sockets/tls-acceptor.ts';
+import type { NodeId } from '../../core/ports/ids.ts';
+import type { Hello, Lane } from '../../core/ports/transport.ts';
+import { Connection } from './connection.ts';
+import { carriesRaft, helloTo, refusalOf, type TransportContext } from './context.ts';
+import type { Frame } from './frames.ts';
+import { encodePayload } from './payloads.ts';
+import { createPeerAcceptor, impersonation, revocation } from './peer-tls.ts';
+
+/** The peer listener could not start. `code` is stable; the message names the address for a person. */
+export class ListenError extends Error {
+  override readonly name = 'ListenError';
+  readonly code: 'port_in_use' | 'listen_failed';
+  readonly listener = 'peer';
+  readonly host: string;
+  readonly port: number;
+
+  constructor(at: Address, cause: NodeJS.ErrnoException) {
+    const inUse = cause.code === 'EADDRINUSE';
+    const why = inUse ? 'the port is in use' : cause.message;
+    super(`peer listener: can't listen on ${at.host}:${at.port}: ${why}`, { cause });
+    this.code = inUse ? 'port_in_use' : 'listen_failed';
+    this.host = at.host;
+    this.port = at.port;
+  }
+}
+
+type ReceivedRequest = Extract<Frame, { type: 'request' }>;
+
+/** A connection from `peer`, past its handshake. */
+interface Inbound {
+  readonly peer: NodeId;
+  readonly lane: Lane;
+  readonly incarnation: number;
+  readonly clusterId: string | undefined;
+  readonly connection: Connection;
+  readonly carriesRaft: boolean;
+  /** At the handshake, the peer named no cluster and was unknown here. */
+  readonly isStranger: boolean;
+  /** Requests whose handlers still run. */
+  requestsRunning: number;
+  /** Made before the cluster id was known: ends once nothing runs any more. */
+  draining: boolean;
+}
+
+export interface ListenerPeers {
+  /** Whether this node has the peer's address. */
+  readonly isKnown: (peer: NodeId) => boolean;
+  /** The peer has completed a handshake with this node. */
+  readonly onMet: (peer: NodeId) => void;
+}
+
+export class Listener {
+  readonly #context: TransportContext;
+  readonly #peers: ListenerPeers;
+  readonly #server: Server;
+  readonly #acceptor: TlsAcceptor | undefined;
+  readonly #sockets = new Set<Socket>();
+  readonly #pending = new Set<Connection>();
+  readonly #established = new Set<Inbound>();
+
+  constructor(context: TransportContext, peers: ListenerPeers) {
+    this.#context = context;
+    this.#peers = peers;
+    const { tls, config, warnings } = context;
+    const onAccepted = (socket: Socket): void => this.#accept(socket);
+    // The TLS handshake and the hello share one limit.
+    const pendingMax = (): number => config.pendingConnectionsMax - this.#pending.size;
+    const timeoutMs = config.handshakeTimeoutMs;
+    const acceptor = tls && createPeerAcceptor({ tls, timeoutMs, pendingMax, warnings, onAccepted });
+    this.#acceptor = acceptor;
+    this.#server = createPeerServer(acceptor === undefined ? onAccepted : (socket) => acceptor.accept(socket));
+  }
+
+  /** Resolves with the port, which is a free one where 0 was asked for; rejects with a ListenError. */
+  async listen(at: Address): Promise<number> {
+    const port = await listen(this.#server, at).catch((error: unknown) => {
+      throw new ListenError(at, error as NodeJS.ErrnoException);
+    });
+    // Out of file descriptors, say: the connection is lost, the listener is not.
+    this.#server.on('error', (error) => this.#context.logger.error({ error: error.message }, 'peer listener'));
+    return port;
+  }
+
+  /** Once every `pingIntervalMs`. */
+  beat(): void {
+    for (const inbound of this.#established) inbound.connection.beat();
+  }
+
+  /** The peers that have a connection to this node. */
+  callers(): ReadonlySet<NodeId> {
+    return new Set([...this.#established].map(({ peer }) => peer));
+  }
+
+  /** The IP address from which `peer` is connected. */
+  addressOf(peer: NodeId): string | undefined {
+    const address = [...this.#established].find((inbound) => inbound.peer === peer)?.connection.socket.remoteAddress;
+    return address?.replace(/^::ffff:(?=\d+\.)/, '');
+  }
+
+  dropExcluded(): void {
+    const { exclusions } = this.#context;
+    for (const { peer, clusterId, connection } of [...this.#established]) {
+      const reason = revocation(connection.socket, exclusions) ?? exclusions?.ofNode({ nodeId: peer, clusterId });
+      if (reason !== undefined) connection.close(reason);
+    }
+  }
+
+  /** Ends all connections; those on which requests are being answered, once they are. */
+  drain(reason: string): void {
+    for (const connection of [...this.#pending]) connection.close(reason);
+    for (const inbound of [...this.#established]) {
+      inbound.draining = true;
+      inbound.connection.drain();
+      this.#endIfDrained(inbound);
+    }
+  }
+
+  /** Resolves once no socket is left. */
+  close(): Promise<void> {
+    return new Promise((resolve) => {
+      this.#server.close(() => resolve());
+      this.#acceptor?.closePending();
+      for (const socket of this.#sockets) socket.destroy();
+    });
+  }
+
+  #accept(accepted: Socket): void {
+    const { config, clock, warnings } = this.#context;
+    const remote = `${accepted.remoteAddress}:${accepted.remotePort}`;
+    if (this.#pending.size >= config.pendingConnectionsMax) {
+      accepted.destroy();
+      warnings.warn('connection_refused', 'too many connections in handshake: refused', { remote });
+      return;
+    }
+    let inbound: Inbound | undefined;
+    const cancelTimeout = clock.after(config.handshakeTimeoutMs, () => connection.close('handshake timeout'));
+    const connection = new Connection((onBytes) => readInPlace(accepted, onBytes), config, {
+      onFrame: (frame, body) => {
+        if (inbound !== undefined) return this.#onFrame(inbound, frame, body);
+        cancelTimeout();
+        this.#pending.delete(connection);
+        inbound = this.#finishHandshake(connection, frame, remote);
+      },
+      onClosed: ({ kind, reason }) => {
+        cancelTimeout();
+        this.#pending.delete(connection);
+        if (inbound !== undefined) this.#established.delete(inbound);
+        if (kind === 'bad_frame') {
+          warnings.warn('bad_frame', 'bad frame: connection closed', { peer: inbound?.peer, remote, reason });
+        }
+      },
+    });
+    const { socket } = connection;
+    this.#sockets.add(socket);
+    socket.once('close', () => this.#sockets.delete(socket));
+    this.#pending.add(connection);
+  }
+
+  #finishHandshake(connection: Connection, frame: Frame, remote: string): Inbound | undefined {
+    const hello = frame.type === 'hello' ? frame.hello : undefined;
+    if (hello !== undefined && this.#isStranger(hello) && !this.#acceptsStrangers()) {
+      const reason = 'too many connections from nodes that are not members';
+      this.#context.warnings.warn('connection_refused', reason, { peer: hello.nodeId, remote });
+      connection.close(reason);
+      return undefined;
+    }
+    // Safety: the certificate comes first, because `refusalOf` records the hello (see peer-tls.ts).
+    const refusal =
+      hello === undefined
+        ? 'the first frame must be a hello'
+        : (impersonation(connection.socket, hello.nodeId) ??
+          revocation(connection.socket, this.#context.exclusions) ??
+          refusalOf(hello, this.#context));
+    if (hello === undefined || refusal !== undefined) {
+      const reason = refusal ?? '';
+      this.#context.warnings.warn('handshake_failed', 'peer refused', { peer: hello?.nodeId, remote, reason });
+      connection.refuse(reason);
+      return undefined;
+    }
+    return this.#welcome(connection, hello);
+  }
+
+  #isStranger({ clusterId, nodeId }: Hello): boolean {
+    return clusterId === undefined && !this.#peers.isKnown(nodeId);
+  }
+
+  /** Members hold one connection per lane, but any number of nodes without a cluster can pass the handshake. */
+  #acceptsStrangers(): boolean {
+    const strangers = [...this.#established].filter(({ isStranger }) => isStranger);
+    return strangers.length < this.#context.config.pendingConnectionsMax;
+  }
+
+  #welcome(connection: Connection, hello: Hello): Inbound {
+    const peer = hello.nodeId;
+    const { lane, incarnation } = hello;
+    // A node has one outbound connection to us on each lane. The newest is it; an older one is a leftover that has not
+    // noticed yet, and so is all that an earlier start of that node had dialed.
+    for (const older of [...this.#established]) {
+      if (older.peer !== peer || (older.lane !== lane && older.incarnation === incarnation)) continue;
+      older.connection.close('replaced by a newer connection');
+    }
+    const self = this.#context.self();
+    connection.establish();
+    if (lane === 'bulk') connection.lendPayloads();
+    connection.sendHello(helloTo(self, { to: peer, lane }));
+    const inbound: Inbound = {
+      peer,
+      lane,
+      incarnation,
+      clusterId: hello.clusterId,
+      connection,
+      carriesRaft: carriesRaft(self, hello),
+      isStranger: this.#isStranger(hello),
+      requestsRunning: 0,
+      draining: false,
+    };
+    this.#established.add(inbound);
+    this.#peers.onMet(peer);
+    return inbound;
+  }
+
+  #onFrame(inbound: Inbound, frame: Frame, body: Buffer): void {
+    const { peer, connection } = inbound;
+    const { handlers, warnings } = this.#context;
+    switch (frame.type) {
+      case 'raft':
+        if (inbound.lane === 'bulk') return this.#hangUp(inbound, 'a raft frame on the bulk lane');
+        if (!inbound.carriesRaft) {
+          warnings.warn('raft_before_formation', 'Raft messages outside a formed cluster: dropped', { peer });
+          return;
+        }
+        for (const { partition, message } of frame.envelopes) handlers.onMessage(peer, partition, message);
+        return;
+      case 'request':
+        return this.#onRequest(inbound, frame, body);
+      case 'ping':
+        connection.sendPong();
+        connection.flush();
+        return;
+      case 'hello':
+      case 'refusal':
+      case 'pong':
+      case 'response':
+      case 'failure':
+        return this.#hangUp(inbound, `unexpected ${frame.type} frame`);
+    }
+  }
+
+  #hangUp({ peer, lane, connection }: Inbound, reason: string): void {
+    this.#context.warnings.warn('bad_frame', 'unexpected frame: connection closed', { peer, lane, reason });
+    connection.close(reason);
+  }
+
+  #onRequest(inbound: Inbound, request: ReceivedRequest, body: Buffer): void {
+    const { connection } = inbound;
+    if (inbound.requestsRunning >= this.#context.config.requestsMax) {
+      connection.sendFailure(request.id, 'too many requests from this peer are in flight');
+      connection.flush();
+      return;
+    }
+    inbound.requestsRunning++;
+    void this.#answer(inbound, request).finally(() => {
+      // Safety: not before the handler is done with what the request carries, and its answer, which may be a part of it, is encoded.
+      connection.giveBack(body);
+      inbound.requestsRunning--;
+      setImmediate(() => {
+        connection.flush();
+        this.#endIfDrained(inbound);
+      });
+    });
+  }
+
+  async #answer({ peer, lane, connection }: Inbound, { id, kind, payload }: ReceivedRequest): Promise<void> {
+    try {
+      const result = encodePayload(await this.#context.handlers.onRequest(peer, kind, payload, lane));
+      const sent = connection.sendResponse(id, result);
+      // Whoever asked would wait for it in vain, to the end of its time.
+      if (sent === 'too_large') connection.sendFailure(id, 'the response exceeds frameBytesMax');
+      if (sent === 'queue_full') connection.sendFailure(id, 'too many responses are queued for this peer');
+    } catch (error) {
+      // A broken assertion is a bug: it goes on to stop the process.
+      if (error instanceof AssertionError) throw error;
+      connection.sendFailure(id, error instanceof Error ? error.message : String(error));
+    }
+  }
+
+  #endIfDrained({ draining, requestsRunning, connection }: Inbound): void {
+    if (draining && requestsRunning === 0) connection.endAfterWrites('the cluster id became known');
+  }
+}

@@ -1,0 +1,309 @@
+/**
+ * Raft messages on the wire, written by hand because nearly all traffic is these. A Raft frame's payload is one message
+ * after the other; docs/peer-protocol.md has the layouts. Entry bodies travel as the bytes they are.
+ */
+import { assert, unreachable } from '../../base/assert.ts';
+import { writeBytes, writeU32, writeU64 } from '../../base/bytes.ts';
+import { appended, emptyList } from '../../base/lists.ts';
+import { EntryKind } from '../../core/raft/types.ts';
+import type { AppendEntriesRequest, Entry, LogIndex, Message, ReplicaId, Term } from '../../core/raft/types.ts';
+import type { PartitionId } from '../../core/ports/ids.ts';
+import type { PeerMessage } from '../../core/ports/transport.ts';
+import { WireError, type WireReader } from './wire.ts';
+
+/** The numbers are sent: they never change. */
+const MessageType = {
+  PreVoteRequest: 1,
+  PreVoteResponse: 2,
+  VoteRequest: 3,
+  VoteResponse: 4,
+  AppendEntriesRequest: 5,
+  AppendEntriesResponse: 6,
+  Heartbeat: 7,
+  HeartbeatResponse: 8,
+  TimeoutNow: 9,
+  ReplicaRemoved: 10,
+  TermStampRequest: 11,
+  TermStampResponse: 12,
+} as const satisfies Record<PeerMessage['type'], number>;
+
+/** Type and partition: what every message begins with. */
+const addressBytes = 1 + 4;
+/** From, to and term go on from there in every message of a group. */
+const envelopeBytes = addressBytes + 4 + 4 + 8;
+/** Term, kind, length: what stands before each body. The index follows from the message's `prevLogIndex`. */
+const entryHeaderBytes = 8 + 1 + 4;
+const indexMax = Number.MAX_SAFE_INTEGER;
+
+/** A message and the group it belongs to, if it is one's. */
+export interface RaftEnvelope {
+  readonly partition: PartitionId;
+  readonly message: PeerMessage;
+}
+
+/** The exact bytes that `encodeMessage` will write. */
+export function messageBytes(message: PeerMessage): number {
+  switch (message.type) {
+    case 'PreVoteRequest':
+      return envelopeBytes + 16;
+    case 'VoteRequest':
+      return envelopeBytes + 17;
+    case 'PreVoteResponse':
+      return envelopeBytes + 1;
+    case 'VoteResponse':
+      return envelopeBytes + 17;
+    case 'AppendEntriesRequest': {
+      let bytes = envelopeBytes + 28 + message.entries.length * entryHeaderBytes;
+      for (const entry of message.entries) bytes += entry.body.length;
+      return bytes;
+    }
+    case 'AppendEntriesResponse':
+      return envelopeBytes + 25;
+    case 'Heartbeat':
+      return envelopeBytes + 41;
+    case 'HeartbeatResponse':
+      return envelopeBytes + 24;
+    case 'TimeoutNow':
+    case 'ReplicaRemoved':
+      return envelopeBytes;
+    case 'TermStampRequest':
+      return addressBytes + 16;
+    case 'TermStampResponse':
+      return addressBytes + 24;
+    default:
+      return unreachable(message);
+  }
+}
+
+/**
+ * Writes one message at `at`; returns its end. `page` has `messageBytes(message)` bytes of room there.
+ *
+ * Each case takes its message apart by itself: where messages of all kinds are read in one place, V8 looks each field up anew.
+ */
+export function encodeMessage(page: Buffer, at: number, { partition, message }: RaftEnvelope): number {
+  writeU32(page, partition, at + 1);
+  switch (message.type) {
+    case 'AppendEntriesRequest':
+      return encodeAppendEntries(page, at, message);
+    case 'AppendEntriesResponse': {
+      const { type, from, to, term, success, index, hintIndex, hintTerm } = message;
+      at = writeEnvelope(page, at, { type, from, to, term });
+      page[at] = success ? 1 : 0;
+      writeU64(page, index, at + 1);
+      writeU64(page, hintIndex, at + 9);
+      writeU64(page, hintTerm, at + 17);
+      return at + 25;
+    }
+    case 'Heartbeat': {
+      const { type, from, to, term, leaderCommit, readRound, logTime, freshIndex, freshTime, quiesce } = message;
+      assert(Number.isSafeInteger(logTime), 'log time is a whole number of milliseconds');
+      at = writeEnvelope(page, at, { type, from, to, term });
+      writeU64(page, leaderCommit, at);
+      writeU64(page, readRound, at + 8);
+      writeU64(page, logTime, at + 16);
+      writeU64(page, freshIndex, at + 24);
+      writeU64(page, freshTime, at + 32);
+      return page.writeUInt8(quiesce ? 1 : 0, at + 40);
+    }
+    case 'HeartbeatResponse': {
+      const { type, from, to, term, readRound, logTime, termStamp } = message;
+      at = writeEnvelope(page, at, { type, from, to, term });
+      writeU64(page, readRound, at);
+      writeU64(page, logTime, at + 8);
+      writeU64(page, termStamp, at + 16);
+      return at + 24;
+    }
+    case 'PreVoteRequest':
+    case 'VoteRequest':
+      at = writeEnvelope(page, at, message);
+      writeU64(page, message.lastLogIndex, at);
+      writeU64(page, message.lastLogTerm, at + 8);
+      if (message.type === 'PreVoteRequest') return at + 16;
+      return page.writeUInt8(message.transfer ? 1 : 0, at + 16);
+    case 'PreVoteResponse':
+      return page.writeUInt8(message.granted ? 1 : 0, writeEnvelope(page, at, message));
+    case 'VoteResponse':
+      at = writeEnvelope(page, at, message);
+      writeU64(page, message.timeTerm, at + 1);
+      writeU64(page, message.logTime, at + 9);
+      page.writeUInt8(message.granted ? 1 : 0, at);
+      return at + 17;
+    case 'TimeoutNow':
+    case 'ReplicaRemoved':
+      return writeEnvelope(page, at, message);
+    case 'TermStampRequest':
+    case 'TermStampResponse':
+      page[at] = MessageType[message.type];
+      writeU64(page, message.incarnation, at + addressBytes);
+      writeU64(page, message.round, at + addressBytes + 8);
+      if (message.type === 'TermStampRequest') return at + addressBytes + 16;
+      writeU64(page, message.termStamp, at + addressBytes + 16);
+      return at + addressBytes + 24;
+    default:
+      return unreachable(message);
+  }
+}
+
+/** All of it but the partition. Returns where the message's own fields begin. */
+function writeEnvelope(
+  page: Buffer,
+  at: number,
+  { type, from, to, term }: Pick<Message, 'type' | 'from' | 'to' | 'term'>,
+): number {
+  page[at] = MessageType[type];
+  writeU32(page, from, at + 5);
+  writeU32(page, to, at + 9);
+  writeU64(page, term, at + 13);
+  return at + envelopeBytes;
+}
+
+function encodeAppendEntries(page: Buffer, at: number, message: AppendEntriesRequest): number {
+  const { type, from, to, term, prevLogIndex, prevLogTerm, leaderCommit, entries } = message;
+  at = writeEnvelope(page, at, { type, from, to, term });
+  writeU64(page, prevLogIndex, at);
+  writeU64(page, prevLogTerm, at + 8);
+  writeU64(page, leaderCommit, at + 16);
+  writeU32(page, entries.length, at + 24);
+  at += 28;
+  let next: number = prevLogIndex;
+  for (const { index, term: entryTerm, kind, body } of entries) {
+    // The receiver counts on from prevLogIndex: a gap here would put an entry under another's index there.
+    assert(index === ++next, 'entries are consecutive from prevLogIndex + 1');
+    writeU64(page, entryTerm, at);
+    page[at + 8] = kind;
+    writeU32(page, body.length, at + 9);
+    at += entryHeaderBytes;
+    writeBytes(page, body, at);
+    at += body.length;
+  }
+  return at;
+}
+
+/** All messages of a Raft frame, or none: anything wrong throws a WireError. Keeps nothing of the frame's memory. */
+export function decodeMessages(reader: WireReader): readonly RaftEnvelope[] {
+  const envelopes: RaftEnvelope[] = [];
+  while (reader.remaining() > 0) envelopes.push(decodeMessage(reader));
+  return envelopes;
+}
+
+function decodeMessage(reader: WireReader): RaftEnvelope {
+  const type = reader.u8();
+  const partition = reader.u32() as PartitionId;
+  if (type === MessageType.TermStampRequest || type === MessageType.TermStampResponse) {
+    const asked = { incarnation: reader.u64(), round: reader.u64() };
+    if (type === MessageType.TermStampRequest) return { partition, message: { type: 'TermStampRequest', ...asked } };
+    return { partition, message: { type: 'TermStampResponse', ...asked, termStamp: reader.u64() } };
+  }
+  const from = replicaId(reader);
+  const to = replicaId(reader);
+  const term = reader.u64() as Term;
+  return { partition, message: decodeContent(reader, type, { from, to, term }) };
+}
+
+function decodeContent(
+  reader: WireReader,
+  type: number,
+  { from, to, term }: { from: ReplicaId; to: ReplicaId; term: Term },
+): Message {
+  switch (type) {
+    case MessageType.PreVoteRequest: {
+      const { lastLogIndex, lastLogTerm } = lastLog(reader);
+      return { type: 'PreVoteRequest', from, to, term, lastLogIndex, lastLogTerm };
+    }
+    case MessageType.PreVoteResponse:
+      return { type: 'PreVoteResponse', from, to, term, granted: reader.boolean() };
+    case MessageType.VoteRequest: {
+      const { lastLogIndex, lastLogTerm } = lastLog(reader);
+      return { type: 'VoteRequest', from, to, term, lastLogIndex, lastLogTerm, transfer: reader.boolean() };
+    }
+    case MessageType.VoteResponse: {
+      const granted = reader.boolean();
+      const timeTerm = reader.u64() as Term;
+      return { type: 'VoteResponse', from, to, term, granted, timeTerm, logTime: reader.u64() };
+    }
+    case MessageType.AppendEntriesRequest: {
+      const prevLogIndex = logIndex(reader);
+      const prevLogTerm = reader.u64() as Term;
+      const leaderCommit = logIndex(reader);
+      const entries = decodeEntries(reader, { prevLogIndex, prevLogTerm, term });
+      return { type: 'AppendEntriesRequest', from, to, term, prevLogIndex, prevLogTerm, entries, leaderCommit };
+    }
+    case MessageType.AppendEntriesResponse: {
+      const success = reader.boolean();
+      const index = logIndex(reader);
+      const hintIndex = logIndex(reader);
+      const hintTerm = reader.u64() as Term;
+      return { type: 'AppendEntriesResponse', from, to, term, success, index, hintIndex, hintTerm };
+    }
+    case MessageType.Heartbeat: {
+      const leaderCommit = logIndex(reader);
+      const readRound = reader.u64();
+      const logTime = reader.u64();
+      const freshIndex = logIndex(reader);
+      const freshTime = reader.u64();
+      const quiesce = reader.boolean();
+      return { type: 'Heartbeat', from, to, term, leaderCommit, readRound, logTime, freshIndex, freshTime, quiesce };
+    }
+    case MessageType.HeartbeatResponse: {
+      const readRound = reader.u64();
+      const logTime = reader.u64();
+      return { type: 'HeartbeatResponse', from, to, term, readRound, logTime, termStamp: reader.u64() };
+    }
+    case MessageType.TimeoutNow:
+      return { type: 'TimeoutNow', from, to, term };
+    case MessageType.ReplicaRemoved:
+      return { type: 'ReplicaRemoved', from, to, term };
+    default:
+      throw new WireError(`message type ${type} does not exist`);
+  }
+}
+
+/**
+ * Bodies are copied out of the frame. They live in Raft's cache, which is bounded by their bytes; a view would pin all it was received with: an entry of 300
+ * bytes of a quiet group a frame of 64 KiB or more full of busy groups' traffic. A small body pins 8 KiB at most, which it mostly shares with others that live as
+ * long: memory of its own for each was a hundredth of what a put cost with many groups.
+ */
+function decodeEntries(
+  reader: WireReader,
+  { prevLogIndex, prevLogTerm, term }: { prevLogIndex: LogIndex; prevLogTerm: Term; term: Term },
+): readonly Entry[] {
+  const count = reader.u32();
+  if (count * entryHeaderBytes > reader.remaining()) throw new WireError(`${count} entries do not fit in the frame`);
+  if (count > indexMax - prevLogIndex) throw new WireError('an entry index exceeds 2^53 - 1');
+  if (count === 0) return [];
+  let entries: Entry[] = emptyList();
+  let termBefore = prevLogTerm;
+  for (let i = 0; i < count; i++) {
+    const entryTerm = reader.u64() as Term;
+    // Terms never fall along a log, and a leader has no entry of a later term than its own (paper, 5.1 and 5.3).
+    if (entryTerm === 0 || entryTerm < termBefore || entryTerm > term)
+      throw new WireError(`invalid entry term ${entryTerm}`);
+    const kind = entryKind(reader);
+    const body = reader.copy(reader.u32());
+    if (kind === EntryKind.noop && body.length > 0) throw new WireError('a no-op has a body');
+    entries = appended(entries, { index: (prevLogIndex + 1 + i) as LogIndex, term: entryTerm, kind, body });
+    termBefore = entryTerm;
+  }
+  return entries;
+}
+
+function lastLog(reader: WireReader): { lastLogIndex: LogIndex; lastLogTerm: Term } {
+  const lastLogIndex = logIndex(reader);
+  return { lastLogIndex, lastLogTerm: reader.u64() as Term };
+}
+
+function logIndex(reader: WireReader): LogIndex {
+  return reader.u64() as LogIndex;
+}
+
+function replicaId(reader: WireReader): ReplicaId {
+  const id = reader.u32();
+  if (id === 0) throw new WireError('replica id 0 is invalid');
+  return id as ReplicaId;
+}
+
+function entryKind(reader: WireReader): EntryKind {
+  const kind = reader.u8();
+  if (kind > EntryKind.configuration) throw new WireError(`entry kind ${kind} does not exist`);
+  return kind as EntryKind;
+}

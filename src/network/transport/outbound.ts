@@ -1,0 +1,257 @@
+/** One connection that this node dials to a peer, on either lane, from the first packet to its end. */
+import type { Socket } from 'node:net';
+import { hostNames } from '../../base/host-names.ts';
+import { dial, dialTls, type Address } from '../sockets/dial.ts';
+import type { OnBytes } from '../sockets/read-in-place.ts';
+import type { NodeId, PartitionId } from '../../core/ports/ids.ts';
+import type { Hello, Lane, PeerMessage } from '../../core/ports/transport.ts';
+import { Connection, type ConnectionEnd, type SendResult } from './connection.ts';
+import { carriesRaft, helloTo, refusalOf, type TransportContext } from './context.ts';
+import type { Frame } from './frames.ts';
+import { dialsTls, revocation } from './peer-tls.ts';
+import { requestFailure, RequestTable, type EncodedRequest } from './requests.ts';
+
+export interface PeerAddress {
+  readonly nodeId: NodeId;
+  readonly host: string;
+  readonly port: number;
+  /** Tried in turn while this address fails. */
+  readonly fallbacks?: readonly Address[];
+}
+
+export type OutboundEnd =
+  /** It was up for so many milliseconds. */
+  | { readonly type: 'lost'; readonly reason: string; readonly upMs: number }
+  /** Refused by the machine: there is no listener at the address. */
+  | { readonly type: 'nobody_listens'; readonly reason: string }
+  /** The peer's machine took the connection, and it ended before a word was said. */
+  | { readonly type: 'cut_short'; readonly reason: string }
+  | { readonly type: 'failed'; readonly reason: string };
+
+export interface OutboundHandlers {
+  onUp(): void;
+  /** Once, unless `close` was called. All requests have failed. */
+  onEnded(end: OutboundEnd): void;
+}
+
+interface OutboundOptions {
+  readonly address: PeerAddress;
+  readonly lane: Lane;
+  readonly context: TransportContext;
+  readonly handlers: OutboundHandlers;
+}
+
+const resets: readonly string[] = ['ECONNRESET', 'EPIPE', 'closed by the peer'];
+
+export class Outbound {
+  readonly #options: OutboundOptions;
+  readonly #connection: Connection;
+  readonly #requests: RequestTable;
+  #phase: 'connecting' | 'securing' | 'shaking_hands' | 'up' | 'ended' = 'connecting';
+  #carriesRaft = false;
+  #connectedTo: string | undefined;
+  #upSince = 0;
+  #flushPlanned = false;
+
+  constructor(options: OutboundOptions) {
+    this.#options = options;
+    const { address, lane, context } = options;
+    const { config, clock, tls } = context;
+    this.#requests = new RequestTable(clock);
+    // A node that restarts while DNS is down knows no addresses, but its peers still know its own and connect to it.
+    const target = { ...address, fallbackIp: () => context.inboundAddress(address.nodeId) };
+    const open = (onBytes: OnBytes): Socket =>
+      dialsTls(tls) ? dialTls(target, tls.certificates.current.context, onBytes) : dial(target, onBytes);
+    this.#connection = new Connection(open, config, {
+      onFrame: (frame) => this.#onFrame(frame),
+      onClosed: (end) => {
+        cancelTimeout();
+        this.#onClosed(end);
+      },
+    });
+    const connectMs = config.connectTimeoutMs + hostNames.extraConnectMs(address.host);
+    let cancelTimeout = clock.after(connectMs, () => this.#connection.close(`no connection within ${connectMs} ms`));
+    const { socket } = this.#connection;
+    const greet = (): void => {
+      if (this.#phase === 'ended') return;
+      this.#phase = 'shaking_hands';
+      const revoked = revocation(socket, context.exclusions);
+      if (revoked !== undefined) return this.#refused(revoked);
+      this.#connection.sendHello(helloTo(context.self(), { to: address.nodeId, lane }));
+    };
+    socket.once('connect', () => {
+      cancelTimeout();
+      if (this.#phase !== 'connecting') return;
+      this.#connectedTo = socket.remoteAddress;
+      cancelTimeout = clock.after(config.handshakeTimeoutMs, () => {
+        if (!this.up) this.#connection.close(`no handshake within ${config.handshakeTimeoutMs} ms`);
+      });
+      if (!dialsTls(tls)) return greet();
+      // Safety: nothing is sent or believed until the certificate has proved the peer's id (see peer-tls.ts).
+      this.#phase = 'securing';
+      socket.once('secureConnect', greet);
+    });
+  }
+
+  get up(): boolean {
+    return this.#phase === 'up';
+  }
+
+  /** Both ends named the same cluster. */
+  get carriesRaft(): boolean {
+    return this.#carriesRaft;
+  }
+
+  get queuedBytes(): number {
+    return this.#connection.queuedBytes;
+  }
+
+  get requestsWaiting(): number {
+    return this.#requests.size;
+  }
+
+  sendMessage(partition: PartitionId, message: PeerMessage): SendResult {
+    return this.#connection.sendMessage(partition, message);
+  }
+
+  /** Only when up. */
+  request(request: EncodedRequest, timeoutMs: number): Promise<unknown> {
+    const { config } = this.#options.context;
+    const { nodeId } = this.#options.address;
+    if (this.#requests.size >= config.requestsMax) {
+      const reason = `${config.requestsMax} requests to ${nodeId} are already pending`;
+      return Promise.reject(requestFailure({ sent: false, reason }));
+    }
+    const id = this.#requests.nextId();
+    const result = this.#connection.sendRequest(id, request);
+    if (result !== 'queued') {
+      return Promise.reject(requestFailure({ sent: false, reason: `not sent to ${nodeId}: ${result}` }));
+    }
+    this.#planFlush();
+    return this.#requests.add(id, timeoutMs);
+  }
+
+  flush(): void {
+    if (this.up && this.#connection.flush()) this.#requests.markSent();
+  }
+
+  /** Once every `pingIntervalMs`. */
+  beat(): void {
+    if (!this.up) return;
+    this.#connection.sendPing();
+    this.flush();
+    this.#connection.beat();
+  }
+
+  dropRevoked(): void {
+    if (this.#phase !== 'shaking_hands' && !this.up) return;
+    const revoked = revocation(this.#connection.socket, this.#options.context.exclusions);
+    if (revoked !== undefined) this.#refused(revoked);
+  }
+
+  /** At once, and without a call to `onEnded`. Requests that wait fail. */
+  close(reason: string): void {
+    this.#phase = 'ended';
+    this.#connection.close(reason);
+    this.#failRequests(reason);
+  }
+
+  #onFrame(frame: Frame): void {
+    if (this.#phase === 'shaking_hands') {
+      if (frame.type === 'hello') this.#finishHandshake(frame.hello);
+      if (frame.type === 'refusal') this.#refused(`refused by the peer: ${frame.reason}`);
+      return;
+    }
+    if (!this.up) return;
+    switch (frame.type) {
+      case 'pong':
+        return;
+      case 'response':
+        return this.#requests.settle(frame.id, frame.payload);
+      case 'failure':
+        return this.#requests.fail(frame.id, frame.reason);
+      case 'hello':
+      case 'refusal':
+      case 'raft':
+      case 'ping':
+      case 'request':
+        this.#options.context.warnings.warn('bad_frame', 'unexpected frame: connection closed', {
+          peer: this.#options.address.nodeId,
+          frame: frame.type,
+        });
+        return this.#connection.close(`unexpected ${frame.type} frame: expected a response`);
+    }
+  }
+
+  #finishHandshake(hello: Hello): void {
+    const { address, lane, context, handlers } = this.#options;
+    const refusal = this.#wrongAnswer(hello) ?? refusalOf(hello, context);
+    if (refusal !== undefined) return this.#refused(refusal);
+    // Meeting a new start of the peer may have changed its address, which closes this connection.
+    if (this.#phase === 'ended') return;
+    this.#connection.establish();
+    this.#phase = 'up';
+    this.#carriesRaft = carriesRaft(context.self(), hello);
+    this.#upSince = context.clock.monotonicMs();
+    context.logger.debug({ peer: address.nodeId, lane }, 'connection to peer up');
+    handlers.onUp();
+  }
+
+  #wrongAnswer(hello: Hello): string | undefined {
+    const { address, lane } = this.#options;
+    if (hello.nodeId !== address.nodeId) return `${hello.nodeId} responded at the address of ${address.nodeId}`;
+    if (hello.lane !== lane) return `${hello.nodeId} accepted the ${lane} connection as ${hello.lane}`;
+    return undefined;
+  }
+
+  #refused(reason: string): void {
+    const { address, lane, context } = this.#options;
+    const { nodeId, host, port } = address;
+    context.warnings.warn('handshake_failed', 'no connection to peer', { peer: nodeId, lane, host, port, reason });
+    this.#connection.close(reason);
+  }
+
+  #onClosed({ kind, reason: cause }: ConnectionEnd): void {
+    const phase = this.#phase;
+    if (phase === 'ended') return;
+    this.#phase = 'ended';
+    const { address, lane, context, handlers } = this.#options;
+    const { nodeId, host, port } = address;
+    const reason = phase === 'connecting' ? hostNames.explain(host, cause) : cause;
+    if (phase !== 'up') hostNames.demote(host, this.#connectedTo);
+    if (phase === 'connecting' && hostNames.problem(host) !== undefined) {
+      context.warnings.warn('dns_failed', "cannot resolve the peer's host name", { peer: nodeId, host, port, reason });
+    }
+    if (kind === 'bad_frame') {
+      context.warnings.warn('bad_frame', 'bad frame: connection closed', { peer: nodeId, lane, host, port, reason });
+    }
+    // A peer that restarts resets connections too. `Peer` warns if that continues.
+    if (phase === 'securing' && !resets.includes(reason)) {
+      const message = 'TLS handshake with peer failed; check its certificate and that its tls.peer is not off';
+      context.warnings.warn('tls_failed', message, { peer: nodeId, lane, host, port, reason });
+    }
+    context.logger.debug({ peer: nodeId, lane, host, port, reason }, 'connection to peer ended');
+    this.#failRequests(reason);
+    if (phase === 'up') {
+      return handlers.onEnded({ type: 'lost', reason, upMs: context.clock.monotonicMs() - this.#upSince });
+    }
+    if (kind === 'nobody_listens') return handlers.onEnded({ type: 'nobody_listens', reason });
+    const cutShort = phase !== 'connecting' && kind === 'lost';
+    return handlers.onEnded({ type: cutShort ? 'cut_short' : 'failed', reason });
+  }
+
+  #failRequests(reason: string): void {
+    const { address, lane } = this.#options;
+    const what = lane === 'bulk' ? 'bulk connection' : 'connection';
+    this.#requests.failAll(`${what} to ${address.nodeId} lost: ${reason}`);
+  }
+
+  #planFlush(): void {
+    if (this.#flushPlanned) return;
+    this.#flushPlanned = true;
+    setImmediate(() => {
+      this.#flushPlanned = false;
+      this.flush();
+    });
+  }
+}

@@ -1,0 +1,242 @@
+/**
+ * One other node, as this node talks to it: the main lane, kept up by dialing again whenever it is lost, and the bulk
+ * lane beside it. Raft messages and requests leave here; only answers come back here. What the peer asks comes in by the listener.
+ */
+import { formatAddress } from '../../base/addresses.ts';
+import type { PartitionId } from '../../core/ports/ids.ts';
+import type { Lane, PeerMessage } from '../../core/ports/transport.ts';
+import { BulkLane } from './bulk-lane.ts';
+import type { TransportContext } from './context.ts';
+import { Outbound, type OutboundEnd, type PeerAddress } from './outbound.ts';
+import { dialsTls } from './peer-tls.ts';
+import { encodeRequest, requestFailure } from './requests.ts';
+
+interface PeerRequest {
+  readonly kind: string;
+  readonly payload: unknown;
+  readonly timeoutMs: number;
+  readonly lane: Lane;
+}
+
+type PeerState =
+  | { readonly type: 'waiting'; readonly cancel: () => void }
+  | { readonly type: 'dialed'; readonly outbound: Outbound }
+  | { readonly type: 'closed' };
+
+/** A restart cuts a handshake or two short. A port without TLS cuts them all. */
+const cutsBeforeWarning = 4;
+
+export class Peer {
+  readonly bulk: BulkLane;
+  readonly #context: TransportContext;
+  /** The preferred address first. A failed attempt moves on to the next. */
+  #addresses: readonly PeerAddress[];
+  #address: PeerAddress;
+  /** Why the last attempt failed, by address. Empty while connected. */
+  readonly #dialFailures = new Map<string, string>();
+  #state: PeerState = { type: 'closed' };
+  /** Connections that failed or were lost soon, since the last one that lasted; 0 means that the next is dialed at once. */
+  #failures = 1;
+  /** An established connection was lost, and nothing since has shown what became of the peer. */
+  #lossOpen = false;
+  /** Handshakes in a row that the peer cut short. */
+  #cuts = 0;
+  #droppedMessages = 0;
+
+  constructor(address: PeerAddress, context: TransportContext) {
+    this.#address = address;
+    this.#addresses = withFallbacks(address);
+    this.bulk = new BulkLane(() => this.#address, context);
+    this.#context = context;
+  }
+
+  /** Reconnects if the address in use is gone, or another one has become the preferred one. */
+  setAddress(preferred: PeerAddress): void {
+    const [before = preferred] = this.#addresses;
+    this.#addresses = withFallbacks(preferred);
+    const current = this.#addresses.find((address) => isSame(address, this.#address));
+    const stays = current !== undefined && (current === preferred || isSame(before, preferred));
+    this.#address = stays ? current : preferred;
+    if (stays) return;
+    this.#dialFailures.clear();
+    this.#lossOpen = false;
+    this.redial('no longer at this address');
+  }
+
+  /** Each as `host:port (reason)`. */
+  get dialFailures(): readonly string[] {
+    return [...this.#dialFailures].map(([address, reason]) => `${address} (${reason})`);
+  }
+
+  get up(): boolean {
+    return this.#established !== undefined;
+  }
+
+  get queuedBytes(): number {
+    return this.#established?.queuedBytes ?? 0;
+  }
+
+  get droppedMessages(): number {
+    return this.#droppedMessages;
+  }
+
+  send(partition: PartitionId, message: PeerMessage): void {
+    const outbound = this.#established;
+    if (!outbound?.carriesRaft) {
+      this.#droppedMessages++;
+      return;
+    }
+    const result = outbound.sendMessage(partition, message);
+    if (result === 'queued') return;
+    this.#droppedMessages++;
+    const details = { peer: this.#address.nodeId, partition, message: message.type };
+    if (result === 'queue_full')
+      this.#context.warnings.warn('queue_full', 'queue to peer is full: message dropped', details);
+    if (result === 'too_large')
+      this.#context.warnings.warn('message_too_large', 'message exceeds frameBytesMax', details);
+  }
+
+  async request({ kind, payload, timeoutMs, lane }: PeerRequest): Promise<unknown> {
+    const { nodeId } = this.#address;
+    const main = this.#established;
+    if (main === undefined) throw requestFailure({ sent: false, reason: `not connected to ${nodeId}` });
+    if (lane === 'main') return main.request(encodeRequest(kind, payload, lane), timeoutMs);
+    if (!main.carriesRaft) throw requestFailure({ sent: false, reason: `no formed cluster with ${nodeId} yet` });
+    return this.bulk.request(encodeRequest(kind, payload, lane), timeoutMs);
+  }
+
+  /** The main lane's. Requests leave with the loop turn that made them, on both lanes. */
+  flush(): void {
+    this.#established?.flush();
+  }
+
+  /** Once every `pingIntervalMs`. */
+  beat(): void {
+    this.#established?.beat();
+    this.bulk.beat();
+  }
+
+  dropRevoked(): void {
+    this.bulk.dropRevoked();
+    if (this.#state.type === 'dialed') this.#state.outbound.dropRevoked();
+  }
+
+  /** Dials now, unless a connection is up or being made. */
+  dialNow(): void {
+    const state = this.#state;
+    if (state.type === 'dialed') return;
+    if (state.type === 'waiting') state.cancel();
+    this.#dial();
+  }
+
+  /** Gives up the connections, whatever their state, and makes a new one at once. */
+  redial(reason: string): void {
+    this.close(reason);
+    this.#failures = 1;
+    this.#dial();
+  }
+
+  /** Waiting requests fail; nothing is dialed until `dialNow` or `redial`. */
+  close(reason: string): void {
+    const state = this.#state;
+    const wasUp = this.up;
+    this.#state = { type: 'closed' };
+    if (state.type === 'waiting') state.cancel();
+    if (state.type === 'dialed') state.outbound.close(reason);
+    this.bulk.close(reason);
+    if (wasUp) this.#context.handlers.onPeerDown(this.#address.nodeId, reason);
+  }
+
+  get #established(): Outbound | undefined {
+    return this.#state.type === 'dialed' && this.#state.outbound.up ? this.#state.outbound : undefined;
+  }
+
+  #dial(): void {
+    const outbound = new Outbound({
+      address: this.#address,
+      lane: 'main',
+      context: this.#context,
+      handlers: {
+        onUp: () => {
+          this.#lossOpen = false;
+          this.#dialFailures.clear();
+          this.#context.handlers.onPeerUp(this.#address.nodeId);
+        },
+        onEnded: (end) => {
+          this.#onEnded(end);
+          if (end.type === 'failed') this.#context.handlers.onDialFailed?.(this.#address.nodeId, end.reason);
+        },
+      },
+    });
+    this.#state = { type: 'dialed', outbound };
+  }
+
+  #onEnded(end: OutboundEnd): void {
+    const { handlers, config } = this.#context;
+    const { nodeId } = this.#address;
+    const lossWasOpen = this.#lossOpen;
+    this.#countCuts(end);
+    if (end.type !== 'lost') this.#addressFailed(end);
+    switch (end.type) {
+      case 'lost':
+        this.#lossOpen = true;
+        // One that was up only for a moment may be lost again at once: then the delays go on growing.
+        if (end.upMs >= config.reconnectDelayMsMax) this.#failures = 0;
+        this.#dialLater();
+        this.bulk.close(end.reason);
+        return handlers.onPeerDown(nodeId, end.reason);
+      case 'nobody_listens':
+        this.#lossOpen = false;
+        this.#dialLater();
+        if (lossWasOpen) handlers.onPeerRefused(nodeId);
+        return;
+      case 'cut_short':
+        // A process that dies may lose its connections a moment before its listener: the machine still accepts, and
+        // resets. The next attempt tells.
+        return this.#dialLater();
+      case 'failed':
+        this.#lossOpen = false;
+        return this.#dialLater();
+    }
+  }
+
+  #countCuts({ type, reason }: OutboundEnd): void {
+    this.#cuts = type === 'cut_short' ? this.#cuts + 1 : 0;
+    if (this.#cuts < cutsBeforeWarning || !dialsTls(this.#context.tls)) return;
+    const { nodeId, host, port } = this.#address;
+    const message =
+      'TLS handshake with peer failed repeatedly; check that it is running and that its tls.peer is not off';
+    this.#context.warnings.warn('tls_failed', message, { peer: nodeId, host, port, reason });
+  }
+
+  #addressFailed({ type, reason }: OutboundEnd): void {
+    const isFirst = this.#dialFailures.size === 0;
+    this.#dialFailures.set(formatAddress(this.#address), reason);
+    // After a loss, only the same address can show whether the process is gone.
+    if (type === 'cut_short' && this.#lossOpen && isFirst) return;
+    const next = (this.#addresses.indexOf(this.#address) + 1) % this.#addresses.length;
+    this.#address = this.#addresses[next] ?? this.#address;
+  }
+
+  #dialLater(): void {
+    const cancel = this.#context.clock.after(this.#delayMs(), () => this.#dial());
+    this.#failures++;
+    this.#state = { type: 'waiting', cancel };
+  }
+
+  /** None after a connection that lasted; then doubling bounds, and a random point within, so that nodes don't dial in step. */
+  #delayMs(): number {
+    if (this.#failures === 0) return 0;
+    const { reconnectDelayMsMin: min, reconnectDelayMsMax: max } = this.#context.config;
+    const bound = Math.min(max, min * 2 ** Math.min(this.#failures, 30));
+    return min + this.#context.random() * (bound - min);
+  }
+}
+
+function withFallbacks(address: PeerAddress): readonly PeerAddress[] {
+  return [address, ...(address.fallbacks ?? []).map((fallback) => ({ ...fallback, nodeId: address.nodeId }))];
+}
+
+function isSame(one: PeerAddress, other: PeerAddress): boolean {
+  return one.host === other.host && one.port === other.port;
+}

@@ -1,0 +1,126 @@
+/**
+ * The frame: what every connection between nodes is made of. docs/peer-protocol.md has all layouts byte by byte.
+ *
+ *     u32 length | u32 crc32 of the next `length` bytes | u8 type | payload (length - 1 bytes)
+ */
+import { crc32 } from 'node:zlib';
+import { readU16, readU32, readU64, viewOf, writeBytes, writeU32 } from '../../base/bytes.ts';
+
+/** The numbers are sent: they never change. */
+export const FrameType = {
+  hello: 1,
+  refusal: 2,
+  raft: 3,
+  ping: 4,
+  pong: 5,
+  request: 6,
+  response: 7,
+  failure: 8,
+} as const;
+export type FrameType = (typeof FrameType)[keyof typeof FrameType];
+
+/** Length and checksum. */
+export const frameHeaderBytes = 8;
+/** The smallest frame: header and type. */
+export const frameOverheadBytes = frameHeaderBytes + 1;
+
+/** What arrived is not what this protocol says. Never a bug of this node: the connection is closed and a line logged. */
+export class WireError extends Error {
+  override readonly name = 'WireError';
+}
+
+/** Where a frame lies in a page. */
+export interface FramePlace {
+  readonly start: number;
+  readonly end: number;
+  readonly type: FrameType;
+  /** The end of its payload, if that lies elsewhere. */
+  readonly tail?: Uint8Array;
+}
+
+/** Completes the frame in [start, end): its payload stands already from `start + frameOverheadBytes` on. */
+export function sealFrame(page: Buffer, { start, end, type, tail }: FramePlace): void {
+  const body = start + frameHeaderBytes;
+  page[body] = type;
+  const checksum = crc32(viewOf(page, body, end));
+  writeU32(page, end - body + (tail?.length ?? 0), start);
+  writeU32(page, tail === undefined ? checksum : crc32(tail, checksum), start + 4);
+}
+
+/**
+ * Reads one frame's content front to back. Every read checks that the bytes are there, and every number that it is in
+ * range, before anything is made of it; what is wrong throws a WireError.
+ */
+export class WireReader {
+  readonly #bytes: Buffer;
+  #at: number;
+
+  constructor(bytes: Buffer, at: number) {
+    this.#bytes = bytes;
+    this.#at = at;
+  }
+
+  remaining(): number {
+    return this.#bytes.length - this.#at;
+  }
+
+  u8(): number {
+    return this.#bytes[this.#take(1)] as number;
+  }
+
+  u16(): number {
+    return readU16(this.#bytes, this.#take(2));
+  }
+
+  u32(): number {
+    return readU32(this.#bytes, this.#take(4));
+  }
+
+  /** 0 to 2^53 - 1. */
+  u64(): number {
+    const at = this.#take(8);
+    if (this.#bytes[at] !== 0 || (this.#bytes[at + 1] as number) > 0x1f)
+      throw new WireError('a 64-bit field exceeds 2^53 - 1');
+    return readU64(this.#bytes, at);
+  }
+
+  boolean(): boolean {
+    const value = this.u8();
+    if (value > 1) throw new WireError(`a boolean is ${value}`);
+    return value === 1;
+  }
+
+  /** A view: valid only while the frame is being handled. */
+  view(length: number): Buffer {
+    const at = this.#take(length);
+    return viewOf(this.#bytes, at, at + length);
+  }
+
+  /** A copy, which outlives the frame. What is small shares Node's pages of 8 KiB with others. */
+  copy(length: number): Buffer {
+    const bytes = this.view(length);
+    const copy = Buffer.allocUnsafe(length);
+    writeBytes(copy, bytes, 0);
+    return copy;
+  }
+
+  text(length: number): string {
+    const at = this.#take(length);
+    return this.#bytes.toString('utf8', at, at + length);
+  }
+
+  end(): void {
+    if (this.remaining() !== 0) throw new WireError(`${this.remaining()} trailing bytes`);
+  }
+
+  #take(length: number): number {
+    const at = this.#at;
+    if (length > this.#bytes.length - at) throw this.#cutShort(length);
+    this.#at = at + length;
+    return at;
+  }
+
+  #cutShort(length: number): WireError {
+    return new WireError(`truncated: expected ${length} bytes, found ${this.remaining()}`);
+  }
+}

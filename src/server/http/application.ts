@@ -1,0 +1,167 @@
+/** The Express application: every route of the node, and one place where all errors become problems. Never HTML. */
+import type { IncomingMessage } from 'node:http';
+import express, { type Request, type Response } from 'express';
+import { assert, AssertionError } from '../../base/assert.ts';
+import { redactTokens } from '../../base/tokens.ts';
+import { maybeRefuseCaller } from './server/authorization.ts';
+import type { Exchange } from './server/exchange.ts';
+import { failure, refusalFailure } from './failure.ts';
+import type { FrontContext } from './front-context.ts';
+import { base64KeyPrefix, handleKey, keyPrefix, methodNotAllowed } from './routes/handlers.ts';
+import { RequestMemory } from '../service/memory-budget.ts';
+import { releaseWhenSent } from './response-memory.ts';
+import { routeNotFound, setSlashHint } from './route-hints.ts';
+import { assetsRoute } from './routes/assets.ts';
+import { authRoutes } from './routes/auth.ts';
+import { backupRoute } from './routes/backup.ts';
+import { batchRoute } from './routes/batch.ts';
+import { batchesRoute } from './routes/batches.ts';
+import { restoreRoute } from './routes/restore.ts';
+import { sessionsRoute } from './routes/sessions.ts';
+import { clusterRoutes } from './routes/cluster.ts';
+import { dashboardRoute } from './routes/dashboard.ts';
+import { docsRoute } from './routes/docs.ts';
+import { keysRoute } from './routes/keys.ts';
+import { healthRoutes } from './routes/health.ts';
+import { leaseRoutes } from './routes/leases.ts';
+import { lockRoutes } from './routes/locks.ts';
+import { metricsRoute } from './routes/metrics.ts';
+import { openApiRoute } from './routes/openapi.ts';
+import { pageRoutes } from './routes/page.ts';
+import { simpleRoutes } from './routes/simple.ts';
+import { routePattern, variableOf, type Route } from './routes/route.ts';
+import { transactionRoute } from './routes/transaction.ts';
+import { watchCursorRoute, watchRoute } from './routes/watch.ts';
+import { splitTarget } from './parse/target.ts';
+
+/** All routes but those of single keys. */
+export const routes: readonly Route[] = [
+  ...pageRoutes,
+  ...healthRoutes,
+  metricsRoute,
+  openApiRoute,
+  docsRoute,
+  assetsRoute,
+  ...clusterRoutes,
+  restoreRoute,
+  ...authRoutes,
+  backupRoute,
+  keysRoute,
+  batchRoute,
+  batchesRoute,
+  sessionsRoute,
+  transactionRoute,
+  ...leaseRoutes,
+  ...lockRoutes,
+  dashboardRoute,
+  ...simpleRoutes,
+  watchRoute,
+  watchCursorRoute,
+];
+
+export type Application = (exchange: Exchange) => void;
+
+/** Builds the application; the returned function serves one exchange and sees to it that it is answered. */
+export function createApplication(context: FrontContext): Application {
+  const application = express();
+  application.enable('strict routing');
+  application.enable('case sensitive routing');
+  application.disable('etag');
+  application.disable('x-powered-by');
+  application.set('query parser', false);
+
+  // Express hands its routes the Node request; the exchange it belongs to is looked up by it.
+  const exchanges = new WeakMap<IncomingMessage, Exchange>();
+  const exchangeOf = (request: Request): Exchange => {
+    const exchange = exchanges.get(request);
+    assert(exchange !== undefined, 'every request that Express sees belongs to an exchange');
+    return exchange;
+  };
+
+  // Patterns without groups: Express decodes what a group or a named parameter matched, and keys are decoded here, once.
+  for (const prefix of [keyPrefix, base64KeyPrefix]) {
+    application.all(startsWith(prefix), (request: Request) => handleKey(context, exchangeOf(request)));
+  }
+  // Registered first, because a route with a variable rest may match the same path.
+  for (const route of routes.filter(allowsTrailingSlash)) {
+    application.all(`${route.path}/`, (request: Request, _response, next): void | Promise<void> =>
+      route.methods.includes(request.method) ? serveRoute(context, exchangeOf(request), route) : next(),
+    );
+  }
+  for (const route of routes) {
+    application.all(routePattern(route), (request: Request): void | Promise<void> =>
+      serveRoute(context, exchangeOf(request), route),
+    );
+  }
+
+  return (exchange) => {
+    const { request, response } = exchange.node;
+    exchanges.set(request, exchange);
+    application(request as Request, response as Response, (error: unknown) => {
+      conclude(context, exchange, error);
+    });
+  };
+}
+
+/**
+ * Safety: `/v1/kv/` is the path of an empty key and must not scan or delete a prefix. `GET /set/` must not write,
+ * because the cross-site check treats only `GET /set` as a write.
+ */
+function allowsTrailingSlash({ path }: Route): boolean {
+  return !path.endsWith('/') && !path.includes('{') && path !== '/v1/kv' && path !== '/set';
+}
+
+/** These responses are counted only once they are built, so they are refused while the memory budget is overdrawn. */
+const countedAfterwards: readonly Exchange['operation'][] = ['txn', 'cluster', 'page'];
+
+async function serveRoute(context: FrontContext, exchange: Exchange, route: Route): Promise<void> {
+  const { method = '', url = '' } = exchange.request;
+  exchange.operation = typeof route.operation === 'string' ? route.operation : route.operation(method);
+  const permission = route.isStatus ? 'status' : route.access;
+  if (permission !== 'public' && maybeRefuseCaller(context, exchange, permission, route.path)) return;
+  if (!route.methods.includes(method)) {
+    const refusal = methodNotAllowed(route.methods.join(', '));
+    const hint = route.path === '/set/' ? ` ${setSlashHint}` : '';
+    return exchange.problem({ ...refusal, detail: refusal.detail + hint });
+  }
+  const budget = context.kv.memory;
+  if (budget.availableBytes < 0 && countedAfterwards.includes(exchange.operation)) {
+    return exchange.problem(refusalFailure(budget.refusal));
+  }
+  const memory = new RequestMemory(budget);
+  try {
+    await route.answer(context, exchange, variableOf(route, splitTarget(url).path), memory);
+  } finally {
+    if (route.isStatic !== true) releaseWhenSent(memory, exchange);
+  }
+}
+
+/** Where Express ends when no route answered, or one failed: its own errors (bad percent-encoding and the like) carry a status. */
+function conclude(context: FrontContext, exchange: Exchange, error: unknown): void {
+  if (error instanceof AssertionError) throw error;
+  if (exchange.answered) {
+    context.logger.error({ err: error }, 'request failed after its response had started');
+    return exchange.breakOff();
+  }
+  if (error === undefined || error === null) {
+    if (maybeRefuseCaller(context, exchange, 'token', 'unknown route')) return;
+    return exchange.problem(routeNotFound(routes, splitTarget(exchange.request.url ?? '').path));
+  }
+  if (isClientError(error))
+    return exchange.problem(failure('invalid_request', 'The request is malformed. Check the URL encoding.'));
+  context.logger.error(
+    { err: error, url: redactTokens(exchange.request.url ?? '') },
+    'request failed with an internal error',
+  );
+  const detail = "An internal error occurred. See this node's log for details.";
+  exchange.problem(failure('internal_error', detail, { outcome: exchange.safe ? 'not_applied' : 'unknown' }));
+}
+
+function isClientError(error: unknown): boolean {
+  if (typeof error !== 'object' || error === null || !('status' in error)) return false;
+  return typeof error.status === 'number' && error.status >= 400 && error.status < 500;
+}
+
+function startsWith(prefix: string): RegExp {
+  return new RegExp(`^${prefix}`);
+}

@@ -1,0 +1,41 @@
+/** A refusal on its way to becoming a problem answer. */
+import type { ErrorCode, Outcome } from '../../api/errors.ts';
+import type { Refusal } from '../service/refusal.ts';
+
+export interface Failure {
+  readonly type: 'failure';
+  readonly code: ErrorCode;
+  /** A sentence for a person: what was wrong and what to do instead. */
+  readonly detail: string;
+  /** More headers, as name, value, name, value. */
+  readonly headers?: readonly string[];
+  readonly partition?: number;
+  readonly leader?: string;
+  readonly revision?: number;
+  readonly stalled?: true;
+  /** Set where the table's word for `code` is not this request's. */
+  readonly outcome?: Outcome;
+  readonly retryable?: boolean;
+}
+
+export type FailureDetails = Omit<Failure, 'type' | 'code' | 'detail'>;
+
+export function failure(code: ErrorCode, detail: string, details?: FailureDetails): Failure {
+  return { type: 'failure', code, detail, ...details };
+}
+
+const temporaryCodes: readonly ErrorCode[] = [
+  'backup_failed',
+  'overloaded',
+  'no_leader',
+  'auth_unavailable',
+  'restoring',
+];
+
+/** Renders a refusal of the service. */
+export function refusalFailure({ code, detail, retryAfterS = 1 }: Refusal): Failure {
+  if (code === 'unauthenticated')
+    return failure(code, detail, { headers: ['WWW-Authenticate', 'Bearer realm="flotilla"'] });
+  const isTemporary = temporaryCodes.includes(code);
+  return failure(code, detail, isTemporary ? { headers: ['Retry-After', String(retryAfterS)] } : undefined);
+}

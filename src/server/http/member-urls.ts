@@ -1,0 +1,23 @@
+/**
+ * Presents members' URLs with the scheme of the request. Member records keep the URL that a node joined with, and the
+ * bootstrap list can never change, so a cluster that moved to TLS still stores http:// URLs. Rewriting them on the way
+ * out also lets plaintext and TLS clients each stay on their own scheme while `tls.http` is `optional`.
+ */
+import { withScheme } from '../../base/url-scheme.ts';
+import type { ClusterStatus } from '../../cluster/admin/status-types.ts';
+import { isTls } from '../../network/sockets/listen.ts';
+import { isRefusal, type Refusal } from '../service/refusal.ts';
+import type { FrontContext } from './front-context.ts';
+import type { Exchange } from './server/exchange.ts';
+
+export function memberUrl({ config }: FrontContext, exchange: Exchange, url: string): string {
+  // An https:// URL of a node without TLS belongs to a proxy.
+  if (config.tls.http === 'off') return url;
+  return withScheme(url, isTls(exchange.connection.socket) ? 'https' : 'http');
+}
+
+export async function clusterStatusFor(context: FrontContext, exchange: Exchange): Promise<ClusterStatus | Refusal> {
+  const status = await context.admin.clusterStatus(exchange.principal);
+  if (isRefusal(status)) return status;
+  return { ...status, nodes: status.nodes.map((node) => ({ ...node, http: memberUrl(context, exchange, node.http) })) };
+}

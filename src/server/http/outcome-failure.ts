@@ -1,0 +1,116 @@
+/** What a request came to, where it is no success, as a problem. */
+import { assert, unreachable } from '../../base/assert.ts';
+import type { KvOutcome } from '../../cluster/routing/requests.ts';
+import type { KeyOutcome } from '../service/kv-service.ts';
+import { lockedDetailOf } from '../service/refusal.ts';
+import { failure, refusalFailure, type Failure } from './failure.ts';
+
+const retryAfter = ['Retry-After', '1'] as const;
+const restoringDetail =
+  'The cluster is being restored from a backup. Retry when that has finished. If the restore was interrupted, an ' +
+  'administrator must run "flotilla restore" again, or "flotilla restore --abort".';
+
+/** `target` is the raw path and query, which a redirect repeats. */
+export function outcomeFailure(outcome: KeyOutcome, kind: 'read' | 'write', target: string): Failure {
+  switch (outcome.type) {
+    case 'refused':
+      return refusalFailure(outcome);
+    case 'not_leader':
+      return notLeader(outcome, target);
+    case 'no_leader':
+    case 'partition_stopped':
+    case 'disk_full':
+      return unavailable(outcome.type, outcome.detail, outcome.partition);
+    case 'conflict': {
+      // Clients of the first release retry reads only on the codes that they know.
+      const code = kind === 'read' ? 'no_leader' : 'txn_conflict';
+      const locked = unavailable(code, lockedDetailOf(outcome.key), outcome.partition);
+      return outcome.stalled === true ? { ...locked, stalled: true } : locked;
+    }
+    case 'restoring':
+      return unavailable(outcome.type, restoringDetail, outcome.partition);
+    case 'overloaded':
+      return overloaded(outcome);
+    case 'shutting_down':
+      return failure('shutting_down', 'This node is shutting down. Try another node.', { headers: retryAfter });
+    case 'unknown':
+      // A read changes nothing, so nothing about it can be in doubt: it found no leader in time.
+      if (kind === 'read') return unavailable('no_leader', outcome.detail, outcome.partition);
+      return unknownOutcome(outcome);
+    case 'in_progress':
+      if (kind === 'read') return unavailable('no_leader', outcome.detail, outcome.partition);
+      return failure(
+        'request_in_progress',
+        `An earlier request with this Idempotency-Key is still in progress: ${outcome.detail}`,
+        {
+          partition: outcome.partition,
+          headers: ['Flotilla-Partition', String(outcome.partition), ...retryAfter],
+        },
+      );
+    case 'too_stale':
+      return unavailable(outcome.type, outcome.detail, outcome.partition);
+    case 'value':
+    case 'stale_value':
+    case 'values':
+    case 'point':
+    case 'done':
+      assert(false, () => `unexpected outcome ${outcome.type} for a ${kind}`);
+      break;
+    default:
+      return unreachable(outcome);
+  }
+}
+
+function notLeader(outcome: Extract<KvOutcome, { type: 'not_leader' }>, target: string): Failure {
+  const { hint, http, partition } = outcome;
+  return failure(
+    'not_leader',
+    `The leader for this key is ${hint.nodeId}. Follow the redirect (curl -L), or add ?route=forward.`,
+    {
+      partition,
+      leader: hint.nodeId,
+      headers: [
+        'Location',
+        `${http}${target}`,
+        'Flotilla-Leader',
+        hint.nodeId,
+        'Flotilla-Partition',
+        String(partition),
+        'Flotilla-Term',
+        String(hint.term),
+      ],
+    },
+  );
+}
+
+export function unknownOutcome({
+  partition,
+  detail,
+}: {
+  readonly partition: number;
+  readonly detail: string;
+}): Failure {
+  return failure('outcome_unknown', detail, { partition, headers: ['Flotilla-Partition', String(partition)] });
+}
+
+/** By then what is in line now is done; in whole seconds, as HTTP has it. */
+export function overloaded({ partition, detail, retryAfterMs }: Extract<KvOutcome, { type: 'overloaded' }>): Failure {
+  const seconds = Math.max(1, Math.ceil(retryAfterMs / 1000));
+  const headers = ['Flotilla-Partition', String(partition), 'Retry-After', String(seconds)];
+  return failure('overloaded', detail, { partition, headers });
+}
+
+export function unavailable(
+  code:
+    | 'no_leader'
+    | 'too_stale'
+    | 'leader_not_moved'
+    | 'partition_stopped'
+    | 'disk_full'
+    | 'restoring'
+    | 'txn_conflict',
+  detail: string,
+  partition: number,
+): Failure {
+  return failure(code, detail, { partition, headers: ['Flotilla-Partition', String(partition), ...retryAfter] });
+}

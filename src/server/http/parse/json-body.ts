@@ -1,0 +1,148 @@
+/** A request's JSON body: read, parsed and checked against its schema, or refused with a word on what to send instead. */
+import { Ajv, type ErrorObject, type Options, type ValidateFunction } from 'ajv';
+import { requestSchemas, type RequestBodies } from '../../../api/schemas.ts';
+import type { Config } from '../../../config/config.ts';
+import { readBody, type BodyResult } from './body.ts';
+import type { Exchange } from '../server/exchange.ts';
+import { failure, type Failure } from '../failure.ts';
+import { checkJsonLimits } from './json-limits.ts';
+import type { RequestMemory } from '../../service/memory-budget.ts';
+
+/** `aborted`: the client went away before the body was whole. */
+export type JsonResult<T> = { readonly type: 'json'; readonly value: T } | { readonly type: 'aborted' } | Failure;
+
+/** What our request schemas are written for. (What is required in one of several ways stands beside the properties, not among them.) */
+export const schemaOptions = {
+  strict: true,
+  strictRequired: false,
+  allowUnionTypes: true,
+  discriminator: true,
+} as const satisfies Options;
+// Validation stops at the first error, so a body full of errors costs no more than another. Schemas are compiled on
+// first use and checked by a test, to keep startup short. Compiling blocks the Raft groups, and the optimizer would
+// double that time without making validation faster. `verbose` gives errors their schema's description.
+const ajv = new Ajv({ ...schemaOptions, meta: false, validateSchema: false, verbose: true, code: { optimize: false } });
+const validators = new Map<keyof RequestBodies, ValidateFunction>();
+
+function validatorOf<Name extends keyof RequestBodies>(name: Name): ValidateFunction<RequestBodies[Name]> {
+  const validate = validators.get(name) ?? ajv.compile(requestSchemas[name]);
+  validators.set(name, validate);
+  return validate as ValidateFunction<RequestBodies[Name]>;
+}
+
+export async function readJson<Name extends keyof RequestBodies>(
+  exchange: Exchange,
+  name: Name,
+  limits: Pick<Config['limits'], 'jsonBytesMax'>,
+  memory: RequestMemory,
+): Promise<JsonResult<RequestBodies[Name]>> {
+  const body = await readJsonBytes(exchange, limits, memory);
+  return body.type === 'body' ? parseJson(name, body.bytes) : body;
+}
+
+/** The first half of `readJson`, for who needs the text as well. */
+export function readJsonBytes(
+  exchange: Exchange,
+  limits: Pick<Config['limits'], 'jsonBytesMax'>,
+  memory: RequestMemory,
+): BodyResult | Promise<BodyResult> {
+  return checkHeaders(exchange) ?? readBody(exchange, limits.jsonBytesMax, memory);
+}
+
+/** The second half of `readJson`. For `storedBytesMax` see `checkJsonLimits`. */
+export function parseJson<Name extends keyof RequestBodies>(
+  name: Name,
+  bytes: Buffer,
+  storedBytesMax?: number,
+): { readonly type: 'json'; readonly value: RequestBodies[Name] } | Failure {
+  const parsed = checkJsonLimits(bytes, storedBytesMax) ?? parse(bytes);
+  if (parsed.type === 'failure') return parsed;
+  const validate = validatorOf(name);
+  const { value } = parsed;
+  if (validate(value)) return { type: 'json', value };
+  return failure('invalid_request', mistake(validate.errors?.[0]));
+}
+
+/**
+ * What clients send when the user sets no type: nothing, the default of `curl -d`, the default of `fetch`. Browsers
+ * send these across sites without a preflight; the gate refuses such requests by their origin.
+ */
+const defaultMediaTypes = ['', 'application/x-www-form-urlencoded', 'text/plain'];
+
+function checkHeaders({ request: { headers } }: Exchange): Failure | undefined {
+  const mediaType = headers['content-type']?.split(';')[0]?.trim().toLowerCase() ?? '';
+  if (!/^application\/(?:.+\+)?json$/.test(mediaType) && !defaultMediaTypes.includes(mediaType)) {
+    return failure('unsupported_media_type', 'Send JSON, with the header Content-Type: application/json.');
+  }
+  const encoding = headers['content-encoding'];
+  if (encoding === undefined || encoding.toLowerCase() === 'identity') return undefined;
+  return failure('unsupported_media_type', 'Content-Encoding is not supported. Send uncompressed JSON.');
+}
+
+const utf8 = new TextDecoder('utf-8', { fatal: true });
+
+function parse(bytes: Buffer): { readonly type: 'parsed'; readonly value: unknown } | Failure {
+  if (bytes.length === 0) return failure('invalid_request', 'The body is empty; JSON was expected.');
+  try {
+    return { type: 'parsed', value: JSON.parse(utf8.decode(bytes)) };
+  } catch (error) {
+    // What is no UTF-8 says so in its message, too.
+    return failure('invalid_request', `The body is not JSON: ${(error as Error).message}.`);
+  }
+}
+
+/** Names the field and what is wrong with it. */
+function mistake(error: ErrorObject | undefined): string {
+  if (error === undefined) return "The body does not match this route's schema. See /docs.";
+  const path = dotted(error.instancePath);
+  const described = error.parentSchema?.['description'] as string | undefined;
+  const within = (name: unknown): string => shortened(path === '' ? String(name) : `${path}.${String(name)}`);
+  switch (error.keyword) {
+    case 'required':
+      return `Missing required field: ${within(error.params['missingProperty'])}.`;
+    case 'additionalProperties': {
+      const unknown = `Unknown field: ${within(error.params['additionalProperty'])}.`;
+      return described === undefined ? unknown : `${unknown} ${described}`;
+    }
+    case 'discriminator':
+      return `${within('op')} must be "get", "put", "delete", "increment" or "touch".${operationHint(error.params['tagValue'])}`;
+    case 'oneOf': {
+      // Reported first only when both fields of a pair such as key and keyBase64 are present.
+      const fields = (error.schema as { required: string[] }[]).flatMap(({ required }) => required);
+      return `${path === '' ? 'The body' : path} must have ${fields.join(' or ')}, not both.`;
+    }
+    case 'pattern':
+      return `${path === '' ? 'The body' : path} must ${described === undefined ? 'match the required format' : `be ${described}`}.`;
+    default:
+      return `${path === '' ? 'The body' : path} ${error.message ?? 'is not valid'}.`;
+  }
+}
+
+const operationSynonyms = {
+  get: /^(?:get|read)$/i,
+  put: /^(?:put|set|write)$/i,
+  delete: /^(?:delete|del|remove|rm)$/i,
+  increment: /^(?:increment|incr|incrby|inc|add)$/i,
+  touch: /^(?:touch|expire|renew)$/i,
+};
+
+function operationHint(sent: unknown): string {
+  if (typeof sent !== 'string') return '';
+  const meant = Object.entries(operationSynonyms).find(([, synonyms]) => synonyms.test(sent))?.[0];
+  return meant === undefined ? '' : ` Use "${meant}" instead of "${sent}".`;
+}
+
+/** A name that the client made up may be as long as its body. */
+function shortened(path: string): string {
+  return path.length <= shownCharactersMax ? path : `${path.slice(0, shownCharactersMax)}…`;
+}
+
+const shownCharactersMax = 100;
+
+/** `/ops/0/key` is written `ops[0].key`. */
+function dotted(instancePath: string): string {
+  return instancePath
+    .slice(1)
+    .replaceAll(/\/([0-9]+)(?=\/|$)/g, '[$1]')
+    .replaceAll('/', '.');
+}

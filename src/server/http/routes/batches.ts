@@ -1,0 +1,108 @@
+/**
+ * Several independent batches or transactions in one request. The response has one line for each, sent when it completes,
+ * so a stalled partition delays only its own. The client sends concurrent calls this way.
+ */
+import { problem } from '../../../api/errors.ts';
+import { operationsMax } from '../../../api/limits.ts';
+import type { JsonBatch } from '../../../api/schemas.ts';
+import type { RequestContext } from '../../service/context.ts';
+import type { RequestMemory } from '../../service/memory-budget.ts';
+import { countBatched } from '../batch-metrics.ts';
+import { failure, type Failure } from '../failure.ts';
+import type { FrontContext } from '../front-context.ts';
+import { readJson } from '../parse/json-body.ts';
+import { parseRequestOptions } from '../parse/key-options.ts';
+import type { AnswerStream } from '../server/answer-stream.ts';
+import type { Exchange } from '../server/exchange.ts';
+import { runJsonBatch } from './batch.ts';
+import type { Route } from './route.ts';
+import { runJsonTransaction } from './transaction.ts';
+
+export const batchesRoute: Route = {
+  path: '/v1/batches',
+  access: 'token',
+  operation: 'batches',
+  methods: ['POST'],
+  answer: answerBatches,
+};
+
+async function answerBatches(
+  context: FrontContext,
+  exchange: Exchange,
+  _: string,
+  memory: RequestMemory,
+): Promise<void> {
+  const options = parseRequestOptions(exchange, context.config);
+  if (options.type === 'failure') return exchange.problem(options);
+  if (options.idempotencyKey !== undefined) {
+    const detail = 'This route does not take an Idempotency-Key header. Set idempotencyKey on each batch.';
+    return exchange.problem(failure('invalid_request', detail));
+  }
+  const body = await readJson(exchange, 'batches', context.config.limits, memory);
+  if (body.type === 'aborted') return exchange.abandon();
+  if (body.type === 'failure') return exchange.problem(body);
+  const { batches } = body.value;
+  const refused = checkLimits(batches);
+  if (refused !== undefined) return exchange.problem(refused);
+
+  const lines = new Lines(exchange, batches.length);
+  const run = async (one: JsonBatch, batch: number): Promise<void> => {
+    const request: RequestContext = { ...options, idempotencyKey: one.idempotencyKey, route: 'forward' };
+    const done = await ('ops' in one
+      ? runJsonBatch(context, exchange, { ops: one.ops, request, memory })
+      : runJsonTransaction({ context, exchange }, one.txn, request));
+    const error = done.type === 'failure' ? done.code : undefined;
+    if ('txn' in one) countBatched(context, 'txn', error);
+    else if (error !== undefined) for (const { op } of one.ops) countBatched(context, op, error);
+    if (done.type === 'failure') lines.add({ batch, error: problem({ ...done, requestId: exchange.requestId() }) });
+    else if (done.type === 'results') lines.add({ batch, servedBy: done.servedBy, results: done.results });
+    else lines.add({ batch, servedBy: done.servedBy, ...done.body });
+  };
+  await Promise.all(batches.map(run));
+}
+
+/** The values that a transaction reads are not reserved in the memory budget, so many of them could exhaust it. */
+function checkLimits(batches: readonly JsonBatch[]): Failure | undefined {
+  let count = 0;
+  for (const [index, batch] of batches.entries()) {
+    const operations = 'ops' in batch ? batch.ops : [...(batch.txn.then ?? []), ...(batch.txn.else ?? [])];
+    if ('txn' in batch && operations.some(({ op }) => op === 'get')) {
+      return failure('invalid_request', `batches[${index}].txn cannot contain a get. Send it to /v1/txn.`);
+    }
+    count += operations.length + ('txn' in batch ? (batch.txn.compare?.length ?? 0) : 0);
+  }
+  if (count <= operationsMax) return undefined;
+  const detail = `The batches of one request may have at most ${operationsMax} operations and comparisons in total.`;
+  return failure('invalid_request', detail);
+}
+
+const contentType = ['Content-Type', 'application/x-ndjson', 'Cache-Control', 'no-store'] as const;
+
+/** Writes the lines of one event loop turn together. Partitions that share a leader tend to complete together. */
+class Lines {
+  readonly #exchange: Exchange;
+  #stream: AnswerStream | undefined;
+  #unsent = '';
+  #missing: number;
+
+  constructor(exchange: Exchange, count: number) {
+    this.#exchange = exchange;
+    this.#missing = count;
+  }
+
+  add(line: object): void {
+    this.#missing -= 1;
+    if (this.#unsent === '' && this.#missing > 0) setImmediate(() => this.#flush());
+    this.#unsent += `${JSON.stringify(line)}\n`;
+    if (this.#missing === 0) this.#flush();
+  }
+
+  #flush(): void {
+    const [exchange, text] = [this.#exchange, this.#unsent];
+    this.#unsent = '';
+    if (text === '' || exchange.answered) return;
+    if (this.#missing > 0) (this.#stream ??= exchange.stream([...contentType])).send(text);
+    else if (this.#stream === undefined) exchange.answer(200, [...contentType], text);
+    else this.#stream.end(text);
+  }
+}

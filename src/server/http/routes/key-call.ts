@@ -1,0 +1,93 @@
+/** What all requests for one key have in common. */
+import { formatETag } from '../../../api/etag.ts';
+import { AssertionError } from '../../../base/assert.ts';
+import type { Origin } from '../../../cluster/routing/requests.ts';
+import type { Version } from '../../../core/kv/types.ts';
+import type { Caller, KeyOutcome } from '../../service/kv-service.ts';
+import type { Exchange } from '../server/exchange.ts';
+import { failure, type Failure } from '../failure.ts';
+import type { FrontContext } from '../front-context.ts';
+import type { KeyOptions } from '../parse/key-options.ts';
+import { memberUrl } from '../member-urls.ts';
+import { outcomeFailure } from '../outcome-failure.ts';
+import { originForm } from '../parse/target.ts';
+
+export interface Call {
+  readonly context: FrontContext;
+  readonly exchange: Exchange;
+}
+
+export interface KeyCall extends Call {
+  readonly key: Buffer;
+  readonly options: KeyOptions;
+}
+
+/** Passes the outcome of a single-key operation to `respond`, and turns an exception into a 500. */
+export function callerOf(call: KeyCall, respond: (call: KeyCall, outcome: KeyOutcome) => void): Caller {
+  const fail = (error: unknown): void => failed(call, error);
+  const answer = (outcome: KeyOutcome): void => {
+    try {
+      respond(call, outcome);
+    } catch (error) {
+      fail(error);
+    }
+  };
+  return { answer, fail };
+}
+
+/** A bug or broken I/O below: logged, and answered as such. A broken assertion stops the process. */
+export function failed({ context, exchange }: Call, error: unknown): void {
+  if (error instanceof AssertionError) throw error;
+  context.logger.error({ err: error, method: exchange.request.method }, 'request failed with an internal error');
+  if (exchange.answered) return exchange.breakOff();
+  const detail = "An internal error occurred. See this node's log for details.";
+  exchange.problem(failure('internal_error', detail, { outcome: exchange.safe ? 'not_applied' : 'unknown' }));
+}
+
+export function refuse(call: Call, outcome: KeyOutcome): void {
+  call.exchange.problem(callFailure(call, outcome));
+}
+
+export function callFailure({ context, exchange }: Call, outcome: KeyOutcome): Failure {
+  const kind = exchange.safe ? 'read' : 'write';
+  const shown =
+    outcome.type === 'not_leader' ? { ...outcome, http: memberUrl(context, exchange, outcome.http) } : outcome;
+  return outcomeFailure(shown, kind, originForm(exchange.request.url ?? ''));
+}
+
+/** 404. `headers`: name, value, name, value. */
+export function refuseAbsent(call: Call, origin: Origin, headers: readonly string[]): void {
+  const { partition } = origin;
+  const details = { partition, headers: [...originHeaders(call, origin), ...headers] };
+  call.exchange.problem(failure('key_not_found', 'The key does not exist.', details));
+}
+
+/** 412, with what the key is now: nothing of it when it is absent. */
+export function refuseCondition(
+  call: Call,
+  origin: Origin,
+  { current, headers }: { readonly current: Version | undefined; readonly headers: readonly string[] },
+): void {
+  const all = [...originHeaders(call, origin), ...headers];
+  const { partition } = origin;
+  if (current === undefined) {
+    const detail = 'Precondition failed: the key does not exist.';
+    return call.exchange.problem(failure('precondition_failed', detail, { partition, headers: all }));
+  }
+  const { incarnation, revision } = current;
+  const etag = formatETag(incarnation, revision);
+  const detail = `Precondition failed: the key's ETag is ${etag}. Read the key again before retrying.`;
+  all.push('ETag', etag);
+  call.exchange.problem(failure('precondition_failed', detail, { partition, revision, headers: all }));
+}
+
+export function originHeaders(call: Call, origin: Origin): string[] {
+  const headers = ['Flotilla-Partition', String(origin.partition), 'Flotilla-Term', String(origin.term)];
+  if (origin.nodeId !== call.context.admin.nodeId) headers.push('Flotilla-Leader', origin.nodeId);
+  return headers;
+}
+
+/** A due time of the log as a time of day, ISO 8601 with milliseconds. What is due stays due: the past is shown as it is. */
+export function timeOfDay(call: Call, expiresAt: number, logTime: number): string {
+  return call.context.kv.expiryOf(expiresAt, logTime).toISOString();
+}

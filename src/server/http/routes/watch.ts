@@ -1,0 +1,141 @@
+/** The routes that start a watch or return a cursor. */
+import { problem } from '../../../api/errors.ts';
+import type { WatchEnd, WatchSink } from '../../service/watch/watcher.ts';
+import type { WatchOutcome } from '../../service/watch/hub.ts';
+import type { Refusal } from '../../service/refusal.ts';
+import type { Exchange } from '../server/exchange.ts';
+import { failure, refusalFailure, type Failure } from '../failure.ts';
+import type { FrontContext } from '../front-context.ts';
+import { outcomeFailure } from '../outcome-failure.ts';
+import { plainContext } from '../parse/key-options.ts';
+import { splitTarget } from '../parse/target.ts';
+import { parseWatch } from '../parse/watch-query.ts';
+import { eventStream, ndjson, refuse } from '../watch-resume.ts';
+import { asEvents, asLines, SharedBodies, sinkOf } from '../watch-sink.ts';
+import type { Route } from './route.ts';
+
+export const watchRoute: Route = {
+  path: '/v1/watch',
+  access: 'token',
+  operation: 'watch',
+  methods: ['GET'],
+  answer: answerWatch,
+};
+
+export const watchCursorRoute: Route = {
+  path: '/v1/watch/cursor',
+  access: 'token',
+  operation: 'watch',
+  methods: ['GET'],
+  answer: answerCursor,
+};
+
+/** Returns the first bookmark of a watch that would start now. */
+async function answerCursor({ kv, config }: FrontContext, exchange: Exchange): Promise<void> {
+  const { headers, url = '' } = exchange.request;
+  const call = parseWatch({ headers, query: splitTarget(url).query }, config.limits);
+  if (call.type === 'failure') return exchange.problem(call);
+  const { target, from, timeoutMs } = call;
+  if (from !== undefined) {
+    return exchange.problem(failure('invalid_request', 'This route returns a new cursor. To resume, use /v1/watch.'));
+  }
+  if (call.initial) {
+    return exchange.problem(
+      failure('invalid_request', 'This route returns only a cursor. For initial, use /v1/watch.'),
+    );
+  }
+  const begin = (): WatchSink => ({
+    bookmark: (cursor) => exchange.json(200, { cursor }),
+    end: (end) => exchange.problem(failureOf(end)),
+    event: () => undefined,
+    synced: () => undefined,
+    queuedBytes: () => 0,
+    drained: () => Promise.resolve(),
+  });
+  const outcome = await kv.watch({ target, from, begin, cursorOnly: true }, plainContext(exchange, timeoutMs));
+  if (outcome.type !== 'watching') exchange.problem(refusalOf(outcome));
+}
+
+async function answerWatch(context: FrontContext, exchange: Exchange): Promise<void> {
+  const { kv, config } = context;
+  const { headers, url = '' } = exchange.request;
+  const call = parseWatch({ headers, query: splitTarget(url).query }, config.limits);
+  if (call.type === 'failure') return exchange.problem(call);
+  const format = headers.accept?.includes(ndjson) === true ? asLines : asEvents;
+  const { target, from, initial, timeoutMs } = call;
+  const { connection } = exchange;
+  // What comes behind it on the connection would wait for its end.
+  connection.closing = true;
+  const begin = (): WatchSink => {
+    const type = format === asLines ? ndjson : eventStream;
+    // Proxies are not to gather it, nor to keep it.
+    const stream = exchange.stream([
+      'Content-Type',
+      type,
+      'Cache-Control',
+      'no-store',
+      'X-Accel-Buffering',
+      'no',
+      'Vary',
+      'Accept',
+    ]);
+    exchange.detach();
+    // Its client knows that it has begun, whatever comes first and when.
+    exchange.node.response.flushHeaders();
+    if (format === asEvents) stream.send(`retry: ${retryMs}\n\n`);
+    const requestId = exchange.requestId();
+    const problemOf = (end: WatchEnd): object => problem({ ...failureOf(end), requestId });
+    return sinkOf({ exchange, stream, format, bodies: bodiesOf(context), problemOf });
+  };
+  const outcome = await kv.watch({ target, from, initial, begin }, plainContext(exchange, timeoutMs));
+  if (outcome.type !== 'watching') return refuse(context, exchange, refusalOf(outcome));
+  connection.whenClosed(outcome.close);
+}
+
+/** How long a browser waits before it reconnects. */
+const retryMs = 500;
+
+const bodiesByNode = new WeakMap<FrontContext, SharedBodies>();
+
+function bodiesOf(context: FrontContext): SharedBodies {
+  const bodies = bodiesByNode.get(context) ?? new SharedBodies();
+  bodiesByNode.set(context, bodies);
+  return bodies;
+}
+
+function refusalOf(outcome: Exclude<WatchOutcome, { type: 'watching' }> | Refusal): Failure {
+  switch (outcome.type) {
+    case 'too_old':
+      return expired(outcome.detail);
+    case 'refused':
+      return refusalFailure(outcome);
+    case 'bad_cursor':
+      return failure('invalid_request', `Invalid cursor: ${outcome.detail}.`);
+    case 'too_many':
+      return failure('overloaded', `${outcome.detail}.`, { headers: ['Retry-After', '1'] });
+    case 'failed':
+      return outcomeFailure(outcome.outcome, 'read', '');
+  }
+}
+
+function expired(detail: string): Failure {
+  return failure(
+    'cursor_expired',
+    `The changes after this cursor are no longer available: ${detail}. ` +
+      'Discard your copy and watch with initial=true, or take a new cursor (GET /v1/watch/cursor), read the keys, ' +
+      'then watch from that cursor.',
+  );
+}
+
+function failureOf(end: WatchEnd): Failure {
+  switch (end.type) {
+    case 'too_old':
+    case 'refused':
+    case 'failed':
+      return refusalOf(end);
+    case 'no_contact':
+      return failure('no_leader', `${end.detail}. Resume on another node.`);
+    case 'shutting_down':
+      return failure('shutting_down', 'This node is shutting down. Resume on another node.');
+  }
+}

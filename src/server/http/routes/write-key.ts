@@ -1,0 +1,157 @@
+/** PUT and DELETE of one key. */
+import { formatETag } from '../../../api/etag.ts';
+import type { KvOutcome } from '../../../cluster/routing/requests.ts';
+import type { DeleteOperation } from '../../../core/kv/commands/delete.ts';
+import type { PutOperation } from '../../../core/kv/commands/put.ts';
+import { checkDeclaredBody, readBody, type BodyResult } from '../parse/body.ts';
+import { storedContentType } from '../parse/content-type.ts';
+import type { Exchange } from '../server/exchange.ts';
+import { failure, refusalFailure, type Failure } from '../failure.ts';
+import {
+  callerOf,
+  callFailure,
+  failed,
+  originHeaders,
+  refuse,
+  refuseAbsent,
+  refuseCondition,
+  timeOfDay,
+  type Call,
+  type KeyCall,
+} from './key-call.ts';
+import { keyInJson } from '../parse/key.ts';
+import { freeBytesPerRequest, RequestMemory } from '../../service/memory-budget.ts';
+import { rejections, sessionExpired } from '../../service/refusal.ts';
+import type { KeyOutcome } from '../../service/kv-service.ts';
+import { releaseWhenSent } from '../response-memory.ts';
+
+type WriteOutcome = Extract<KvOutcome, { type: 'done' }>;
+
+/** Answers the exchange, now or later. */
+export function putKey(call: KeyCall): void {
+  const { exchange, context, key } = call;
+  const { limits } = context.config;
+  const contentType = storedContentType(exchange.request.headers['content-type'], limits.contentTypeBytesMax);
+  if (typeof contentType !== 'string') return exchange.problem(contentType);
+  const encoding = exchange.request.headers['content-encoding'];
+  if (encoding !== undefined && encoding.toLowerCase() !== 'identity') {
+    const detail = 'Content-Encoding is not supported. Omit it, or name the encoding in Content-Type.';
+    return exchange.problem(failure('unsupported_media_type', detail));
+  }
+  // Before its body is read: what is refused by the thousand has to cost little.
+  const refusal = context.kv.writeRefusal(key);
+  if (refusal !== undefined) {
+    // Who could never be served is told that instead: to ask again later is of no use.
+    const never = checkDeclaredBody(exchange, limits.valueBytesMax);
+    return never === undefined ? refuse(call, refusal) : exchange.problem(never);
+  }
+  if (mayBeLarge(exchange)) {
+    putLarge(call, contentType).catch((error: unknown) => failed(call, error));
+    return;
+  }
+  // A body that is still on its way is waited for.
+  const reading = readBody(exchange, limits.valueBytesMax);
+  if (!(reading instanceof Promise)) return putBody(call, contentType, reading);
+  reading.then((body) => putBody(call, contentType, body)).catch((error: unknown) => failed(call, error));
+}
+
+function mayBeLarge({ body, request: { headers } }: Exchange): boolean {
+  // The fast path takes only bodies that arrived in one read with their headers.
+  if (body !== undefined) return false;
+  return headers['transfer-encoding'] !== undefined || Number(headers['content-length']) > freeBytesPerRequest;
+}
+
+/** Counts the body against the node's memory budget until the write has finished. */
+async function putLarge(call: KeyCall, contentType: string): Promise<void> {
+  const { exchange, context } = call;
+  const memory = new RequestMemory(context.kv.memory);
+  try {
+    const body = await readBody(exchange, context.config.limits.valueBytesMax, memory, 1);
+    if (body.type === 'aborted') return exchange.abandon();
+    if (body.type === 'failure') return exchange.problem(body);
+    answerPut(call, await write(call, putOperation(call, contentType, body.bytes)));
+  } finally {
+    releaseWhenSent(memory, exchange);
+  }
+}
+
+function putBody(call: KeyCall, contentType: string, body: BodyResult): void {
+  if (body.type === 'aborted') return call.exchange.abandon();
+  if (body.type === 'failure') return call.exchange.problem(body);
+  // The deadline starts only now. A slow upload has its own limit, `receiveTimeoutMs`.
+  call.context.kv.write(putOperation(call, contentType, body.bytes), call.options, callerOf(call, answerPut));
+}
+
+function putOperation(call: KeyCall, contentType: string, value: Buffer): PutOperation {
+  const { ttlMs, keepTtl, lease, conditions } = call.options;
+  const plain = { type: 'put', key: call.key, value, contentType, ttlMs, conditions } as const;
+  const operation = lease === undefined ? plain : { ...plain, lease };
+  return keepTtl ? { ...operation, keepTtl } : operation;
+}
+
+function answerPut(call: KeyCall, outcome: KeyOutcome): void {
+  if (outcome.type !== 'done' || outcome.result.type !== 'put') return refuseWrite(call, outcome);
+  const { revision, incarnation, created, expiresAt } = outcome.result;
+  const headers = writtenHeaders(call, outcome);
+  headers.push('ETag', formatETag(incarnation, revision));
+  const { partition } = outcome.origin;
+  const due = expiresAt === 0 ? undefined : timeOfDay(call, expiresAt, outcome.logTime);
+  // Field by field: to spread two objects into the body cost as much as all else about the answer.
+  const { key, keyBase64 } = keyInJson(call.key);
+  const body = { key, keyBase64, revision, partition, created, expiresAt: due };
+  call.exchange.json(created ? 201 : 200, body, headers);
+}
+
+/** Answers the exchange, later. */
+export function deleteKey(call: KeyCall): void {
+  const { context, key, options } = call;
+  context.kv.write({ type: 'delete', key, conditions: options.conditions }, options, callerOf(call, answerDelete));
+}
+
+function answerDelete(call: KeyCall, outcome: KeyOutcome): void {
+  if (outcome.type !== 'done' || outcome.result.type !== 'deleted') return refuseWrite(call, outcome);
+  const { revision } = outcome.result;
+  const body = { ...keyInJson(call.key), revision, deleted: true };
+  call.exchange.json(200, body, writtenHeaders(call, outcome));
+}
+
+/** A write as a promise, for the handlers outside the hot path. */
+export function write({ context, options }: KeyCall, operation: PutOperation | DeleteOperation): Promise<KeyOutcome> {
+  return new Promise((answer, fail) => context.kv.write(operation, options, { answer, fail }));
+}
+
+/** Responds to a write that did not succeed. */
+export function refuseWrite(call: Call, outcome: KeyOutcome): void {
+  if (outcome.type !== 'done') return refuse(call, outcome);
+  const { result, origin } = outcome;
+  if (result.type === 'not_found') return refuseAbsent(call, origin, replayedHeader(outcome));
+  if (result.type !== 'condition_failed') return call.exchange.problem(writeFailure(call, outcome));
+  refuseCondition(call, origin, { current: result.current, headers: replayedHeader(outcome) });
+}
+
+/** The failures that any kind of write can have. */
+export function writeFailure(call: Call, outcome: KeyOutcome): Failure {
+  if (outcome.type !== 'done') return callFailure(call, outcome);
+  const { result, origin } = outcome;
+  const { partition } = origin;
+  switch (result.type) {
+    case 'rejected':
+      return { ...refusalFailure(rejections[result.reason]), partition, headers: writtenHeaders(call, outcome) };
+    case 'session_expired':
+      return callFailure(call, sessionExpired);
+    case 'key_reused': {
+      const detail = 'This Idempotency-Key was already used for a different request. Use a new key for each request.';
+      return failure('idempotency_key_reused', detail, { partition, headers: originHeaders(call, origin) });
+    }
+    default:
+      return callFailure(call, outcome);
+  }
+}
+
+export function writtenHeaders(call: Call, outcome: WriteOutcome): string[] {
+  return [...originHeaders(call, outcome.origin), ...replayedHeader(outcome)];
+}
+
+function replayedHeader({ replayed }: WriteOutcome): string[] {
+  return replayed ? ['Idempotency-Replayed', 'true'] : [];
+}

@@ -1,0 +1,95 @@
+/** What every request passes before any route sees it, whichever way in it takes. */
+import type { Config } from '../../../config/config.ts';
+import type { Refusal } from '../../service/refusal.ts';
+import type { RequestHead } from './carrier.ts';
+import { isCrossSite } from './cross-site.ts';
+import type { Exchange } from './exchange.ts';
+import { failure, refusalFailure, type Failure } from '../failure.ts';
+import { cursorInUrl } from '../watch-resume.ts';
+
+export interface Load {
+  readonly draining: boolean;
+  /** The verdict of the service's load shedder. */
+  readonly overload: Refusal | undefined;
+  /** In flight, including the new one. */
+  readonly requests: number;
+}
+
+const monitoringUrl = /^\/(?:livez|readyz|metrics)\/?(?:\?|$)/;
+const renewalUrl = /^\/v1\/leases\/(?:[^/?]+\/)?keepalive(?:\?|$)/;
+
+/** Sheds load on arrival. Health checks and metrics are exempt, so that a busy or draining node does not look dead. */
+export function checkAdmission(limits: Config['limits'], exchange: Exchange, load: Load): Failure | undefined {
+  const refusal = checkLoad(limits, exchange, load);
+  return refusal === undefined || monitoringUrl.test(exchange.request.url ?? '') ? undefined : refusal;
+}
+
+function checkLoad(limits: Config['limits'], exchange: Exchange, load: Load): Failure | undefined {
+  if (load.draining) {
+    return failure('shutting_down', 'This node is shutting down. Try another node.', { headers: ['Retry-After', '1'] });
+  }
+  if (load.overload !== undefined) {
+    // Shedding renewals would cost clients their leases and locks, so they have a reserve of their own.
+    const { method, url = '' } = exchange.request;
+    const isReserved = method === 'POST' && renewalUrl.test(url) && load.requests <= 2 * limits.requestsMax;
+    if (!isReserved) return refusalFailure(load.overload);
+  }
+  if (exchange.connection.unanswered >= limits.pipelinedRequestsMax) {
+    return overloaded(
+      `More than ${limits.pipelinedRequestsMax} requests are pipelined on this connection. Send fewer at once.`,
+    );
+  }
+  return undefined;
+}
+
+/** Refuses a request that is meant for another cluster. */
+export function checkCluster({ headers }: RequestHead, clusterId: string | undefined): Failure | undefined {
+  const expected = headers['flotilla-cluster'];
+  if (expected === undefined || expected === clusterId) return undefined;
+  if (clusterId === undefined) {
+    // The request must not wait for a leader here: the node could join a different cluster in the meantime.
+    const detail = 'This node has not joined a cluster yet. Try another node.';
+    return failure('no_leader', detail, { headers: ['Retry-After', '1'] });
+  }
+  const detail = `This node belongs to cluster ${clusterId}, not to the one in Flotilla-Cluster. Check the address.`;
+  return failure('wrong_cluster', detail);
+}
+
+/** Whether it is well formed and allowed, asked when its turn comes. */
+export function checkRequest(limits: Config['limits'], exchange: Exchange): Failure | undefined {
+  const { request } = exchange;
+  const { headers, url = '' } = request;
+  if (url.length > limits.urlBytesMax && url.length - cursorInUrl(url).length > limits.urlBytesMax) {
+    return failure('uri_too_long', `The URL is too long. Use at most ${limits.urlBytesMax} bytes.`);
+  }
+  if (!hasValidHost(request)) {
+    return failure('invalid_request', 'Send exactly one Host header, with a host name and an optional port.');
+  }
+  // RFC 9110, section 14.5: the fragment would be stored as the whole value.
+  if (!exchange.safe && headers['content-range'] !== undefined) {
+    return failure('invalid_request', 'Partial writes are not supported. Send the whole value without Content-Range.');
+  }
+  if (!exchange.safe && isCrossSite(request)) {
+    const detail =
+      'A page from another origin may not change data. A proxy must preserve Host or set X-Forwarded-Host.';
+    return failure('cross_site_refused', detail);
+  }
+  return undefined;
+}
+
+const notInHost = /[\s/?#@\\]/;
+
+/** RFC 9112, section 3.2. Node keeps the first of several Host headers, but a proxy may have used another. */
+function hasValidHost({ headers: { host }, httpVersion, rawHeaders }: RequestHead): boolean {
+  if (host === undefined) return httpVersion !== '1.1';
+  if (notInHost.test(host)) return false;
+  return rawHeaders === undefined || rawHeaders.filter(isHostHeader).length === 1;
+}
+
+function isHostHeader(text: string, index: number): boolean {
+  return index % 2 === 0 && text.length === 4 && text.toLowerCase() === 'host';
+}
+
+function overloaded(detail: string): Failure {
+  return failure('overloaded', detail, { headers: ['Retry-After', '1'] });
+}

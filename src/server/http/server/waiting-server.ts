@@ -1,0 +1,68 @@
+/** Holds the HTTP port while a node waits to rejoin its cluster or after its removal, so that probes and clients learn why. */
+import { problem, problemContentType } from '../../../api/errors.ts';
+import type { Config } from '../../../config/config.ts';
+import { assert } from '../../../base/assert.ts';
+import type { Logger } from '../../../base/logger.ts';
+import { removalAdvice } from '../../../base/removal-notice.ts';
+import { createHttpServer, interceptConnections, listen } from '../../../network/sockets/listen.ts';
+import type { FrontContext } from '../front-context.ts';
+import { createClientAcceptor } from './client-tls.ts';
+import { RequestIds } from './request-ids.ts';
+import { eventSourceCursor, eventStream, retryEvent } from '../watch-resume.ts';
+
+const connectionsMax = 128;
+const idleTimeoutMs = 5000;
+
+export interface WaitingServer {
+  /** Frees the port. Never rejects. */
+  close(): Promise<void>;
+}
+
+/** Never rejects: if the port is unavailable, the node keeps waiting and its regular listener reports the error. */
+export async function startWaitingServer(options: {
+  readonly config: Pick<Config, 'nodeId' | 'http' | 'tls'>;
+  readonly certificates?: FrontContext['certificates'];
+  readonly logger: Logger;
+  readonly reason: () => string;
+}): Promise<WaitingServer> {
+  const { config, logger, reason } = options;
+  const { nodeId } = config;
+  const requestIds = new RequestIds();
+  const server = createHttpServer().on('request', (request, response) => {
+    const send = (status: number, body: object | string, contentType = 'application/json'): void => {
+      response.statusCode = status;
+      response.setHeader('Content-Type', contentType).setHeader('Connection', 'close');
+      response.setHeader('Flotilla-Node', nodeId).setHeader('Cache-Control', 'no-store');
+      if (status === 503) response.setHeader('Retry-After', '1');
+      response.end(typeof body === 'string' ? body : `${JSON.stringify(body)}\n`);
+    };
+    const path = request.url?.replace(/\/?(\?.*)?$/, '');
+    // Closing with an unread body would reset the connection, and the client would not learn that nothing was applied.
+    request.resume().once('end', () => {
+      if (path === '/livez') return send(200, { status: 'ok', nodeId });
+      if (path === '/readyz') return send(503, { status: 'not_ready', nodeId, reasons: [reason()] });
+      const state = reason() === removalAdvice(nodeId) ? 'was removed from' : 'is waiting to rejoin';
+      const detail = `Node ${nodeId} ${state} its cluster. Use another node, or see GET /readyz for the cause.`;
+      const refusal = problem({ code: 'no_leader', detail, requestId: requestIds.next() });
+      const cursor = eventSourceCursor(request);
+      if (cursor === undefined) send(503, refusal, problemContentType);
+      else send(200, retryEvent(cursor, refusal), eventStream);
+    });
+  });
+  const host = { nodeId, newRequestId: () => requestIds.next(), refused: () => undefined };
+  const acceptor = createClientAcceptor(options, host, (socket) => readByNode?.(socket));
+  const readByNode = acceptor && interceptConnections(server, (socket) => acceptor.accept(socket));
+  assert(acceptor === undefined || readByNode !== undefined, 'Node lets TLS precede its HTTP parser');
+  server.maxConnections = connectionsMax;
+  server.timeout = idleTimeoutMs;
+  server.on('error', (error) => logger.warn({ err: error }, 'cannot serve health checks while waiting to rejoin'));
+  await listen(server, config.http).catch(() => undefined);
+  return {
+    close: () =>
+      new Promise((resolve) => {
+        server.close(() => resolve());
+        acceptor?.closePending();
+        server.closeAllConnections();
+      }),
+  };
+}

@@ -1,0 +1,68 @@
+/**
+ * `/metrics`: what is counted as it happens, and what is read at the moment of a scrape, in Prometheus's text format. All of this process; nobody
+ * else is asked and nothing is waited for, so that it tells of an overload while that lasts.
+ */
+import { Registry } from 'prom-client';
+import type { Counters } from '../../cluster/admin/node-stats.ts';
+import type { MetricsConfig } from '../../config/config.ts';
+import type { Certificates } from '../../network/sockets/certificates.ts';
+import { NodeGauges } from './node-gauges.ts';
+import type { Exposition, FrontMetrics, FrontReadings, NodeReadings } from './ports.ts';
+import { ProcessMetrics } from './process-metrics.ts';
+import { FrontGauges, RequestMetrics } from './request-metrics.ts';
+import { ReplicaGauges } from './replica-gauges.ts';
+import { StorageMetrics } from './storage-metrics.ts';
+import { registerTlsGauges } from './tls-gauges.ts';
+
+export class Metrics implements FrontMetrics {
+  readonly requests: RequestMetrics;
+  readonly storage: StorageMetrics;
+  readonly #registry = new Registry();
+  readonly #front: FrontGauges;
+  readonly #node: NodeGauges;
+  readonly #replicas: ReplicaGauges;
+  readonly #process: ProcessMetrics;
+  #frontReadings: () => FrontReadings | undefined = () => undefined;
+  #nodeReadings: () => NodeReadings | undefined = () => undefined;
+
+  constructor(config: MetricsConfig, certificates?: Pick<Certificates, 'readings'>) {
+    const registry = this.#registry;
+    this.requests = new RequestMetrics(registry);
+    this.#front = new FrontGauges(registry);
+    this.#replicas = new ReplicaGauges(registry, config.partitionsMax);
+    this.storage = new StorageMetrics(registry);
+    this.#node = new NodeGauges(registry);
+    this.#process = new ProcessMetrics(registry, config.loopSampleMs);
+    registerTlsGauges(registry, () => certificates?.readings());
+  }
+
+  followFront(readings: () => FrontReadings): void {
+    this.#frontReadings = readings;
+  }
+
+  /** A node that comes in anew within this process takes the place of the one before. */
+  followNode(readings: () => NodeReadings): void {
+    this.#nodeReadings = readings;
+  }
+
+  /** The few figures that `GET /v1/cluster/stats` reports. Much cheaper than a scrape. */
+  counters(): Counters {
+    return { requests: this.requests.summary(), fsync: { seconds: this.storage.fsyncSeconds() } };
+  }
+
+  async scrape(): Promise<Exposition> {
+    const front = this.#frontReadings();
+    if (front !== undefined) this.#front.take(front);
+    const node = this.#nodeReadings();
+    if (node !== undefined) {
+      this.#node.take(node);
+      this.#replicas.take(node);
+    }
+    this.#process.take();
+    return { contentType: this.#registry.contentType, text: await this.#registry.metrics() };
+  }
+
+  close(): void {
+    this.#process.close();
+  }
+}

@@ -1,0 +1,170 @@
+/** Requests: how long they took, what they came to, and why they were refused. */
+import { Counter, Gauge, type Registry } from 'prom-client';
+import { errorTable, type ErrorCode } from '../../api/errors.ts';
+import type { Counters } from '../../cluster/admin/node-stats.ts';
+import type { BatchedOperation, FrontReadings, Operation, RequestMeter, RequestOutcome } from './ports.ts';
+import { TalliedHistogram, type Tally } from './tallies.ts';
+
+/** Seconds. A put of a quiet node takes a few ms, most of it for the disk; a deadline is 5 s unless a client says otherwise. */
+const durationBounds = [0.0005, 0.001, 0.0025, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1, 2.5, 5, 10];
+
+/** What the statistics count. Monitoring would swamp the figures of a quiet cluster. */
+const dataOperations: readonly Operation[] = [
+  'get',
+  'put',
+  'delete',
+  'scan',
+  'delete_prefix',
+  'batch',
+  'batches',
+  'txn',
+  'lease',
+  'lock',
+];
+const errorOutcomes: readonly RequestOutcome[] = ['overloaded', 'unavailable', 'unknown', 'error'];
+
+type Labels = 'operation' | 'outcome';
+
+export class RequestMetrics implements RequestMeter {
+  readonly #duration: TalliedHistogram<Labels>;
+  /** As many as there are pairs at most; each is made when first needed. */
+  readonly #tallies = new Map<Operation, Map<RequestOutcome, Tally<Labels>>>();
+  readonly #refusals = new Map<ErrorCode, Counter.Internal>();
+  readonly #batched = new Map<BatchedOperation, Map<RequestOutcome, number>>();
+  readonly #slow: Counter;
+  readonly #connectionsRefused: Counter;
+
+  constructor(registry: Registry) {
+    const registers = [registry];
+    this.#duration = new TalliedHistogram({
+      name: 'flotilla_http_request_duration_seconds',
+      help:
+        'Histogram, seconds: time from receiving the request headers to writing the response or starting its ' +
+        'stream, by operation and outcome. operation="none" means the response was sent before routing.',
+      bounds: durationBounds,
+      registry,
+    });
+    const operations: Counter<Labels> = new Counter({
+      name: 'flotilla_operations_total',
+      help: 'Counter, operations: on data, by operation and outcome. Those in a batch count one by one.',
+      labelNames: ['operation', 'outcome'],
+      registers,
+      collect: () => this.#collectOperations(operations),
+    });
+    const refusals = new Counter({
+      name: 'flotilla_http_refusals_total',
+      help: 'Counter, requests: error responses and failed operations of batches by code, including key_not_found and precondition_failed.',
+      labelNames: ['reason'],
+      registers,
+    });
+    // All from the start: the first of its kind is then seen as a step from 0.
+    for (const code of Object.keys(errorTable) as ErrorCode[]) {
+      const child = refusals.labels(code);
+      child.inc(0);
+      this.#refusals.set(code, child);
+    }
+    this.#slow = new Counter({
+      name: 'flotilla_http_slow_requests_total',
+      help: 'Counter, requests: slower than limits.slowRequestMs, whether logged or not.',
+      registers,
+    });
+    this.#connectionsRefused = new Counter({
+      name: 'flotilla_http_connections_refused_total',
+      help: 'Counter, connections: rejected because limits.connectionsMax was reached.',
+      registers,
+    });
+  }
+
+  answered(operation: Operation, outcome: RequestOutcome, ms: number): void {
+    let outcomes = this.#tallies.get(operation);
+    if (outcomes === undefined) this.#tallies.set(operation, (outcomes = new Map<RequestOutcome, Tally<Labels>>()));
+    let tally = outcomes.get(outcome);
+    if (tally === undefined) outcomes.set(outcome, (tally = this.#duration.tally({ operation, outcome })));
+    tally.observe(ms / 1000);
+  }
+
+  batched(operation: BatchedOperation, outcome: RequestOutcome): void {
+    let outcomes = this.#batched.get(operation);
+    if (outcomes === undefined) this.#batched.set(operation, (outcomes = new Map<RequestOutcome, number>()));
+    outcomes.set(outcome, (outcomes.get(outcome) ?? 0) + 1);
+  }
+
+  /** Derived at a scrape, so that a single-key request costs nothing more. A batch counts itself only if refused whole. */
+  #collectOperations(counter: Counter<Labels>): void {
+    counter.reset();
+    for (const { operation, outcome, count } of this.#dataRequests()) {
+      const isBatch = operation === 'batch' || operation === 'batches';
+      if (!isBatch || outcome !== 'ok') counter.inc({ operation, outcome }, count);
+    }
+    for (const [operation, outcomes] of this.#batched) {
+      for (const [outcome, count] of outcomes) counter.inc({ operation, outcome }, count);
+    }
+  }
+
+  summary(): Counters['requests'] {
+    let counts = [...durationBounds, Infinity].map(() => 0);
+    let [total, errors] = [0, 0];
+    for (const { operation, outcome, count, tally } of this.#dataRequests()) {
+      total += count;
+      if (errorOutcomes.includes(outcome)) errors += count;
+      // Waiting for a lock says nothing about the node's speed.
+      if (operation !== 'none' && operation !== 'lock') counts = counts.map((sum, at) => sum + (tally.counts[at] ?? 0));
+    }
+    return { total, errors, seconds: { bounds: durationBounds, counts } };
+  }
+
+  /** The requests for data, and those that were shed before their operation was known. */
+  *#dataRequests(): Generator<{ operation: Operation; outcome: RequestOutcome; count: number; tally: Tally<Labels> }> {
+    for (const [operation, outcomes] of this.#tallies) {
+      for (const [outcome, tally] of outcomes) {
+        // A redirected request counts at the leader.
+        const isData = dataOperations.includes(operation) && outcome !== 'redirected';
+        if (!isData && !(operation === 'none' && errorOutcomes.includes(outcome))) continue;
+        yield { operation, outcome, count: tally.counts.reduce((sum, one) => sum + one), tally };
+      }
+    }
+  }
+
+  refused(code: ErrorCode): void {
+    this.#refusals.get(code)?.inc();
+  }
+
+  slow(): void {
+    this.#slow.inc();
+  }
+
+  connectionRefused(): void {
+    this.#connectionsRefused.inc();
+  }
+}
+
+export class FrontGauges {
+  readonly #requests: Gauge;
+  readonly #connections: Gauge;
+  readonly #plaintextConnections: Gauge;
+
+  constructor(registry: Registry) {
+    const registers = [registry];
+    this.#requests = new Gauge({
+      name: 'flotilla_http_requests_in_flight',
+      help: 'Gauge, requests: in flight on this node, excluding watches. Limited by limits.requestsMax.',
+      registers,
+    });
+    this.#connections = new Gauge({
+      name: 'flotilla_http_connections',
+      help: 'Gauge, connections: open client connections.',
+      registers,
+    });
+    this.#plaintextConnections = new Gauge({
+      name: 'flotilla_http_plaintext_connections',
+      help: 'Gauge, connections: open client connections without TLS.',
+      registers,
+    });
+  }
+
+  take({ requests, connections, plaintextConnections }: FrontReadings): void {
+    this.#requests.set(requests);
+    this.#connections.set(connections);
+    this.#plaintextConnections.set(plaintextConnections);
+  }
+}

@@ -1,0 +1,128 @@
+/** Connects a node's parts in authentication, and implements the port of `AuthService` on them. */
+import type { Logger } from '../../base/logger.ts';
+import type { AuthFigures } from '../../cluster/admin/node-stats.ts';
+import { AuthMembers, type MemberReports } from '../../cluster/auth/members.ts';
+import { PolicyCache } from '../../cluster/auth/policy-cache.ts';
+import { PolicyLeader, type ChangeAnswer, type ChangeRequest } from '../../cluster/auth/policy-leader.ts';
+import type { Policy } from '../../cluster/auth/policy.ts';
+import type { NodeLevels } from '../../cluster/features/node-levels.ts';
+import { metadataPartition } from '../../cluster/map/records.ts';
+import type { MetadataState } from '../../cluster/metadata/state.ts';
+import { MetadataWriter } from '../../cluster/metadata/writer.ts';
+import {
+  isUnanswered,
+  type LeaderQuestions,
+  type LeaderQuestionsPorts,
+} from '../../cluster/routing/leader-questions.ts';
+import { featureRefusal, type Feature } from '../../base/feature-levels.ts';
+import { isLoopback } from '../../base/loopback.ts';
+import { tokenIdOf } from '../../base/tokens.ts';
+import type { Config } from '../../config/config.ts';
+import type { Clock } from '../../base/clock.ts';
+import type { IdentityStore } from '../../core/ports/identity.ts';
+import type { NodeId } from '../../core/ports/ids.ts';
+import type { KnownTokensStore } from '../../core/ports/storage.ts';
+import type { RpcRegistry } from '../../network/rpc/server.ts';
+import type { AuditLog } from '../service/auth/audit-log.ts';
+import type { AuthBackend } from '../service/auth/auth-service.ts';
+
+export interface AuthHostOptions {
+  readonly config: Config;
+  readonly state: MetadataState;
+  readonly knowledge: Omit<LeaderQuestionsPorts, 'clock' | 'limits'>;
+  readonly questions: LeaderQuestions;
+  readonly identity: IdentityStore;
+  readonly knownTokens?: KnownTokensStore | undefined;
+  readonly levels: NodeLevels;
+  readonly audit: AuditLog;
+  readonly clock: Clock;
+  readonly logger: Logger;
+  readonly onFailure: (error: unknown) => void;
+}
+
+export class AuthHost implements AuthBackend {
+  readonly cache: PolicyCache;
+  readonly #options: AuthHostOptions;
+  readonly #members: AuthMembers;
+  readonly #leader: PolicyLeader;
+
+  constructor(options: AuthHostOptions) {
+    const { config, knowledge, questions, audit } = options;
+    this.#options = options;
+    this.cache = new PolicyCache({
+      ...options,
+      config: config.auth,
+      confirm: async (payload, deadlineAt) => {
+        const asking = { partition: metadataPartition, payload, deadlineAt };
+        const answer = await questions.ask(this.#leader.confirmQuestion, asking);
+        return isUnanswered(answer) ? undefined : answer;
+      },
+    });
+    const ports = { ...options, ...knowledge, limits: config.limits };
+    this.#members = new AuthMembers({ ...ports, cache: this.cache, plaintext: plaintextOf(config) });
+    this.#leader = new PolicyLeader({
+      ...ports,
+      members: this.#members,
+      writer: new MetadataWriter(knowledge.replicas),
+      onBootstrap: (peer, { hash, name, roles }) =>
+        audit.change({ action: 'token.bootstrap', outcome: 'done', peer, target: tokenIdOf(hash), name, roles }),
+    });
+  }
+
+  register(server: RpcRegistry): void {
+    const { questions } = this.#options;
+    questions.register(server, this.#leader.confirmQuestion);
+    questions.register(server, this.#leader.changeQuestion);
+    this.#members.register(server);
+  }
+
+  /** Safety: called before the controller acts on what was applied, so that it admits nodes with the promise. */
+  applied(): void {
+    const { state } = this.#options;
+    if (state.policy !== undefined && state.policy.record.state !== 'disabled') this.cache.promise();
+  }
+
+  /** The peer may have been rolled back to a disk image from before its promise. */
+  peerUp(peer: NodeId): void {
+    const { identity, onFailure } = this.#options;
+    if (identity.authPromised()) this.#members.syncOne(peer).catch(onFailure);
+  }
+
+  /** Why this node cannot serve requests now, if it cannot. */
+  unreadyReason(): string | undefined {
+    const { cache } = this;
+    if (!cache.required || cache.current() !== undefined) return undefined;
+    return this.featureRefusal()?.detail ?? 'tokens and roles are not confirmed by the metadata group';
+  }
+
+  figures(): AuthFigures {
+    return { required: this.cache.required, ...this.cache.lastKnown.expiry(this.#options.clock.wallMs()) };
+  }
+
+  featureRefusal(feature: Feature = 'auth'): ReturnType<AuthBackend['featureRefusal']> {
+    return featureRefusal(feature, this.#options.levels.activeOrUnknown());
+  }
+
+  readPolicy(deadlineAt: number): Promise<Policy | undefined> {
+    return this.cache.refresh(deadlineAt);
+  }
+
+  async changePolicy(payload: ChangeRequest, deadlineAt: number): Promise<ChangeAnswer | undefined> {
+    const asking = { partition: metadataPartition, payload, deadlineAt };
+    const answer = await this.#options.questions.ask(this.#leader.changeQuestion, asking);
+    if (!isUnanswered(answer)) return answer;
+    return answer.asked ? { type: 'unknown' } : undefined;
+  }
+
+  syncMembers(): Promise<MemberReports> {
+    return this.#members.sync();
+  }
+}
+
+function plaintextOf({ http, tls }: Config): readonly string[] {
+  const exposesTokens = tls.http !== 'required' && !isLoopback(http.host);
+  return [
+    ...(exposesTokens ? ['accepts tokens over plain HTTP from other machines: set tls.http to required'] : []),
+    ...(tls.peer === 'required' ? [] : ['accepts plaintext peers, which need no token: set tls.peer to required']),
+  ];
+}

@@ -1,0 +1,73 @@
+/**
+ * Fits the caches into the memory limit, because the kernel kills a container that exceeds it without a word in the log.
+ * Node.js sizes the JavaScript heap from the container's limit by itself, so that is only checked.
+ */
+import { getHeapStatistics } from 'node:v8';
+import { defaults, type Config, type StorageConfig } from '../../config/config.ts';
+import type { FittedConfig } from './descriptor-budget.ts';
+import { memoryLimit } from './memory-limit.ts';
+
+export interface MemoryLimits {
+  readonly processBytes: number;
+  readonly heapBytes: number;
+}
+
+const MiB = 1024 * 1024;
+/** The runtime, the heap and the requests in flight, as measured under overload. */
+const baseBytes = 320 * MiB;
+/** Smaller caches would save little and cost much. */
+const shareMin = 1 / 8;
+const caches = ['headerCacheBytes', 'valueCacheBytes', 'blockCacheBytes', 'writeBufferBytes'] as const;
+
+/** Lowers the caches that have their default size, in proportion. Never raises one, and keeps any other size. */
+export function fitToMemory(config: Config, { processBytes, heapBytes }: MemoryLimits = ownLimits()): FittedConfig {
+  const limit = `the memory limit of ${inMiB(processBytes)}`;
+  const notices: string[] = [];
+  let { storage } = config;
+  const excess = neededBytes(storage) - processBytes;
+  const adjustable = caches.filter((name) => storage[name] === defaults.storage[name]);
+  if (excess > 0 && adjustable.length > 0) {
+    const adjustableBytes = adjustable.reduce((sum, name) => sum + usedBytes(storage, name), 0);
+    const share = Math.max(shareMin, 1 - excess / adjustableBytes);
+    for (const name of adjustable) storage = { ...storage, [name]: Math.floor((storage[name] * share) / MiB) * MiB };
+    const lowered = adjustable.map((name) => `storage.${name} to ${inMiB(storage[name])}`).join(', ');
+    notices.push(`${limit} lowers ${lowered}; allow ${inMiB(neededBytes(config.storage))} to keep the defaults`);
+  }
+  if (neededBytes(storage) > processBytes) {
+    const chosen = caches.filter((name) => !adjustable.includes(name)).map((name) => `storage.${name}`);
+    notices.push(
+      `the node may need ${inMiB(neededBytes(storage))} under load, and can be killed at ${limit}; ` +
+        `raise the limit${chosen.length > 0 ? `, or lower ${chosen.join(', ')}` : ''}`,
+    );
+  } else if (heapBytes > processBytes) {
+    notices.push(
+      `the JavaScript heap may grow to ${inMiB(heapBytes)}, beyond ${limit}; ` +
+        `set NODE_OPTIONS=--max-old-space-size=${Math.floor(processBytes / 2 / MiB)}`,
+    );
+  }
+  return { config: storage === config.storage ? config : { ...config, storage }, notices };
+}
+
+function ownLimits(): MemoryLimits {
+  return { processBytes: memoryLimit(), heapBytes: getHeapStatistics().heap_size_limit };
+}
+
+function neededBytes(storage: StorageConfig): number {
+  return caches.reduce((sum, name) => sum + usedBytes(storage, name), baseBytes);
+}
+
+/** Each LevelDB has a block cache, and a second memtable while it flushes the first. */
+function usedBytes(storage: StorageConfig, name: (typeof caches)[number]): number {
+  const databases = storage.logStore === 'leveldb' ? 2 : 1;
+  const copies = {
+    headerCacheBytes: 1,
+    valueCacheBytes: 1,
+    blockCacheBytes: databases,
+    writeBufferBytes: 2 * databases,
+  };
+  return copies[name] * storage[name];
+}
+
+function inMiB(bytes: number): string {
+  return `${Math.round(bytes / MiB)} MiB`;
+}

@@ -1,0 +1,320 @@
+/** Runs all Raft groups of a node: builds their shared services, starts and stops them, and dispatches messages. */
+import type { Logger } from '../../../base/logger.ts';
+import type { ReplicaStatus } from '../../../cluster/admin/status-types.ts';
+import type { LiveMap } from '../../../cluster/map/live-map.ts';
+import type { Config } from '../../../config/config.ts';
+import type { NodeReadings } from '../../metrics/ports.ts';
+import type { Clock } from '../../../base/clock.ts';
+import type { NodeId, PartitionId } from '../../../core/ports/ids.ts';
+import type { ReplicaDoubts, Storage } from '../../../core/ports/storage.ts';
+import type { PeerMessage, Transport } from '../../../core/ports/transport.ts';
+import type { Driven, ReplicaOptions, StateObserver } from '../../../cluster/replica/options.ts';
+import type { Replica } from '../../../cluster/replica/replica.ts';
+import type { RpcRegistry } from '../../../network/rpc/server.ts';
+import { DigestHost } from '../../../cluster/scrub/digest-host.ts';
+import type { HistoryLeases } from '../../service/watch/history-leases.ts';
+import { SnapshotHost } from '../../../cluster/snapshot/snapshot-host.ts';
+import type { DiskWatch } from '../admission/disk-watch.ts';
+import { StalledWrites } from '../admission/stalled-writes.ts';
+import type { WriteAdmission } from '../admission/write-admission.ts';
+import { handOver } from '../lifecycle/hand-over.ts';
+import { QuarantinePolicy } from '../quarantine/policy.ts';
+import { ReplicasInDoubt, type ReplicasInDoubtOptions } from '../quarantine/replicas-in-doubt.ts';
+import { DriveLoop } from './drive-loop.ts';
+import { HostedReplicas } from './hosted-replicas.ts';
+import { LedGroups } from './local-groups.ts';
+import { LogBudget } from './log-budget.ts';
+import { PeerLiveness } from './peer-liveness.ts';
+import type { GroupReadiness } from './readiness.ts';
+import { RemovedReplicas } from './removed-replicas.ts';
+import { ReplicaFactory } from './replica-factory.ts';
+import { ReplicaLifecycle } from './replica-lifecycle.ts';
+import { TermStamps } from './term-stamps.ts';
+import { Ticker } from './ticker.ts';
+
+export interface GroupHostOptions {
+  readonly config: Config;
+  readonly map: LiveMap;
+  readonly history?: Pick<HistoryLeases, 'pinnedIndex'>;
+  readonly nodeId: NodeId;
+  /** The node's start counter. */
+  readonly incarnation: number;
+  readonly storage: Storage;
+  readonly transport: Transport;
+  readonly clock: Clock;
+  /** Uniform in [0, 1). */
+  readonly random: () => number;
+  /** See `DriveLoop`. */
+  readonly schedule: (turn: () => void) => void;
+  readonly logger: Logger;
+  readonly quotas: ReplicaOptions['quotas'];
+  readonly onLeasesDue: ReplicaOptions['onLeasesDue'];
+  readonly onTransactionOverdue: ReplicaOptions['onTransactionOverdue'];
+  /** Stops the node. */
+  readonly onFailure: (error: unknown) => void;
+  /** The durable record of quarantined replicas. */
+  readonly doubts: ReplicaDoubts;
+  /** Called for each replica that is quarantined from now on. */
+  readonly onReplicaInDoubt?: ((partition: PartitionId, reason: string) => void) | undefined;
+  readonly disks: Pick<DiskWatch, 'low' | 'refusal'>;
+  readonly admission: WriteAdmission;
+  /** Observes the state of the metadata replica, if this node hosts one. */
+  readonly metadata: StateObserver & { dropped(): void };
+}
+
+type GroupReadings = Pick<
+  NodeReadings,
+  'replicas' | 'queues' | 'writesStalled' | 'electionsStarted' | 'electionsWon' | 'lockWaits' | 'snapshots'
+>;
+
+export class GroupHost {
+  /** Serves requests from the local replicas. */
+  readonly replicas: HostedReplicas;
+  readonly groups: LedGroups;
+  readonly peers: PeerLiveness;
+  readonly readiness: GroupReadiness;
+  readonly lifecycle: ReplicaLifecycle;
+  readonly quarantined: ReplicasInDoubt;
+  readonly #options: GroupHostOptions;
+  readonly #stalledWrites: StalledWrites;
+  readonly #loop: DriveLoop;
+  readonly #ticker: Ticker;
+  readonly #termStamps: TermStamps;
+  readonly #snapshots: SnapshotHost;
+  readonly #digests: DigestHost;
+  readonly #removed: RemovedReplicas;
+  readonly #factory: ReplicaFactory;
+  readonly #policy: QuarantinePolicy;
+  #onLeaderChanged: (partition: PartitionId) => void = () => undefined;
+  #leave: ReplicasInDoubtOptions['leave'] = () => Promise.resolve({ type: 'not_yet', detail: 'the node is starting' });
+  #halted = false;
+
+  constructor(options: GroupHostOptions) {
+    const { config, map, nodeId, incarnation, storage, transport, clock, random, schedule } = options;
+    const { admission, disks, history, metadata, logger, onLeasesDue, onTransactionOverdue } = options;
+    const replica = (partition: PartitionId): Replica | undefined => this.replicas.replica(partition);
+    const replicas = (): readonly Replica[] => this.replicas.all();
+    const wake = (driven: Driven): void => this.#loop.wake(driven);
+    const isHalted = (): boolean => this.#halted;
+    const contain = (error: unknown): boolean => this.#policy.contain(error);
+    const onFailure = (error: unknown): void => this.#policy.fail(error);
+    this.#options = options;
+
+    // Requests.
+    const peers = new PeerLiveness({ nodeId, map, transport });
+    this.peers = peers;
+    this.#stalledWrites = new StalledWrites({ admission, limits: config.limits, now: () => clock.monotonicMs() });
+    this.replicas = new HostedReplicas({
+      nodeId,
+      admission,
+      stalled: this.#stalledWrites,
+      leaving: peers.leaving,
+      willHost: (partition) => this.lifecycle.willHost(partition),
+      isHalted,
+      onFailure,
+    });
+    this.groups = new LedGroups(this.replicas, (partition, to) => this.#snapshots.failureOf(partition, to));
+
+    // Turns and ticks.
+    const onTurn = (): void => {
+      admission.turn();
+      this.#stalledWrites.turn();
+    };
+    this.#loop = new DriveLoop({ transport, storage, schedule, onTurn, contain, onFailure });
+    const termStamps: TermStamps = new TermStamps({
+      incarnation,
+      transport,
+      answerTicksMax: config.raft.heartbeatTicks,
+      wake: () => wake(termStamps),
+    });
+    this.#termStamps = termStamps;
+    const shouldFreeSpace = (): boolean => disks.low.has(nodeId) && peers.areAllConnected();
+    const logBudget = new LogBudget({ limits: config.raft, logs: replicas, shouldFreeSpace });
+    this.#ticker = new Ticker({ clock, limits: config.raft, replicas, peers, termStamps, logBudget, wake, contain });
+
+    // Snapshots, scrubbing and quarantine.
+    this.#snapshots = new SnapshotHost({ ...options, map: map.founding, replica, onFailure });
+    const onDiffers = (partition: PartitionId, reason: string): void => this.#policy.diverged(partition, reason);
+    this.#digests = new DigestHost({ ...options, replica, replicas, onDiffers, onFailure });
+    this.#removed = new RemovedReplicas({ ...options, endSnapshots: (partition) => this.#snapshots.end(partition) });
+    this.quarantined = new ReplicasInDoubt({
+      ...options,
+      replicasInDoubtMax: config.storage.replicasInDoubtMax,
+      limits: config.placement,
+      leave: (request, deadlineAt) => this.#leave(request, deadlineAt),
+      isDead: (partition, replicaId) => this.#removed.isDead(partition, replicaId),
+      destroy: (removed, gone) => this.#removed.destroy(removed, gone),
+    });
+    this.#policy = new QuarantinePolicy({
+      ...options,
+      peers,
+      quarantined: this.quarantined,
+      replica,
+      evict: (corrupt, reason) => this.lifecycle.evict(corrupt, reason),
+      isHalted,
+    });
+
+    // Creating and ending replicas.
+    this.#factory = new ReplicaFactory({
+      nodeId,
+      config,
+      partitionCount: map.founding.partitions.length,
+      shared: {
+        storage,
+        transport,
+        clock,
+        random,
+        wake,
+        stamps: termStamps,
+        lowDisks: disks.low,
+        quotas: options.quotas,
+        onLeasesDue,
+        onTransactionOverdue,
+        onFailure,
+      },
+      snapshots: this.#snapshots,
+      history,
+      metadata,
+    });
+    this.lifecycle = new ReplicaLifecycle({
+      nodeId,
+      map,
+      storage,
+      factory: this.#factory,
+      replicas: this.replicas,
+      removed: this.#removed,
+      quarantined: this.quarantined,
+      snapshots: this.#snapshots,
+      digests: this.#digests,
+      metadata,
+      onLeaderChanged: (partition) => this.#onLeaderChanged(partition),
+      onQuarantined: options.onReplicaInDoubt,
+      logger,
+    });
+    this.readiness = this.lifecycle.readiness;
+  }
+
+  /** Sets the listener for a partition's leader changing or becoming unknown. */
+  onLeaderChanged(listener: (partition: PartitionId) => void): void {
+    this.#onLeaderChanged = listener;
+  }
+
+  /** Sets the call with which a quarantined replica requests its removal from its group. */
+  leavesBy(leave: ReplicasInDoubtOptions['leave']): void {
+    this.#leave = leave;
+  }
+
+  register(server: RpcRegistry): void {
+    this.#snapshots.register(server);
+    this.#digests.register(server);
+  }
+
+  /** Starts Raft in all groups. The cluster must have completed bootstrap. */
+  start(): void {
+    this.lifecycle.start();
+    this.#ticker.start();
+    this.#digests.start();
+  }
+
+  /** Transfers this node's leaderships before it stops. `nonce` identifies this start of the node. */
+  handOver(nonce: string): Promise<void> {
+    const { nodeId, transport, clock, config } = this.#options;
+    const { raft } = config;
+    for (const replica of this.replicas.all()) replica.standBack();
+    return handOver({
+      clock,
+      transport,
+      peers: this.peers.members,
+      nonce,
+      leading: () => this.replicas.all().filter((replica) => replica.leader()?.nodeId === nodeId),
+      leaving: this.peers.leaving,
+      timeoutMs: raft.handOverTimeoutMs,
+      attemptMs: raft.electionTicksMin * raft.tickMs,
+    });
+  }
+
+  /** Reports a corrupt record that was read outside a replica. It quarantines the replica or stops the node. */
+  fail(error: unknown): void {
+    this.#policy.fail(error);
+  }
+
+  /** The stored data can no longer be trusted: no replica votes, acknowledges or responds again. `stop` must follow. */
+  halt(): void {
+    this.#halted = true;
+    this.#ticker.stop();
+    this.#loop.stop();
+    // Untrusted state must not reach a follower. `stop` waits for the transfers to end.
+    void this.#snapshots.stop();
+  }
+
+  /** Resolves once storage may be closed. */
+  async stop(): Promise<void> {
+    this.#ticker.stop();
+    this.#loop.stop();
+    this.#removed.stop();
+    this.quarantined.stop();
+    this.#stalledWrites.stop();
+    for (const replica of this.replicas.all()) replica.stop();
+    this.#termStamps.stop();
+    await Promise.all([this.#snapshots.stop(), this.#digests.stop()]);
+  }
+
+  receive(sender: NodeId, partition: PartitionId, message: PeerMessage): void {
+    if (message.type === 'TermStampRequest' || message.type === 'TermStampResponse') {
+      return this.#termStamps.receive(sender, message);
+    }
+    const replica = this.replicas.replica(partition);
+    if (replica?.replicaId === message.to) return replica.receive(sender, message);
+    if (this.#removed.isDead(partition, message.to)) {
+      return this.#removed.answer(sender, message, { partition, successor: replica });
+    }
+    // The message is for a replica that does not exist yet, which only a leader can change.
+    const { type, from, to, term } = message;
+    if (type !== 'AppendEntriesRequest' && type !== 'Heartbeat') return;
+    if (replica === undefined) return this.lifecycle.createForLeader(partition, to)?.receive(sender, message);
+    // A leader writes to a new member only after committing the configuration that adds it, and no configuration has
+    // two members on one node. So the older replica here was removed and missed the notification.
+    if (to > replica.replicaId) replica.receive(sender, { type: 'ReplicaRemoved', from, to: replica.replicaId, term });
+  }
+
+  /** Local leaders stop relying on what the peer's previous process acknowledged. */
+  peerRestarted(peer: NodeId): void {
+    this.peers.markRestarted(peer);
+    for (const replica of this.replicas.all()) replica.peerRestarted(peer);
+  }
+
+  /** The peer refused a connection. */
+  peerGone(peer: NodeId): void {
+    this.peers.markGone(peer);
+    for (const replica of this.replicas.all()) replica.peerGone(peer);
+  }
+
+  /** The connection to the peer was made or lost. */
+  peerChanged(peer: NodeId): void {
+    this.peers.connectionChanged(peer);
+    this.#termStamps.peerChanged(peer);
+    for (const replica of this.replicas.all()) replica.peerChanged(peer);
+  }
+
+  /** Includes replicas whose data is still being deleted, because a drain ends when the node reports none. */
+  statuses(): ReplicaStatus[] {
+    const running = this.replicas.statuses(this.#snapshots.receiving());
+    return [...running, ...this.quarantined.statuses(), ...this.#removed.statuses(this.#options.nodeId)];
+  }
+
+  get lockWaits(): number {
+    return this.#factory.lockWaits;
+  }
+
+  readings(): GroupReadings {
+    return {
+      replicas: this.statuses(),
+      queues: this.replicas.queues(),
+      writesStalled: this.#stalledWrites.size,
+      electionsStarted: this.#factory.elections.started,
+      electionsWon: this.#factory.elections.won,
+      lockWaits: this.lockWaits,
+      snapshots: this.#snapshots.readings(),
+    };
+  }
+}

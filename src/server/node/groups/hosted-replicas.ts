@@ -1,0 +1,314 @@
+/** The replicas that run on this node, and the entry point for reads, writes, watches and leadership transfers. */
+import { unreachable } from '../../../base/assert.ts';
+import { Numbered } from '../../../base/lists.ts';
+import type { LeaseId } from '../../../core/kv/leases.ts';
+import { isRestoring } from '../../../core/kv/restore-record.ts';
+import { isLeaseRenewal, settlesTransaction } from '../../../core/kv/command.ts';
+import type { RaftStatus, Term } from '../../../core/raft/types.ts';
+import type { LeaderHint, NodeId, PartitionId } from '../../../core/ports/ids.ts';
+import type { ChangePoint, ChangesOutcome } from '../../../cluster/replica/change-log.ts';
+import type { ReplicaOutcome, ReplicaQueues, TransferStanding } from '../../../cluster/replica/options.ts';
+import type { Replica } from '../../../cluster/replica/replica.ts';
+import type { WriteOptions } from '../../../cluster/replica/write/lock-queue.ts';
+import { metadataPartition } from '../../../cluster/map/records.ts';
+import type { ReplicaStatus } from '../../../cluster/admin/status-types.ts';
+import type { LocalOutcome, RoutedReplicas } from '../../../cluster/routing/local-replicas.ts';
+import type { KvOutcome, LeaderRequest, Restoring, StaleValue } from '../../../cluster/routing/requests.ts';
+import type { LocalLeaderships, LocalTransfer } from '../../../cluster/admin/transfer-types.ts';
+import type { LeaderState } from '../../service/backend.ts';
+import type { LocalChanges } from '../../service/watch/change-source.ts';
+import type { StalledWrites } from '../admission/stalled-writes.ts';
+import type { WriteAdmission } from '../admission/write-admission.ts';
+
+interface Write extends WriteOptions {
+  readonly body: Buffer;
+  readonly deadlineAt: number;
+  readonly answer: (outcome: ReplicaOutcome) => void;
+}
+
+type Overloaded = Extract<KvOutcome, { type: 'overloaded' }>;
+
+export interface HostedReplicasOptions {
+  readonly nodeId: NodeId;
+  readonly admission: WriteAdmission;
+  readonly stalled: Pick<StalledWrites, 'add' | 'isOpen' | 'size'>;
+  /** Peers that have announced their shutdown. */
+  readonly leaving: ReadonlySet<NodeId>;
+  /** Whether a node that has not started its groups yet will host the partition. */
+  readonly willHost: (partition: PartitionId) => boolean;
+  readonly isHalted: () => boolean;
+  /** Receives errors, such as a corrupt record, from reads that run outside the drive loop. */
+  readonly onFailure: (error: unknown) => void;
+}
+
+export class HostedReplicas implements RoutedReplicas, LocalLeaderships, LocalChanges {
+  readonly #options: HostedReplicasOptions;
+  readonly #replicas = new Numbered<Replica>();
+
+  constructor(options: HostedReplicasOptions) {
+    this.#options = options;
+  }
+
+  add(replica: Replica): void {
+    this.#replicas.set(replica.partition, replica);
+  }
+
+  remove(replica: Replica): void {
+    this.#replicas.delete(replica.partition);
+  }
+
+  all(): readonly Replica[] {
+    return this.#replicas.values();
+  }
+
+  hosts(partition: PartitionId): boolean {
+    const replica = this.#replicas.get(partition);
+    return replica === undefined ? this.#options.willHost(partition) : !replica.removed;
+  }
+
+  replica(partition: PartitionId): Replica | undefined {
+    return this.#replicas.get(partition);
+  }
+
+  leader(partition: PartitionId): LeaderHint | undefined {
+    return this.#replicas.get(partition)?.leader();
+  }
+
+  staleRead(partition: PartitionId, key: Uint8Array): StaleValue | Restoring | undefined {
+    const replica = this.#readable(partition);
+    try {
+      const found = replica?.staleRead(key);
+      if (replica === undefined || found === undefined) return undefined;
+      if (isRestoring(replica.restoreRecord())) return { type: 'restoring', partition };
+      const { term, ...value } = found;
+      return { type: 'stale_value', origin: this.#origin(replica, term), ...value };
+    } catch (error) {
+      this.#options.onFailure(error);
+      return undefined;
+    }
+  }
+
+  appliedRead(partition: PartitionId, key: Uint8Array, lease: LeaseId): LeaderState | undefined {
+    const replica = this.#readable(partition);
+    try {
+      const found = replica?.appliedRead(key, lease);
+      return replica && found && { ...found, origin: this.#origin(replica, found.term) };
+    } catch (error) {
+      this.#options.onFailure(error);
+      return undefined;
+    }
+  }
+
+  changes(partition: PartitionId, after: ChangePoint, bytesMax: number): ChangesOutcome | undefined {
+    try {
+      return this.#readable(partition)?.changes.read(after, bytesMax);
+    } catch (error) {
+      this.#options.onFailure(error);
+      return undefined;
+    }
+  }
+
+  onMore(partition: PartitionId, callback: () => void): () => void {
+    return this.#replicas.get(partition)?.changes.onMore(callback) ?? (() => undefined);
+  }
+
+  execute(partition: PartitionId, request: LeaderRequest, deadlineAt: number): Promise<LocalOutcome> {
+    return new Promise((resolve) => this.perform(partition, request, deadlineAt, resolve));
+  }
+
+  perform(
+    partition: PartitionId,
+    request: LeaderRequest,
+    deadlineAt: number,
+    answer: (outcome: LocalOutcome) => void,
+  ): void {
+    const replica = this.#replicas.get(partition);
+    if (replica === undefined) return answer({ type: 'not_leader', partition, hint: undefined });
+    const settle = (outcome: ReplicaOutcome): void => answer(this.#local(replica, outcome));
+    if (request.type === 'write') {
+      const { body, failOnStall } = request;
+      return this.#write(replica, { body, deadlineAt, answer: settle, failOnStall, load: this.#options.admission });
+    }
+    if (request.type !== 'read')
+      return replica.read(request, deadlineAt, settle, request.type === 'range' && request.failOnStall);
+    replica.read({ type: 'key', key: request.key }, deadlineAt, settle, request.failOnStall);
+  }
+
+  /** The rejection that a write would certainly get here, known before its body is read. Undefined on a follower. */
+  refusal(partition: PartitionId): Overloaded | undefined {
+    const replica = this.#replicas.get(partition);
+    const { admission, stalled } = this.#options;
+    if (replica?.leads !== true || !admission.isFull || stalled.isOpen) return undefined;
+    return this.#overloaded(partition, admission.reason());
+  }
+
+  transferLeadership(partition: PartitionId, to: NodeId): LocalTransfer {
+    const { nodeId, leaving } = this.#options;
+    const replica = this.#replicas.get(partition);
+    if (replica?.leader()?.nodeId !== nodeId) return { type: 'not_leader' };
+    // The target would not take over, and writes would be blocked until the transfer times out.
+    if (leaving.has(to)) return { type: 'not_moved', detail: `${to} is about to stop` };
+    const result = replica.leadership.transfer(to);
+    switch (result.type) {
+      case 'refused':
+        return { type: 'refused', detail: result.reason };
+      case 'started':
+        return { type: 'started', term: replica.status().term };
+      case 'done':
+      case 'not_leader':
+        return { type: result.type };
+      default:
+        return unreachable(result);
+    }
+  }
+
+  transferStanding(partition: PartitionId, to: NodeId, term: Term): TransferStanding {
+    return this.#replicas.get(partition)?.leadership.transferStanding(to, term) ?? 'in_doubt';
+  }
+
+  /** Summed over all replicas. */
+  queues(): ReplicaQueues {
+    const total = { messages: 0, writes: 0, reads: 0 };
+    for (const replica of this.all()) {
+      const { messages, writes, reads } = replica.queues();
+      total.messages += messages;
+      total.writes += writes;
+      total.reads += reads;
+    }
+    return total;
+  }
+
+  /** The transaction records of the partitions that are led here, and the age of the oldest. */
+  unresolvedTransactions(): { readonly unresolved: number; readonly oldestMs: number } {
+    let [unresolved, oldestMs] = [0, 0];
+    try {
+      for (const { ageMs } of this.all().flatMap((replica) => replica.unresolvedTransactions())) {
+        unresolved += 1;
+        oldestMs = Math.max(oldestMs, ageMs);
+      }
+    } catch (error) {
+      this.#options.onFailure(error);
+    }
+    return { unresolved, oldestMs };
+  }
+
+  /** `receiving` lists the partitions that are receiving a snapshot. */
+  statuses(receiving: ReadonlySet<PartitionId>): ReplicaStatus[] {
+    return this.#replicas.values().map((replica) => this.#status(replica, receiving.has(replica.partition)));
+  }
+
+  /** The replica, if its state may be read without a quorum. */
+  #readable(partition: PartitionId): Replica | undefined {
+    const replica = this.#replicas.get(partition);
+    return replica?.removed === false && !this.#options.isHalted() ? replica : undefined;
+  }
+
+  #write(replica: Replica, write: Write): void {
+    const { admission, stalled } = this.#options;
+    const { body, deadlineAt, answer } = write;
+    // Client load must not block metadata writes, expire leases or keep keys locked. A follower redirects instead
+    // of reporting its load.
+    if (replica.partition === metadataPartition || !replica.leads || isLeaseRenewal(body) || settlesTransaction(body)) {
+      return replica.propose(body, deadlineAt, answer);
+    }
+    if (stalled.size === 0 && admission.begin() === undefined) return this.#propose(replica, write);
+    const refuse = (detail: string): void => answer({ type: 'overloaded', detail });
+    const start = (): void => {
+      if (this.#replicas.get(replica.partition) === replica) return this.#propose(replica, write);
+      // The replica ended while the write waited.
+      admission.end();
+      answer({ type: 'not_leader' });
+    };
+    stalled.add({ bytes: body.length, deadlineAt, start, refuse });
+  }
+
+  /** Proposes an admitted write. */
+  #propose(replica: Replica, write: Write): void {
+    const settle = (outcome: ReplicaOutcome): void => {
+      this.#options.admission.end();
+      write.answer(outcome);
+    };
+    replica.propose(write.body, write.deadlineAt, settle, write);
+  }
+
+  #local(replica: Replica, outcome: ReplicaOutcome): LocalOutcome {
+    const { partition } = replica;
+    const { type } = outcome;
+    switch (type) {
+      case 'value':
+        return { type, origin: this.#origin(replica, outcome.term), record: outcome.record, logTime: outcome.logTime };
+      case 'values':
+        return { type, origin: this.#origin(replica, outcome.term), page: outcome.page, logTime: outcome.logTime };
+      case 'point': {
+        const { term, incarnation, index, locked } = outcome;
+        return { type, origin: this.#origin(replica, term), point: { incarnation, index }, ...(locked && { locked }) };
+      }
+      case 'result': {
+        const { result, term, logTime, replayed } = outcome;
+        // The range changed before the command was applied, so it had no effect. A newer map names the new owner.
+        if (result.type === 'wrong_epoch') return { type: 'not_leader', partition, hint: undefined };
+        if (result.type === 'restoring') return { type: 'restoring', partition };
+        return { type: 'done', origin: this.#origin(replica, term), result, logTime, replayed };
+      }
+      case 'not_leader':
+        return { type: 'not_leader', partition, hint: replica.leader() };
+      case 'restoring':
+        return { type, partition };
+      case 'conflict':
+        return { ...outcome, partition };
+      case 'overloaded':
+        return this.#overloaded(partition, outcome.detail);
+      case 'disk_full':
+      case 'unknown':
+      case 'in_progress':
+        return { type, partition, detail: outcome.detail };
+      default:
+        return unreachable(outcome);
+    }
+  }
+
+  #overloaded(partition: PartitionId, detail: string): Overloaded {
+    return { type: 'overloaded', partition, detail, retryAfterMs: Math.ceil(this.#options.admission.waitMs) };
+  }
+
+  #origin(replica: Replica, term: number) {
+    return { partition: replica.partition, term: term as LeaderHint['term'], nodeId: this.#options.nodeId };
+  }
+
+  #isRestoring(replica: Replica): boolean {
+    try {
+      return this.#readable(replica.partition) !== undefined && isRestoring(replica.restoreRecord());
+    } catch (error) {
+      this.#options.onFailure(error);
+      return false;
+    }
+  }
+
+  #status(replica: Replica, isReceiving: boolean): ReplicaStatus {
+    const { partition } = replica;
+    const status = replica.status();
+    const machine = replica.machineState();
+    return {
+      partition,
+      nodeId: this.#options.nodeId,
+      role: status.role === 'leader' ? 'leader' : isLearner(status) ? 'learner' : 'follower',
+      state: isReceiving ? 'snapshot' : 'ok',
+      term: status.term,
+      leader: replica.leader()?.nodeId,
+      lastIndex: status.lastIndex,
+      commitIndex: status.commitIndex,
+      appliedIndex: status.appliedIndex,
+      keys: machine.keys,
+      bytes: machine.bytes,
+      ...(this.#isRestoring(replica) ? { restoring: true } : {}),
+      followers: status.progress.flatMap(({ replicaId, matchIndex }) => {
+        const nodeId = replica.hostOf(replicaId);
+        return nodeId === undefined || nodeId === this.#options.nodeId ? [] : [{ nodeId, matchIndex }];
+      }),
+    };
+  }
+}
+
+function isLearner({ configuration, replicaId }: RaftStatus): boolean {
+  return configuration.learners.includes(replicaId);
+}

@@ -1,0 +1,47 @@
+/** The groups that this node leads: who is in them, and changes of that. */
+import type { ChangeResult, ConfigurationChange, LogIndex } from '../../../core/raft/types.ts';
+import type { GroupView, LocalGroups } from '../../../cluster/admin/group-members.ts';
+import type { NodeId, PartitionId } from '../../../core/ports/ids.ts';
+import type { HostedReplicas } from './hosted-replicas.ts';
+
+/** Describes the snapshot transfer to a node if it keeps failing. */
+type SnapshotFailureOf = (partition: PartitionId, to: NodeId) => string | undefined;
+
+export class LedGroups implements LocalGroups {
+  readonly #hosted: HostedReplicas;
+  readonly #snapshotFailureOf: SnapshotFailureOf;
+
+  constructor(hosted: HostedReplicas, snapshotFailureOf: SnapshotFailureOf) {
+    this.#snapshotFailureOf = snapshotFailureOf;
+    this.#hosted = hosted;
+  }
+
+  groupView(partition: PartitionId): GroupView | undefined {
+    const replica = this.#hosted.replica(partition);
+    const status = replica?.status();
+    if (replica === undefined || status?.role !== 'leader') return undefined;
+    const { progress, lastIndex, replicaId: leader } = status;
+    const { hosts } = replica.configuration().configuration;
+    const others = progress
+      .filter(({ replicaId }) => replicaId !== leader)
+      .map(({ replicaId, matchIndex, state, recentlyActive }) => {
+        const snapshotFailure = this.#snapshotFailureOf(partition, (hosts.get(replicaId) ?? '') as NodeId);
+        return {
+          replicaId,
+          matchIndex,
+          state,
+          recentlyActive,
+          ...(snapshotFailure !== undefined && { snapshotFailure }),
+        };
+      });
+    return { ...replica.configuration(), leader, lastIndex, progress: others, bytes: replica.machineState().bytes };
+  }
+
+  changeMembers(partition: PartitionId, ifIndex: LogIndex, change: ConfigurationChange): ChangeResult | undefined {
+    const replica = this.#hosted.replica(partition);
+    if (replica === undefined || replica.status().role !== 'leader') return undefined;
+    const { index } = replica.configuration();
+    if (index === ifIndex) return replica.changeConfiguration(change);
+    return { type: 'refused', reason: `the membership has changed: it was set by entry ${index}, not ${ifIndex}` };
+  }
+}

@@ -1,0 +1,102 @@
+/** Constructs replicas, connects them to the services that all groups of a node share, and counts their elections. */
+import type { PartitionDescriptor } from '../../../cluster/map/descriptors.ts';
+import { metadataPartition } from '../../../cluster/map/records.ts';
+import type { Config } from '../../../config/config.ts';
+import type { NodeId } from '../../../core/ports/ids.ts';
+import type { ReplicaId } from '../../../core/raft/types.ts';
+import type { ReplicaLimits, ReplicaOptions, StateObserver } from '../../../cluster/replica/options.ts';
+import { Replica } from '../../../cluster/replica/replica.ts';
+import type { HistoryLeases } from '../../service/watch/history-leases.ts';
+import type { SnapshotHost } from '../../../cluster/snapshot/snapshot-host.ts';
+
+type SharedOptions = Pick<
+  ReplicaOptions,
+  | 'storage'
+  | 'transport'
+  | 'clock'
+  | 'random'
+  | 'wake'
+  | 'stamps'
+  | 'lowDisks'
+  | 'quotas'
+  | 'onLeasesDue'
+  | 'onTransactionOverdue'
+  | 'onFailure'
+>;
+
+export interface ReplicaFactoryOptions {
+  readonly nodeId: NodeId;
+  readonly config: Pick<Config, 'raft' | 'state' | 'storage'>;
+  /** Data partitions in the cluster. */
+  readonly partitionCount: number;
+  readonly shared: SharedOptions;
+  readonly snapshots: Pick<SnapshotHost, 'due' | 'pinnedIndex'>;
+  readonly history: Pick<HistoryLeases, 'pinnedIndex'> | undefined;
+  /** Observes the state of the metadata replica. */
+  readonly metadata: StateObserver;
+}
+
+const noLowDisks: ReadonlyMap<NodeId, string> = new Map();
+
+export class ReplicaFactory {
+  readonly elections = { started: 0, won: 0 };
+  /** Requests that had to wait for a locked key. */
+  lockWaits = 0;
+  readonly #options: ReplicaFactoryOptions;
+  /** Shared by all replicas. Each object built by spreading can get its own V8 shape, which slows every access. */
+  readonly #limits: ReplicaLimits;
+
+  constructor(options: ReplicaFactoryOptions) {
+    const { raft, state, storage } = options.config;
+    this.#options = options;
+    this.#limits = {
+      ...raft,
+      ...state,
+      logCacheBytesMax: Math.floor(raft.logCacheBytesMax / (1 + options.partitionCount)),
+      pendingBytesMax: storage.pendingBytesMax,
+    };
+  }
+
+  create(
+    partition: PartitionDescriptor,
+    replicaId: ReplicaId,
+    { onLeader, onRemoved }: Pick<ReplicaOptions, 'onLeader' | 'onRemoved'>,
+  ): Replica {
+    const { nodeId, shared, snapshots, history, metadata } = this.#options;
+    const { storage, transport, clock, random, wake, stamps, lowDisks, onLeasesDue, onFailure } = shared;
+    const isMetadata = partition.id === metadataPartition;
+    return new Replica({
+      partition: partition.id,
+      epoch: partition.epoch,
+      self: { replicaId, nodeId },
+      members: partition.replicas,
+      campaignsFirst: partition.preferredLeader === nodeId,
+      limits: this.#limits,
+      storage,
+      transport,
+      clock,
+      random,
+      wake,
+      stamps,
+      // Metadata writes are small, and adding or removing a node may be the cure for a full disk.
+      lowDisks: isMetadata ? noLowDisks : lowDisks,
+      quotas: shared.quotas,
+      observer: isMetadata ? metadata : undefined,
+      pinnedIndex: (id) => {
+        const snapshot = snapshots.pinnedIndex(id);
+        return history?.pinnedIndex(id, snapshot) ?? snapshot;
+      },
+      onSnapshotDue: (due) => snapshots.due(due),
+      onRole: (role) => {
+        if (role === 'candidate') this.elections.started += 1;
+        else if (role === 'leader') this.elections.won += 1;
+      },
+      onLeasesDue,
+      onLockWait: () => (this.lockWaits += 1),
+      onTransactionOverdue: shared.onTransactionOverdue,
+      onLeader,
+      onRemoved,
+      onFailure,
+    });
+  }
+}

@@ -1,0 +1,77 @@
+/** Connects `KvService` to this node's router and watches. */
+import { keyHash } from '../../base/key-hash.ts';
+import type { LiveMap } from '../../cluster/map/live-map.ts';
+import type { Asker, KvOutcome, KvRequest, RequestOptions } from '../../cluster/routing/requests.ts';
+import type { Router } from '../../cluster/routing/router.ts';
+import type { LeaseId } from '../../core/kv/leases.ts';
+import type { PartitionId } from '../../core/ports/ids.ts';
+import type { KvBackend, LeaderState } from '../service/backend.ts';
+import type { WatchCall, WatchHub, WatchOutcome } from '../service/watch/hub.ts';
+import type { WriteAdmission } from './admission/write-admission.ts';
+import type { NodeLevels } from '../../cluster/features/node-levels.ts';
+
+export interface NodeKvBackendOptions {
+  readonly map: LiveMap;
+  readonly router: Router;
+  readonly levels: NodeLevels;
+  readonly watches: WatchHub;
+  readonly admission: Pick<WriteAdmission, 'isFull'>;
+  /** The outcome of any write to the partition, if this node leads it and is certain to refuse it. */
+  readonly refusal: (partition: PartitionId) => KvOutcome | undefined;
+  readonly appliedRead: (partition: PartitionId, key: Uint8Array, lease: LeaseId) => LeaderState | undefined;
+}
+
+export class NodeKvBackend implements KvBackend {
+  readonly #options: NodeKvBackendOptions;
+  #shuttingDown = false;
+
+  constructor(options: NodeKvBackendOptions) {
+    this.#options = options;
+  }
+
+  execute(request: KvRequest, options: RequestOptions): Promise<KvOutcome> {
+    if (this.#shuttingDown) return Promise.resolve({ type: 'shutting_down' });
+    return this.#options.router.execute(request, options);
+  }
+
+  perform(request: KvRequest, options: RequestOptions, caller: Asker): void {
+    if (this.#shuttingDown) caller.answer({ type: 'shutting_down' });
+    else this.#options.router.perform(request, options, caller);
+  }
+
+  refusal(key: Uint8Array): KvOutcome | undefined {
+    if (this.#shuttingDown) return { type: 'shutting_down' };
+    // This runs for every put, so the key is hashed only when admission is full.
+    return this.#options.admission.isFull ? this.#options.refusal(this.partitionOf(key)) : undefined;
+  }
+
+  activeLevel(): number {
+    return this.#options.levels.activeOrUnknown();
+  }
+
+  partitionOf(key: Uint8Array): PartitionId {
+    return this.#options.map.partitionOf(keyHash(key)).id;
+  }
+
+  partitions(): readonly PartitionId[] {
+    return this.#options.map.partitions.map(({ id }) => id);
+  }
+
+  appliedRead(key: Uint8Array, lease: LeaseId): LeaderState | undefined {
+    return this.#options.appliedRead(this.partitionOf(key), key, lease);
+  }
+
+  watch(call: WatchCall): Promise<WatchOutcome> {
+    return this.#options.watches.watch(call);
+  }
+
+  endWatches(): void {
+    this.#options.watches.stop();
+  }
+
+  /** Ends the watches and refuses all new requests. */
+  shutDown(): void {
+    this.endWatches();
+    this.#shuttingDown = true;
+  }
+}

@@ -1,0 +1,24 @@
+/** A node announces its shutdown, so that peers stop sending it requests and leaderships. */
+import type { IdentityStore } from '../../../core/ports/identity.ts';
+import type { NodeId } from '../../../core/ports/ids.ts';
+import { notification } from '../../../network/rpc/rpc.ts';
+import type { RpcRegistry } from '../../../network/rpc/server.ts';
+import { fieldsOf } from '../../../base/shapes.ts';
+
+/** The nonce identifies the start that is ending. */
+export const leavingRpc = notification('leaving', (payload) => {
+  const { nonce } = fieldsOf(payload);
+  return typeof nonce === 'string' ? { nonce } : undefined;
+});
+
+export function registerLeaving(
+  server: RpcRegistry,
+  identity: Pick<IdentityStore, 'peer'>,
+  onLeaving: (peer: NodeId) => void,
+): void {
+  server.register(leavingRpc, ({ nonce }, from) => {
+    // A delayed announcement may arrive after the peer has restarted.
+    if (nonce === identity.peer(from)?.nonce) onLeaving(from);
+    return null;
+  });
+}

@@ -1,0 +1,104 @@
+/**
+ * Decides whether a node without a cluster bootstraps or joins.
+ *
+ * Safety: a node with any trace of earlier membership never bootstraps. If all initial members did, they would form a
+ * new, empty cluster under the old addresses. Bootstrapping needs every initial member, so one refusal prevents it.
+ */
+import path from 'node:path';
+import type { Config } from '../../../config/config.ts';
+import type { Logger } from '../../../base/logger.ts';
+import type { IdentityStore } from '../../../core/ports/identity.ts';
+import { writeChecked } from '../../../storage/directory/checked-file.ts';
+import { ownerOf } from '../../../storage/directory/identity.ts';
+import { supersededName } from '../../../storage/directory/layout.ts';
+import { quarantinedDirectories, rebuildNote } from '../../../storage/directory/set-aside.ts';
+import { addressesOfOthers } from '../quarantine/doubt.ts';
+import { otherMembers } from './old-copy.ts';
+
+export interface JoinPlan {
+  readonly addresses: readonly string[];
+  /** Set for a former member: why it waits, and what the operator can do. */
+  readonly advice: string | undefined;
+}
+
+/** Undefined if the node is a member or may bootstrap. */
+export function planJoin(options: {
+  readonly config: Config;
+  readonly identity: IdentityStore;
+  readonly joinAt: readonly string[] | undefined;
+}): JoinPlan | undefined {
+  const { config, identity, joinAt } = options;
+  const { phase } = identity.identity().formation;
+  if (phase === 'formed') return undefined;
+  const note = rebuildNote(config.dataDir);
+  // A crash can come between the quarantine and its note, so the directories count as well.
+  const quarantined = quarantinedDirectories(config.dataDir);
+  const isNoted = note !== undefined && (note.kind !== 'empty' || note.joinAt !== undefined);
+  const hasMetCluster = config.bootstrap !== undefined && joinAt !== undefined;
+  if (quarantined.length === 0 && !isNoted && !hasMetCluster) {
+    return joinAt !== undefined && phase === 'unformed' ? { addresses: joinAt, advice: undefined } : undefined;
+  }
+  const known = [...(joinAt ?? []), ...(note?.joinAt ?? [])];
+  const remedy =
+    quarantined.length > 0
+      ? `Its data is quarantined in ${quarantined.join(', ')}. If a majority of the nodes is in this state, stop them ` +
+        `and run "${unquarantineCommand(config.dataDir)}" on each, with that node's data directory`
+      : 'If a majority of the nodes has lost its data, restore a backup or run "flotilla recover" on the others';
+  return {
+    addresses: [...new Set([...known, ...addressesOfOthers({ config, identity, joinAt })])],
+    advice: `waiting to rejoin the cluster: this node was a member and will not bootstrap a new one. ${remedy}`,
+  };
+}
+
+/** The only initial member bootstraps without asking any peer, so with an empty directory it would start a new store. */
+export function warnIfOnlyInitialMember(config: Config, identity: IdentityStore, logger: Logger): void {
+  if (config.bootstrap?.nodes.length !== 1) return;
+  const [member] = otherMembers(identity);
+  if (member === undefined) return;
+  logger.warn(
+    'the cluster has grown, but this node is still configured to bootstrap alone, and would create a new, empty ' +
+      `store if it lost its data directory. Remove any bootstrap section and start it with --join ${member.http}`,
+  );
+}
+
+export function unquarantineCommand(dataDir: string): string {
+  return `flotilla unquarantine --data ${path.resolve(dataDir)}`;
+}
+
+/**
+ * Runs at each start of a member. Quarantined data of its own cluster is stale from now on, and is marked so that it is
+ * not restored by mistake. Data of another cluster gets a warning: earlier versions could bootstrap an empty cluster
+ * after all nodes had quarantined the real one.
+ */
+export function reviewQuarantined(dataDir: string, identity: IdentityStore, logger: Logger): void {
+  const { formation } = identity.identity();
+  if (formation.phase !== 'formed') return;
+  for (const directory of quarantinedDirectories(dataDir)) {
+    const clusterId = clusterIdIn(directory);
+    if (clusterId === formation.clusterId) markSuperseded(directory, logger);
+    if (clusterId === undefined || clusterId === formation.clusterId || /\.replaced-[^/]*$/.test(directory)) continue;
+    logger.warn(
+      { directory, clusterId },
+      'a quarantined directory holds the data of an earlier cluster. To return to that cluster, stop all nodes and ' +
+        `run "${unquarantineCommand(dataDir)} --replace" on each`,
+    );
+  }
+}
+
+function markSuperseded(directory: string, logger: Logger): void {
+  try {
+    writeChecked(path.join(directory, supersededName), {});
+  } catch (error) {
+    logger.warn({ err: error, directory }, 'cannot mark a quarantined directory as stale; do not restore it');
+  }
+}
+
+function clusterIdIn(directory: string): string | undefined {
+  try {
+    const formation = ownerOf(directory)?.formation;
+    return formation?.phase === 'formed' ? formation.clusterId : undefined;
+  } catch {
+    // A quarantined directory may be unreadable in any way. That must not stop a healthy node.
+    return undefined;
+  }
+}

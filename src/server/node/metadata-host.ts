@@ -1,0 +1,207 @@
+/** What this node has to do with the cluster's map: its copy of it, what it is told and tells of it, and the controller, where it leads. */
+import type { Config } from '../../config/config.ts';
+import type { Logger } from '../../base/logger.ts';
+import { GroupMembers, type LocalGroups } from '../../cluster/admin/group-members.ts';
+import type { Knowledge } from '../../cluster/routing/best-leader.ts';
+import { LeaderQuestions } from '../../cluster/routing/leader-questions.ts';
+import type { LeaderTransfers } from '../../cluster/admin/leader-transfer.ts';
+import type { LiveMap } from '../../cluster/map/live-map.ts';
+import { MapExchange } from '../../cluster/map/map-exchange.ts';
+import { memberNodes } from '../../cluster/map/partition-map.ts';
+import { storedMap } from '../../cluster/map/stored-map.ts';
+import { Control } from '../../cluster/metadata/control.ts';
+import { Controller } from '../../cluster/metadata/controller.ts';
+import { mayReturn, metadataPartition } from '../../cluster/map/records.ts';
+import { Revocations } from '../../cluster/metadata/revocations.ts';
+import type { MetadataState } from '../../cluster/metadata/state.ts';
+import { MetadataWriter } from '../../cluster/metadata/writer.ts';
+import type { StatusReports } from '../../cluster/admin/status.ts';
+import type { Clock } from '../../base/clock.ts';
+import type { IdentityStore } from '../../core/ports/identity.ts';
+import type { NodeId, PartitionId } from '../../core/ports/ids.ts';
+import type { Transport } from '../../core/ports/transport.ts';
+import { memberSeenRpc, seenAnswer } from './lifecycle/incarnations.ts';
+import { joinStateRpc } from '../../cluster/metadata/join-messages.ts';
+import type { RpcRegistry } from '../../network/rpc/server.ts';
+import { LevelExchange } from '../../cluster/features/level-exchange.ts';
+import type { NodeLevels } from '../../cluster/features/node-levels.ts';
+import { Upgrade } from '../../cluster/features/upgrade.ts';
+import type { AuditLog } from '../service/auth/audit-log.ts';
+import type { KnownTokensStore } from '../../core/ports/storage.ts';
+import { AuthHost } from './auth-host.ts';
+
+export interface MetadataHostOptions {
+  readonly config: Config;
+  readonly map: LiveMap;
+  readonly state: MetadataState;
+  readonly groups: LocalGroups;
+  readonly knowledge: Knowledge & { readonly transport: Pick<Transport, 'request' | 'connected'> };
+  readonly transfers: LeaderTransfers;
+  readonly reports: () => Promise<StatusReports>;
+  readonly identity: IdentityStore;
+  readonly knownTokens?: KnownTokensStore | undefined;
+  readonly levels: NodeLevels;
+  readonly audit: AuditLog;
+  /** The bootstrap member list, as stored. */
+  readonly founding: string;
+  readonly clock: Clock;
+  readonly logger: Logger;
+  readonly onFailure: (error: unknown) => void;
+  /** Replicas here that the map places elsewhere find out what they are. */
+  readonly lookAround: () => void;
+  /** Its disk has little room left, as far as is known. */
+  readonly isLow: (nodeId: NodeId) => boolean;
+  /** The serial number of the certificate that this node presents to peers. */
+  readonly ownSerial: () => string | undefined;
+  /** Connects to a node that the map does not have yet; `undefined` lets go of it. */
+  readonly contact: (nodeId: NodeId, peer: string | undefined) => void;
+}
+
+export class MetadataHost {
+  readonly control: Control;
+  readonly upgrade: Upgrade;
+  readonly auth: AuthHost;
+  readonly revocations: Revocations;
+  readonly #options: MetadataHostOptions;
+  readonly #questions: LeaderQuestions;
+  readonly #members: GroupMembers;
+  readonly #controller: Controller;
+  readonly #exchange: MapExchange;
+  readonly #levelExchange: LevelExchange;
+  #savedEssentials: string;
+  #savePlanned = false;
+  #stopped = false;
+
+  constructor(options: MetadataHostOptions) {
+    this.#options = options;
+    const { config, map, state, groups, knowledge, identity, levels, clock } = options;
+    const { nodeId, replicas, transport } = knowledge;
+    this.#questions = new LeaderQuestions({ ...knowledge, clock, limits: config.limits });
+    this.#members = new GroupMembers({ questions: this.#questions, replicas, groups });
+    const levelExchange = new LevelExchange({ ...options, transport, limits: config.limits });
+    this.#levelExchange = levelExchange;
+    this.#exchange = new MapExchange({
+      nodeId,
+      map,
+      clock,
+      transport,
+      limits: config.placement,
+      onPoll: () => {
+        options.lookAround();
+        levelExchange.poll();
+      },
+    });
+    const writer = new MetadataWriter(replicas);
+    this.revocations = new Revocations({ ...options, nodeId, transport, writer, limits: config.limits });
+    this.#controller = new Controller({
+      ...options,
+      nodeId,
+      transport,
+      replicas,
+      writer,
+      revocations: this.revocations,
+      members: this.#members,
+      levelExchange,
+      cluster: {
+        clusterId: () => clusterIdOf(identity),
+        clusterName: config.clusterName,
+        founding: options.founding,
+      },
+    });
+    this.control = new Control(this.#questions, this.#controller);
+    this.upgrade = new Upgrade({ levels, levelExchange, questions: this.#questions, controller: this.#controller });
+    this.auth = new AuthHost({ ...options, questions: this.#questions });
+    this.#savedEssentials = essentialsOf(storedMap(identity) ?? map);
+    map.onChange(() => {
+      if (this.#controller.leads()) this.#exchange.announce();
+      if (!this.#maybeSaveEssentials()) this.#planSave(config.placement.mapSaveDelayMs);
+      options.lookAround();
+    });
+    state.onApplied(() => {
+      if (state.level?.record.phase === 'active') levels.activate(state.level.record.level);
+      this.auth.applied();
+      this.#controller.wake();
+    });
+  }
+
+  start(): void {
+    // The local replica of the metadata group may have been ahead of the stored map.
+    this.#maybeSaveEssentials();
+    this.#exchange.start();
+    this.auth.cache.start();
+  }
+
+  stop(): void {
+    this.#stopped = true;
+    this.#exchange.stop();
+    this.#levelExchange.stop();
+    this.auth.cache.stop();
+    this.#controller.stop();
+  }
+
+  leaderChanged(partition: PartitionId): void {
+    this.#questions.leaderChanged(partition);
+    this.#controller.leaderChanged();
+    if (partition !== metadataPartition || !this.#controller.leads()) return;
+    this.#exchange.announce();
+    this.#controller.wake();
+  }
+
+  peerUp(peer: NodeId): void {
+    this.#exchange.peerUp(peer);
+    this.auth.peerUp(peer);
+    if (this.#options.identity.identity().formation.phase === 'formed') this.#levelExchange.peerUp(peer);
+    if (this.#controller.leads()) this.#exchange.announce(peer);
+  }
+
+  register(server: RpcRegistry): void {
+    const { identity, levels } = this.#options;
+    this.#exchange.register(server);
+    this.#levelExchange.register(server);
+    this.upgrade.register(server);
+    this.auth.register(server);
+    this.#members.register(server);
+    this.control.register(server);
+    this.revocations.register(server);
+    server.register(memberSeenRpc, (_request, from) => seenAnswer(identity, from));
+    server.register(joinStateRpc, () => {
+      const { incarnation } = identity.identity();
+      return { phase: 'member', clusterId: clusterIdOf(identity), incarnation, levels: levels.report() };
+    });
+  }
+
+  #maybeSaveEssentials(): boolean {
+    const essentials = essentialsOf(this.#options.map);
+    if (essentials === this.#savedEssentials) return false;
+    this.#savedEssentials = essentials;
+    this.#planSave(0);
+    return true;
+  }
+
+  /** The stored map is only the starting point after a restart, so it may lag. */
+  #planSave(delayMs: number): void {
+    const { clock, identity, map } = this.#options;
+    if (this.#savePlanned && delayMs > 0) return;
+    this.#savePlanned = true;
+    clock.after(delayMs, () => {
+      this.#savePlanned = false;
+      if (!this.#stopped) identity.saveMap(map.changesSince(0));
+    });
+  }
+}
+
+/**
+ * What must be saved without delay. The factor keeps the last copy of a shrinking group from being quarantined. A new
+ * member may take over the metadata group, after which this node deletes its only other record of that member. Removals
+ * and revocations must hold from the first handshake after a restart.
+ */
+function essentialsOf(map: LiveMap): string {
+  const members = memberNodes(map).map(({ nodeId }) => nodeId);
+  const returning = map.changesSince(0).nodes.flatMap(({ record }) => (mayReturn(record) ? [record.nodeId] : []));
+  return JSON.stringify([map.replicationFactor, members, returning, map.revoked.length]);
+}
+
+function clusterIdOf(identity: IdentityStore): string {
+  const { formation } = identity.identity();
+  return formation.phase === 'unformed' ? '' : formation.clusterId;
+}

@@ -1,0 +1,389 @@
+/** One node on a real machine: its data directory, LevelDB, TCP and the machine's clocks. */
+import { randomBytes } from 'node:crypto';
+import { assert } from '../../base/assert.ts';
+import { NodeRemoved, removalAdvice } from '../../base/removal-notice.ts';
+import { canonicalSerial } from '../../base/serial-numbers.ts';
+import type { AdvertiseOrigins, Config } from '../../config/config.ts';
+import { dialList } from '../../cluster/addresses/dial-list.ts';
+import type { NodeAddresses } from '../../cluster/map/descriptors.ts';
+import { storedMap } from '../../cluster/map/stored-map.ts';
+import type { Logger } from '../../base/logger.ts';
+import type { Certificates } from '../../network/sockets/certificates.ts';
+import type { Services } from '../service/services.ts';
+import type { StorageMeter } from '../../core/ports/meters.ts';
+import type { NodeReadings } from '../metrics/ports.ts';
+import { LogDivergence } from '../../core/raft/divergence.ts';
+import type { NodeId } from '../../core/ports/ids.ts';
+import type { Storage } from '../../core/ports/storage.ts';
+import { StorageDamage } from '../../storage/damage.ts';
+import { diskSpaceOf, roomToStart } from '../../storage/directory/disk-space.ts';
+import { isLiveCopy, openIdentity, type Listeners, type OpenIdentity } from '../../storage/directory/identity.ts';
+import { openKnownTokens } from '../../storage/directory/known-tokens.ts';
+import { expectDatabases } from '../../storage/directory/layout.ts';
+import { openLevelStorage } from '../../storage/level-storage.ts';
+import { openReplicaDoubts } from '../../storage/directory/replica-doubts.ts';
+import {
+  forgetRebuild,
+  markedDoubt,
+  markInDoubt,
+  noteEmpty,
+  rebuildNote,
+  setAside,
+  type Doubt,
+} from '../../storage/directory/set-aside.ts';
+import type { PeerTls } from '../../network/transport/peer-tls.ts';
+import { systemClock } from './clock.ts';
+import type { NodeParts, NodeTransport, TransportBinding } from './composition.ts';
+import { addressesOfOthers, DirectoryInDoubt, irreplaceable, rebuildSources } from './quarantine/doubt.ts';
+import { advertisedAddresses, withListeners, type Advertised } from './lifecycle/advertised.ts';
+import { isRemoved } from './lifecycle/exclusions.ts';
+import { canRebuild, findOldCopy } from './lifecycle/old-copy.ts';
+import { tellOfRecoveries } from './lifecycle/recoveries.ts';
+import { planJoin, reviewQuarantined, unquarantineCommand, warnIfOnlyInitialMember } from './lifecycle/rejoin.ts';
+import { WriteAdmission } from './admission/write-admission.ts';
+import { supportedLevel } from '../../base/feature-levels.ts';
+
+export interface NodeOptions {
+  readonly config: Config;
+  readonly advertiseOrigins: AdvertiseOrigins;
+  readonly logger: Logger;
+  /** Takes the audit log, which `logLevel` does not filter. */
+  readonly auditLogger: Logger;
+  /** Required unless `tls.peer` is off. */
+  readonly certificates?: Certificates | undefined;
+  /**
+   * HTTP addresses of members: with an empty directory it waits to be let into the cluster that is there. Undefined: it is one of the
+   * founders.
+   */
+  readonly joinAt: readonly string[] | undefined;
+  /** It listens, and waits to be let in by the cluster at these addresses. Rejects when they never will. */
+  readonly askToJoin: (addresses: readonly string[], own: NodeAddresses) => Promise<void>;
+  /** A former member cannot start until its peers or an operator act. `reason` says what to do. */
+  readonly onWaiting: (reason: string) => void;
+  /** Hears of each batch that is written. */
+  readonly meter?: StorageMeter;
+  readonly figures?: NodeParts['figures'];
+}
+
+export interface RunningNode {
+  /** May differ from the `advertise` settings: see `lifecycle/advertised.ts`. */
+  readonly advertised: NodeAddresses;
+  readonly services: Services;
+  /** For metrics: what is known here, at once. */
+  readings(): NodeReadings;
+  /** Every partition hosted here knows its leader. */
+  readonly ready: Promise<void>;
+  /** Resolves when the node must stop: its disk failed, a record is damaged, or an invariant broke. From then on nothing leaves it. */
+  readonly failed: Promise<Error>;
+  /** The failure is one that another `startNode` mends, with these addresses to join at: it has lost its data, not its place. */
+  comesBack(error: Error): readonly string[] | undefined;
+  /** Resolves when its disk is nearly full: it must stop, but nothing has failed yet, so that it can hand over and close. */
+  readonly full: Promise<Error>;
+  /** Others lead what this node leads, as far as there are others; it goes on answering. */
+  handOver(): Promise<void>;
+  /** Answers who still waits, writes what waits for the disk, closes. */
+  close(): Promise<void>;
+}
+
+/**
+ * Opens the data directory, listens for peers and starts to take part. Resolves before the cluster is formed or has
+ * leaders: see `ready`. A directory that can't be believed is set aside, and the node comes in anew, as one that was emptied (`doubt.ts`).
+ * Rejects with one clear line when the directory or a port can't be used. Never settles for a removed node.
+ */
+export function startNode(options: NodeOptions): Promise<RunningNode> {
+  return startOrQuarantine(options, { listeners: [] });
+}
+
+/** What a new data directory takes over from the quarantined one. */
+interface Inherited {
+  listeners: readonly Listeners[];
+}
+
+async function startOrQuarantine(options: NodeOptions, inherited: Inherited): Promise<RunningNode> {
+  const { config, logger } = options;
+  try {
+    return await startOn(options, inherited);
+  } catch (error) {
+    if (!(error instanceof DirectoryInDoubt)) throw error;
+    const { doubt, joinAt } = error;
+    if (joinAt.length === 0) throw new Error(irreplaceable(config.dataDir, doubt), { cause: error });
+    // If the move fails, the peer that proved the directory stale may be down at the next start.
+    if (doubt.kind === 'old copy') mark(config.dataDir, doubt, logger);
+    const { setAsideMax } = config.storage;
+    const { movedTo } = await setAside(config.dataDir, { doubt, wallMs: systemClock.wallMs(), setAsideMax, joinAt });
+    logger.error(
+      { reason: doubt.reason, movedTo },
+      `quarantined the ${doubt.kind === 'damaged' ? 'corrupt' : 'stale'} data directory; rejoining the cluster`,
+    );
+    return startOrQuarantine({ ...options, joinAt }, inherited);
+  }
+}
+
+async function startOn(options: NodeOptions, inherited: Inherited): Promise<RunningNode> {
+  const { config, logger, joinAt } = options;
+  const clock = systemClock;
+  const random = Math.random;
+  const failure = createFailure();
+  const full = createFailure();
+  const nodeId = config.nodeId as NodeId;
+  const disk = diskSpaceOf(config.dataDir);
+  await roomToStart(disk, { directory: config.dataDir, freeBytesStop: config.storage.diskFreeBytesStop });
+  const opened: { identity?: OpenIdentity; storage?: Storage } = {};
+  const inDoubt = (doubt: Doubt): DirectoryInDoubt =>
+    new DirectoryInDoubt(doubt, rebuildSources({ config, identity: opened.identity, joinAt }));
+  const admission = new WriteAdmission({ limits: config.limits, now: () => clock.monotonicMs() });
+  try {
+    const identity = await openIdentity({
+      directory: config.dataDir,
+      nodeId,
+      clusterName: config.clusterName,
+      logStore: config.storage.logStore,
+    });
+    opened.identity = identity;
+    // Before it is a member, a node may have tried ports that were never its own.
+    const earlier = identity.identity().formation.phase === 'formed' ? identity.listeners() : inherited.listeners;
+    inherited.listeners = withListeners(earlier, config);
+    tellOfRecoveries(config.dataDir, logger, identity.authPromised());
+    const marked = markedDoubt(config.dataDir);
+    if (marked !== undefined) throw inDoubt(marked);
+    if (identity.identity().formation.phase === 'formed') expectDatabases(config.dataDir);
+    identity.saveListeners(inherited.listeners);
+    const doubts = openReplicaDoubts(config.dataDir);
+    const opening = openLevelStorage({
+      directory: config.dataDir,
+      config: config.storage,
+      incarnation: identity.identity().incarnation,
+      onFailure: failure.report,
+      logger,
+      meter: meterOf(admission, options.meter),
+    });
+    // Loaded while the disk is read. A storage that does not open is heard below.
+    opening.catch(() => undefined);
+    const [{ composeNode, EmptiedDirectory }, { startTransport }] = await Promise.all([
+      import('./composition.ts'),
+      import('../../network/transport/tcp-transport.ts'),
+    ]);
+    const tls = peerTlsOf(options);
+    const listen = (binding: TransportBinding): Promise<NodeTransport> =>
+      startTransport({ ...binding, listen: config.peer, config: config.transport, tls, clock, random, logger });
+    // Behind the opening: a start that ends there, as a disk is damaged, is one that nobody has seen.
+    const storage = await opening;
+    opened.storage = storage;
+    const stale = await checkStale(options, { identity, listen });
+    if (stale !== undefined) throw inDoubt(stale);
+    if (isRemoved(storedMap(identity), identity)) return await stayRemoved(options, storage);
+    await joinIfNeeded(options, { identity, storage, listen });
+    reviewQuarantined(config.dataDir, identity, logger);
+    warnIfOnlyInitialMember(config, identity, logger);
+    const { addresses: advertised, warnings } = advertisedOf(options, identity);
+    for (const warning of warnings) logger.warn(warning);
+    identity.markRunning();
+    const node = await composeNode({
+      config,
+      advertised,
+      logger,
+      auditLogger: options.auditLogger,
+      clock,
+      random,
+      // `setImmediate` runs after the sockets of this loop turn were read: one turn takes in all that has arrived.
+      schedule: (turn) => void setImmediate(turn),
+      supportedLevel,
+      identity,
+      storage,
+      disk,
+      mergeCycle: storage.mergeCycle,
+      figures: () => {
+        const measured = options.figures?.();
+        return measured && { ...measured, storage: storage.capacity() };
+      },
+      admission,
+      onDiskChange: (isLow) => storage.saveSpace(isLow),
+      onDiskFull: full.report,
+      startTransport: listen,
+      drawClusterId: () => randomBytes(16).toString('hex'),
+      onFailure: failure.report,
+      doubts,
+      knownTokens: openKnownTokens(config.dataDir, logger),
+      rebuild: rebuildNote(config.dataDir),
+      onSuperseded: () =>
+        failure.report(inDoubt({ kind: 'old copy', reason: 'the cluster has replaced its replicas' })),
+      onRemoved: () => failure.report(new NodeRemoved(removalAdvice(nodeId))),
+      ownSerial: tls && (() => canonicalSerial(tls.certificates.current.certificate.serialNumber)),
+      onWhole: () => forgetRebuild(config.dataDir),
+    });
+    let isMarked = false;
+    failure.onReport((error) => {
+      node.halt();
+      const doubt = doubtOf(error);
+      // The only copy of the data is never quarantined.
+      if (doubt === undefined || rebuildSources({ config, identity, joinAt }).length === 0) return;
+      isMarked = mark(config.dataDir, doubt, logger);
+    });
+    return {
+      advertised,
+      services: node.services,
+      readings: () => node.readings(),
+      ready: node.ready,
+      failed: failure.failed,
+      full: full.failed,
+      comesBack: (error) => {
+        if (!isMarked && !(error instanceof EmptiedDirectory)) return undefined;
+        return addressesOfOthers({ config, identity, joinAt });
+      },
+      handOver: () => node.handOver(),
+      async close() {
+        await node.close();
+        await storage.close();
+        recordCleanStop(identity, logger);
+        await identity.close();
+      },
+    };
+  } catch (error) {
+    const doubt =
+      error instanceof StorageDamage ? inDoubt({ kind: 'damaged', reason: error.message, atStartup: true }) : error;
+    await opened.storage?.close();
+    await opened.identity?.close();
+    throw doubt;
+  }
+}
+
+/** Waits to be stopped. If the process exited instead, its supervisor would restart it forever. */
+async function stayRemoved({ config, onWaiting }: NodeOptions, storage: Storage): Promise<never> {
+  await storage.close();
+  onWaiting(removalAdvice(config.nodeId));
+  return new Promise(() => undefined);
+}
+
+function advertisedOf({ config, advertiseOrigins: origins }: NodeOptions, identity: OpenIdentity): Advertised {
+  const recorded = storedMap(identity)?.recorded(config.nodeId as NodeId);
+  return advertisedAddresses({ config, origins, listeners: identity.listeners(), recorded });
+}
+
+function peerTlsOf({ config, certificates }: NodeOptions): PeerTls | undefined {
+  if (config.tls.peer === 'off') return undefined;
+  assert(certificates !== undefined, 'a node with TLS has loaded its certificate');
+  return { mode: config.tls.peer, certificates };
+}
+
+interface Starting {
+  readonly identity: OpenIdentity;
+  readonly storage: Storage;
+  readonly listen: (binding: TransportBinding) => Promise<NodeTransport>;
+}
+
+async function checkStale(
+  { config, logger, onWaiting }: NodeOptions,
+  { identity, listen }: Omit<Starting, 'storage'>,
+): Promise<Doubt | undefined> {
+  const { dataDir, limits } = config;
+  const map = storedMap(identity);
+  const members = map === undefined ? [] : dialList(map, config).filter(({ nodeId }) => nodeId !== config.nodeId);
+  const waitsFor = (peers: readonly NodeId[]): void =>
+    onWaiting(
+      `waiting for ${peers.join(', ')}: the data directory was copied from a node that had not stopped cleanly, so it ` +
+        'may lack acknowledged writes. Start those nodes, and list any that have moved in peer.addresses. If the original never ran after the copy was taken, you can ' +
+        `instead stop this node and run "${unquarantineCommand(dataDir)} --unsafe"`,
+    );
+  const reason = await findOldCopy({
+    identity,
+    map,
+    members,
+    lastRun: identity.lastRun(),
+    liveCopy: isLiveCopy(dataDir) ? { canRebuild: canRebuild(identity), onWaiting: waitsFor } : undefined,
+    startTransport: listen,
+    clock: systemClock,
+    limits,
+    logger,
+  });
+  return reason === undefined ? undefined : { kind: 'old copy', reason };
+}
+
+async function joinIfNeeded(options: NodeOptions, { identity, storage, listen }: Starting): Promise<void> {
+  const { config, logger, joinAt } = options;
+  const plan = planJoin({ config, identity, joinAt });
+  if (plan === undefined) return;
+  const { addresses, advice } = plan;
+  noteEmpty(config.dataDir, systemClock.wallMs(), advice === undefined ? undefined : addresses);
+  if (advice !== undefined) options.onWaiting(advice);
+  const { awaitAdmission } = await import('./lifecycle/join-phase.ts');
+  const onListening = (): Promise<void> => options.askToJoin(addresses, advertisedOf(options, identity).addresses);
+  await awaitAdmission({
+    config,
+    supportedLevel,
+    identity,
+    storage,
+    startTransport: listen,
+    clock: systemClock,
+    logger,
+    onListening,
+  });
+}
+
+/** The failures of a running node that call for quarantine. After any other, the node exits and its data stays. */
+function doubtOf(error: Error): Doubt | undefined {
+  if (error instanceof DirectoryInDoubt) return error.doubt;
+  // Rebuilding only a diverged replica would delete what may be the last copy of acknowledged writes.
+  const isCorrupt = error instanceof StorageDamage || error instanceof LogDivergence;
+  return isCorrupt ? { kind: 'damaged', reason: error.message } : undefined;
+}
+
+/** Without the record the stop counts as a crash, which is safe. */
+function recordCleanStop(identity: OpenIdentity, logger: Logger): void {
+  try {
+    identity.markStopped();
+  } catch (error) {
+    logger.warn({ err: error }, 'cannot record the clean shutdown');
+  }
+}
+
+/** Hears of batches for both. */
+function meterOf(admission: WriteAdmission, meter: StorageMeter | undefined): StorageMeter {
+  return {
+    batchBegun(database, batch) {
+      const counted = meter?.batchBegun(database, batch);
+      const flushed = database === 'log' ? admission.flushBegun() : undefined;
+      return () => {
+        counted?.();
+        flushed?.();
+      };
+    },
+  };
+}
+
+/** Whether the next start will know. A disk that does not take it is one to stop for. */
+function mark(directory: string, doubt: Doubt, logger: Logger): boolean {
+  try {
+    markInDoubt(directory, doubt);
+    return true;
+  } catch (error) {
+    logger.error({ err: error }, 'cannot write the quarantine marker; check the disk before restarting this node');
+    return false;
+  }
+}
+
+interface Failure {
+  readonly failed: Promise<Error>;
+  readonly report: (error: unknown) => void;
+  /** `listener` is called with the first failure, before anything else happens; at once if there was one. */
+  readonly onReport: (listener: (error: Error) => void) => void;
+}
+
+function createFailure(): Failure {
+  let first: Error | undefined;
+  let listener: (error: Error) => void = () => undefined;
+  let resolve: (error: Error) => void = () => undefined;
+  const failed = new Promise<Error>((resolveFailed) => {
+    resolve = resolveFailed;
+  });
+  const report = (reported: unknown): void => {
+    if (first !== undefined) return;
+    first = reported instanceof Error ? reported : new Error(String(reported));
+    listener(first);
+    resolve(first);
+  };
+  const onReport = (added: (error: Error) => void): void => {
+    listener = added;
+    if (first !== undefined) added(first);
+  };
+  return { failed, report, onReport };
+}

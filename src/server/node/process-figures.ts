@@ -1,0 +1,58 @@
+/**
+ * Measures this process for `GET /v1/cluster/stats`. It is synchronous: the thread pool may be blocked by a stalled disk,
+ * which is when the figures are needed most.
+ */
+import { readdirSync } from 'node:fs';
+import { certificateTrust } from '../../base/certificate-trust.ts';
+import type { Counters, NodeFigures, TlsFigures } from '../../cluster/admin/node-stats.ts';
+import type { Certificates } from '../../network/sockets/certificates.ts';
+import { descriptorLimit } from '../../storage/leveldb/descriptor-limit.ts';
+
+/** Listing ten thousand descriptors takes milliseconds, so a count is reused for this long. */
+const descriptorsAgeMsMax = 5000;
+
+export interface FigureSources {
+  readonly version: string;
+  readonly certificates: Pick<Certificates, 'readings' | 'current'> | undefined;
+  /** Undefined early in the start. */
+  readonly counters: () => Counters | undefined;
+}
+
+export function processFigures({ version, certificates, counters }: FigureSources): () => NodeFigures | undefined {
+  let limit: number | undefined;
+  let descriptors: NodeFigures['descriptors'];
+  let countedAt = -Infinity;
+  return () => {
+    const counted = counters();
+    if (counted === undefined) return undefined;
+    if (performance.now() - countedAt > descriptorsAgeMsMax) {
+      countedAt = performance.now();
+      descriptors = countDescriptors((limit ??= descriptorLimit()));
+    }
+    const expiresAt = certificates?.readings().expiresAt;
+    return {
+      version,
+      uptimeMs: Math.floor(performance.now()),
+      timeMs: Date.now(),
+      memoryBytes: process.memoryUsage.rss(),
+      descriptors,
+      certificateExpiresAtMs: expiresAt && Math.min(expiresAt.node, expiresAt.ca ?? Infinity),
+      tls: certificates && tlsFigures(certificates),
+      ...counted,
+    };
+  };
+}
+
+function tlsFigures(certificates: Pick<Certificates, 'readings' | 'current'>): TlsFigures {
+  const { issuers, authorities } = certificates.current;
+  return { reloadFailed: certificates.readings().reloadFailed, ...certificateTrust(issuers, authorities) };
+}
+
+function countDescriptors(limit: number): NodeFigures['descriptors'] {
+  if (limit === Infinity) return undefined;
+  try {
+    return { open: readdirSync('/dev/fd').length, limit };
+  } catch (error) {
+    return (error as NodeJS.ErrnoException).code === 'EMFILE' ? { open: limit, limit } : undefined;
+  }
+}

@@ -1,0 +1,221 @@
+/** Takes the calls of a restore to the partition leaders, and serves them where this node is the leader. */
+import { generationMax } from '../../api/limits.ts';
+import { asBuffer } from '../../base/bytes.ts';
+import type { LiveMap } from '../../cluster/map/live-map.ts';
+import { metadataPartition } from '../../cluster/map/records.ts';
+import type { MetadataState } from '../../cluster/metadata/state.ts';
+import { MetadataWriter, type RecordChange } from '../../cluster/metadata/writer.ts';
+import {
+  isUnanswered,
+  LeaderQuestions,
+  type Asking,
+  type LeaderQuestionsPorts,
+  type Question,
+} from '../../cluster/routing/leader-questions.ts';
+import { CommandFormatError, decodeCommand, encodeCommand } from '../../core/kv/command.ts';
+import type { RestoreCommand, RestoreResult } from '../../core/kv/commands/restore.ts';
+import { decodeResult, encodeResult } from '../../core/kv/result-codec.ts';
+import type { PartitionId } from '../../core/ports/ids.ts';
+import type { Storage } from '../../core/ports/storage.ts';
+import type { Replica } from '../../cluster/replica/replica.ts';
+import type { RpcRegistry } from '../../network/rpc/server.ts';
+import { isCount, type Fields } from '../../base/shapes.ts';
+import { isBytes } from '../../network/rpc/shapes.ts';
+import {
+  blocked,
+  type AttemptCall,
+  type Blocked,
+  type Done,
+  type KeyPage,
+  type RestoreBackend,
+} from '../service/restore/backend.ts';
+import type { HostedReplicas } from './groups/hosted-replicas.ts';
+
+export interface RestoreHostPorts extends LeaderQuestionsPorts {
+  readonly map: LiveMap;
+  readonly replicas: HostedReplicas;
+  readonly metadata: Pick<MetadataState, 'loaded' | 'partitions'>;
+  readonly storage: Pick<Storage, 'values'>;
+  readonly isStopped: () => boolean;
+  /** Receives a corrupt record. */
+  readonly onDamage: (error: unknown) => void;
+}
+
+type Applied = { readonly type: 'applied'; readonly result: Uint8Array };
+type StepRequest = { readonly body: Uint8Array };
+type LeftoversRequest = { readonly attempt: number; readonly from: Uint8Array };
+type RaiseRequest = { readonly attempt: number; readonly generation: number };
+type RecordRequest = { readonly generation: number };
+
+const done: Done = { type: 'done' };
+const leftoversPage = { limit: 1000, bytesMax: 32 * 1024 };
+const mapRecordsPerEntry = 64;
+
+export class RestoreHost implements RestoreBackend {
+  readonly #ports: RestoreHostPorts;
+  readonly #questions: LeaderQuestions;
+
+  readonly #step: Question<StepRequest, Applied | Blocked> = {
+    kind: 'restore.step',
+    // Safety: a command that cannot be decoded would stop every replica.
+    decodePayload: ({ body }) => (isRestore(body, (bytes) => decodeCommand(bytes).command) ? { body } : undefined),
+    decodeAnswer: ({ result, ...rest }) =>
+      isRestore(result, decodeResult) ? { type: 'applied', result } : decodeBlocked(rest),
+    answer: (partition, { body }, deadlineAt) => this.#propose(partition, body, deadlineAt),
+  };
+
+  readonly #leftovers: Question<LeftoversRequest, KeyPage | Blocked> = {
+    kind: 'restore.leftovers',
+    decodePayload: ({ attempt, from }) => (isCount(attempt) && isBytes(from) ? { attempt, from } : undefined),
+    decodeAnswer: ({ keys, more, ...rest }) =>
+      Array.isArray(keys) && keys.every(isBytes) ? { type: 'keys', keys, more: more === true } : decodeBlocked(rest),
+    answer: (partition, request) => this.#asLeader(partition, (replica) => this.#listKeys(replica, request)),
+  };
+
+  readonly #raise: Question<RaiseRequest, Done | Blocked> = {
+    kind: 'restore.raise',
+    decodePayload: ({ attempt, generation }) =>
+      isCount(attempt) && isGeneration(generation) ? { attempt, generation } : undefined,
+    decodeAnswer: decodeDone,
+    answer: (partition, request) => this.#asLeader(partition, (replica) => raiseGeneration(replica, request)),
+  };
+
+  readonly #record: Question<RecordRequest, Done | Blocked> = {
+    kind: 'restore.record',
+    decodePayload: ({ generation }) => (isGeneration(generation) ? { generation } : undefined),
+    decodeAnswer: decodeDone,
+    answer: (_partition, { generation }, deadlineAt) =>
+      this.#asLeader(metadataPartition, () => this.#writeMap(generation, deadlineAt)),
+  };
+
+  constructor(ports: RestoreHostPorts) {
+    this.#ports = ports;
+    this.#questions = new LeaderQuestions(ports);
+  }
+
+  register(server: RpcRegistry): void {
+    this.#questions.register(server, this.#step);
+    this.#questions.register(server, this.#leftovers);
+    this.#questions.register(server, this.#raise);
+    this.#questions.register(server, this.#record);
+  }
+
+  async step(partition: PartitionId, command: RestoreCommand, deadlineAt: number): Promise<RestoreResult | Blocked> {
+    const answer = await this.#ask(this.#step, { partition, payload: { body: encodeCommand(command) }, deadlineAt });
+    return answer.type === 'blocked' ? answer : (decodeResult(asBuffer(answer.result)) as RestoreResult);
+  }
+
+  leftovers(from: Uint8Array, { attempt, ...call }: AttemptCall): Promise<KeyPage | Blocked> {
+    return this.#ask(this.#leftovers, { ...call, payload: { attempt, from } });
+  }
+
+  raiseGeneration(generation: number, { attempt, ...call }: AttemptCall): Promise<Done | Blocked> {
+    return this.#ask(this.#raise, { ...call, payload: { attempt, generation } });
+  }
+
+  recordGeneration(generation: number, deadlineAt: number): Promise<Done | Blocked> {
+    return this.#ask(this.#record, { partition: metadataPartition, payload: { generation }, deadlineAt });
+  }
+
+  async #ask<Payload extends Fields, Answer extends Fields>(
+    question: Question<Payload, Answer>,
+    asking: Asking<Payload>,
+  ): Promise<Answer | Blocked> {
+    if (this.#ports.isStopped()) return blocked('the node that runs the restore is shutting down', true);
+    const answer = await this.#questions.ask(question, asking);
+    return isUnanswered(answer) ? blocked('no leader responds') : answer;
+  }
+
+  async #propose(partition: PartitionId, body: Uint8Array, deadlineAt: number): Promise<Applied | Blocked | undefined> {
+    // The log stamps and keeps the body, and the question may be asked again.
+    const request = { type: 'write', partition, body: Buffer.from(body) } as const;
+    const outcome = await this.#ports.replicas.execute(partition, request, deadlineAt);
+    if (outcome.type === 'done') return { type: 'applied', result: encodeResult(outcome.result) };
+    return 'detail' in outcome ? blocked(outcome.detail, outcome.type === 'disk_full') : undefined;
+  }
+
+  /** Undefined makes the caller look for another leader. */
+  async #asLeader<Answer>(
+    partition: PartitionId,
+    serve: (replica: Replica) => Answer | Promise<Answer>,
+  ): Promise<Answer | undefined> {
+    const replica = this.#ports.replicas.replica(partition);
+    if (replica?.leads !== true) return undefined;
+    try {
+      return await serve(replica);
+    } catch (error) {
+      if (error instanceof Error && error.name === 'StorageDamage') this.#ports.onDamage(error);
+      else if (!this.#ports.isStopped() && replica === this.#ports.replicas.replica(partition)) throw error;
+      return undefined;
+    }
+  }
+
+  /** No quorum is needed: once the attempt's `close` is applied, no key is added until it loads. */
+  async #listKeys(replica: Replica, { attempt, from }: LeftoversRequest): Promise<KeyPage | Blocked> {
+    if (replica.restoreRecord().attempt < attempt) return blocked('its leader lags behind');
+    const range = { from, to: undefined, reverse: false, keysOnly: true, dueBy: 0, dueMax: 1, ...leftoversPage };
+    const { values, moreAfter } = await this.#ports.storage.values(replica.partition, range);
+    return { type: 'keys', keys: values.map(({ key }) => key), more: moreAfter !== undefined };
+  }
+
+  /** Each write compares the revisions that it read, so it cannot undo a replica move. */
+  async #writeMap(generation: number, deadlineAt: number): Promise<Done | Blocked> {
+    const { map, metadata, replicas } = this.#ports;
+    if (!metadata.loaded) return blocked('its leader is still starting');
+    const changes = map.founding.partitions.flatMap(({ id, epoch, incarnation, replicas, preferredLeader }) => {
+      const stored = metadata.partitions.get(id);
+      const known = stored?.record ?? { id, epoch, incarnation, replicas, preferredLeader };
+      const record = { type: 'partition', record: { ...known, incarnation: generation } } as const;
+      const change: RecordChange = { type: 'put', record, revision: stored?.revision ?? 0 };
+      return known.incarnation < generation ? [change] : [];
+    });
+    const writer = new MetadataWriter(replicas);
+    for (let at = 0; at < changes.length; at += mapRecordsPerEntry) {
+      const written = await writer.write(changes.slice(at, at + mapRecordsPerEntry), deadlineAt);
+      if (written === 'lost') return blocked('the partition map could not be updated');
+    }
+    return done;
+  }
+}
+
+/**
+ * Raises the generation as a forced recovery does: with a configuration entry. The configuration is the generation's
+ * only source, so stamps, watch positions, snapshots, new replicas and `flotilla recover` all follow.
+ *
+ * Safety:
+ * - A leader stamps commands with the generation of the last configuration in its log. Such a command follows that
+ *   entry, and cannot be committed without it. So generations never decrease along the committed log.
+ * - Unlike in a recovery, no index is reused, and the members stay the same. Terms and replica ids need not change.
+ * - A configuration is in force before it is committed, so a watch position taken then could pair the new generation
+ *   with entries of the old one, or outlive a truncation. But everything before this entry is applied and leaves the
+ *   partition closed, and a closed partition gives out no positions.
+ */
+function raiseGeneration(replica: Replica, { attempt, generation }: RaiseRequest): Done | Blocked {
+  const record = replica.restoreRecord();
+  if (record.attempt > attempt || replica.configuration().configuration.incarnation >= generation) return done;
+  const isIdle = replica.machineState().appliedIndex === replica.status().lastIndex;
+  if (!isIdle || record.attempt < attempt || record.phase !== 'closed') return blocked('its log has entries in flight');
+  const result = replica.changeConfiguration({ type: 'raiseIncarnation', incarnation: generation });
+  return result.type === 'refused' ? blocked(result.reason) : done;
+}
+
+function isRestore(bytes: unknown, decode: (bytes: Buffer) => { readonly type: string }): bytes is Uint8Array {
+  try {
+    return isBytes(bytes) && decode(asBuffer(bytes)).type === 'restore';
+  } catch (error) {
+    if (error instanceof CommandFormatError) return false;
+    throw error;
+  }
+}
+
+function isGeneration(value: unknown): value is number {
+  return isCount(value) && value <= generationMax;
+}
+
+function decodeDone(fields: Fields): Done | Blocked | undefined {
+  return fields['type'] === 'done' ? done : decodeBlocked(fields);
+}
+
+function decodeBlocked({ type, detail, final }: Fields): Blocked | undefined {
+  return type === 'blocked' && typeof detail === 'string' ? blocked(detail, final === true) : undefined;
+}

@@ -1,0 +1,404 @@
+/** The administration of roles and tokens, independent of any protocol. Each call authorizes its caller first. */
+import { authLimits } from '../../../api/limits.ts';
+import { asBuffer } from '../../../base/bytes.ts';
+import type { Feature, FeatureRefusal } from '../../../base/feature-levels.ts';
+import { newSecretOf, newToken, redactTokens, tokenHash, tokenIdOf } from '../../../base/tokens.ts';
+import type { MemberReports } from '../../../cluster/auth/members.ts';
+import { noSuchRole, noSuchToken, type PolicyChange } from '../../../cluster/auth/policy-changes.ts';
+import type { ChangeAnswer, ChangeRequest } from '../../../cluster/auth/policy-leader.ts';
+import {
+  allRoles,
+  emptyPolicy,
+  findToken,
+  idOf,
+  isBuiltIn,
+  isTokenId,
+  type AuthState,
+  type Policy,
+  type TokenRecord,
+} from '../../../cluster/auth/policy.ts';
+import type { LimitsConfig } from '../../../config/config.ts';
+import type { Clock } from '../../../base/clock.ts';
+import type { Principal } from '../access.ts';
+import { checkKey } from '../limits.ts';
+import { isRefusal, refusal, type Refusal } from '../refusal.ts';
+import { prefixesOf, type AccessControl } from './access-control.ts';
+import type { AuditLog } from './audit-log.ts';
+import { featuresOf, planOf, stepsOf, type RestorePlan } from './restore-plan.ts';
+import { rotate, type RotationRequest } from './rotation.ts';
+
+/** The port through which the service reaches the policy. Undefined means that no leader responded in time. */
+export interface AuthBackend {
+  featureRefusal(feature: Feature): FeatureRefusal | undefined;
+  /** Linearizable. Also updates the copy that this node authorizes by. */
+  readPolicy(deadlineAt: number): Promise<Policy | undefined>;
+  changePolicy(request: ChangeRequest, deadlineAt: number): Promise<ChangeAnswer | undefined>;
+  /** Makes every connected member refresh its copy. */
+  syncMembers(): Promise<MemberReports>;
+}
+
+export interface AuthServicePorts {
+  readonly backend: AuthBackend;
+  readonly access: AccessControl;
+  readonly audit: AuditLog;
+  readonly clock: Clock;
+  readonly limits: Pick<LimitsConfig, 'keyBytesMax'>;
+}
+
+/** A change may overrun `deadlineAt` by the time it takes to tell the members. */
+export interface AuthCall {
+  readonly principal: Principal;
+  readonly deadlineAt: number;
+}
+
+export interface Grants {
+  readonly read: readonly Uint8Array[];
+  readonly write: readonly Uint8Array[];
+}
+
+export interface RoleTerms extends Grants {
+  /** Operations per second, for each token on each node. Undefined for no limit. */
+  readonly rate?: number | undefined;
+}
+
+export interface Role extends RoleTerms {
+  readonly name: string;
+  readonly builtIn: boolean;
+}
+
+/** Everything about a token but its hashes. */
+export interface Token extends Omit<TokenRecord, 'hash' | 'rotation'> {
+  readonly id: string;
+  /** `overlapEndsAt` is when the last of the earlier secrets stops working. */
+  readonly rotation?: { readonly at: number; readonly overlapEndsAt: number };
+}
+
+export interface Self extends Grants {
+  /** Undefined for a caller without a token, on a node that requires none. */
+  readonly token: Token | undefined;
+  readonly required: boolean;
+}
+
+export interface AuthStatus {
+  readonly state: AuthState;
+  readonly nodes: readonly {
+    readonly nodeId: string;
+    readonly reachable: boolean;
+    readonly required: boolean | null;
+  }[];
+  readonly blockers: readonly string[];
+  readonly warnings: readonly string[];
+}
+
+const noLeader = refusal('no_leader', 'No leader of the metadata group responded in time.');
+const notConfirmed = refusal('outcome_unknown', 'The change was not confirmed. Check its effect before retrying.');
+const notEnabledEverywhere = refusal(
+  'outcome_unknown',
+  'Not every member has confirmed that it requires tokens. Each will once it is reachable: check "flotilla auth status".',
+);
+
+type Changed = { readonly created: boolean } | Refusal;
+
+export class AuthService {
+  readonly #ports: AuthServicePorts;
+
+  constructor(ports: AuthServicePorts) {
+    this.#ports = ports;
+  }
+
+  /** Verifies a token even on a node that requires none, so that clients can try theirs before enabling. */
+  async self({ principal, deadlineAt }: AuthCall): Promise<Self | Refusal> {
+    const { access } = this.#ports;
+    const { required } = access;
+    const isOpen = !required && principal.tokenHash === undefined;
+    if (isOpen) return { token: undefined, required, ...grantsOf(emptyPolicy, ['admin']) };
+    if (!required) {
+      const read = await this.#readPolicy(deadlineAt);
+      if (isRefusal(read)) return read;
+    }
+    const known = access.lookUp(principal, 'self.read');
+    if (isRefusal(known)) return known;
+    return { token: tokenOf(known.token), required, ...grantsOf(known.policy, known.token.roles) };
+  }
+
+  async status(call: AuthCall): Promise<AuthStatus | Refusal> {
+    return this.#ports.access.check(call.principal, 'monitor', 'auth.read') ?? this.#status(call.deadlineAt);
+  }
+
+  async enable({ insecure }: { readonly insecure: boolean }, call: AuthCall): Promise<AuthStatus | Refusal> {
+    const before = this.#check(call, 'auth.enable') ?? (await this.#status(call.deadlineAt));
+    if (isRefusal(before)) return before;
+    // Proves that the operator holds a working admin token, and so is not locked out.
+    const refused = this.#ports.access.verify(call.principal, 'admin', 'auth.enable');
+    if (refused !== undefined) return refused;
+    if (before.state === 'enabled') return before;
+    const obstacles = before.state === 'disabled' ? [...before.blockers, ...(insecure ? [] : before.warnings)] : [];
+    if (obstacles.length > 0) {
+      const advice = before.blockers.length === 0 ? ' To enable it regardless, use insecure.' : '';
+      return refusal('change_refused', `Authentication cannot be enabled. ${obstacles.join('. ')}.${advice}`);
+    }
+    const changed = await this.#change({ type: 'enable' }, call, { action: 'auth.enable', insecure });
+    if (isRefusal(changed)) return changed;
+    const after = await this.#status(call.deadlineAt);
+    return !isRefusal(after) && after.state === 'enabled' ? after : notEnabledEverywhere;
+  }
+
+  async roles(call: AuthCall): Promise<readonly Role[] | Refusal> {
+    const policy = this.#check(call, 'role.read') ?? (await this.#readPolicy(call.deadlineAt));
+    if (isRefusal(policy)) return policy;
+    return allRoles(policy).map(({ name, rate }) => ({
+      name,
+      rate,
+      builtIn: isBuiltIn(policy, name),
+      ...grantsOf(policy, [name]),
+    }));
+  }
+
+  async role(name: string, call: AuthCall): Promise<Role | Refusal> {
+    const roles = await this.roles(call);
+    return isRefusal(roles) ? roles : (roles.find((role) => role.name === name) ?? noSuchRole);
+  }
+
+  /** Creates or replaces the role. */
+  async putRole(name: string, grants: RoleTerms, call: AuthCall): Promise<(Role & { created: boolean }) | Refusal> {
+    const { rate } = grants;
+    const refused =
+      this.#check(call, 'role.put') ??
+      checkRoleName(name) ??
+      this.#checkGrants(grants) ??
+      (rate === undefined ? undefined : this.#checkFeature('roleRate'));
+    if (refused !== undefined) return refused;
+    const role = {
+      name,
+      read: encodePrefixes(grants.read),
+      write: encodePrefixes(grants.write),
+      ...(rate && { rate }),
+    };
+    const [read, write] = [grants.read, grants.write].map((list) => list.map(shownPrefix));
+    const changed = await this.#change({ type: 'put_role', role }, call, {
+      action: 'role.put',
+      target: name,
+      read,
+      write,
+      rate,
+    });
+    if (isRefusal(changed)) return changed;
+    return {
+      name,
+      rate,
+      builtIn: false,
+      created: changed.created,
+      ...grantsOf({ ...emptyPolicy, roles: [role] }, [name]),
+    };
+  }
+
+  async deleteRole(name: string, call: AuthCall): Promise<Changed> {
+    return (
+      this.#check(call, 'role.delete') ??
+      (checkRoleName(name) && noSuchRole) ??
+      this.#change({ type: 'delete_role', name }, call, { action: 'role.delete', target: name })
+    );
+  }
+
+  async tokens(call: AuthCall): Promise<readonly Token[] | Refusal> {
+    const policy = this.#check(call, 'token.read') ?? (await this.#readPolicy(call.deadlineAt));
+    return isRefusal(policy) ? policy : policy.tokens.map(tokenOf);
+  }
+
+  async token(id: string, call: AuthCall): Promise<Token | Refusal> {
+    const policy = this.#check(call, 'token.read') ?? (await this.#readPolicy(call.deadlineAt));
+    if (isRefusal(policy)) return policy;
+    const record = findToken(policy, id);
+    return record === undefined ? noSuchToken : tokenOf(record);
+  }
+
+  /** Only the hash of `secret` leaves this node. `ttlMs` is 0 for a token that never expires. */
+  async createToken(
+    { name, roles, ttlMs }: { readonly name: string; readonly roles: readonly string[]; readonly ttlMs: number },
+    call: AuthCall,
+  ): Promise<(Token & { readonly secret: string }) | Refusal> {
+    const refused =
+      this.#check(call, 'token.create') ??
+      checkTokenName(name) ??
+      roles.map(checkRoleName).find(isRefusal) ??
+      (await this.#checkBackupRole(roles, call));
+    if (refused !== undefined) return refused;
+    const secret = newToken();
+    const createdAt = Math.floor(this.#ports.clock.wallMs());
+    const expiresAt = ttlMs === 0 ? 0 : createdAt + ttlMs;
+    const record = { hash: tokenHash(secret), name, roles: [...new Set(roles)], createdAt, expiresAt };
+    const token = tokenOf(record);
+    const audited = { action: 'token.create', target: token.id, name, roles: token.roles, ttlMs: ttlMs || undefined };
+    const changed = await this.#change({ type: 'create_token', token: record }, call, audited);
+    return isRefusal(changed) ? changed : { ...token, secret };
+  }
+
+  /** Only the hash of `secret` leaves this node. Also renews a token that has expired and is still listed. */
+  async rotateToken(
+    id: string,
+    request: RotationRequest,
+    call: AuthCall,
+  ): Promise<(Token & { readonly secret: string }) | Refusal> {
+    const action = 'token.rotate';
+    const policy =
+      this.#check(call, action) ?? this.#checkFeature('tokenRotation') ?? (await this.#readPolicy(call.deadlineAt));
+    if (isRefusal(policy)) return policy;
+    const current = findToken(policy, id);
+    if (current === undefined) return noSuchToken;
+    const target = idOf(current);
+    const secret = newSecretOf(target);
+    const wallMs = Math.floor(this.#ports.clock.wallMs());
+    const token = rotate(policy, current, { ...request, hash: tokenHash(secret), wallMs });
+    if (isRefusal(token)) return token;
+    const change = { type: 'rotate_token', token, replaces: current.hash } as const;
+    const changed = await this.#change(change, call, { action, target, name: token.name, ...request });
+    return isRefusal(changed) ? changed : { ...tokenOf(token), secret };
+  }
+
+  /** Without `force`, refuses to revoke the last admin token. */
+  async revokeToken({ id, force }: { readonly id: string; readonly force: boolean }, call: AuthCall): Promise<Changed> {
+    return (
+      this.#check(call, 'token.revoke') ??
+      // Anything else may be the token itself, which must not reach the log.
+      (isTokenId(id) ? undefined : noSuchToken) ??
+      this.#change({ type: 'revoke_token', id, force }, call, { action: 'token.revoke', target: id })
+    );
+  }
+
+  /** What `restoreCredentials` would do now. */
+  async planRestore(saved: Policy, call: AuthCall): Promise<RestorePlan | Refusal> {
+    const decoded = (prefixes: readonly string[]): Buffer[] => prefixes.map((prefix) => Buffer.from(prefix, 'base64'));
+    const checks = [
+      ...saved.roles.map(
+        ({ name, read, write }) =>
+          checkRoleName(name) ?? this.#checkGrants({ read: decoded(read), write: decoded(write) }),
+      ),
+      ...saved.tokens.map(({ name }) => checkTokenName(name)),
+      ...featuresOf(saved).map((feature) => this.#checkFeature(feature)),
+    ];
+    const policy =
+      this.#check(call, 'token.restore') ?? checks.find(isRefusal) ?? (await this.#readPolicy(call.deadlineAt));
+    return isRefusal(policy) ? policy : planOf(policy, saved, this.#ports.clock.wallMs());
+  }
+
+  /** Merges a backup's roles and tokens into the policy. It may be repeated, unless it has revoked the caller. */
+  async restoreCredentials(saved: Policy, call: () => AuthCall): Promise<RestorePlan | Refusal> {
+    const plan = await this.planRestore(saved, call());
+    if (isRefusal(plan)) return plan;
+    const { principal } = call();
+    const steps = stepsOf(saved, plan, principal);
+    if (this.#checkFeature('revocationList') === undefined) {
+      const actor = this.#ports.access.actorOf(principal);
+      const changed = await this.#change({ type: 'restore', saved }, call(), { action: 'auth.restore' });
+      if (isRefusal(changed)) return changed;
+      for (const { audited } of steps) this.#ports.audit.change({ ...audited, outcome: 'done', ...actor });
+      return plan;
+    }
+    // The leader may be an older node, which makes one change at a time.
+    for (const { change, audited } of steps) {
+      const changed = await this.#change(change, call(), audited);
+      if (isRefusal(changed)) return changed;
+    }
+    return plan;
+  }
+
+  #check({ principal }: AuthCall, action: string): Refusal | undefined {
+    return this.#ports.access.check(principal, 'admin', action);
+  }
+
+  #checkGrants({ read, write }: Grants): Refusal | undefined {
+    const prefixes = [...read, ...write];
+    if (prefixes.length > authLimits.prefixesPerRoleMax) {
+      return refusal('invalid_request', `A role may have ${authLimits.prefixesPerRoleMax} prefixes in total.`);
+    }
+    const { keyBytesMax } = this.#ports.limits;
+    return prefixes.map((prefix) => (prefix.length === 0 ? undefined : checkKey(prefix, keyBytesMax))).find(isRefusal);
+  }
+
+  #checkFeature(feature: Feature = 'auth'): Refusal | undefined {
+    const refused = this.#ports.backend.featureRefusal(feature);
+    return refused && refusal(refused.code, refused.detail);
+  }
+
+  async #checkBackupRole(roles: readonly string[], { deadlineAt }: AuthCall): Promise<Refusal | undefined> {
+    const refused = roles.includes('backup') ? this.#checkFeature('backupRole') : undefined;
+    if (refused === undefined) return undefined;
+    const policy = await this.#readPolicy(deadlineAt);
+    if (isRefusal(policy)) return policy;
+    return isBuiltIn(policy, 'backup') ? refused : undefined;
+  }
+
+  async #readPolicy(deadlineAt: number): Promise<Policy | Refusal> {
+    return this.#checkFeature() ?? (await this.#ports.backend.readPolicy(deadlineAt)) ?? noLeader;
+  }
+
+  async #status(deadlineAt: number): Promise<AuthStatus | Refusal> {
+    const policy = await this.#readPolicy(deadlineAt);
+    if (isRefusal(policy)) return policy;
+    const reports = [...(await this.#ports.backend.syncMembers())];
+    const absent = policy.state === 'enabled' ? [] : reports.filter(([, report]) => report === undefined);
+    return {
+      state: policy.state,
+      nodes: reports.map(([nodeId, report]) => {
+        return { nodeId, reachable: report !== undefined, required: report?.required ?? null };
+      }),
+      blockers: absent.map(([nodeId]) => `${nodeId} is unreachable: start it or remove it from the cluster`),
+      warnings: reports.flatMap(([nodeId, report]) => report?.plaintext.map((how) => `${nodeId} ${how}`) ?? []),
+    };
+  }
+
+  async #change(
+    change: PolicyChange,
+    { principal, deadlineAt }: AuthCall,
+    audited: { readonly action: string; readonly target?: string; readonly [detail: string]: unknown },
+  ): Promise<Changed> {
+    const { backend, access, audit } = this.#ports;
+    const refused = this.#checkFeature();
+    if (refused !== undefined) return refused;
+    // Looked up first, because the change may revoke the caller's own token.
+    const actor = access.actorOf(principal);
+    const by = access.required || change.type === 'enable' ? tokenIdOf(principal.tokenHash ?? '') : null;
+    const answer = (await backend.changePolicy({ change, by }, deadlineAt)) ?? noLeader;
+    const outcome = answer.type === 'changed' ? 'done' : answer.type === 'unknown' ? 'unknown' : answer.code;
+    audit.change({ ...audited, outcome, ...actor });
+    if (answer.type === 'refused') return refusal(answer.code, answer.detail);
+    // Members would notice within a refresh interval. This way the change holds on all connected ones at the response.
+    await backend.syncMembers();
+    return answer.type === 'changed' ? answer : notConfirmed;
+  }
+}
+
+function checkRoleName(name: string): Refusal | undefined {
+  if (/^[A-Za-z0-9][\w.-]{0,63}$/.test(name) && redactTokens(name) === name) return undefined;
+  const detail = 'A role name has 1 to 64 of the characters A-Z a-z 0-9 . _ -, starts with a letter or digit';
+  return refusal('invalid_request', `${detail}, and is not a token.`);
+}
+
+/** Names appear in lists and logs. */
+function checkTokenName(name: string): Refusal | undefined {
+  if (name.trim() !== '' && !/[\p{Cc}\p{Cs}\p{Zl}\p{Zp}]/u.test(name) && redactTokens(name) === name) return undefined;
+  return refusal(
+    'invalid_request',
+    'A token name must not be blank, and may contain neither control characters nor a token.',
+  );
+}
+
+function encodePrefixes(prefixes: readonly Uint8Array[]): string[] {
+  return [...new Set(prefixes.map((prefix) => asBuffer(prefix).toString('base64')))];
+}
+
+function shownPrefix(prefix: Uint8Array): string {
+  return redactTokens(asBuffer(prefix).toString());
+}
+
+function grantsOf(policy: Policy, roles: readonly string[]): Grants {
+  return { read: prefixesOf(policy, roles, 'read'), write: prefixesOf(policy, roles, 'write') };
+}
+
+function tokenOf(record: TokenRecord): Token {
+  const { name, roles, createdAt, expiresAt, rotation } = record;
+  const token = { id: idOf(record), name, roles, createdAt, expiresAt };
+  if (rotation === undefined) return token;
+  const { at, previous } = rotation;
+  return { ...token, rotation: { at, overlapEndsAt: Math.max(at, ...previous.map((secret) => secret.expiresAt)) } };
+}

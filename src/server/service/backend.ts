@@ -1,0 +1,41 @@
+/** The port through which `KvService` reaches the partitions. A node implements it; tests may replace it. */
+import type { Quotas } from '../../base/quotas.ts';
+import type { Asker, KvOutcome, KvRequest, Origin, RequestOptions } from '../../cluster/routing/requests.ts';
+import type { LimitsConfig } from '../../config/config.ts';
+import type { LeaseId } from '../../core/kv/leases.ts';
+import type { Clock } from '../../base/clock.ts';
+import type { PartitionId } from '../../core/ports/ids.ts';
+import type { AppliedRead } from '../../cluster/replica/read/applied-read.ts';
+import type { WatchCall, WatchOutcome } from './watch/hub.ts';
+
+export type LeaderState = AppliedRead & { readonly origin: Origin };
+
+export interface KvBackend {
+  /** Delivers a request to its partition, and responds by the deadline. */
+  execute(request: KvRequest, options: RequestOptions): Promise<KvOutcome>;
+  /** Like `execute`, but without a promise if this node is the leader. For the single-key hot path. */
+  perform(request: KvRequest, options: RequestOptions, caller: Asker): void;
+  /** The outcome of any write of `key`, if this node is certain to refuse it now. */
+  refusal(key: Uint8Array): KvOutcome | undefined;
+  /** The feature level that clients may use. Pass it to `featureRefusal` before proposing a newer command. */
+  activeLevel(): number;
+  partitionOf(key: Uint8Array): PartitionId;
+  /** The data partitions, in an order that is the same on every node. */
+  partitions(): readonly PartitionId[];
+  /** A key and a lease of its partition as applied here, if this node believes that it leads. It may be outdated. */
+  appliedRead(key: Uint8Array, lease: LeaseId): LeaderState | undefined;
+  watch(call: WatchCall): Promise<WatchOutcome>;
+  /** Ends all watches on this node and refuses new ones. */
+  endWatches(): void;
+}
+
+/** What the service's operations run on. */
+export interface ServicePorts {
+  readonly backend: KvBackend;
+  readonly clock: Clock;
+  readonly limits: LimitsConfig;
+  /** The limit on a response from another node. */
+  readonly frameBytesMax: number;
+  /** Without it, tokens have no quotas. */
+  readonly quotas?: Quotas | undefined;
+}

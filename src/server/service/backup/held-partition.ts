@@ -1,0 +1,102 @@
+/** One partition of a cut, on its leader: held, then confirmed, then read page by page. */
+import type { BackupRecord } from '../../../api/backup/format.ts';
+import { isDue } from '../../../core/kv/types.ts';
+import type { PartitionId } from '../../../core/ports/ids.ts';
+import type { Replica } from '../../../cluster/replica/replica.ts';
+import type { HeldState } from '../../../cluster/replica/write/write-hold.ts';
+import { failed, type CommittedShare, type Page, type PartitionCut, type SourceFailure } from './messages.ts';
+
+export type CutReplica = Pick<Replica, 'partition' | 'writeHold' | 'read'>;
+
+export interface PageLimits {
+  readonly limit: number;
+  readonly bytesMax: number;
+}
+
+export class HeldPartition {
+  /** Resolves at the latest when writes resume. */
+  readonly held: Promise<CommittedShare[] | SourceFailure>;
+  readonly #replica: CutReplica;
+  readonly #resume: (() => void) | undefined;
+  #settle: (result: CommittedShare[] | SourceFailure) => void = () => undefined;
+  #state: HeldState | undefined;
+
+  /** Pauses the partition's writes. */
+  constructor(replica: CutReplica) {
+    this.#replica = replica;
+    this.held = new Promise((resolve) => (this.#settle = resolve));
+    this.#resume = replica.writeHold.begin((state) => {
+      this.#state = state;
+      if (state === undefined) return this.#settle(failed('not_leader'));
+      this.#settle(
+        state.commits.flatMap(({ id, decision: { branch, participants } }) =>
+          participants.map(({ partition, revision }) => ({
+            step: 'finish',
+            partition: partition as PartitionId,
+            id,
+            revision,
+            branch,
+          })),
+        ),
+      );
+    });
+    if (this.#resume === undefined) this.#settle(failed('contended'));
+  }
+
+  resumeWrites(): void {
+    this.#resume?.();
+    this.#settle(failed('slow'));
+  }
+
+  /**
+   * Checks that the group has committed nothing since the state was captured, then resumes writes.
+   *
+   * Safety: this must be a linearizable read. A deposed leader's own state is unchanged while its successor commits.
+   * It must not wait for intents, whose finishing entries are being held.
+   */
+  confirm(shares: readonly CommittedShare[], deadlineAt: number): Promise<PartitionCut | SourceFailure> {
+    const { partition } = this.#replica;
+    return new Promise((resolve) => {
+      this.#replica.read({ type: 'point', ignoresIntents: true }, deadlineAt, (now) => {
+        this.resumeWrites();
+        if (now.type !== 'point') return resolve(failed(now.type === 'restoring' ? now.type : 'not_leader'));
+        const held = this.#state;
+        if (now.incarnation !== held?.point.incarnation || now.index !== held.point.index)
+          return resolve(failed('changed'));
+        const { keys, bytes } = held.finish(shares.filter((share) => share.partition === partition));
+        resolve({ partition, generation: now.incarnation, index: now.index, keys, bytes });
+      });
+    });
+  }
+
+  /** Rejects if storage fails. The replica may have stopped leading, or have left this node, since the cut. */
+  async page(from: Uint8Array, limits: PageLimits): Promise<Page | SourceFailure> {
+    if (this.#state === undefined) return failed('gone');
+    const { view, logTime } = this.#state;
+    const { values, moreAfter } = await view.values({
+      from,
+      to: undefined,
+      reverse: false,
+      keysOnly: false,
+      ...limits,
+    });
+    const live = values.filter(({ record }) => !isDue(record, logTime));
+    // Restored without its lease, such a key would never go away.
+    const leased = await view.leased(live);
+    const records: BackupRecord[] = [];
+    for (const one of live) {
+      if (leased.has(one)) continue;
+      const { key, record } = one;
+      const { value, contentType, expiresAt } = record;
+      records.push({ key, value, contentType, ttlMs: expiresAt === 0 ? 0 : expiresAt - logTime });
+    }
+    const next = moreAfter === undefined ? null : Buffer.concat([moreAfter, Buffer.of(0)]);
+    return { type: 'page', records, expired: values.length - live.length, leased: leased.size, next };
+  }
+
+  close(): void {
+    this.resumeWrites();
+    this.#state?.view.close();
+    this.#state = undefined;
+  }
+}

@@ -1,0 +1,105 @@
+/** A backup from its cut to its end: reads the partitions one after the other, paced, and then releases the cut. */
+import type { BackupHeader, BackupRecord } from '../../../api/backup/format.ts';
+import type { BackupContent } from '../../../api/backup/writer.ts';
+import { ByteRate } from '../../../base/byte-rate.ts';
+import type { Config } from '../../../config/config.ts';
+import type { Clock } from '../../../base/clock.ts';
+import type { Refusal } from '../refusal.ts';
+import type { TakenCut } from './backup-service.ts';
+import type { PartitionCut } from './messages.ts';
+
+export interface RunningBackupOptions {
+  readonly cut: TakenCut;
+  readonly header: BackupHeader;
+  /** Repeated for every page, so that a revoked token reads no further. */
+  readonly authorize: () => Refusal | undefined;
+  readonly clock: Clock;
+  readonly limits: Config['backup'];
+}
+
+/** What a key counts for in pacing besides its bytes, since small keys cost more per byte. */
+const keyOverheadBytes = 64;
+
+export class RunningBackup implements BackupContent {
+  readonly header: BackupHeader;
+  /** Throws once the backup has failed. */
+  readonly batches: AsyncIterable<readonly BackupRecord[]>;
+  /** Resolves with the reason for a failure, or with undefined after `succeed`. */
+  readonly ended: Promise<string | undefined>;
+  readonly #options: RunningBackupOptions;
+  readonly #rate: ByteRate;
+  readonly #cancelTimeout: () => void;
+  #cancelWait: () => void = () => undefined;
+  #resolveEnded: (failure: string | undefined) => void = () => undefined;
+  #failure: string | undefined;
+  #leasedKeys = 0;
+
+  constructor(options: RunningBackupOptions) {
+    const { header, clock, limits } = options;
+    const { bytesPerSecondMax, timeoutMs } = limits;
+    this.#options = options;
+    this.header = header;
+    this.batches = this.#readAll();
+    this.ended = new Promise((resolve) => (this.#resolveEnded = resolve));
+    this.#rate = new ByteRate(clock, { bytesPerSecondMax, burstBytes: bytesPerSecondMax / 10 });
+    this.#cancelTimeout = clock.after(timeoutMs, () => this.fail(`It exceeded backup.timeoutMs (${timeoutMs} ms).`));
+  }
+
+  readonly leasedKeys = (): number => this.#leasedKeys;
+
+  /** The whole file was sent. Like `fail`, it does not change the outcome of a backup that has ended. */
+  succeed(): void {
+    this.#end(undefined);
+  }
+
+  fail(reason: string): void {
+    this.#failure ??= reason;
+    this.#end(reason);
+  }
+
+  #end(failure: string | undefined): void {
+    this.#cancelTimeout();
+    this.#cancelWait();
+    this.#options.cut.release();
+    this.#resolveEnded(failure);
+  }
+
+  async *#readAll(): AsyncGenerator<readonly BackupRecord[]> {
+    for (const partition of this.#options.cut.partitions) yield* this.#read(partition);
+  }
+
+  async *#read({ partition, keys }: PartitionCut): AsyncGenerator<readonly BackupRecord[]> {
+    const { cut, authorize } = this.#options;
+    let seen = 0;
+    for (let from: Uint8Array | null = Buffer.alloc(0); from !== null;) {
+      if (this.#failure !== undefined) this.#abort(this.#failure);
+      const page = await cut.page(partition, from);
+      if (page.type === 'refused') this.#abort(page.detail);
+      const { records, expired, leased } = page;
+      const pageKeys = records.length + expired + leased;
+      await this.#pace(
+        records.reduce((sum, { key, value }) => sum + key.length + value.length, 0),
+        pageKeys,
+      );
+      const refused = authorize();
+      if (refused !== undefined) this.#abort(refused.detail);
+      seen += pageKeys;
+      this.#leasedKeys += leased;
+      from = page.next;
+      yield records;
+    }
+    // A backup that silently lacks keys would be worse than none.
+    if (seen !== keys) this.#abort(`Partition ${partition} should have ${keys} keys, but ${seen} were read.`);
+  }
+
+  #pace(bytes: number, keys: number): Promise<void> {
+    const { granted, cancel } = this.#rate.take(bytes + keys * keyOverheadBytes);
+    this.#cancelWait = cancel;
+    return granted;
+  }
+
+  #abort(reason: string): never {
+    this.fail(reason);
+    throw new Error(`the backup failed: ${reason}`);
+  }
+}

@@ -1,0 +1,148 @@
+/** A node's side of the cuts that coordinators take: the partitions that it leads, for as long as they are wanted. */
+import { backupLimits } from '../../../api/limits.ts';
+import type { Config } from '../../../config/config.ts';
+import type { Clock } from '../../../base/clock.ts';
+import type { PartitionId } from '../../../core/ports/ids.ts';
+import type { RpcRegistry } from '../../../network/rpc/server.ts';
+import { HeldPartition, type CutReplica, type PageLimits } from './held-partition.ts';
+import {
+  confirmRpc,
+  failed,
+  holdRpc,
+  pageRpc,
+  releaseRpc,
+  renewRpc,
+  type CommittedShare,
+  type ConfirmRequest,
+  type ConfirmResponse,
+  type HoldRequest,
+  type HoldResponse,
+  type Page,
+  type PageRequest,
+  type PartitionCut,
+  type SourceFailure,
+} from './messages.ts';
+
+export interface CutSourcePorts {
+  readonly replica: (partition: PartitionId) => CutReplica | undefined;
+  readonly clock: Clock;
+  readonly config: Pick<Config, 'limits' | 'transport'>;
+  /** Receives a corrupt record. */
+  readonly onDamage: (error: unknown) => void;
+}
+
+/** How long a round may take beyond the pause. A partition without writes can still be confirmed then. */
+export const roundMarginMs = 1000;
+/** A confirmed cut is closed if its coordinator has not been heard from for this long. */
+export const cutExpiryMs = 15_000;
+
+interface OpenCut {
+  readonly partitions: ReadonlyMap<PartitionId, HeldPartition>;
+  readonly confirmByMs: number;
+  readonly cancelPause: () => void;
+  cancelExpiry: () => void;
+}
+
+export class CutSource {
+  readonly #ports: CutSourcePorts;
+  readonly #pageLimits: PageLimits;
+  readonly #cuts = new Map<string, OpenCut>();
+  #stopped = false;
+
+  constructor(ports: CutSourcePorts) {
+    this.#ports = ports;
+    // A page must fit in a frame: half of it is for keys and values, and a quarter for everything else.
+    const { frameBytesMax } = ports.config.transport;
+    const overheadBytes = ports.config.limits.contentTypeBytesMax + 32;
+    this.#pageLimits = {
+      limit: Math.min(1000, Math.floor(frameBytesMax / 4 / overheadBytes)),
+      bytesMax: Math.min(512 * 1024, frameBytesMax / 2),
+    };
+  }
+
+  get openCuts(): number {
+    return this.#cuts.size;
+  }
+
+  register(server: RpcRegistry): void {
+    server.register(holdRpc, (request) => this.#hold(request));
+    server.register(confirmRpc, (request) => this.#confirm(request));
+    server.register(pageRpc, (request) => this.#page(request));
+    server.register(renewRpc, ({ cut }) => this.#renew(cut));
+    server.register(releaseRpc, ({ cut }) => this.#release(cut));
+  }
+
+  stop(): void {
+    this.#stopped = true;
+    for (const id of this.#cuts.keys()) this.#release(id);
+  }
+
+  async #hold({ cut: id, partitions: wanted, pauseMs: askedMs }: HoldRequest): Promise<HoldResponse> {
+    const { clock, replica } = this.#ports;
+    if (this.#stopped || this.#cuts.has(id)) return failed('gone');
+    if (this.#cuts.size >= backupLimits.concurrentMax) return failed('busy');
+    const replicas = [...new Set(wanted)].map(replica);
+    if (!replicas.every((one) => one !== undefined)) return failed('not_leader');
+    const partitions = new Map(replicas.map((one) => [one.partition, new HeldPartition(one)]));
+    const pauseMs = Math.min(askedMs, backupLimits.pauseMsMax);
+    const roundsMs = 2 * (pauseMs + roundMarginMs);
+    this.#cuts.set(id, {
+      partitions,
+      confirmByMs: clock.monotonicMs() + roundsMs,
+      cancelPause: clock.after(pauseMs, () => partitions.forEach((partition) => partition.resumeWrites())),
+      cancelExpiry: clock.after(roundsMs, () => this.#release(id)),
+    });
+    const held: CommittedShare[][] = [];
+    for (const partition of partitions.values()) {
+      const result = await partition.held;
+      if ('reason' in result) return this.#fail(id, result);
+      held.push(result);
+    }
+    return { type: 'held', shares: held.flat() };
+  }
+
+  async #confirm({ cut: id, shares }: ConfirmRequest): Promise<ConfirmResponse> {
+    const cut = this.#cuts.get(id);
+    if (cut === undefined) return failed('gone');
+    const results = await Promise.all([...cut.partitions.values()].map((one) => one.confirm(shares, cut.confirmByMs)));
+    const failure = results.find((result) => 'reason' in result);
+    if (failure !== undefined) return this.#fail(id, failure);
+    if (!this.#cuts.has(id)) return failed('gone');
+    this.#renew(id);
+    return { type: 'confirmed', partitions: results as PartitionCut[] };
+  }
+
+  async #page({ cut: id, partition, from }: PageRequest): Promise<Page | SourceFailure> {
+    const held = this.#cuts.get(id)?.partitions.get(partition);
+    try {
+      return (await held?.page(from, this.#pageLimits)) ?? failed('gone');
+    } catch (error) {
+      // Any other error means that storage has failed or is closing, which the node knows already.
+      if (error instanceof Error && error.name === 'StorageDamage') this.#ports.onDamage(error);
+      return this.#fail(id, failed('gone'));
+    }
+  }
+
+  #renew(id: string): null {
+    const cut = this.#cuts.get(id);
+    if (cut === undefined) return null;
+    cut.cancelExpiry();
+    cut.cancelExpiry = this.#ports.clock.after(cutExpiryMs, () => this.#release(id));
+    return null;
+  }
+
+  #fail(id: string, failure: SourceFailure): SourceFailure {
+    this.#release(id);
+    return failure;
+  }
+
+  #release(id: string): null {
+    const cut = this.#cuts.get(id);
+    if (cut === undefined) return null;
+    this.#cuts.delete(id);
+    cut.cancelPause();
+    cut.cancelExpiry();
+    for (const partition of cut.partitions.values()) partition.close();
+    return null;
+  }
+}

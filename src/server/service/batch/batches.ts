@@ -1,0 +1,64 @@
+/** Runs the batches of one node, with their deadlines, their idempotency records and the limits that they share. */
+import type { Operation } from '../../../core/kv/commands/table.ts';
+import type { NodeId } from '../../../core/ports/ids.ts';
+import type { ServicePorts } from '../backend.ts';
+import { deadlineOf, forwarded, type RequestContext } from '../context.ts';
+import { dedupFor } from '../idempotency.ts';
+import { bytesToEncode, type RequestMemory } from '../memory-budget.ts';
+import type { Refusal } from '../refusal.ts';
+import type { ReadSlots } from './reads.ts';
+import { runBatch, type BatchPorts, type BatchResult } from './run.ts';
+
+/** There is one result per operation, in request order. `servedBy` lists the leaders that produced them. */
+export type BatchOutcome =
+  | { readonly type: 'batch'; readonly results: readonly BatchResult[]; readonly servedBy: readonly NodeId[] }
+  | Refusal;
+
+export class Batches {
+  readonly #ports: ServicePorts;
+  readonly #readSlots: ReadSlots;
+
+  constructor(ports: ServicePorts) {
+    this.#ports = ports;
+    this.#readSlots = { max: ports.limits.batchReadsAtOnce, used: 0 };
+  }
+
+  async run(operations: readonly Operation[], context: RequestContext, memory: RequestMemory): Promise<BatchOutcome> {
+    const { backend, limits } = this.#ports;
+    const { idempotencyKey } = context;
+    const servedBy: NodeId[] = [];
+    const results = await runBatch(operations, {
+      partitionOf: (key) => backend.partitionOf(key),
+      execute: this.#executor(context, servedBy),
+      maybeReserve: (value) => memory.maybeReserve(bytesToEncode(value)),
+      dedupOf: idempotencyKey === undefined ? undefined : dedupFor(idempotencyKey, context.principal.id),
+      commandBytesMax: limits.commandBytesMax,
+      readBytesMax: limits.batchReadBytesMax,
+      readSlots: this.#readSlots,
+      failOnStall: context.failOnStall === true,
+    });
+    // Clients retry a refused request, but not single operations. Only a batch without writes can still be refused.
+    const outOfMemory = results.some((result) => result.type === 'failure' && result.cause.type === 'out_of_memory');
+    return outOfMemory && operations.every(({ type }) => type === 'get')
+      ? memory.refusal
+      : { type: 'batch', results, servedBy };
+  }
+
+  /**
+   * Writes of one key commit one after another, which can take longer than the default timeout on a healthy cluster.
+   * The default therefore restarts with each commit, up to the maximum timeout. A timeout set by the client is kept.
+   */
+  #executor(context: RequestContext, servedBy: NodeId[]): BatchPorts['execute'] {
+    const ports = this.#ports;
+    const latestAt = ports.clock.monotonicMs() + ports.limits.requestTimeoutMsMax;
+    let deadlineAt = deadlineOf(ports, context);
+    return async (request) => {
+      const outcome = await ports.backend.execute(request, forwarded(context, deadlineAt));
+      if (context.timeoutMs === undefined && outcome.type === 'done') {
+        deadlineAt = Math.min(deadlineOf(ports, context), latestAt);
+      }
+      if ('origin' in outcome && !servedBy.includes(outcome.origin.nodeId)) servedBy.push(outcome.origin.nodeId);
+      return outcome;
+    };
+  }
+}

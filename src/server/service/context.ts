@@ -1,0 +1,43 @@
+/** What every call to `KvService` carries besides its operation. */
+import type { RequestOptions } from '../../cluster/routing/requests.ts';
+import type { Principal } from './access.ts';
+import type { ServicePorts } from './backend.ts';
+
+export interface RequestContext {
+  readonly principal: Principal;
+  /**
+   * Sets the deadline, counted from the call. Undefined selects `limits.requestTimeoutMsDefault`, which a batch or a
+   * prefix delete renews while it makes progress.
+   */
+  readonly timeoutMs: number | undefined;
+  /** 1 to 128 visible ASCII characters. A retry with the same key gets the first result. Reads ignore it. */
+  readonly idempotencyKey: string | undefined;
+  /**
+   * With `redirect`, a node that is not the leader returns `not_leader`. It applies to transactions, single-key writes
+   * and linearizable gets. Everything else is forwarded, which is also the default.
+   */
+  readonly route?: 'redirect' | 'forward';
+  /** How many times the request has been forwarded. The default is 0. */
+  readonly hops?: number;
+  /** Fails as soon as a stalled transaction holds one of the keys, for a client that prefers to wait by itself. */
+  readonly failOnStall?: boolean | undefined;
+}
+
+export function timeoutOf({ limits }: ServicePorts, context: RequestContext): number {
+  return context.timeoutMs ?? limits.requestTimeoutMsDefault;
+}
+
+/** The deadline of a request that starts now, on the monotonic clock. */
+export function deadlineOf(ports: ServicePorts, context: RequestContext): number {
+  return ports.clock.monotonicMs() + timeoutOf(ports, context);
+}
+
+/** The routing options of a request to one leader that starts now. */
+export function routed(ports: ServicePorts, context: RequestContext): RequestOptions {
+  return { route: context.route ?? 'forward', hops: context.hops ?? 0, deadlineAt: deadlineOf(ports, context) };
+}
+
+/** The routing options of a request that cannot be redirected, such as one of several to different leaders. */
+export function forwarded(context: RequestContext, deadlineAt: number): RequestOptions {
+  return { route: 'forward', hops: context.hops ?? 0, deadlineAt };
+}

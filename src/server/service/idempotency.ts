@@ -1,0 +1,48 @@
+/**
+ * Derives the name and digest of a write's idempotency record.
+ *
+ * Compatibility: both are stored in the replicated state and compared on a retry, possibly by another version. Changing
+ * a byte would turn a retry across an upgrade into `key_reused`, or apply it twice.
+ */
+import { hash } from 'node:crypto';
+import { parseSessionKey } from '../../api/session-keys.ts';
+import { commandHeaderBytes, encodeCommand } from '../../core/kv/command.ts';
+import { dedupDigestBytes } from '../../core/kv/idempotency.ts';
+import { anyOperation, type Operation } from '../../core/kv/commands/table.ts';
+import type { TransactionCommand } from '../../core/kv/commands/transaction.ts';
+import { sessionName, sessionRequestName } from '../../core/kv/sessions.ts';
+import type { Dedup } from '../../core/kv/types.ts';
+
+/** `position` is the index in a batch, where each operation has its own name. */
+export type DedupOf = (request: Operation | TransactionCommand, position?: number) => Dedup;
+
+/**
+ * The digest covers the request's content (keys, values, content types, TTLs and conditions), but not the route it came
+ * by. `scope` keeps the records of different principals apart: at most 64 visible ASCII characters, or empty.
+ */
+export function dedupFor(idempotencyKey: string, scope = ''): DedupOf {
+  const key = parseSessionKey(idempotencyKey);
+  const session = key && sessionName(key.issuedAt, Buffer.from(`${key.identity}:${scope}`, 'latin1'));
+  return (request, position) => {
+    const digest = Buffer.from(hash('sha256', bytesOf(request), 'binary').slice(0, dedupDigestBytes), 'latin1');
+    // A recorded get holds a whole value, which a session's record would rewrite with every entry of the batch.
+    const name =
+      key === undefined || session === undefined || request.type === 'get'
+        ? ordinaryName(idempotencyKey, position, scope)
+        : sessionRequestName(session, key.sequence, (key.position ?? 0) + (position ?? 0));
+    return { name, digest };
+  };
+}
+
+/** Keys and scopes contain no control characters, so the names of different requests cannot collide. */
+function ordinaryName(idempotencyKey: string, position: number | undefined, scope: string): Buffer {
+  const scoped = scope === '' ? idempotencyKey : `${scope}\x01${idempotencyKey}`;
+  return Buffer.from(position === undefined ? scoped : `${scoped}\0${position}`, 'latin1');
+}
+
+function bytesOf(request: Operation | TransactionCommand): Buffer {
+  if (request.type === 'transaction') return encodeCommand(request).subarray(commandHeaderBytes);
+  const bytes = Buffer.allocUnsafe(anyOperation.bytes(request));
+  anyOperation.write(bytes, 0, request);
+  return bytes;
+}

@@ -1,0 +1,288 @@
+/**
+ * The key-value operations of a node, independent of any protocol. Each method checks the limits, authorizes the keys,
+ * and then encodes the operation and sends it to the partitions. A protocol only parses requests and renders outcomes.
+ *
+ * The service reaches time and the cluster only through ports, so the simulator runs it deterministically.
+ */
+import { featureRefusal, isFeature } from '../../base/feature-levels.ts';
+import type { KvOutcome, KvRequest, RequestOptions } from '../../cluster/routing/requests.ts';
+import { encodeCommand } from '../../core/kv/command.ts';
+import type { DeleteOperation } from '../../core/kv/commands/delete.ts';
+import type { PutOperation } from '../../core/kv/commands/put.ts';
+import type { Operation } from '../../core/kv/commands/table.ts';
+import type { TransactionCommand } from '../../core/kv/commands/transaction.ts';
+import type { AccessKind, KeyAccess, KeyBounds } from './access.ts';
+import type { RequestRates } from './auth/request-rates.ts';
+import { guardScan, guardWatch } from './auth/streams.ts';
+import type { ServicePorts } from './backend.ts';
+import { Batches, type BatchOutcome } from './batch/batches.ts';
+import { deadlineOf, routed, type RequestContext } from './context.ts';
+import { dedupFor } from './idempotency.ts';
+import { Leases, namesLease } from './leases/leases.ts';
+import { checkCount, checkKey, checkOperation, checkScanLimit } from './limits.ts';
+import { LoadShedder } from './load-shedder.ts';
+import { Locks } from './locks/locks.ts';
+import { MemoryBudget, type RequestMemory } from './memory-budget.ts';
+import { deletePrefix, type PrefixDeleteOutcome, type PrefixDeleteRequest } from './prefix-delete.ts';
+import { isRefusal, refusal, type Refusal } from './refusal.ts';
+import { readPage, streamScan, type PageOutcome, type ScanEvent, type ScanRequest } from './scan/delivery.ts';
+import { prefixBounds } from './scan/merge.ts';
+import { checkSession, issueSession, withBoundedSession, type IssuedSession } from './sessions.ts';
+import { readOrFallBack, readStale, type Consistency } from './stale-reads.ts';
+import { Transactions, type TransactionOutcome } from './transactions/transactions.ts';
+import type { WatchCall, WatchOutcome } from './watch/hub.ts';
+import { listingReader } from './watch/listing-page.ts';
+
+export type KeyOutcome = KvOutcome | Refusal;
+
+/**
+ * Receives the outcome of a single-key operation, which uses callbacks because promises cost measurable throughput.
+ * Exactly one of the two is called, possibly before the operation returns.
+ */
+export interface Caller {
+  readonly answer: (outcome: KeyOutcome) => void;
+  /** Called for a bug or an I/O failure. */
+  readonly fail: (error: unknown) => void;
+}
+
+export interface WatchRequest extends Omit<WatchCall, 'owner' | 'deadlineAt' | 'list' | 'byTag' | 'fromLeader'> {
+  /** Lists the current entries first. With `from` it is ignored: the cursor says what is left to list. */
+  readonly initial?: boolean;
+}
+
+export class KvService {
+  /** The memory that all requests share. A protocol also counts its request bodies and unsent responses against it. */
+  readonly memory: MemoryBudget;
+  readonly leases: Leases;
+  /** For the node's metrics and leaders. Requests go through `transaction`, which authorizes them. */
+  readonly transactions: Transactions;
+  readonly locks: Locks;
+  readonly #ports: ServicePorts;
+  readonly #access: KeyAccess;
+  readonly #rates: RequestRates | undefined;
+  readonly #batches: Batches;
+
+  constructor(ports: ServicePorts, access: KeyAccess, rates?: RequestRates) {
+    this.memory = new MemoryBudget(ports.limits);
+    this.transactions = new Transactions(ports);
+    this.leases = new Leases(ports, access);
+    this.locks = new Locks(ports, access, this.leases, this.memory);
+    this.#ports = ports;
+    this.#access = access;
+    this.#rates = rates;
+    this.#batches = new Batches(ports);
+  }
+
+  get(key: Uint8Array, consistency: Consistency, context: RequestContext, caller: Caller): void {
+    const ports = this.#ports;
+    const refused = this.#admitKey(context, 'read', key) ?? this.charge(context);
+    if (refused !== undefined) return caller.answer(refused);
+    const { level } = consistency;
+    if (level === 'linearizable') {
+      const { failOnStall } = context;
+      return ports.backend.perform({ type: 'read', key, failOnStall }, routed(ports, context), caller);
+    }
+    const read = level === 'stale' ? readStale : readOrFallBack;
+    read(ports, key, consistency, context).then(caller.answer, caller.fail);
+  }
+
+  /** Puts or deletes one key. */
+  write(operation: PutOperation | DeleteOperation, context: RequestContext, caller: Caller): void {
+    const refused =
+      this.#admitOperation(context, operation) ??
+      checkSession(this.#ports, context.idempotencyKey) ??
+      this.charge(context);
+    if (refused !== undefined) return caller.answer(refused);
+    const options = routed(this.#ports, context);
+    if (namesLease(operation)) this.#writeLeased(operation, context, { options, caller }).catch(caller.fail);
+    else this.#ports.backend.perform(writeRequest(operation, context), options, caller);
+  }
+
+  async #writeLeased(
+    operation: PutOperation | DeleteOperation,
+    context: RequestContext,
+    { options, caller }: { readonly options: RequestOptions; readonly caller: Caller },
+  ): Promise<void> {
+    const prepared = await this.leases.prepare([operation], context);
+    if (isRefusal(prepared)) caller.answer(prepared);
+    else this.#ports.backend.perform(writeRequest(prepared.checked(operation), context), options, caller);
+  }
+
+  /** The outcome of any write of `key`, if the node is certain to refuse it now. Lets a protocol skip the body. */
+  writeRefusal(key: Uint8Array): KvOutcome | undefined {
+    return this.#ports.backend.refusal(key);
+  }
+
+  /** Each operation is atomic, but the batch is not. If one is invalid or forbidden, none is sent. */
+  async batch(operations: readonly Operation[], context: RequestContext, memory: RequestMemory): Promise<BatchOutcome> {
+    return (
+      this.#admitOperations(context, operations) ??
+      checkSession(this.#ports, context.idempotencyKey) ??
+      this.charge(context, operations.length) ??
+      this.#withLeases(operations, context, (checked, rest) => this.#batches.run(checked, rest, memory))
+    );
+  }
+
+  /** Safety: a comparison reveals its key's state, and either branch may run, so all three lists are authorized. */
+  async transaction(transaction: TransactionCommand, context: RequestContext): Promise<TransactionOutcome> {
+    const { compare, then, otherwise } = transaction;
+    return (
+      checkList(compare, ({ key }) => this.#admitKey(context, 'read', key)) ??
+      this.#admitOperations(context, then) ??
+      this.#admitOperations(context, otherwise) ??
+      checkSession(this.#ports, context.idempotencyKey) ??
+      this.charge(context, compare.length + Math.max(then.length, otherwise.length)) ??
+      this.#withLeases([...then, ...otherwise], context, (checked, rest) => {
+        const branches = { then: checked.slice(0, then.length), otherwise: checked.slice(then.length) };
+        const run = (named: RequestContext) => this.transactions.run({ ...transaction, ...branches }, named);
+        return withBoundedSession(this.#ports, transaction, rest, run);
+      })
+    );
+  }
+
+  async scanPage(request: ScanRequest, context: RequestContext, memory: RequestMemory): Promise<PageOutcome> {
+    return this.#admitScan(context, request) ?? readPage(this.#ports, request, context, memory);
+  }
+
+  scanStream(
+    request: ScanRequest,
+    context: RequestContext,
+    memory: RequestMemory,
+  ): { readonly type: 'stream'; readonly events: AsyncIterable<ScanEvent> } | Refusal {
+    const refused = this.#admitScan(context, request);
+    if (refused !== undefined) return refused;
+    const events = streamScan(this.#ports, request, context, memory);
+    return { type: 'stream', events: guardScan(events, () => this.#authorize(context, 'read', request.query)) };
+  }
+
+  async deletePrefix(request: PrefixDeleteRequest, context: RequestContext): Promise<PrefixDeleteOutcome> {
+    const recheck = (): Refusal | undefined => this.#authorize(context, 'write', prefixBounds(request.prefix));
+    return (
+      checkKey(request.prefix, this.#ports.limits.keyBytesMax) ??
+      recheck() ??
+      this.charge(context) ??
+      deletePrefix(this.#ports, request, context, recheck)
+    );
+  }
+
+  /** The deadline applies only to the start of the watch. */
+  async watch(request: WatchRequest, context: RequestContext): Promise<WatchOutcome | Refusal> {
+    const { type, bytes } = request.target;
+    const keys = type === 'key' ? bytes : prefixBounds(bytes);
+    const recheck = (): Refusal | undefined => this.#authorize(context, 'read', keys);
+    const refused = (type === 'key' ? this.#admitKey(context, 'read', bytes) : recheck()) ?? this.charge(context);
+    if (refused !== undefined) return refused;
+    const lists = request.from === undefined ? request.initial === true : request.from.unlistedSuffix !== undefined;
+    const list = lists ? listingReader(this.#ports, this.memory, request.target, context) : undefined;
+    const byTag = featureRefusal('taggedWatch', this.#ports.backend.activeLevel()) === undefined;
+    const call = { ...request, owner: context.principal.id, list, byTag, deadlineAt: deadlineOf(this.#ports, context) };
+    return guardWatch(this.#ports.backend, call, { access: this.#access, recheck });
+  }
+
+  /**
+   * Counts operations against the caller's rate. The methods of this class do so themselves. A protocol does it for a
+   * call of `leases` or `locks`, because those also call each other.
+   */
+  charge({ principal }: RequestContext, operations = 1): Refusal | undefined {
+    return this.#rates?.charge(principal, operations);
+  }
+
+  issueSession(): IssuedSession | Refusal {
+    return issueSession(this.#ports);
+  }
+
+  /** Ends all watches and lock waits on this node and refuses new ones, because the node is about to stop. */
+  endWatches(): void {
+    this.#ports.backend.endWatches();
+  }
+
+  /** Starts to measure the load. The caller closes the result when it stops accepting requests. */
+  startLoadShedder(): LoadShedder {
+    return new LoadShedder(this.#ports.limits, this.#ports.clock);
+  }
+
+  partitionCount(): number {
+    return this.#ports.backend.partitions().length;
+  }
+
+  /** Converts a record's `expiresAt` to wall time, given the log time of the outcome that it came with. */
+  expiryOf(expiresAt: number, logTime: number): Date {
+    return new Date(this.#ports.clock.wallMs() + expiresAt - logTime);
+  }
+
+  /** Runs a request after preparing the leases that it names. A timeout set by the client covers both. */
+  #withLeases<Outcome>(
+    operations: readonly Operation[],
+    context: RequestContext,
+    run: (operations: readonly Operation[], context: RequestContext) => Promise<Outcome>,
+  ): Promise<Outcome | Refusal> {
+    if (!operations.some(namesLease)) return run(operations, context);
+    const deadlineAt = deadlineOf(this.#ports, context);
+    return this.leases.prepare(operations, context).then<Outcome | Refusal>((prepared) => {
+      if (isRefusal(prepared)) return prepared;
+      const leftMs = Math.max(1, Math.floor(deadlineAt - this.#ports.clock.monotonicMs()));
+      const rest = context.timeoutMs === undefined ? context : { ...context, timeoutMs: leftMs };
+      return run(operations.map(prepared.checked), rest);
+    });
+  }
+
+  #admitKey(context: RequestContext, kind: AccessKind, key: Uint8Array): Refusal | undefined {
+    return checkKey(key, this.#ports.limits.keyBytesMax) ?? this.#authorize(context, kind, key);
+  }
+
+  #admitOperation(context: RequestContext, operation: Operation): Refusal | undefined {
+    const kind = operation.type === 'get' ? 'read' : 'write';
+    return (
+      checkOperation(operation, this.#ports.limits) ??
+      this.#authorize(context, kind, operation.key) ??
+      (dependsOnState(operation) ? this.#authorize(context, 'read', operation.key) : undefined) ??
+      this.#checkFeature(operation)
+    );
+  }
+
+  /** Safety: a node of an earlier version stops when it finds an unknown operation or flag in its log. */
+  #checkFeature(operation: Operation): Refusal | undefined {
+    const keepsTtl = operation.type === 'put' && operation.keepTtl === true;
+    const name = namesLease(operation) ? 'leases' : keepsTtl ? 'keepTtl' : operation.type;
+    const refused = isFeature(name) ? featureRefusal(name, this.#ports.backend.activeLevel()) : undefined;
+    return refused && refusal(refused.code, refused.detail);
+  }
+
+  #admitOperations(context: RequestContext, operations: readonly Operation[]): Refusal | undefined {
+    return checkList(operations, (operation) => this.#admitOperation(context, operation));
+  }
+
+  #admitScan(context: RequestContext, { query, limit }: ScanRequest): Refusal | undefined {
+    const refused = limit === undefined ? undefined : checkScanLimit(limit, this.#ports.limits.scanKeysMax);
+    return refused ?? this.#authorize(context, 'read', query) ?? this.charge(context);
+  }
+
+  /** Safety: every key and range of every operation passes here before anything is sent or replayed. */
+  #authorize({ principal }: RequestContext, kind: AccessKind, keys: Uint8Array | KeyBounds): Refusal | undefined {
+    return this.#access.authorize(principal, kind, keys);
+  }
+}
+
+function writeRequest(
+  operation: PutOperation | DeleteOperation,
+  { idempotencyKey, principal, failOnStall }: RequestContext,
+): KvRequest {
+  const dedup = idempotencyKey === undefined ? undefined : dedupFor(idempotencyKey, principal.id)(operation);
+  return { type: 'write', key: operation.key, body: encodeCommand(operation, dedup), failOnStall };
+}
+
+/**
+ * A write whose result shows the key's value, ETag or expiry also needs read access. An unconditional put or delete shows
+ * only whether the key existed. Any new kind of write needs read access unless it is exempted here.
+ */
+function dependsOnState(operation: Operation): boolean {
+  if (operation.type === 'get') return false;
+  if (operation.type !== 'put' && operation.type !== 'delete') return true;
+  const { match, noneMatch } = operation.conditions;
+  return match !== undefined || noneMatch !== undefined || (operation.type === 'put' && operation.keepTtl === true);
+}
+
+/** Returns the first refusal. */
+function checkList<Item>(items: readonly Item[], check: (item: Item) => Refusal | undefined): Refusal | undefined {
+  return items.reduce((refused, item) => refused ?? check(item), checkCount(items));
+}

@@ -1,0 +1,280 @@
+/**
+ * The lease operations of a node. A grant, a renewal and the end of a lease are log entries of its home partition.
+ * `stubs.ts` attaches keys of other partitions, and `cleanup.ts` deletes them.
+ */
+import { leaseTtlMsMax, leaseTtlMsMin, operationsMax } from '../../../api/limits.ts';
+import { featureRefusal } from '../../../base/feature-levels.ts';
+import { isTokenId } from '../../../cluster/auth/policy.ts';
+import type { Operation } from '../../../core/kv/commands/table.ts';
+import { formatLeaseId, isStub, unknownLease, type LeaseId, type LeaseRecord } from '../../../core/kv/leases.ts';
+import type { KeyAccess } from '../access.ts';
+import type { ServicePorts } from '../backend.ts';
+import { deadlineOf, timeoutOf, type RequestContext } from '../context.ts';
+import { checkCount, checkKey } from '../limits.ts';
+import { isRefusal, refusal, rejections, type Refusal } from '../refusal.ts';
+import { cleanUp } from './cleanup.ts';
+import { Homes } from './homes.ts';
+import { byPartition, LeasePartitions } from './partitions.ts';
+import { revokeAll, type RevokeAllRequest, type RevokedLeases } from './revoke-all.ts';
+import { Stubs, type Target } from './stubs.ts';
+
+export { formatLeaseId, parseLeaseId, type LeaseId } from '../../../core/kv/leases.ts';
+
+export interface Lease {
+  readonly type: 'lease';
+  readonly id: LeaseId;
+  readonly ttlMs: number;
+  /** 0 for a lease that is past its deadline but has not been ended yet. */
+  readonly remainingMs: number;
+  /** The id of the token that granted it, or empty. */
+  readonly owner: string;
+}
+
+export interface LeaseWithKeys extends Lease {
+  /** In byte order. */
+  readonly keys: readonly Uint8Array[];
+  /** The list is incomplete. */
+  readonly moreKeys: boolean;
+}
+
+export interface LeasePage {
+  readonly type: 'page';
+  readonly leases: readonly Lease[];
+  /** Pass it as `after` for the next page. Undefined on the last one. */
+  readonly last: LeaseId | undefined;
+}
+
+export interface PreparedLeases {
+  readonly type: 'prepared';
+  /**
+   * Safety: an id that has not been issued yet is replaced by one that never will be. Otherwise the put could be applied
+   * after another token was granted that id. It fails in the log like any put with an unknown lease, and the other
+   * operations of its batch are unaffected.
+   */
+  readonly checked: <One extends Operation>(operation: One) => One;
+}
+
+const notFound = rejections.lease_not_found;
+const listedKeysMax = 1000;
+
+export class Leases {
+  readonly #ports: ServicePorts;
+  readonly #access: KeyAccess;
+  readonly #stubs: Stubs;
+  readonly #homes: Homes;
+
+  constructor(ports: ServicePorts, access: KeyAccess) {
+    this.#ports = ports;
+    this.#access = access;
+    this.#stubs = new Stubs(ports.clock);
+    this.#homes = new Homes(ports);
+  }
+
+  /** With `near`, the lease lives in that key's partition and needs no stub there. */
+  async grant(
+    { ttlMs, near }: { readonly ttlMs: number; readonly near?: Uint8Array | undefined },
+    context: RequestContext,
+  ): Promise<Lease | Refusal> {
+    const { backend, limits } = this.#ports;
+    const refused = checkLeaseTtl(ttlMs) ?? (near && checkKey(near, limits.keyBytesMax)) ?? this.#admit(context);
+    if (refused !== undefined) return refused;
+    const partitions = this.#partitions(context);
+    const grantIn = (home: number) =>
+      partitions.write(home, { step: 'grant', home, ttlMs, owner: context.principal.id });
+    const granted = await (near === undefined
+      ? this.#homes.grant(timeoutOf(this.#ports, context), grantIn)
+      : grantIn(backend.partitionOf(near)));
+    return isRefusal(granted) ? granted : leaseOf(granted.records[0] as LeaseRecord, granted.logTime);
+  }
+
+  /**
+   * Returns one result per id. Safety: a renewal is committed before it is acknowledged, so a deposed leader cannot extend
+   * a lease. Its deadline counts from a time after the request was sent, on a clock that never runs ahead.
+   */
+  async keepAlive(ids: readonly LeaseId[], context: RequestContext): Promise<(Lease | Refusal)[] | Refusal> {
+    const refused = checkCount(ids) ?? this.#admit(context);
+    if (refused !== undefined) return refused;
+    const partitions = this.#partitions(context);
+    const owner = this.#requiredOwner(context);
+    const results = new Map<string, Lease | Refusal>();
+    await Promise.all(
+      byPartition(ids, ({ home }) => [home]).map(async ([home, group]) => {
+        if (!partitions.exists(home)) return;
+        const renewed = await partitions.write(home, { step: 'renew', ids: group, owner });
+        if (isRefusal(renewed)) for (const id of group) results.set(formatLeaseId(id), renewed);
+        else for (const one of renewed.records) results.set(formatLeaseId(one.id), this.#show(one, renewed, context));
+      }),
+    );
+    return ids.map((id) => results.get(formatLeaseId(id)) ?? notFound);
+  }
+
+  async get(id: LeaseId, context: RequestContext): Promise<Lease | Refusal> {
+    const found = await this.#find(this.#partitions(context), id, context);
+    return isRefusal(found) ? found : found.lease;
+  }
+
+  async getWithKeys(id: LeaseId, context: RequestContext): Promise<LeaseWithKeys | Refusal> {
+    const partitions = this.#partitions(context);
+    const found = await this.#find(partitions, id, context);
+    if (isRefusal(found)) return found;
+    const keys: Uint8Array[] = [];
+    let moreKeys = false;
+    for (const partition of [id.home, ...found.stubs]) {
+      const page = await partitions.keys(partition, [id], false);
+      if (isRefusal(page)) return page;
+      keys.push(...page.keys);
+      moreKeys = page.more || keys.length > listedKeysMax;
+      if (moreKeys) break;
+    }
+    return { ...found.lease, keys: keys.sort((a, b) => Buffer.compare(a, b)).slice(0, listedKeysMax), moreKeys };
+  }
+
+  /** Ends the lease, and returns after its keys are deleted. */
+  async revoke(id: LeaseId, context: RequestContext): Promise<{ readonly type: 'revoked' } | Refusal> {
+    const partitions = this.#partitions(context);
+    const refused = this.#admit(context) ?? (partitions.exists(id.home) ? undefined : notFound);
+    if (refused !== undefined) return refused;
+    const ended = await partitions.write(id.home, { step: 'end', ids: [id], owner: this.#requiredOwner(context) });
+    if (isRefusal(ended)) return ended;
+    const [record] = ended.records;
+    if (record === undefined) return notFound;
+    if (record.state !== 'ended') return this.#checkOwner(record.owner, context) ?? notOwner;
+    const failure = await cleanUp(partitions, id.home, [record]);
+    if (failure === undefined) return { type: 'revoked' };
+    const detail =
+      'The lease has ended, but some of its keys are still being deleted. Repeat the request to wait for them.';
+    return refusal('outcome_unknown', `${detail} ${failure.detail}`);
+  }
+
+  /** Works for a token that no longer exists, because the policy is not consulted about `owner`. */
+  async revokeAll(request: RevokeAllRequest, context: RequestContext): Promise<RevokedLeases | Refusal> {
+    return (
+      this.#admit(context) ??
+      checkTokenId(request.owner) ??
+      this.#checkOwner(request.owner, context) ??
+      revokeAll(this.#ports, request, timeoutOf(this.#ports, context))
+    );
+  }
+
+  /** Lists by partition and then by age. A caller who is no administrator sees only its own leases. */
+  async list(
+    { limit, after }: { readonly limit: number; readonly after: LeaseId | undefined },
+    context: RequestContext,
+  ): Promise<LeasePage | Refusal> {
+    const refused = checkListLimit(limit) ?? this.#admit(context);
+    if (refused !== undefined) return refused;
+    const partitions = this.#partitions(context);
+    const owner = this.#requiredOwner(context);
+    const leases: Lease[] = [];
+    for (const home of this.#ports.backend.partitions().toSorted((a, b) => a - b)) {
+      if (after !== undefined && home < after.home) continue;
+      for (let from: number | undefined = home === after?.home ? after.revision : 0; from !== undefined;) {
+        const page = await partitions.records(home, { type: 'list', after: from, limit: operationsMax });
+        if (isRefusal(page)) return page;
+        for (const record of page.records) {
+          if (isStub(record) || record.state !== 'active' || (owner !== undefined && record.owner !== owner)) continue;
+          if (leases.length === limit) return { type: 'page', leases, last: leases.at(-1)?.id };
+          leases.push(leaseOf(record, page.logTime));
+        }
+        from = page.records[operationsMax - 1]?.revision;
+      }
+    }
+    return { type: 'page', leases, last: undefined };
+  }
+
+  /**
+   * Authorizes the leases that the puts among `operations` name, and prepares their partitions. Each operation must be
+   * sent as `checked` returns it.
+   */
+  async prepare(operations: readonly Operation[], context: RequestContext): Promise<PreparedLeases | Refusal> {
+    const partitions = this.#partitions(context);
+    const checksOwner = this.#requiredOwner(context) !== undefined;
+    const targets = new Map<string, Target>();
+    for (const operation of operations) {
+      if (operation.type !== 'put' || operation.lease === undefined) continue;
+      const [id, partition] = [operation.lease, this.#ports.backend.partitionOf(operation.key)];
+      if (checksOwner || partition !== id.home) targets.set(`${formatLeaseId(id)} ${partition}`, { id, partition });
+    }
+    const checkOwner = (owner: string): Refusal | undefined => this.#checkOwner(owner, context);
+    const unissued = new Set<string>();
+    const failures = await Promise.all(
+      [...targets.values()].map(async (target) => {
+        const readiness = await this.#stubs.prepare(partitions, target, checkOwner);
+        if (readiness === 'unissued') unissued.add(formatLeaseId(target.id));
+        return typeof readiness === 'string' ? undefined : readiness;
+      }),
+    );
+    const checked = <One extends Operation>(operation: One): One => {
+      const id = unissued.size > 0 && operation.type === 'put' ? operation.lease : undefined;
+      return id !== undefined && unissued.has(formatLeaseId(id)) ? { ...operation, lease: unknownLease } : operation;
+    };
+    return failures.find(isRefusal) ?? { type: 'prepared', checked };
+  }
+
+  async #find(
+    partitions: LeasePartitions,
+    id: LeaseId,
+    context: RequestContext,
+  ): Promise<{ readonly lease: Lease; readonly stubs: readonly number[] } | Refusal> {
+    const refused = this.#admit(context) ?? (partitions.exists(id.home) ? undefined : notFound);
+    if (refused !== undefined) return refused;
+    const found = await partitions.records(id.home, { type: 'records', ids: [id] });
+    if (isRefusal(found)) return found;
+    const [record] = found.records;
+    if (record === undefined) return notFound;
+    const lease = this.#show(record, found, context);
+    return isRefusal(lease) ? lease : { lease, stubs: record.stubs };
+  }
+
+  #show(record: LeaseRecord, { logTime }: { readonly logTime: number }, context: RequestContext): Lease | Refusal {
+    return record.state === 'active' ? (this.#checkOwner(record.owner, context) ?? leaseOf(record, logTime)) : notFound;
+  }
+
+  #admit({ principal }: RequestContext): Refusal | undefined {
+    const refused = featureRefusal('leases', this.#ports.backend.activeLevel());
+    return this.#access.check(principal, 'lease', 'lease') ?? (refused && refusal(refused.code, refused.detail));
+  }
+
+  /** Undefined for a caller who may use every lease. */
+  #requiredOwner({ principal }: RequestContext): string | undefined {
+    return this.#access.holds(principal, 'admin') ? undefined : principal.id;
+  }
+
+  /** Safety: revoking a lease deletes keys, so only its owner or an administrator may use it. */
+  #checkOwner(owner: string, { principal }: RequestContext): Refusal | undefined {
+    const refused = owner === principal.id ? undefined : this.#access.check(principal, 'admin', 'lease');
+    return refused?.code === 'forbidden' ? notOwner : refused;
+  }
+
+  #partitions(context: RequestContext): LeasePartitions {
+    return new LeasePartitions(this.#ports, deadlineOf(this.#ports, context));
+  }
+}
+
+const notOwner = refusal(
+  'forbidden',
+  'The lease belongs to another token. Only that token or an administrator may use it.',
+);
+
+export function namesLease(operation: Operation): boolean {
+  return operation.type === 'put' && operation.lease !== undefined;
+}
+
+export function checkLeaseTtl(ttlMs: number): Refusal | undefined {
+  if (ttlMs >= leaseTtlMsMin && ttlMs <= leaseTtlMsMax) return undefined;
+  return refusal('invalid_ttl', 'The ttl of a lease must be from 1 second to 24 hours.');
+}
+
+function checkTokenId(owner: string): Refusal | undefined {
+  if (isTokenId(owner)) return undefined;
+  return refusal('invalid_request', 'owner must be the id of a token, 16 hex digits. The list of leases shows it.');
+}
+
+function checkListLimit(limit: number): Refusal | undefined {
+  if (Number.isInteger(limit) && limit >= 1 && limit <= operationsMax) return undefined;
+  return refusal('invalid_request', `limit must be a whole number from 1 to ${operationsMax}.`);
+}
+
+function leaseOf({ id, ttlMs, expiresAt, owner }: LeaseRecord, logTime: number): Lease {
+  return { type: 'lease', id, ttlMs, remainingMs: Math.max(0, expiresAt - logTime), owner };
+}

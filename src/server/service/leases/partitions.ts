@@ -1,0 +1,139 @@
+/** Sends lease commands and reads to partitions on behalf of one request or cleanup, with one deadline. */
+import { assert } from '../../../base/assert.ts';
+import { isQuotaRefusal } from '../../../base/quotas.ts';
+import type { KvOutcome, KvRequest } from '../../../cluster/routing/requests.ts';
+import { encodeCommand } from '../../../core/kv/command.ts';
+import type { LeaseStep } from '../../../core/kv/commands/lease.ts';
+import type { LeaseId, LeaseQuery, LeaseRecord } from '../../../core/kv/leases.ts';
+import { revisionOf } from '../../../core/kv/revision.ts';
+import type { CommandResult } from '../../../core/kv/types.ts';
+import type { PartitionId } from '../../../core/ports/ids.ts';
+import type { ServicePorts } from '../backend.ts';
+import { isRefusal, lockedDetailOf, refusal, rejections, type Refusal } from '../refusal.ts';
+
+export interface Records {
+  readonly type: 'leases';
+  readonly records: readonly LeaseRecord[];
+  readonly logTime: number;
+}
+
+export type Keys = Extract<CommandResult, { type: 'keys' }>;
+
+const retryDelayMs = 50;
+
+export class LeasePartitions {
+  readonly #ports: ServicePorts;
+  readonly #deadlineAt: number;
+
+  constructor(ports: ServicePorts, deadlineAt: number) {
+    this.#ports = ports;
+    this.#deadlineAt = deadlineAt;
+  }
+
+  /** An id that names no data partition is unknown. */
+  exists(partition: number): boolean {
+    return this.#ports.backend.partitions().includes(partition as PartitionId);
+  }
+
+  /** Steps are idempotent, so one with an unknown outcome is repeated. A surplus grant expires unused. */
+  write(partition: number, step: LeaseStep): Promise<Records | Refusal> {
+    const body = (): Buffer => encodeCommand({ type: 'lease', ...step });
+    return this.#send(() => ({ type: 'write', partition: partition as PartitionId, body: body() }), 'leases');
+  }
+
+  records(partition: number, query: Exclude<LeaseQuery, { type: 'keys' }>): Promise<Records | Refusal> {
+    return this.#send(() => ({ type: 'leases', partition: partition as PartitionId, query }), 'leases');
+  }
+
+  async record(partition: number, id: LeaseId): Promise<LeaseRecord | undefined | Refusal> {
+    const found = await this.records(partition, { type: 'records', ids: [id] });
+    return isRefusal(found) ? found : found.records[0];
+  }
+
+  /** At least the revision of every entry that was committed before the call. */
+  async revision(partition: number): Promise<number | Refusal> {
+    const request = { type: 'point', partition: partition as PartitionId, ignoresIntents: true } as const;
+    const outcome = await this.#execute(request);
+    return outcome.type === 'point' ? revisionOf(outcome.point.incarnation, outcome.point.index) : refusalOf(outcome);
+  }
+
+  keys(partition: number, ids: readonly LeaseId[], includeObsolete: boolean): Promise<Keys | Refusal> {
+    const query = { type: 'keys', ids, includeObsolete } as const;
+    return this.#send(() => ({ type: 'leases', partition: partition as PartitionId, query }), 'keys');
+  }
+
+  /** Resolves when the work of another request has ended, or while half of the time is left to do it again. */
+  async waitFor(work: Promise<unknown>): Promise<void> {
+    const { clock } = this.#ports;
+    const waitMs = Math.max(1, Math.ceil((this.#deadlineAt - clock.monotonicMs()) / 2));
+    let cancel: (() => void) | undefined;
+    await new Promise((resolve) => {
+      cancel = clock.after(waitMs, () => resolve(undefined));
+      work.then(resolve, resolve);
+    });
+    cancel?.();
+  }
+
+  #execute(request: KvRequest): Promise<KvOutcome> {
+    return this.#ports.backend.execute(request, { route: 'forward', hops: 0, deadlineAt: this.#deadlineAt });
+  }
+
+  async #send<Type extends 'leases' | 'keys'>(
+    request: () => KvRequest,
+    type: Type,
+  ): Promise<Extract<Records | Keys, { type: Type }> | Refusal> {
+    const { clock } = this.#ports;
+    const deadlineAt = this.#deadlineAt;
+    let unknown: Refusal | undefined;
+    for (;;) {
+      const outcome = await this.#execute(request());
+      if (outcome.type === 'done') {
+        const { result, logTime } = outcome;
+        if (result.type === 'rejected') return rejections[result.reason];
+        assert(result.type === type, 'a lease request has a result of its kind');
+        return { ...result, logTime } as unknown as Extract<Records | Keys, { type: Type }>;
+      }
+      if (outcome.type === 'unknown') unknown = refusalOf(outcome);
+      const mayPass = outcome.type === 'unknown' || (outcome.type === 'overloaded' && !isQuotaRefusal(outcome.detail));
+      if (!mayPass || clock.monotonicMs() + retryDelayMs >= deadlineAt) return unknown ?? refusalOf(outcome);
+      await new Promise<void>((resolve) => void clock.after(retryDelayMs, resolve));
+    }
+  }
+}
+
+/** Groups items by partition, in order of first appearance. */
+export function byPartition<Item>(
+  items: readonly Item[],
+  partitionsOf: (item: Item) => readonly number[],
+): (readonly [number, Item[]])[] {
+  const groups = new Map<number, Item[]>();
+  for (const item of items) {
+    for (const partition of partitionsOf(item)) {
+      const group = groups.get(partition);
+      if (group === undefined) groups.set(partition, [item]);
+      else group.push(item);
+    }
+  }
+  return [...groups];
+}
+
+/** Turns the failure of a forwarded request into an error for the client. */
+export function refusalOf(outcome: KvOutcome): Refusal {
+  if (outcome.type === 'shutting_down')
+    return refusal('shutting_down', 'This node is shutting down. Try another node.');
+  if (outcome.type === 'conflict') return refusal('txn_conflict', lockedDetailOf(outcome.key));
+  if (outcome.type === 'restoring')
+    return refusal('restoring', 'A backup is being restored. Retry when it has finished.');
+  assert(outcome.type === 'not_leader' || 'detail' in outcome, 'the outcome is a failure');
+  const detail = `Partition ${outcome.partition}: ${'detail' in outcome ? outcome.detail : 'no leader was found'}`;
+  switch (outcome.type) {
+    case 'unknown':
+    case 'in_progress':
+      return refusal('outcome_unknown', detail);
+    case 'not_leader':
+    case 'too_stale':
+      return refusal('no_leader', detail);
+    default:
+      return refusal(outcome.type, detail);
+  }
+}

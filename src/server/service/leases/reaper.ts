@@ -1,0 +1,57 @@
+/** Does the work that the leaders on this node find in their lease records (`cluster/replica/expiry/lease-timers.ts`). */
+import { formatLeaseId, isStub, type LeaseRecord } from '../../../core/kv/leases.ts';
+import type { ServicePorts } from '../backend.ts';
+import { isRefusal } from '../refusal.ts';
+import { cleanUp, closeStubs } from './cleanup.ts';
+import { byPartition, LeasePartitions } from './partitions.ts';
+
+export class LeaseReaper {
+  /** Leases that this node has expired. */
+  expired = 0;
+  readonly #ports: ServicePorts;
+
+  constructor(ports: ServicePorts) {
+    this.#ports = ports;
+  }
+
+  /** Failures are ignored, because the leader hands out unfinished records again. */
+  async reap(partition: number, records: readonly LeaseRecord[]): Promise<void> {
+    const { clock, limits } = this.#ports;
+    const partitions = new LeasePartitions(this.#ports, clock.monotonicMs() + limits.requestTimeoutMsDefault);
+    const leases = records.filter((record) => !isStub(record));
+    const ended = leases.filter(({ state }) => state === 'ended');
+    const overdue = leases.filter(({ state }) => state !== 'ended');
+    await Promise.all([
+      overdue.length > 0 && this.#expire(partitions, partition, overdue),
+      ended.length > 0 && cleanUp(partitions, partition, ended),
+      ...byPartition(records.filter(isStub), ({ id }) => [id.home]).map(([home, stubs]) =>
+        checkStubs(partitions, { partition, home }, stubs),
+      ),
+    ]);
+  }
+
+  async #expire(partitions: LeasePartitions, home: number, overdue: readonly LeaseRecord[]): Promise<void> {
+    const result = await partitions.write(home, { step: 'expire', ids: overdue.map(({ id }) => id) });
+    const ended = isRefusal(result) ? [] : result.records.filter(({ state }) => state === 'ended');
+    this.expired += ended.length;
+    if (ended.length > 0) await cleanUp(partitions, home, ended);
+  }
+}
+
+/**
+ * Removes stubs that their home does not know of, because an attachment was interrupted or a forced recovery lost the
+ * registration.
+ *
+ * Safety: a stub is opened only after its lease was seen. So if a linearizable read finds no active lease, it has ended.
+ */
+async function checkStubs(
+  partitions: LeasePartitions,
+  { partition, home }: { readonly partition: number; readonly home: number },
+  stubs: readonly LeaseRecord[],
+): Promise<void> {
+  const found = await partitions.records(home, { type: 'records', ids: stubs.map(({ id }) => id) });
+  if (isRefusal(found)) return;
+  const active = new Set(found.records.flatMap(({ id, state }) => (state === 'active' ? formatLeaseId(id) : [])));
+  const orphans = stubs.filter(({ id }) => !active.has(formatLeaseId(id)));
+  if (orphans.length > 0) await closeStubs(partitions, partition, orphans);
+}

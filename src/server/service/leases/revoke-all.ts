@@ -1,0 +1,60 @@
+/** Ends all leases of one owner, a page of records at a time. */
+import { operationsMax } from '../../../api/limits.ts';
+import { isStub, type LeaseId } from '../../../core/kv/leases.ts';
+import type { ServicePorts } from '../backend.ts';
+import { isRefusal, refusal, type Refusal } from '../refusal.ts';
+import { cleanUp } from './cleanup.ts';
+import { LeasePartitions } from './partitions.ts';
+
+export interface RevokeAllRequest {
+  readonly owner: string;
+  /** The `last` of the previous response. */
+  readonly after: LeaseId | undefined;
+}
+
+export interface RevokedLeases {
+  readonly type: 'revoked';
+  readonly count: number;
+  /** Set if the time ran out. Pass it as `after` to continue. */
+  readonly last: LeaseId | undefined;
+}
+
+/** No page starts after this long, or after half of the timeout. */
+const workMsMax = 2500;
+
+/** Each page has the whole timeout. Leases that are granted meanwhile may be missed. */
+export async function revokeAll(
+  ports: ServicePorts,
+  { owner, after }: RevokeAllRequest,
+  timeoutMs: number,
+): Promise<RevokedLeases | Refusal> {
+  const { backend, clock } = ports;
+  const stopAt = clock.monotonicMs() + Math.min(workMsMax, timeoutMs / 2);
+  let count = 0;
+  for (const home of backend.partitions().toSorted((a, b) => a - b)) {
+    if (after !== undefined && home < after.home) continue;
+    for (let from: number | undefined = home === after?.home ? after.revision : 0; from !== undefined;) {
+      const partitions = new LeasePartitions(ports, clock.monotonicMs() + timeoutMs);
+      const page = await partitions.records(home, { type: 'list', after: from, limit: operationsMax });
+      if (isRefusal(page)) return count === 0 ? page : unfinished(page);
+      const leases = page.records.filter((record) => record.owner === owner && !isStub(record));
+      if (leases.length > 0) {
+        const ended = await partitions.write(home, { step: 'end', ids: leases.map(({ id }) => id), owner });
+        if (isRefusal(ended)) return count === 0 ? ended : unfinished(ended);
+        const failure = await cleanUp(partitions, home, ended.records);
+        if (failure !== undefined) return unfinished(failure);
+        count += leases.filter(({ state }) => state === 'active').length;
+      }
+      const revision = page.records.at(-1)?.revision;
+      if (revision !== undefined && clock.monotonicMs() >= stopAt) {
+        return { type: 'revoked', count, last: { home, revision } };
+      }
+      from = page.records.length === operationsMax ? revision : undefined;
+    }
+  }
+  return { type: 'revoked', count, last: undefined };
+}
+
+function unfinished({ detail }: Refusal): Refusal {
+  return refusal('outcome_unknown', `Only some of the leases were revoked. Repeat the request. ${detail}`);
+}

@@ -1,0 +1,203 @@
+/**
+ * The lock operations of a node. Each contender has one leased key under the lock's prefix (`names.ts`). The key with the
+ * lowest revision holds the lock, and that revision is the fencing token. An election is a lock with a value.
+ */
+import { lockLimits, operationsMax } from '../../../api/limits.ts';
+import { featureRefusal } from '../../../base/feature-levels.ts';
+import { Usage } from '../../../base/quotas.ts';
+import type { KeyAccess } from '../access.ts';
+import type { ServicePorts } from '../backend.ts';
+import { deadlineOf, type RequestContext } from '../context.ts';
+import { checkLeaseTtl, type LeaseId, type Leases } from '../leases/leases.ts';
+import { Renewals } from '../leases/renewals.ts';
+import { checkKey, checkScanLimit, checkValue } from '../limits.ts';
+import type { MemoryBudget } from '../memory-budget.ts';
+import { isRefusal, refusal, type Refusal } from '../refusal.ts';
+import { resumeScan } from '../scan/cursor.ts';
+import { prefixBounds } from '../scan/merge.ts';
+import { Acquisition, type Grant } from './acquisition.ts';
+import { Contender } from './contender.ts';
+import { inspectLock, listLocks, locksQuery, type LockPage, type LockState } from './inspection.ts';
+import { checkName, contenderKey, lockPrefix } from './names.ts';
+import { probe } from './probe.ts';
+import { LockQueues } from './queues.ts';
+import { namingLock } from './refusals.ts';
+
+export interface AcquireRequest {
+  readonly name: string;
+  /** A lease of the caller, or the TTL of a lease to grant for this lock. */
+  readonly lease: LeaseId | { readonly ttlMs: number };
+  readonly value: Uint8Array;
+  /** 0 only tries. The context's timeout applies in addition. */
+  readonly waitMs: number;
+  /** Keeps the contender in the queue if the request ends without the lock. */
+  readonly stay: boolean;
+  /** Calls `stop` when the client has gone, until the returned function is called. */
+  readonly onClientGone?: (stop: () => void) => () => void;
+  /** Receives the time that the request spent behind other contenders, before it returns. */
+  readonly onWaited?: (waitedMs: number) => void;
+}
+
+export interface ListLocksRequest {
+  /** Only the locks whose names start with it. */
+  readonly prefix: string;
+  readonly limit: number;
+  readonly cursor: string | undefined;
+}
+
+/** Beyond the limit, for locks that have no request yet. The waiters of one lock must not shut out all others. */
+const reservedWaiters = 256;
+
+export class Locks {
+  /** The requests in flight that try or wait for a lock. */
+  waiters = 0;
+  grants = 0;
+  readonly #ports: ServicePorts;
+  readonly #access: KeyAccess;
+  readonly #leases: Leases;
+  readonly #memory: MemoryBudget;
+  readonly #queues: LockQueues;
+  readonly #renewals: Renewals;
+  readonly #waitersByName = new Usage();
+  readonly #waitersByOwner = new Usage();
+
+  constructor(ports: ServicePorts, access: KeyAccess, leases: Leases, memory: MemoryBudget) {
+    this.#ports = ports;
+    this.#access = access;
+    this.#leases = leases;
+    this.#memory = memory;
+    this.#queues = new LockQueues(ports, memory);
+    this.#renewals = new Renewals(ports);
+  }
+
+  /** Repeating a request with the same lease keeps its place and its value, and returns the same grant. */
+  async acquire(request: AcquireRequest, context: RequestContext): Promise<Grant | Refusal> {
+    const refused = checkAcquire(request) ?? this.#checkName(request.name) ?? this.#mayContend(request.name, context);
+    if (refused !== undefined) return refused;
+    const { name } = request;
+    const owner = context.principal.id;
+    const full = this.#checkWaiters(name, owner);
+    if (full !== undefined) return namingLock(name, refusal('overloaded', full));
+    this.#count(name, owner, 1);
+    try {
+      const outcome = await this.#contend(request, context);
+      if (isRefusal(outcome)) return namingLock(name, outcome);
+      this.grants += 1;
+      return outcome;
+    } finally {
+      this.#count(name, owner, -1);
+    }
+  }
+
+  /** Releases the lock or leaves its queue. Like a delete of the key, it needs write access but not the lease. */
+  async release(
+    { name, lease, token }: { readonly name: string; readonly lease: string; readonly token: number | undefined },
+    context: RequestContext,
+  ): Promise<Refusal | undefined> {
+    const key = contenderKey(name, lease);
+    const deadlineAt = deadlineOf(this.#ports, context);
+    const refused =
+      this.#checkName(name) ??
+      checkKey(key, this.#ports.limits.keyBytesMax) ??
+      this.#access.authorize(context.principal, 'write', key);
+    if (refused !== undefined) return refused;
+    const failure = await new Contender(this.#ports, key, () => deadlineAt).release(token);
+    return failure && namingLock(name, failure);
+  }
+
+  async get(name: string, context: RequestContext): Promise<LockState | Refusal> {
+    return (
+      this.#checkName(name) ??
+      this.#access.authorize(context.principal, 'read', prefixBounds(lockPrefix(name))) ??
+      inspectLock({ ports: this.#ports, memory: this.#memory, context }, name)
+    );
+  }
+
+  async list({ prefix, limit, cursor }: ListLocksRequest, context: RequestContext): Promise<LockPage | Refusal> {
+    const whole = locksQuery(prefix);
+    const rest = cursor === undefined ? whole : resumeScan(whole, cursor);
+    if (isRefusal(rest)) return rest;
+    // Safety: the client controls the cursor, and each listed lock is read whole, so the cursor must not widen the range.
+    if (rest.from.compare(whole.from) < 0) return refusal('invalid_request', 'Invalid cursor. Omit it to start again.');
+    return (
+      checkScanLimit(Number.isInteger(limit) ? limit : 0, operationsMax) ??
+      (prefix === '' ? this.#checkFeature() : this.#checkName(prefix)) ??
+      this.#access.authorize(context.principal, 'read', whole) ??
+      listLocks({ ports: this.#ports, memory: this.#memory, context }, { whole, rest, limit })
+    );
+  }
+
+  #checkWaiters(name: string, owner: string): string | undefined {
+    const total = this.waiters;
+    const reserve = this.#waitersByName.of(name) === 0 ? reservedWaiters : 0;
+    if (total >= lockLimits.waitersMax + reserve) {
+      return `${total} requests are already waiting for locks on this node. Try another node.`;
+    }
+    // With the whole reserve, one token could pass `waitersMax`, and leave the others a single request per lock.
+    const capacity = lockLimits.waitersMax + reserve / 2;
+    const share = { owner, own: this.#waitersByOwner.of(owner), total, count: 1, capacity };
+    return this.#ports.quotas?.checkShare('lock_waiters', share);
+  }
+
+  #count(name: string, owner: string, change: number): void {
+    this.waiters += change;
+    this.#waitersByName.add(name, change);
+    this.#waitersByOwner.add(owner, change);
+  }
+
+  async #contend(request: AcquireRequest, context: RequestContext): Promise<Grant | Refusal> {
+    const { name, value, stay, waitMs } = request;
+    const [ports, leases, queues] = [this.#ports, this.#leases, this.#queues];
+    const waitUntil = ports.clock.monotonicMs() + waitMs;
+    if (waitMs === 0 && !stay) {
+      const lease = 'ttlMs' in request.lease ? undefined : request.lease;
+      const refused = await probe({ ports, leases, queues, context, name, lease });
+      if (refused !== undefined) return refused;
+    }
+    const granted =
+      'ttlMs' in request.lease
+        ? await leases.grant({ ttlMs: request.lease.ttlMs, near: lockPrefix(name) }, context)
+        : { id: request.lease, ttlMs: undefined };
+    if (isRefusal(granted)) return granted;
+    const contender = { name, value, stay, waitUntil, lease: granted.id, ownTtlMs: granted.ttlMs };
+    const acquisition = new Acquisition({ ports, leases, renewals: this.#renewals, queues, context, ...contender });
+    const recheck = (): void => {
+      const denied = this.#mayContend(name, context);
+      if (denied !== undefined) acquisition.stop(denied);
+    };
+    const subscriptions = [this.#access.onChange(recheck), request.onClientGone?.(() => acquisition.stop())];
+    // Access may have been lost during the grant.
+    recheck();
+    try {
+      return await acquisition.run();
+    } finally {
+      for (const cancel of subscriptions) cancel?.();
+      request.onWaited?.(acquisition.waitedMs);
+    }
+  }
+
+  /** The outcome shows whether others contend, so a contender needs read access too. */
+  #mayContend(name: string, { principal }: RequestContext): Refusal | undefined {
+    const keys = prefixBounds(lockPrefix(name));
+    return this.#access.authorize(principal, 'write', keys) ?? this.#access.authorize(principal, 'read', keys);
+  }
+
+  #checkName(name: string): Refusal | undefined {
+    return checkName(name, this.#ports.limits.keyBytesMax) ?? this.#checkFeature();
+  }
+
+  #checkFeature(): Refusal | undefined {
+    const refused = featureRefusal('locks', this.#ports.backend.activeLevel());
+    return refused && refusal(refused.code, refused.detail);
+  }
+}
+
+function checkAcquire({ lease, value, waitMs, stay }: AcquireRequest): Refusal | undefined {
+  if (stay && 'ttlMs' in lease) {
+    return refusal('invalid_request', 'stay needs a lease of your own. Grant one, and pass it in place of ttl.');
+  }
+  if (waitMs > lockLimits.waitMsMax) {
+    return refusal('invalid_request', 'wait must be at most 1 hour. To wait longer, repeat the request with stay.');
+  }
+  return checkValue(value, lockLimits.valueBytesMax) ?? ('ttlMs' in lease ? checkLeaseTtl(lease.ttlMs) : undefined);
+}

@@ -1,0 +1,80 @@
+/**
+ * A node-wide limit on the memory held by request bodies and by responses that are being built or sent. The
+ * per-request limits alone would multiply by the number of requests in flight.
+ */
+import { isUtf8 } from 'node:buffer';
+import type { LimitsConfig } from '../../config/config.ts';
+import { refusal, type Refusal } from './refusal.ts';
+
+/** Each request may hold this much outside the budget, so large requests cannot starve small ones. */
+export const freeBytesPerRequest = 64 * 1024;
+/** The budget as a multiple of the largest per-request limit. One request counts at most nine times that limit. */
+const budgetFactor = 16;
+
+export class MemoryBudget {
+  readonly refusal: Refusal;
+  /** Negative while responses that could no longer be refused overdraw the budget. */
+  availableBytes: number;
+
+  constructor({ jsonBytesMax, batchReadBytesMax, scanPageBytesMax, scanBytesMax, valueBytesMax }: LimitsConfig) {
+    const largest = Math.max(jsonBytesMax, batchReadBytesMax, scanPageBytesMax, scanBytesMax, valueBytesMax);
+    this.availableBytes = budgetFactor * largest;
+    const detail =
+      `Large requests and responses have used up this node's budget of ${this.availableBytes} bytes. ` +
+      'Retry later, or send fewer of them at once.';
+    this.refusal = refusal('overloaded', detail);
+  }
+}
+
+/** One request's share of the budget. A request never waits for memory, so requests cannot deadlock over it. */
+export class RequestMemory {
+  readonly #budget: MemoryBudget;
+  #bytes = 0;
+  #finished = false;
+
+  constructor(budget: MemoryBudget) {
+    this.#budget = budget;
+  }
+
+  get refusal(): Refusal {
+    return this.#budget.refusal;
+  }
+
+  maybeReserve(bytes: number): boolean {
+    // A scan's read-ahead can arrive after the response. Nothing would release its reservation.
+    if (this.#finished) return false;
+    const growth = charged(this.#bytes + bytes) - charged(this.#bytes);
+    if (growth > 0 && growth > this.#budget.availableBytes) return false;
+    this.#resize(this.#bytes + bytes);
+    return true;
+  }
+
+  /** Whether the request holds more than its free allowance. */
+  get isCharged(): boolean {
+    return charged(this.#bytes) > 0;
+  }
+
+  /** Replaces all reservations with the size of the unsent response, even over the budget. 0 releases everything. */
+  finish(unsentBytes: number): void {
+    this.#finished = true;
+    this.#resize(unsentBytes);
+  }
+
+  #resize(bytes: number): void {
+    this.#budget.availableBytes -= charged(bytes) - charged(this.#bytes);
+    this.#bytes = bytes;
+  }
+}
+
+function charged(bytes: number): number {
+  return Math.max(0, bytes - freeBytesPerRequest);
+}
+
+/** The approximate memory needed to return `value` in JSON: its bytes plus their encoding. */
+export function bytesToEncode(value: Uint8Array): number {
+  if (!isUtf8(value)) return value.length + Math.ceil((value.length * 4) / 3);
+  let bytes = 2 * value.length;
+  // A control character takes up to six characters.
+  for (let at = 0; at < value.length; at += 1) if ((value[at] as number) < 0x20) bytes += 5;
+  return bytes;
+}

@@ -1,0 +1,162 @@
+/**
+ * Deletes all keys with a prefix, in atomic steps. The whole is not atomic: a key written meanwhile may survive.
+ *
+ * The default timeout applies to each step, so one request completes a delete of any size. A timeout set by the client
+ * bounds the whole request. With a cursor, the request stops early and returns the position of the first unfinished
+ * partition. Keys that a stalled transaction has locked come last, so that they do not keep the others from being deleted.
+ */
+import { successor } from '../../base/bytes.ts';
+import type { KvOutcome, KvRequest } from '../../cluster/routing/requests.ts';
+import { encodeCommand } from '../../core/kv/command.ts';
+import { unconditional } from '../../core/kv/types.ts';
+import type { PartitionId } from '../../core/ports/ids.ts';
+import type { AccessKind, KeyBounds } from './access.ts';
+import type { Recheck } from './auth/streams.ts';
+import type { ServicePorts } from './backend.ts';
+import { forwarded, timeoutOf, type RequestContext } from './context.ts';
+import { refusal, type Refusal } from './refusal.ts';
+import { prefixBounds } from './scan/merge.ts';
+
+export interface PrefixDeleteRequest {
+  readonly prefix: Uint8Array;
+  /** '0' to start, or the cursor of the previous outcome. Undefined deletes everything in one request. */
+  readonly cursor: string | undefined;
+  /** Whether the client may have left. If so, the delete stops once the timeout has passed. */
+  readonly mayBeAbandoned: () => boolean;
+}
+
+export type PrefixDeleteOutcome =
+  /** With `cursor`, the delete is unfinished and continues from there. */
+  | { readonly type: 'deleted'; readonly deleted: number; readonly cursor: string | undefined }
+  /** `cause` is undefined if no step failed, but time ran out. */
+  | { readonly type: 'incomplete'; readonly deleted: number; readonly cause: StepFailure | undefined }
+  | Refusal;
+
+export interface StepFailure {
+  readonly kind: AccessKind;
+  readonly outcome: KvOutcome | Refusal;
+}
+
+/** Keys deleted by one log entry. Other writes interleave between entries. */
+const keysAtOnce = 500;
+const partitionsAtOnce = 32;
+/** With a cursor, no step starts after this share of the timeout, so the steps in flight finish and are counted. */
+const pauseAfterShare = 0.4;
+
+export async function deletePrefix(
+  ports: ServicePorts,
+  { prefix, cursor, mayBeAbandoned }: PrefixDeleteRequest,
+  context: RequestContext,
+  recheck: Recheck,
+): Promise<PrefixDeleteOutcome> {
+  const { backend, clock } = ports;
+  // An idempotency key promises that a retry changes nothing, but a retry deletes the keys written since.
+  if (context.idempotencyKey !== undefined) {
+    return refusal('invalid_request', 'A prefix delete does not support an idempotency key.');
+  }
+  const partitions = backend.partitions();
+  const start = Number(cursor ?? 0);
+  if (cursor !== undefined && !(/^\d{1,9}$/.test(cursor) && start < partitions.length)) {
+    return refusal('invalid_request', 'Invalid cursor. Pass 0 to start, then the cursor of the previous response.');
+  }
+
+  const timeoutMs = timeoutOf(ports, context);
+  const startedAt = clock.monotonicMs();
+  const timesSteps = cursor === undefined && context.timeoutMs === undefined;
+  let refused: Refusal | undefined;
+  const removal: Removal = {
+    deleted: 0,
+    failures: [],
+    execute: (request) =>
+      backend.execute(request, forwarded(context, (timesSteps ? clock.monotonicMs() : startedAt) + timeoutMs)),
+    shouldStop: () => {
+      // The caller may have lost access, and a delete of many keys takes long.
+      refused ??= recheck();
+      if (refused !== undefined) return true;
+      const elapsedMs = clock.monotonicMs() - startedAt;
+      if (cursor !== undefined) return elapsedMs >= timeoutMs * pauseAfterShare;
+      return elapsedMs >= timeoutMs && (removal.failures.length > 0 || mayBeAbandoned());
+    },
+  };
+  const unfinished = await removeAll(partitions.slice(start), prefixBounds(prefix), removal);
+  const { deleted, failures } = removal;
+  if (unfinished === -1) return { type: 'deleted', deleted, cursor: undefined };
+  // An unknown outcome takes precedence over failures that certainly changed nothing.
+  const unknown = failures.find(({ kind, outcome }) => kind === 'write' && outcome.type === 'unknown');
+  const cause = unknown ?? (refused === undefined ? failures[0] : { kind: 'write' as const, outcome: refused });
+  if (cursor !== undefined && (cause === undefined || deleted > 0)) {
+    return { type: 'deleted', deleted, cursor: String(start + unfinished) };
+  }
+  return { type: 'incomplete', deleted, cause };
+}
+
+interface Removal {
+  deleted: number;
+  readonly failures: StepFailure[];
+  readonly execute: (request: KvRequest) => Promise<KvOutcome>;
+  /** Checked after each step, so every request makes progress. */
+  readonly shouldStop: () => boolean;
+}
+
+/** Returns the position of the first unfinished partition, or -1. */
+async function removeAll(partitions: readonly PartitionId[], range: KeyBounds, removal: Removal): Promise<number> {
+  const finished = new Set<PartitionId>();
+  const waiting = partitions.values();
+  const firstSkipped = new Map<PartitionId, Uint8Array>();
+  const settle = (partition: PartitionId, result: StepFailure | 'finished' | 'stopped'): void => {
+    if (result === 'finished') finished.add(partition);
+    else if (result !== 'stopped') removal.failures.push(result);
+  };
+  const work = async (): Promise<void> => {
+    for (const partition of waiting) {
+      const skipped: Uint8Array[] = [];
+      const result = await removeFrom(partition, range, removal, skipped);
+      if (skipped[0] === undefined || typeof result !== 'string') settle(partition, result);
+      else firstSkipped.set(partition, skipped[0]);
+      if (removal.shouldStop()) return;
+    }
+  };
+  await Promise.all(Array.from({ length: partitionsAtOnce }, work));
+  await Promise.all(
+    [...firstSkipped].map(async ([partition, from]) =>
+      settle(partition, await removeFrom(partition, { ...range, from }, removal)),
+    ),
+  );
+  return partitions.findIndex((partition) => !finished.has(partition));
+}
+
+/** With `skipped`, it lists the keys of stalled transactions there instead of waiting for them. */
+async function removeFrom(
+  partition: PartitionId,
+  { from, to }: KeyBounds,
+  removal: Removal,
+  skipped?: Uint8Array[],
+): Promise<StepFailure | 'finished' | 'stopped'> {
+  const { execute } = removal;
+  const page = { to, reverse: false, keysOnly: true, limit: keysAtOnce, bytesMax: 1024 * 1024 } as const;
+  for (let next = from; ;) {
+    const found = await execute({
+      type: 'range',
+      partition,
+      range: { ...page, from: next, ...(skipped && { stopsAtLock: true }) },
+    });
+    if (found.type !== 'values') return { kind: 'read', outcome: found };
+    const { values, moreAfter, lockedAt }: typeof found.page = found.page;
+    const [first] = values;
+    if (first !== undefined) {
+      const items = values.map(({ key }) => ({
+        operation: { type: 'delete' as const, key, conditions: unconditional },
+        dedup: undefined,
+      }));
+      const body = encodeCommand({ type: 'batch', items });
+      const done = await execute({ type: 'write', key: first.key, body });
+      if (done.type !== 'done' || done.result.type !== 'batch') return { kind: 'write', outcome: done };
+      removal.deleted += done.result.results.filter(({ type }) => type === 'deleted').length;
+    }
+    if (lockedAt !== undefined) skipped?.push(lockedAt);
+    const last = lockedAt ?? moreAfter;
+    if (last === undefined) return 'finished';
+    if (removal.shouldStop()) return 'stopped';
+    next = successor(last);
+  }
+}

@@ -1,0 +1,41 @@
+/** The port through which a restore reaches the partition leaders. Every call may be repeated. */
+import type { RestoreCommand, RestoreResult } from '../../../core/kv/commands/restore.ts';
+import type { PartitionId } from '../../../core/ports/ids.ts';
+
+/** A call that did not succeed. It may have taken effect all the same. */
+export type Blocked = {
+  readonly type: 'blocked';
+  readonly detail: string;
+  /** Repeating the call within seconds will not help. */
+  readonly final: boolean;
+};
+
+export type KeyPage = {
+  readonly type: 'keys';
+  readonly keys: readonly Uint8Array[];
+  readonly more: boolean;
+};
+
+export type Done = { readonly type: 'done' };
+
+/** A call to a partition that `attempt` has closed. */
+export interface AttemptCall {
+  readonly partition: PartitionId;
+  readonly attempt: number;
+  readonly deadlineAt: number;
+}
+
+export interface RestoreBackend {
+  /** Commits the command in the partition's log. */
+  step(partition: PartitionId, command: RestoreCommand, deadlineAt: number): Promise<RestoreResult | Blocked>;
+  /** Lists the keys that earlier attempts imported, starting at `from`. */
+  leftovers(from: Uint8Array, call: AttemptCall): Promise<KeyPage | Blocked>;
+  /** Asks the leader to raise the partition's generation. Only the `load` step shows whether it has. */
+  raiseGeneration(generation: number, call: AttemptCall): Promise<Done | Blocked>;
+  /** Raises the generation of every data partition in the partition map. */
+  recordGeneration(generation: number, deadlineAt: number): Promise<Done | Blocked>;
+}
+
+export function blocked(detail: string, final = false): Blocked {
+  return { type: 'blocked', detail, final };
+}

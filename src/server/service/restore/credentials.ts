@@ -1,0 +1,102 @@
+/** The part of a restore that concerns roles and tokens, and what the operator must be told about it. */
+import type { BackupHeader } from '../../../api/backup/format.ts';
+import { decodePolicy, idOf, isLiveAdmin, type Policy, type TokenRecord } from '../../../cluster/auth/policy.ts';
+import type { Clock } from '../../../base/clock.ts';
+import type { Principal } from '../access.ts';
+import type { AccessControl } from '../auth/access-control.ts';
+import type { AuthCall, AuthService } from '../auth/auth-service.ts';
+import type { RestorePlan } from '../auth/restore-plan.ts';
+import { isRefusal } from '../refusal.ts';
+import { RestoreStopped, stepTimeoutMs, stopped } from './steps.ts';
+
+export interface CredentialPorts {
+  readonly auth: Pick<AuthService, 'planRestore' | 'restoreCredentials'>;
+  readonly access: Pick<AccessControl, 'required'>;
+  readonly clock: Clock;
+}
+
+const addThem = 'flotilla restore FILE --credentials-only';
+
+/** Its methods throw `RestoreStopped`, and return warnings. */
+export class CredentialRestore {
+  readonly #ports: CredentialPorts;
+  readonly #principal: Principal;
+
+  constructor(ports: CredentialPorts, principal: Principal) {
+    this.#ports = ports;
+    this.#principal = principal;
+  }
+
+  /** Finds obstacles before the restore closes the cluster. */
+  async check(header: BackupHeader): Promise<void> {
+    const plan = await this.#ports.auth.planRestore(savedPolicy(header), this.#call());
+    if (isRefusal(plan)) throw new RestoreStopped(plan);
+  }
+
+  async restore(header: BackupHeader): Promise<readonly string[]> {
+    const { auth, access, clock } = this.#ports;
+    const plan = await auth.restoreCredentials(savedPolicy(header), () => this.#call());
+    if (isRefusal(plan)) throw stopped('restore_failed', `The roles and tokens could not be restored. ${plan.detail}`);
+    const warnings = plan.ended.map(
+      (token) => `The secret of ${named(token)} no longer works, because the source had revoked or replaced it.`,
+    );
+    if (header.credentials?.bootstrapped === undefined) warnings.push(...unaccountedFor(header, plan));
+    if (!access.required && header.credentials?.tokens.length !== 0) {
+      warnings.push('This cluster does not require tokens yet. Run "flotilla auth enable".');
+    }
+    if (access.required && !plan.merged.tokens.some((token) => isLiveAdmin(token, clock.wallMs()))) {
+      warnings.push('No admin token is left. Set auth.bootstrapTokenHash to the hash of a new token, and restart.');
+    }
+    return warnings;
+  }
+
+  async skip(header: BackupHeader): Promise<readonly string[]> {
+    const { auth, access } = this.#ports;
+    if (header.credentials === undefined) {
+      if (!access.required) return [];
+      return [
+        "The backup has no roles or tokens, so the source's tokens are refused here, and a bootstrap token that it had " +
+          `revoked may be valid. Create them again, or take them from a backup that has them: ${addThem}`,
+      ];
+    }
+    if (header.credentials.roles.length + header.credentials.tokens.length === 0) return [];
+    const saved = maybeSavedPolicy(header);
+    const plan = saved && (await auth.planRestore(saved, this.#call()));
+    const ended = plan === undefined || isRefusal(plan) ? [] : plan.ended;
+    return [
+      `The backup's roles and tokens were not restored. To add them, run: ${addThem}`,
+      ...ended.map((token) => `The secret of ${named(token)} works here, but the source had revoked or replaced it.`),
+    ];
+  }
+
+  #call(): AuthCall {
+    return { principal: this.#principal, deadlineAt: this.#ports.clock.monotonicMs() + stepTimeoutMs };
+  }
+}
+
+function savedPolicy(header: BackupHeader): Policy {
+  if (header.credentials === undefined) {
+    throw stopped('invalid_request', 'This backup has no roles or tokens. Restore it without credentials.');
+  }
+  const saved = maybeSavedPolicy(header);
+  if (saved === undefined) throw stopped('invalid_backup', "The backup's roles or tokens are malformed.");
+  return saved;
+}
+
+function maybeSavedPolicy({ credentials }: BackupHeader): Policy | undefined {
+  return decodePolicy({ bootstrapped: [], ...credentials, state: 'disabled' });
+}
+
+/** The files of earlier releases do not say which bootstrap tokens their source had revoked. */
+function unaccountedFor({ credentials }: BackupHeader, { merged }: RestorePlan): string[] {
+  const saved = new Set(credentials?.tokens.map(({ hash }) => hash));
+  return merged.tokens
+    .filter((token) => merged.bootstrapped.includes(idOf(token)) && !saved.has(token.hash))
+    .map(
+      (token) => `The backup does not have ${named(token)}, which stays valid. Revoke it if the source had done so.`,
+    );
+}
+
+function named(token: TokenRecord): string {
+  return `token ${idOf(token)} (${token.name})`;
+}

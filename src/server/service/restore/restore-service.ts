@@ -1,0 +1,292 @@
+/** Restores a backup into an empty cluster, independent of any protocol. `attempt.ts` has the safety argument. */
+import { generationMax, isHeaderText } from '../../../api/limits.ts';
+import { ttlMsMax } from '../../../api/ttl.ts';
+import type { BackupHeader, BackupRecord } from '../../../api/backup/format.ts';
+import type { BackupSummary, BackupVisitor } from '../../../api/backup/reader.ts';
+import { featureRefusal } from '../../../base/feature-levels.ts';
+import type { LimitsConfig } from '../../../config/config.ts';
+import { isRestoring } from '../../../core/kv/restore-record.ts';
+import type { Principal } from '../access.ts';
+import type { AccessControl } from '../auth/access-control.ts';
+import type { AuditLog } from '../auth/audit-log.ts';
+import type { ServicePorts } from '../backend.ts';
+import { isRefusal, refusal, type Refusal } from '../refusal.ts';
+import { Attempt, holdsData, nextGeneration, openCommitted, survey, type Survey } from './attempt.ts';
+import type { RestoreBackend } from './backend.ts';
+import { CredentialRestore, type CredentialPorts } from './credentials.ts';
+import { Importer } from './importer.ts';
+import { RestoreStopped, Steps, stopped } from './steps.ts';
+
+export interface RestoreServicePorts {
+  readonly backend: RestoreBackend;
+  readonly kv: ServicePorts;
+  readonly auth: CredentialPorts['auth'];
+  readonly access: AccessControl;
+  readonly audit: AuditLog;
+}
+
+export interface RestoreRequest {
+  /** Reads the file like `readBackup`, but returns a refusal for one that is not intact. */
+  readonly read: (visitor: BackupVisitor) => Promise<BackupSummary | Refusal>;
+  /** The lowest generation to continue in. By default the one after the backup's. */
+  readonly generation: number | undefined;
+  /** Also restores the roles and tokens in the file. */
+  readonly credentials: boolean;
+  /** False once the caller has left. */
+  readonly isWanted: () => boolean;
+}
+
+export interface Restored extends Pick<BackupSummary, 'keys' | 'bytes' | 'leasedKeys'> {
+  readonly backupId: string;
+  readonly clusterId: string;
+  readonly createdAt: string;
+  readonly generation: number;
+  readonly credentials: 'restored' | 'skipped' | 'absent';
+  /** Absent if there are none. */
+  readonly warnings?: readonly string[];
+}
+
+/** A restore that has accepted the file's header. */
+interface Run {
+  readonly generation: number;
+  /** Undefined if an earlier attempt had already committed this backup. */
+  readonly loading: { readonly attempt: Attempt; readonly importer: Importer } | undefined;
+}
+
+const callerLeft = refusal('restore_failed', 'The connection was closed.');
+const stillClosed =
+  'The cluster stays closed to clients. Run the restore again, or abort it with "flotilla restore --abort".';
+
+export class RestoreService {
+  /** Keys that restores on this node have imported, including those of failed attempts. */
+  importedKeys = 0;
+  readonly #ports: RestoreServicePorts;
+
+  constructor(ports: RestoreServicePorts) {
+    this.#ports = ports;
+  }
+
+  async restore(principal: Principal, request: RestoreRequest): Promise<Restored | Refusal> {
+    const { access, audit } = this.#ports;
+    const progress: { target?: string; closed?: true; run?: Run; committing?: true } = {};
+    // The credentials may have revoked the caller, who must still be able to finish.
+    const steps = this.#stepsFor(principal, 'restore', request.isWanted, () => progress.committing !== true);
+    if (isRefusal(steps)) return steps;
+    const audited = { action: 'restore', credentials: request.credentials, ...access.actorOf(principal) };
+    const credentials = this.#credentialsFor(principal);
+    const outcome = await refusalOr(async () => {
+      const summary = await request.read({
+        onHeader: async (header) => {
+          progress.target = header.id;
+          if (request.credentials) await credentials.check(header);
+          progress.run = await this.#begin(steps, header, request, () => {
+            progress.closed = true;
+            audit.change({ ...audited, target: header.id, outcome: 'started' });
+          });
+        },
+        onRecords: (records) => {
+          for (const record of records) checkRecord(record, this.#ports.kv.limits);
+          return progress.run?.loading?.importer.add(records);
+        },
+      });
+      // Safety: a summary exists only if the whole file was intact.
+      if (isRefusal(summary)) return summary;
+      const { header } = summary;
+      const { generation, loading } = progress.run as Run;
+      await loading?.importer.finish();
+      // Before the commit, so that no revoked token reads the keys, and another attempt completes the credentials too.
+      const warnings = await (request.credentials ? credentials.restore(header) : credentials.skip(header));
+      if (request.credentials) progress.committing = true;
+      await loading?.attempt.commit(header.id);
+      return resultOf(summary, { generation, withCredentials: request.credentials, warnings });
+    });
+    const { target, closed, run } = progress;
+    const result = isRefusal(outcome) ? { outcome: outcome.code } : { outcome: 'done', keys: outcome.keys };
+    audit.change({ ...audited, target, generation: run?.generation, ...result });
+    const leftClosed = isRefusal(outcome) && closed === true && outcome.code !== 'change_refused';
+    return leftClosed ? { ...outcome, detail: `${outcome.detail} ${stillClosed}` } : outcome;
+  }
+
+  /** Restores only the roles and tokens, also into a cluster that holds keys. */
+  async restoreCredentials(principal: Principal, read: RestoreRequest['read']): Promise<Restored | Refusal> {
+    const credentials = this.#credentialsFor(principal);
+    return (
+      this.#ports.access.check(principal, 'admin', 'restore') ??
+      refusalOr(async () => {
+        const summary = await read({ onHeader: (header) => credentials.check(header) });
+        if (isRefusal(summary)) return summary;
+        const warnings = await credentials.restore(summary.header);
+        return resultOf(
+          { ...summary, keys: 0, bytes: 0, leasedKeys: 0 },
+          { generation: 0, withCredentials: true, warnings },
+        );
+      })
+    );
+  }
+
+  /** Deletes what an unfinished restore has imported, and opens the cluster. `aborted` is false if there was none. */
+  async abort(principal: Principal): Promise<{ readonly aborted: boolean } | Refusal> {
+    const { access, audit, kv } = this.#ports;
+    const action = 'restore.abort';
+    const steps = this.#stepsFor(principal, action, () => true);
+    if (isRefusal(steps)) return steps;
+    const actor = access.actorOf(principal);
+    const outcome = await refusalOr(async () => {
+      const states = await survey(steps, kv.backend.partitions());
+      if (!(await maybeOpenCommitted(steps, states))) return { aborted: await maybeAbort(steps, states) };
+      const detail = 'The restore had already been verified and committed, so it was finished instead.';
+      return refusal('change_refused', `${detail} The cluster now serves the restored data.`);
+    });
+    audit.change({
+      action,
+      ...(isRefusal(outcome) ? { outcome: outcome.code } : { outcome: 'done', ...outcome }),
+      ...actor,
+    });
+    return outcome;
+  }
+
+  #credentialsFor(principal: Principal): CredentialRestore {
+    const { auth, access, kv } = this.#ports;
+    return new CredentialRestore({ auth, access, clock: kv.clock }, principal);
+  }
+
+  /** A restore can take long, so its caller is authorized again before every step. */
+  #stepsFor(
+    principal: Principal,
+    action: string,
+    isWanted: () => boolean,
+    needsToken = (): boolean => true,
+  ): Steps | Refusal {
+    const { backend, kv, access } = this.#ports;
+    const forbidden = (): Refusal | undefined => access.check(principal, 'admin', action);
+    const disabled = featureRefusal('restore', kv.backend.activeLevel());
+    const objection = (): Refusal | undefined => {
+      if (!isWanted()) return callerLeft;
+      const refused = needsToken() ? forbidden() : undefined;
+      // An election in the metadata group is no reason to give up.
+      return refused?.code === 'auth_unavailable' ? undefined : refused;
+    };
+    return (
+      forbidden() ?? (disabled && refusal(disabled.code, disabled.detail)) ?? new Steps(backend, kv.clock, objection)
+    );
+  }
+
+  async #begin(steps: Steps, header: BackupHeader, request: RestoreRequest, onClosing: () => void): Promise<Run> {
+    const { backend } = this.#ports.kv;
+    checkRequest(header, request);
+    let states = await survey(steps, backend.partitions());
+    if (await maybeOpenCommitted(steps, states)) {
+      const [{ record, incarnation }] = states;
+      if (record.backupId === header.id) return { generation: incarnation, loading: undefined };
+      states = await survey(steps, backend.partitions());
+    }
+    if (states.some(holdsData)) {
+      // An earlier attempt may have been interrupted while it gave way to a client's write.
+      await maybeAbort(steps, states);
+      throw notEmpty(states, header);
+    }
+    const wanted = request.generation ?? header.generation + 1;
+    generationFor(wanted, states);
+    onClosing();
+    const attempt = await Attempt.begin(steps, states);
+    if (!attempt.closedAll) {
+      await attempt.abort();
+      throw notEmpty(attempt.states, header);
+    }
+    const generation = generationFor(wanted, attempt.states);
+    await attempt.load(generation);
+    const importer = new Importer({
+      partitionOf: (key) => backend.partitionOf(key),
+      send: async (partition, records) => {
+        await attempt.import(partition, records);
+        this.importedKeys += records.length;
+      },
+    });
+    return { generation, loading: { attempt, importer } };
+  }
+}
+
+function resultOf(
+  { header, keys, bytes, leasedKeys }: BackupSummary,
+  {
+    generation,
+    withCredentials,
+    warnings,
+  }: { generation: number; withCredentials: boolean; warnings: readonly string[] },
+): Restored {
+  const { id: backupId, clusterId, createdAt } = header;
+  const credentials = header.credentials === undefined ? 'absent' : withCredentials ? 'restored' : 'skipped';
+  const restored: Restored = { backupId, clusterId, createdAt, keys, bytes, leasedKeys, generation, credentials };
+  return warnings.length === 0 ? restored : { ...restored, warnings };
+}
+
+async function refusalOr<Result>(work: () => Promise<Result>): Promise<Result | Refusal> {
+  try {
+    return await work();
+  } catch (error) {
+    if (error instanceof RestoreStopped) return error.refusal;
+    throw error;
+  }
+}
+
+/** Finishes a restore that was interrupted after its commit. */
+async function maybeOpenCommitted(steps: Steps, states: Survey): Promise<boolean> {
+  const { phase, attempt } = states[0].record;
+  if (phase === 'committed') await openCommitted(steps, states, attempt);
+  return phase === 'committed';
+}
+
+async function maybeAbort(steps: Steps, states: Survey): Promise<boolean> {
+  if (!states.some(({ record }) => isRestoring(record))) return false;
+  await (await Attempt.begin(steps, states)).abort();
+  return true;
+}
+
+function checkRequest(header: BackupHeader, { generation }: RestoreRequest): void {
+  if (generation !== undefined && generation <= header.generation) {
+    const detail = `The generation must be above the backup's, which is ${header.generation}`;
+    throw stopped('invalid_request', `${detail}, or revisions and fencing tokens would go back.`);
+  }
+}
+
+/** Safety: all revisions of a generation are above those of earlier ones, also those issued after the backup. */
+function generationFor(wanted: number, states: Survey): number {
+  const generation = states.reduce((highest, state) => Math.max(highest, nextGeneration(state)), wanted);
+  if (generation <= generationMax) return generation;
+  const detail = `The restore would need generation ${generation}, but ${generationMax} is the last.`;
+  throw stopped('change_refused', `${detail} Use "flotilla export" and "flotilla import", which restart revisions.`);
+}
+
+function notEmpty(states: Survey, header: BackupHeader): RestoreStopped {
+  const keys = states.filter(holdsData).reduce((sum, state) => sum + state.keys, 0);
+  if (keys === 0)
+    return stopped('change_refused', 'A client is running a transaction. Stop the clients, and try again.');
+  const holds = `The cluster is not empty: it holds ${keys} ${keys === 1 ? 'key' : 'keys'}. No key was changed.`;
+  const isRepeat = states.every(({ record }) => record.backupId === header.id);
+  const advice = isRepeat ? 'An earlier restore of this backup has finished here.' : 'Restore into a new cluster.';
+  const other =
+    header.credentials === undefined ? '' : ' To restore only its roles and tokens, use --credentials-only.';
+  return stopped('change_refused', `${holds} ${advice}${other}`);
+}
+
+function checkRecord({ key, value, contentType, ttlMs }: BackupRecord, limits: LimitsConfig): void {
+  checkSize('key', key.length, limits, 'keyBytesMax');
+  checkSize('value', value.length, limits, 'valueBytesMax');
+  if (contentType !== '') checkSize('content type', Buffer.byteLength(contentType), limits, 'contentTypeBytesMax');
+  if (ttlMs <= ttlMsMax && isHeaderText(contentType)) return;
+  throw stopped(
+    'invalid_backup',
+    'The backup has a TTL or a content type that no cluster can store. Use another copy.',
+  );
+}
+
+function checkSize(
+  what: string,
+  bytes: number,
+  limits: LimitsConfig,
+  setting: 'keyBytesMax' | 'valueBytesMax' | 'contentTypeBytesMax',
+): void {
+  if (bytes <= limits[setting]) return;
+  const detail = `The backup has a ${what} of ${bytes} bytes, but this cluster allows ${limits[setting]}.`;
+  throw stopped('value_too_large', `${detail} Raise limits.${setting} on every node.`);
+}

@@ -1,0 +1,213 @@
+/** Delivers a scan as one page or as a stream, within its deadline and the memory budget. */
+import { prefixEnd, successor } from '../../../base/bytes.ts';
+import { throughTag } from '../../../base/key-hash.ts';
+import type { KvOutcome } from '../../../cluster/routing/requests.ts';
+import type { PartitionId } from '../../../core/ports/ids.ts';
+import type { ServicePorts } from '../backend.ts';
+import { deadlineOf, forwarded, type RequestContext } from '../context.ts';
+import { bytesToEncode, type RequestMemory } from '../memory-budget.ts';
+import type { Refusal } from '../refusal.ts';
+import { ScanMemory } from './memory.ts';
+import {
+  scan,
+  ScanFailure,
+  startingAt,
+  type ScanItem,
+  type ScanPorts,
+  type ScanProgress,
+  type ScanQuery,
+} from './merge.ts';
+
+export interface ScanRequest {
+  readonly query: ScanQuery;
+  /** The most items to return. Undefined is `limits.scanKeysDefault` for a page, and no limit for a stream. */
+  readonly limit: number | undefined;
+  /** The caller handles `Page.passed`, and so a page without items that is not the last. */
+  readonly mayBeEmpty?: boolean;
+}
+
+export interface PageRequest extends ScanRequest {
+  /** The partitions that can hold keys of the range. Default: the one of its tag, or all. */
+  readonly partitions?: readonly PartitionId[];
+}
+
+export interface Page {
+  readonly type: 'page';
+  readonly items: readonly ScanItem[];
+  /** The range may have keys after the last item. It certainly has, unless it has folders, expired or locked keys. */
+  readonly more: boolean;
+  /** Set if the page ends among expired keys. The next one starts after this key. */
+  readonly passed?: Uint8Array | undefined;
+}
+
+export type PageOutcome = Page | { readonly type: 'failed'; readonly outcome: KvOutcome } | Refusal;
+
+/** A stream yields items, and then exactly one `end` or `failed`. */
+export type ScanEvent =
+  | { readonly type: 'items'; readonly items: readonly ScanItem[] }
+  /** `more`: the limit was reached, and the range may have keys after the last item. */
+  | { readonly type: 'end'; readonly more: boolean }
+  /** A refusal means that the caller has lost access. */
+  | { readonly type: 'failed'; readonly outcome: KvOutcome | Refusal };
+
+/**
+ * A page ends at its limit or at `limits.scanPageBytesMax`. One deadline covers all of it. A folder can cost a seek in
+ * every partition, and expired keys must be removed first. A page with folders or many expired keys therefore also ends
+ * once half its time is used: it could otherwise fail on every retry.
+ *
+ * A page that needs a key of a stalled transaction drops all that it has read, waits for that key, and starts again.
+ */
+export async function readPage(
+  ports: ServicePorts,
+  request: PageRequest,
+  context: RequestContext,
+  memory: RequestMemory,
+): Promise<PageOutcome> {
+  const { scanBytesMax, scanPageBytesMax } = ports.limits;
+  const { query, partitions = partitionsOf(ports, query) } = request;
+  const deadlineAt = deadlineOf(ports, context);
+  const halfTimeAt = (ports.clock.monotonicMs() + deadlineAt) / 2;
+  const readAhead = new ScanMemory(memory, scanBytesMax + scanPageBytesMax);
+  const isLate = (): boolean => ports.clock.monotonicMs() > halfTimeAt;
+  const base = scanPorts(ports, context, readAhead, deadlineAt);
+  const source = { ...base, read: explainingTimeouts(base.read, isLate), partitions, stopsAtLock: true };
+  try {
+    for (;;) {
+      const page = await fillPage(ports, request, source, isLate);
+      if (page.type === 'page') {
+        const bytes = page.items.reduce((sum, { key, record }) => sum + key.length + bytesToEncode(record.value), 0);
+        return memory.maybeReserve(bytes) ? page : memory.refusal;
+      }
+      readAhead.release();
+      await waitForKey(source, page);
+    }
+  } catch (error) {
+    return failedBy(error);
+  }
+}
+
+type Lock = NonNullable<ScanProgress['lock']>;
+
+async function fillPage(
+  { limits }: ServicePorts,
+  { query, limit = limits.scanKeysDefault, mayBeEmpty = false }: PageRequest,
+  source: ScanPorts,
+  isLate: () => boolean,
+): Promise<Page | ({ readonly type: 'locked' } & Lock)> {
+  const items: ScanItem[] = [];
+  const progress: ScanProgress = {};
+  /** The page so far, if it makes progress. */
+  const shortPage = (): Page | undefined => {
+    const passed = mayBeEmpty ? progress.passed : undefined;
+    return items.length > 0 || passed !== undefined ? { type: 'page', items, more: true, passed } : undefined;
+  };
+  let bytes = 0;
+  try {
+    for await (const found of scan(query, source, limit + 1, progress)) {
+      for (const item of found) {
+        bytes += item.key.length + item.record.value.length;
+        const isFull = items.length > 0 && (items.length === limit || bytes > limits.scanPageBytesMax);
+        if (isFull) return { type: 'page', items, more: true };
+        items.push(item);
+      }
+      const isSlow = query.folding !== undefined || progress.isSlow === true;
+      const endsHere = (isSlow && isLate()) || (items.length === limit && progress.passed !== undefined);
+      const page = endsHere ? shortPage() : undefined;
+      if (page !== undefined) return page;
+    }
+  } catch (error) {
+    const isOutOfTime = error instanceof ScanFailure && error.outcome.type === 'overloaded' && isLate();
+    const page = isOutOfTime && progress.isSlow === true ? shortPage() : undefined;
+    if (page === undefined) throw error;
+    return page;
+  }
+  const { lock } = progress;
+  if (lock !== undefined && items.length < limit) return { type: 'locked', ...lock };
+  return { type: 'page', items, more: lock !== undefined };
+}
+
+/** Reads only as fast as the caller consumes. Each read from a partition has a deadline, but the stream has none. */
+export async function* streamScan(
+  ports: ServicePorts,
+  { query, limit = Infinity }: ScanRequest,
+  context: RequestContext,
+  memory: RequestMemory,
+): AsyncGenerator<ScanEvent, void, undefined> {
+  const readAhead = new ScanMemory(memory, ports.limits.scanBytesMax);
+  const partitions = partitionsOf(ports, query);
+  // A single partition waits by itself, so that a range that fits one read is still read at one instant.
+  const source = { ...scanPorts(ports, context, readAhead), partitions, stopsAtLock: partitions.length > 1 };
+  let left = limit;
+  try {
+    for (let rest = query; ;) {
+      const progress: ScanProgress = {};
+      for await (const items of scan(rest, source, left + 1, progress)) {
+        if (items.length > 0) yield { type: 'items', items: items.length > left ? items.slice(0, left) : items };
+        if (items.length > left) return yield { type: 'end', more: true };
+        left -= items.length;
+        readAhead.consumed(items);
+      }
+      const { lock } = progress;
+      if (lock === undefined || left === 0) return yield { type: 'end', more: lock !== undefined };
+      readAhead.release();
+      await waitForKey(source, lock);
+      rest = startingAt(rest, lock.key);
+    }
+  } catch (error) {
+    yield failedBy(error);
+  }
+}
+
+/** Throws a ScanFailure if the key is still locked at the deadline. */
+async function waitForKey(source: ScanPorts, { partition, key }: Lock): Promise<void> {
+  const range = { from: key, to: successor(key), reverse: false, keysOnly: true, limit: 1, bytesMax: 0 };
+  const outcome = await source.read(partition, range);
+  if (outcome.type !== 'values') throw new ScanFailure(outcome);
+}
+
+/** A leader that has responded to this page is not to blame for a read that started with little time left. */
+function explainingTimeouts(read: ScanPorts['read'], isLate: () => boolean): ScanPorts['read'] {
+  const responded = new Set<PartitionId>();
+  return async (partition, range) => {
+    const startedLate = isLate();
+    const outcome = await read(partition, range);
+    if (outcome.type === 'values') responded.add(partition);
+    if (outcome.type !== 'no_leader' || !startedLate || !responded.has(partition)) return outcome;
+    const detail = 'the page was not complete within the timeout; lower its limit or raise the timeout';
+    return { type: 'overloaded', partition, detail, retryAfterMs: 0 };
+  };
+}
+
+/** A range whose keys all have the same tag lies in one partition. */
+function partitionsOf({ backend }: ServicePorts, { from, to }: ScanQuery): readonly PartitionId[] {
+  const tagged = throughTag(from);
+  const end = tagged && prefixEnd(tagged);
+  const isWithin = end !== undefined && to !== undefined && to.compare(end) <= 0;
+  return isWithin ? [backend.partitionOf(from)] : backend.partitions();
+}
+
+/** Without `deadlineAt`, each read gets the full timeout. */
+function scanPorts(
+  ports: ServicePorts,
+  context: RequestContext,
+  memory: ScanMemory,
+  deadlineAt?: number,
+): Omit<ScanPorts, 'partitions'> {
+  const { backend, limits, frameBytesMax } = ports;
+  return {
+    discard: (item) => memory.consumed([item]),
+    limits,
+    frameBytesMax,
+    read: async (partition, range) => {
+      const options = forwarded(context, deadlineAt ?? deadlineOf(ports, context));
+      return memory.admit(
+        await backend.execute({ type: 'range', partition, range, failOnStall: context.failOnStall }, options),
+      );
+    },
+  };
+}
+
+function failedBy(error: unknown): { readonly type: 'failed'; readonly outcome: KvOutcome } {
+  if (error instanceof ScanFailure) return { type: 'failed', outcome: error.outcome };
+  throw error;
+}

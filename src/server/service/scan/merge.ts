@@ -1,0 +1,336 @@
+/**
+ * Merges the keys of all partitions into one order. Each partition is read in pages. A page is linearizable; the whole
+ * scan is not a snapshot.
+ *
+ * Every partition's next key is known whenever an item is delivered, so no key is skipped. A page starts right after
+ * the previous one, so no key is repeated, even across leader changes.
+ *
+ * Memory: a partition holds at most one page and a quarter. A value larger than a page is *oversized*. Once oversized
+ * values total `scanBytesMax`, partitions fetch only their next key, and the value when the merge reaches that key.
+ *
+ * A partition's page can be empty because all its keys had expired. Its last key then takes part in the merge as a *gap*,
+ * so the caller learns how far the scan has come, and can end its own page there.
+ *
+ * Folders: with a delimiter, a partition returns one key of each folder, and the merge delivers each folder once. A node
+ * of an earlier version ignores the delimiter and returns every key. The result is the same, only slower.
+ */
+import { asBuffer, prefixEnd, successor } from '../../../base/bytes.ts';
+import type { KvOutcome } from '../../../cluster/routing/requests.ts';
+import { afterFolder, afterKey, folderOf, isEmptyRange, isInFolder } from '../../../core/kv/folders.ts';
+import type { Folding, KeyRange, KeyValue } from '../../../core/kv/types.ts';
+import type { PartitionId } from '../../../core/ports/ids.ts';
+import type { KeyBounds } from '../access.ts';
+import { KeyHeap } from './key-heap.ts';
+
+/** `from` <= key < `to`, by their bytes; without `to` there is no upper end. */
+export interface ScanQuery {
+  readonly from: Buffer;
+  readonly to: Buffer | undefined;
+  readonly reverse: boolean;
+  readonly keysOnly: boolean;
+  /** Items will be shown with their content type, remaining TTL and whether they are leased. */
+  readonly metadata?: boolean;
+  readonly folding?: Folding | undefined;
+}
+
+export interface ScanPorts {
+  readonly partitions: readonly PartitionId[];
+  readonly read: (partition: PartitionId, range: KeyRange) => Promise<KvOutcome>;
+  /** Receives the items that were read but are not delivered, because their folder already was. */
+  discard?(item: ScanItem): void;
+  /** The scan ends at a key that a stalled transaction has locked, instead of waiting. See `ScanProgress.lock`. */
+  readonly stopsAtLock?: boolean;
+  readonly limits: ScanLimits;
+  /** What another node answers comes in one frame. */
+  readonly frameBytesMax: number;
+}
+
+export interface ScanLimits {
+  /** Of all pieces that one scan holds, together; each has one value at least. */
+  readonly scanBytesMax: number;
+  /** Keys in one piece. */
+  readonly scanPieceKeysMax: number;
+  /** Pieces of one scan that are asked for at a time. */
+  readonly scanPiecesAtOnce: number;
+  /** Comes with each value. */
+  readonly contentTypeBytesMax: number;
+}
+
+export interface ScanItem extends KeyValue {
+  /** Of the answer that it came with, ms: by it `expiresAt` becomes a time of day. */
+  readonly logTime: number;
+  /** If set, the item stands for this folder. `key` is then one of the folder's keys, and `record` is of no use. */
+  readonly folder: Buffer | undefined;
+}
+
+/** The state of a scan as of the items that it has yielded. */
+export interface ScanProgress {
+  /** Set if expired keys follow the last item: every key up to and including this one is done. */
+  passed?: Uint8Array | undefined;
+  /** The scan has met more expired keys than a partition removes at once. */
+  isSlow?: boolean;
+  /** Set if the scan has ended at this locked key. Every key before it is done. */
+  lock?: { readonly partition: PartitionId; readonly key: Uint8Array };
+}
+
+/** A partition did not answer: the scan goes no further. */
+export class ScanFailure extends Error {
+  override readonly name = 'ScanFailure';
+  readonly outcome: KvOutcome;
+
+  constructor(outcome: KvOutcome) {
+    super(`unexpected response from a partition: ${outcome.type}`);
+    this.outcome = outcome;
+  }
+}
+
+/** Fewer would make many small pieces of a scan that wants few keys. */
+const pieceKeysMin = 8;
+const pieceBytesMin = 16 * 1024;
+/** Version, times and lengths of one value in an answer, and more. */
+const valueFieldsBytes = 64;
+
+/**
+ * Yields the items in order, as many at a time as are available, and none after a gap. `wanted` is how many the caller
+ * will take, if that is known. Updates `progress`. Throws a ScanFailure.
+ */
+export async function* scan(
+  query: ScanQuery,
+  ports: ScanPorts,
+  wanted = Infinity,
+  progress: ScanProgress = {},
+): AsyncGenerator<readonly ScanItem[]> {
+  if (isEmptyRange(query)) return;
+  const { partitions, limits } = ports;
+  const size = pieceSize(ports, wanted);
+  const oversized = { bytes: 0 };
+  const streams = partitions.map(
+    (partition) => new Stream(partition, query, { ports, oversized, wanted, progress, ...size }),
+  );
+  const heap = new KeyHeap<{ readonly key: Uint8Array; readonly stream: Stream }>(query.reverse);
+  const add = (stream: Stream): void => {
+    const key = stream.nextKey();
+    if (key !== undefined) heap.push({ key, stream });
+  };
+  await readAhead(streams, limits.scanPiecesAtOnce);
+  streams.forEach(add);
+  let ready: ScanItem[] = [];
+  let folder: Buffer | undefined;
+  for (let head = heap.pop(); head !== undefined; head = heap.pop()) {
+    const { stream } = head;
+    const item = stream.take();
+    if (item !== undefined && isInFolder(item.key, folder)) ports.discard?.(item);
+    else if (item !== undefined) {
+      ready.push(item);
+      folder = item.folder;
+      progress.passed = undefined;
+    } else if (folder !== undefined && isInFolder(head.key, folder)) stream.skip(folder);
+    else if (stream.placeholder === 'gap') progress.passed = head.key;
+    else if (stream.placeholder === 'lock') {
+      progress.lock = { partition: stream.partition, key: head.key };
+      break;
+    }
+    if (stream.isDry()) {
+      // Deliver first: a caller that has enough must not wait for another read.
+      if (ready.length > 0 || stream.placeholder === 'gap') yield ready;
+      ready = [];
+      if (item === undefined) await stream.readPage();
+      else await readAhead(streams, limits.scanPiecesAtOnce);
+    }
+    add(stream);
+  }
+  if (ready.length > 0) yield ready;
+}
+
+/**
+ * A piece fits into a frame whatever it is made of: keys and values have half of it, and what comes with them a quarter. (A value that is larger comes
+ * alone, and fits by the rules of the configuration.)
+ */
+function pieceSize({ partitions, limits, frameBytesMax }: ScanPorts, wanted: number): PieceSize {
+  // Keys are spread by their hashes: a fair share each and a third more suffices mostly.
+  const share = Math.ceil((wanted / partitions.length) * 1.33) + pieceKeysMin;
+  const keysInFrame = Math.floor(frameBytesMax / 4 / (limits.contentTypeBytesMax + valueFieldsBytes));
+  const bytes = Math.max(pieceBytesMin, Math.floor(limits.scanBytesMax / partitions.length));
+  const limitMax = Math.max(1, Math.min(limits.scanPieceKeysMax, keysInFrame));
+  return {
+    limit: Math.min(limitMax, share),
+    limitMax,
+    bytesMax: Math.min(bytes, Math.floor(frameBytesMax / 2)),
+  };
+}
+
+/** Partitions run dry at about the same time, so all that are low are read together. */
+async function readAhead(streams: readonly Stream[], atOnce: number): Promise<void> {
+  const low = streams.filter((stream) => stream.isLow());
+  const waiting = low.values();
+  const work = async (): Promise<void> => {
+    for (const stream of waiting) await stream.readAhead();
+  };
+  const done = await Promise.allSettled(Array.from({ length: Math.min(atOnce, low.length) }, work));
+  const failed = done.find((one) => one.status === 'rejected');
+  if (failed !== undefined) throw failed.reason;
+}
+
+type PieceSize = Pick<KeyRange, 'limit' | 'bytesMax'> & { readonly limitMax: number };
+
+interface StreamOptions extends PieceSize {
+  readonly ports: ScanPorts;
+  readonly wanted: number;
+  readonly progress: ScanProgress;
+  /** Shared by all streams of a scan. */
+  readonly oversized: { bytes: number };
+}
+
+/** A key whose value was not fetched, the last of some expired keys, or a locked key. */
+interface Placeholder {
+  readonly type: 'deferred' | 'gap' | 'lock';
+  readonly key: Uint8Array;
+}
+
+/** One partition's keys, page by page. */
+class Stream {
+  readonly partition: PartitionId;
+  readonly #options: StreamOptions;
+  #range: KeyRange;
+  /** In reverse order: the next item is the last. */
+  #items: ScanItem[] = [];
+  #bytes = 0;
+  /** Stands in for the next item. `#items` is then empty. */
+  #placeholder: Placeholder | undefined;
+  #ended = false;
+  #itemsRead = 0;
+
+  constructor(partition: PartitionId, query: ScanQuery, options: StreamOptions) {
+    const { from, to, reverse, keysOnly, folding, metadata = false } = query;
+    this.partition = partition;
+    this.#options = options;
+    const { limit, bytesMax } = options;
+    this.#range = {
+      from,
+      to,
+      reverse,
+      keysOnly,
+      limit,
+      bytesMax,
+      ...(folding && { folding }),
+      ...(metadata && { markLeased: true }),
+      ...(options.ports.stopsAtLock === true && { stopsAtLock: true }),
+    };
+  }
+
+  get placeholder(): Placeholder['type'] | undefined {
+    return this.#placeholder?.type;
+  }
+
+  /** After a read, undefined only at the end. */
+  nextKey(): Uint8Array | undefined {
+    return this.#placeholder?.key ?? this.#items.at(-1)?.key;
+  }
+
+  /** Undefined at a placeholder. */
+  take(): ScanItem | undefined {
+    const item = this.#items.pop();
+    if (item !== undefined) this.#account(item, -1);
+    return item;
+  }
+
+  /** At a placeholder in a folder that is already listed: continues after the folder. */
+  skip(folder: Buffer): void {
+    this.#placeholder = undefined;
+    this.#range = afterFolder(this.#range, folder);
+    this.#ended = isEmptyRange(this.#range);
+  }
+
+  /** Nothing is buffered, and the partition may have more. */
+  isDry(): boolean {
+    return !this.#ended && this.#items.length === 0;
+  }
+
+  isLow(): boolean {
+    if (this.#ended || this.#placeholder !== undefined) return false;
+    return this.#items.length <= this.#options.limit / 4 && this.#bytes <= this.#options.bytesMax / 4;
+  }
+
+  async readAhead(): Promise<void> {
+    const { oversized, ports } = this.#options;
+    if (oversized.bytes < ports.limits.scanBytesMax) await this.readPage();
+    else if (this.isDry()) await this.#readKey();
+  }
+
+  async readPage(): Promise<void> {
+    const items = await this.#read({});
+    for (const item of items) this.#account(item, 1);
+    this.#items = [...items.reverse(), ...this.#items];
+    this.#itemsRead += items.length;
+    if (items.filter(({ folder }) => folder !== undefined).length > items.length / 2) this.#askForTheRest();
+  }
+
+  /**
+   * A large folder has keys in every partition, so a partition's share of the folders can be all of them. Asking for
+   * the rest at once takes two round trips for a page, where fair shares would take one per partition.
+   */
+  #askForTheRest(): void {
+    const { wanted, limit, limitMax } = this.#options;
+    this.#range = { ...this.#range, limit: Math.min(limitMax, Math.max(limit, wanted - this.#itemsRead)) };
+  }
+
+  /** The next page starts at this key, so it cannot hold an earlier one, whatever is written meanwhile. */
+  async #readKey(): Promise<void> {
+    const [item] = await this.#read({ keysOnly: true, limit: 1 });
+    if (item === undefined) return;
+    // Copied, because the key may be a view of a larger buffer.
+    const key = Buffer.from(item.key);
+    this.#placeholder = { type: 'deferred', key };
+    this.#range = startingAt(this.#range, key);
+    this.#ended = false;
+  }
+
+  /** Sets a placeholder if the partition has more, but no item is available. */
+  async #read(overrides: Partial<KeyRange>): Promise<ScanItem[]> {
+    const outcome = await this.#options.ports.read(this.partition, { ...this.#range, ...overrides });
+    if (outcome.type !== 'values') throw new ScanFailure(outcome);
+    const { values, moreAfter, lockedAt } = outcome.page;
+    const { logTime } = outcome;
+    const items = values.map(({ key, record, leased }) => ({
+      key,
+      record,
+      leased,
+      logTime,
+      folder: folderOf(key, this.#range.folding),
+    }));
+    const last = items.at(-1);
+    let next: Placeholder | undefined;
+    if (lockedAt !== undefined) {
+      this.#range = startingAt(this.#range, lockedAt);
+      next = { type: 'lock', key: lockedAt };
+    } else if (moreAfter !== undefined) {
+      this.#range = startingAfter(this.#range, moreAfter, last?.folder);
+      next = { type: 'gap', key: moreAfter };
+      if (last === undefined || Buffer.compare(last.key, moreAfter) !== 0) this.#options.progress.isSlow = true;
+    }
+    this.#ended = next === undefined || isEmptyRange(this.#range);
+    this.#placeholder = last === undefined && this.#items.length === 0 && !this.#ended ? next : undefined;
+    return items;
+  }
+
+  #account({ key, record }: ScanItem, sign: 1 | -1): void {
+    const bytes = key.length + record.value.length;
+    this.#bytes += sign * bytes;
+    if (bytes > this.#options.bytesMax) this.#options.oversized.bytes += sign * bytes;
+  }
+}
+
+/** The rest of a range from `key` on, in the direction of reading. */
+export function startingAt<Range extends KeyRange | ScanQuery>(range: Range, key: Uint8Array): Range {
+  return range.reverse ? { ...range, to: successor(key) } : { ...range, from: asBuffer(key) };
+}
+
+/** Safety: only a folder that is `listed` is skipped. `key` may be an expired or deleted key of the next folder. */
+function startingAfter(range: KeyRange, key: Uint8Array, listed: Buffer | undefined): KeyRange {
+  return listed !== undefined && isInFolder(key, listed) ? afterFolder(range, listed) : afterKey(range, key);
+}
+
+/** The range of the keys that start with `prefix`. */
+export function prefixBounds(prefix: Uint8Array): KeyBounds {
+  return { from: prefix, to: prefixEnd(prefix) };
+}

@@ -1,0 +1,47 @@
+/** The services that a node offers to protocols. All of them authorize through the same `AccessControl`. */
+import { Quotas } from '../../base/quotas.ts';
+import type { Config } from '../../config/config.ts';
+import type { AdminBackend } from './admin-backend.ts';
+import { AdminService } from './admin-service.ts';
+import { AccessControl, type AccessControlPorts } from './auth/access-control.ts';
+import { AuthService, type AuthBackend } from './auth/auth-service.ts';
+import { RequestRates } from './auth/request-rates.ts';
+import type { ServicePorts } from './backend.ts';
+import { BackupService, type BackupBackend } from './backup/backup-service.ts';
+import { KvService } from './kv-service.ts';
+import type { RestoreBackend } from './restore/backend.ts';
+import { RestoreService } from './restore/restore-service.ts';
+
+export interface Services {
+  readonly kv: KvService;
+  readonly admin: AdminService;
+  readonly auth: AuthService;
+  readonly backups: BackupService;
+  readonly restores: RestoreService;
+  /** Lets a protocol refuse a request before it reads the body, and protect what no service serves. */
+  readonly access: AccessControl;
+}
+
+export interface ServiceBackends extends Pick<AccessControlPorts, 'policy' | 'audit'> {
+  readonly kv: ServicePorts;
+  readonly admin: AdminBackend;
+  readonly auth: AuthBackend;
+  readonly backup: { readonly backend: BackupBackend; readonly limits: Config['backup'] };
+  readonly restore: RestoreBackend;
+}
+
+export function createServices({ kv, admin, auth, backup, restore, policy, audit }: ServiceBackends): Services {
+  const { clock, limits } = kv;
+  const access = new AccessControl({ policy, audit, clock });
+  const authService = new AuthService({ backend: auth, access, audit, clock, limits });
+  const rates = new RequestRates(clock, kv.quotas ?? new Quotas(() => policy.required));
+  access.onChange(() => rates.update(policy.current()));
+  return {
+    kv: new KvService(kv, access, rates),
+    admin: new AdminService({ backend: admin, access, audit }),
+    auth: authService,
+    backups: new BackupService({ ...backup, auth, clusterId: () => admin.clusterId(), access, audit, clock }),
+    restores: new RestoreService({ backend: restore, kv, auth: authService, access, audit }),
+    access,
+  };
+}

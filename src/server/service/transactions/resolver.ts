@@ -1,0 +1,100 @@
+/**
+ * Brings transactions to their end: for their coordinator after the decision, and for a leader whose records are overdue.
+ * Every step here is idempotent, and one that fails is repeated when the record is overdue again.
+ */
+import type { KvOutcome } from '../../../cluster/routing/requests.ts';
+import { encodeCommand } from '../../../core/kv/command.ts';
+import type { TwoPhaseStep } from '../../../core/kv/commands/two-phase.ts';
+import type { Decision, TransactionId, TransactionRecord } from '../../../core/kv/intents.ts';
+import type { CommandResult, Dedup } from '../../../core/kv/types.ts';
+import type { PartitionId } from '../../../core/ports/ids.ts';
+import type { ServicePorts } from '../backend.ts';
+
+type Settled = Extract<KvOutcome, { type: 'done' }> & { readonly result: Extract<CommandResult, { type: 'settled' }> };
+
+interface StepOptions {
+  readonly deadlineAt?: number | undefined;
+  readonly dedup?: Dedup | undefined;
+  readonly failOnStall?: boolean | undefined;
+}
+
+/** Finished transactions of one home are collected for this long and forgotten in one entry. Nobody waits for it. */
+const forgetDelayMs = 250;
+const forgetIdsMax = 1000;
+
+export class Resolver {
+  readonly #ports: ServicePorts;
+  readonly #finished = new Map<number, TransactionId[]>();
+
+  constructor(ports: ServicePorts) {
+    this.#ports = ports;
+  }
+
+  /** Sends a step once. */
+  send(partition: number, step: TwoPhaseStep, options: StepOptions = {}): Promise<KvOutcome> {
+    const { deadlineAt = this.#deadline(), dedup, failOnStall } = options;
+    const body = encodeCommand({ type: 'two_phase', ...step }, dedup);
+    const request = { type: 'write', partition: partition as PartitionId, body, failOnStall } as const;
+    return this.#ports.backend.execute(request, { route: 'forward', hops: 0, deadlineAt });
+  }
+
+  /** Safety: only the home's log decides. A participant that released its intent alone could tear a commit. */
+  async resolve(partition: number, record: TransactionRecord): Promise<void> {
+    const { id } = record;
+    if (record.type === 'commit') return this.finish(id, record.decision);
+    const settled = (await this.#abortUnlessCommitted(id))?.result;
+    if (settled === undefined || partition === id.home) return;
+    const decision = settled.state === 'committed' ? settled.decision : undefined;
+    const revision = decision?.participants.find((one) => one.partition === partition)?.revision;
+    // A home without a record never committed, or has forgotten a transaction that this partition has finished.
+    if (decision === undefined || revision === undefined) await this.send(partition, { step: 'abort', id });
+    else await this.send(partition, { step: 'finish', id, revision, branch: decision.branch });
+  }
+
+  /** For a coordinator whose decision may not have been applied. Undefined if the home did not respond. */
+  async conclude(id: TransactionId, decision: Decision, deadlineAt?: number): Promise<Settled | undefined> {
+    const settled = await this.#abortUnlessCommitted(id, deadlineAt);
+    if (settled?.result.state === 'committed') void this.finish(id, decision);
+    else if (settled !== undefined)
+      void this.release(
+        id,
+        decision.participants.map(({ partition }) => partition),
+      );
+    return settled;
+  }
+
+  async #abortUnlessCommitted(id: TransactionId, deadlineAt?: number): Promise<Settled | undefined> {
+    const outcome = await this.send(id.home, { step: 'abort', id }, { deadlineAt });
+    return outcome.type === 'done' && outcome.result.type === 'settled'
+      ? { ...outcome, result: outcome.result }
+      : undefined;
+  }
+
+  /** Safety: the caller knows that the transaction can never commit. */
+  async release(id: TransactionId, partitions: readonly number[]): Promise<void> {
+    await Promise.all(partitions.map((partition) => this.send(partition, { step: 'abort', id })));
+  }
+
+  /** Safety: the decision is forgotten only after every participant has confirmed, never because of its age. */
+  async finish(id: TransactionId, { branch, participants }: Decision): Promise<void> {
+    const outcomes = await Promise.all(
+      participants.map(({ partition, revision }) => this.send(partition, { step: 'finish', id, revision, branch })),
+    );
+    if (outcomes.every(({ type }) => type === 'done')) await this.#forget(id);
+  }
+
+  /** The first transaction of a batch waits and then sends it. */
+  async #forget(id: TransactionId): Promise<void> {
+    const batch = this.#finished.get(id.home);
+    if (batch !== undefined && batch.length < forgetIdsMax) return void batch.push(id);
+    const ids = [id];
+    this.#finished.set(id.home, ids);
+    await new Promise<void>((resolve) => void this.#ports.clock.after(forgetDelayMs, resolve));
+    if (this.#finished.get(id.home) === ids) this.#finished.delete(id.home);
+    await this.send(id.home, { step: 'forget', ids });
+  }
+
+  #deadline(): number {
+    return this.#ports.clock.monotonicMs() + this.#ports.limits.requestTimeoutMsDefault;
+  }
+}

@@ -1,0 +1,79 @@
+/** Splits a transaction by partition, and combines what the partitions' prepares report. */
+import type { TransactionCommand } from '../../../core/kv/commands/transaction.ts';
+import type { CommandResult, OperationResult, Trial } from '../../../core/kv/types.ts';
+import type { PartitionId } from '../../../core/ports/ids.ts';
+
+type Branch = 'then' | 'otherwise';
+
+export interface Share {
+  readonly partition: PartitionId;
+  readonly transaction: TransactionCommand;
+  /** The positions of its operations in the whole transaction. */
+  readonly positions: Readonly<Record<Branch, readonly number[]>>;
+}
+
+export interface PreparedShare extends Share {
+  readonly result: Extract<CommandResult, { type: 'prepared' }>;
+  /** The partition's log time minus this node's monotonic time. */
+  readonly clockOffsetMs: number;
+}
+
+/** In ascending order of partitions, which is the order in which their locks may be awaited. */
+export function splitTransaction(whole: TransactionCommand, partitionOf: (key: Uint8Array) => PartitionId): Share[] {
+  const shares = new Map<PartitionId, ReturnType<typeof emptyShare>>();
+  const shareOf = ({ key }: { readonly key: Uint8Array }): ReturnType<typeof emptyShare> => {
+    const partition = partitionOf(key);
+    const share = shares.get(partition) ?? emptyShare(partition);
+    shares.set(partition, share);
+    return share;
+  };
+  for (const comparison of whole.compare) shareOf(comparison).transaction.compare.push(comparison);
+  for (const branch of ['then', 'otherwise'] as const) {
+    for (const [position, operation] of whole[branch].entries()) {
+      const { transaction, positions } = shareOf(operation);
+      transaction[branch].push(operation);
+      positions[branch].push(position);
+    }
+  }
+  return [...shares.values()].sort((one, other) => one.partition - other.partition);
+}
+
+function emptyShare(partition: PartitionId) {
+  type List<Name extends 'compare' | Branch> = TransactionCommand[Name][number][];
+  return {
+    partition,
+    transaction: {
+      type: 'transaction' as const,
+      compare: [] as List<'compare'>,
+      then: [] as List<Branch>,
+      otherwise: [] as List<Branch>,
+    },
+    positions: { then: [] as number[], otherwise: [] as number[] },
+  };
+}
+
+/** The result that one partition with all the keys would give. Expiry times are in the log time of the first share. */
+export function combineShares(shares: readonly PreparedShare[]): Trial {
+  const succeeded = shares.every(({ result }) => result.holds);
+  const branch = succeeded ? 'then' : 'otherwise';
+  const results: OperationResult[] = [];
+  let aborted: Extract<Trial, { type: 'aborted' }> | undefined;
+  for (const share of shares) {
+    const [trial, positions] = [share.result[branch], share.positions[branch]];
+    if (trial.type === 'aborted') {
+      const position = positions[trial.position] as number;
+      if (aborted === undefined || position < aborted.position) aborted = { ...trial, succeeded, position };
+      continue;
+    }
+    const shiftMs = Math.round((shares[0] as PreparedShare).clockOffsetMs - share.clockOffsetMs);
+    for (const [at, result] of trial.results.entries()) results[positions[at] as number] = shifted(result, shiftMs);
+  }
+  return aborted ?? { type: 'transaction', succeeded, results };
+}
+
+function shifted(result: OperationResult, shiftMs: number): OperationResult {
+  const shift = <Timed extends { readonly expiresAt: number }>(timed: Timed): Timed =>
+    timed.expiresAt === 0 ? timed : { ...timed, expiresAt: Math.max(1, timed.expiresAt + shiftMs) };
+  if (result.type === 'value') return { ...result, record: shift(result.record) };
+  return result.type === 'put' ? shift(result) : result;
+}

@@ -1,0 +1,104 @@
+/** Runs a transaction: as one log entry if its keys share a partition, and otherwise by two-phase commit. */
+import { featureRefusal } from '../../../base/feature-levels.ts';
+import type { KvOutcome } from '../../../cluster/routing/requests.ts';
+import { encodeCommand } from '../../../core/kv/command.ts';
+import { anyCommand } from '../../../core/kv/commands/table.ts';
+import { transactionReadBytesMax, type TransactionCommand } from '../../../core/kv/commands/transaction.ts';
+import type { Dedup } from '../../../core/kv/types.ts';
+import type { ServicePorts } from '../backend.ts';
+import { deadlineOf, routed, type RequestContext } from '../context.ts';
+import { dedupFor } from '../idempotency.ts';
+import { isRefusal, refusal, rejections, type Refusal } from '../refusal.ts';
+import { Coordinator } from './coordinator.ts';
+import { splitTransaction } from './shares.ts';
+
+/** `empty`: the transaction names no key, so it succeeded without reaching a partition. */
+export type TransactionOutcome = KvOutcome | Refusal | { readonly type: 'empty' };
+
+/** An upper bound for what a prepare adds to its share. */
+const prepareOverheadBytes = 400;
+
+export class Transactions {
+  readonly coordinator: Coordinator;
+  readonly #ports: ServicePorts;
+
+  constructor(ports: ServicePorts) {
+    this.#ports = ports;
+    this.coordinator = new Coordinator(ports);
+  }
+
+  async run(transaction: TransactionCommand, context: RequestContext): Promise<TransactionOutcome> {
+    const { backend } = this.#ports;
+    const keys = anyCommand.keys(transaction);
+    const [key] = keys;
+    if (key === undefined) return { type: 'empty' };
+    const { idempotencyKey, principal } = context;
+    const dedup = idempotencyKey === undefined ? undefined : dedupFor(idempotencyKey, principal.id)(transaction);
+    const partition = backend.partitionOf(key);
+    const spans = keys.some((one) => backend.partitionOf(one) !== partition);
+    const outcome = await (spans
+      ? this.#span(transaction, dedup, context)
+      : this.#send(transaction, { key, dedup }, context));
+    if (isRefusal(outcome) || outcome.type !== 'done') return outcome;
+    const { result, origin } = outcome;
+    if (result.type === 'aborted') {
+      const { succeeded, position, reason } = result;
+      // The client sends a lone increment as a transaction, and its caller knows no position.
+      const place = keys.length === 1 ? '' : `${succeeded ? 'then' : 'else'}[${position}]: `;
+      return { ...rejections[reason], detail: `${place}${rejections[reason].detail} Nothing was changed.`, origin };
+    }
+    if (result.type === 'rejected') return { ...rejections[result.reason], origin };
+    if (result.type !== 'result_too_large') return outcome;
+    const counted = spans ? ', counting both branches' : '';
+    const detail = `The transaction would read more than ${transactionReadBytesMax} bytes of values${counted}. Read fewer keys.`;
+    return { ...refusal('value_too_large', detail), origin };
+  }
+
+  #send(
+    transaction: TransactionCommand,
+    { key, dedup }: { readonly key: Uint8Array; readonly dedup: Dedup | undefined },
+    context: RequestContext,
+  ): Promise<KvOutcome> | Refusal {
+    const ports = this.#ports;
+    const body = encodeCommand(transaction, dedup);
+    const request = { type: 'write', key, body, failOnStall: context.failOnStall } as const;
+    return this.#checkSize(body.length) ?? ports.backend.execute(request, routed(ports, context));
+  }
+
+  #span(
+    transaction: TransactionCommand,
+    dedup: Dedup | undefined,
+    context: RequestContext,
+  ): Promise<KvOutcome> | Refusal {
+    const { backend } = this.#ports;
+    const shares = splitTransaction(transaction, (key) => backend.partitionOf(key));
+    const disabled = featureRefusal('crossPartition', backend.activeLevel());
+    if (disabled?.code === 'no_leader') return refusal(disabled.code, disabled.detail);
+    if (disabled !== undefined) {
+      const detail =
+        `The keys span ${shares.length} partitions. Give related keys a common {tag}: in user:{42}:name only 42 is ` +
+        `hashed, so all keys with {42} share a partition. ${disabled.detail}`;
+      return refusal('cross_partition', detail);
+    }
+    // An intent lists its keys beside its share, and must fit into a snapshot chunk.
+    const keyBytes = anyCommand.keys(transaction).reduce((bytes, key) => bytes + 2 + key.length, 0);
+    return (
+      this.#checkSize(anyCommand.bytes(transaction) + keyBytes + prepareOverheadBytes) ??
+      this.coordinator.run({
+        shares,
+        dedup,
+        deadlineAt: deadlineOf(this.#ports, context),
+        failOnStall: context.failOnStall,
+      })
+    );
+  }
+
+  #checkSize(bytes: number): Refusal | undefined {
+    const { commandBytesMax } = this.#ports.limits;
+    if (bytes <= commandBytesMax) return undefined;
+    return refusal(
+      'value_too_large',
+      `The encoded transaction has ${bytes} bytes; at most ${commandBytesMax} are allowed.`,
+    );
+  }
+}

@@ -1,0 +1,103 @@
+/** The peer call that reads a partition's changes. Both directions are validated on arrival. */
+import type { Change } from '../../../core/kv/changes.ts';
+import { revisionOf } from '../../../core/kv/revision.ts';
+import type { Version } from '../../../core/kv/types.ts';
+import type { ChangePoint, ChangesOutcome, EntryChanges } from '../../../cluster/replica/change-log.ts';
+import type { PartitionId } from '../../../core/ports/ids.ts';
+import { isCount, isFields, type Fields } from '../../../base/shapes.ts';
+import { isBytes, isPartitionId } from '../../../network/rpc/shapes.ts';
+import type { Rpc } from '../../../network/rpc/rpc.ts';
+
+export interface ChangesQuestion {
+  readonly partition: PartitionId;
+  readonly after: ChangePoint;
+  readonly bytesMax: number;
+  /** If there is nothing, the answer may wait so long for something. */
+  readonly waitMs: number;
+}
+
+/** `not_here`: the node has no replica of it that could tell. */
+export type ChangesAnswer = ChangesOutcome | { readonly type: 'not_here' };
+
+export const changesRpc: Rpc<ChangesQuestion, ChangesAnswer> = {
+  name: 'changes',
+  encodeRequest: encodeQuestion,
+  decodeRequest: decodeQuestion,
+  encodeResponse: encodeChanges,
+  decodeResponse: decodeChanges,
+  shutdownReply: () => ({ type: 'not_here' }),
+};
+
+export function encodeQuestion({ partition, after, bytesMax, waitMs }: ChangesQuestion): Fields {
+  return { partition, ...after, bytesMax, waitMs };
+}
+
+export function decodeQuestion(payload: unknown): ChangesQuestion | undefined {
+  if (!isFields(payload)) return undefined;
+  const { partition, incarnation, index, bytesMax, waitMs } = payload;
+  if (!isPartitionId(partition) || !isCount(bytesMax) || !isCount(waitMs)) return undefined;
+  if (!isCount(incarnation) || !isCount(index)) return undefined;
+  return { partition, after: { incarnation, index }, bytesMax, waitMs };
+}
+
+/**
+ * An entry is `[index, ...changes]`. A change is `[type, key]`, followed for a put by `value, contentType`.
+ *
+ * `incarnation, revision` come last if they differ from the entry's own: the writes of a transaction across partitions
+ * have the version of their prepare. Nodes of 0.1 neither send nor read these two parts.
+ */
+export function encodeChanges(answer: ChangesAnswer): Fields {
+  if (answer.type !== 'changes') return answer;
+  const { type, through, entries } = answer;
+  const encoded = entries.map(({ index, changes }) => {
+    const implied = versionOfEntry(through.incarnation, index);
+    return [index, ...changes.map((change) => partsOf(change, implied))];
+  });
+  return { type, ...through, entries: encoded };
+}
+
+function partsOf(change: Change, implied: Version): readonly unknown[] {
+  const { type, key, incarnation, revision } = change;
+  const parts = type === 'put' ? [type, key, change.value, change.contentType] : [type, key];
+  const isImplied = incarnation === implied.incarnation && revision === implied.revision;
+  return isImplied ? parts : [...parts, incarnation, revision];
+}
+
+function versionOfEntry(incarnation: number, index: number): Version {
+  return { incarnation, revision: revisionOf(incarnation, index) };
+}
+
+export function decodeChanges(payload: unknown): ChangesAnswer | undefined {
+  if (!isFields(payload)) return undefined;
+  const { type, detail, incarnation, index, entries } = payload;
+  if (type === 'not_here') return { type };
+  if (type === 'too_old') return typeof detail === 'string' ? { type, detail } : undefined;
+  if (type !== 'changes' || !isCount(incarnation) || !isCount(index) || !Array.isArray(entries)) return undefined;
+  const decoded = entries.map((entry: unknown) => decodeEntry(entry, incarnation));
+  if (decoded.includes(undefined)) return undefined;
+  return { type, entries: decoded as EntryChanges[], through: { incarnation, index } };
+}
+
+function decodeEntry(entry: unknown, incarnation: number): EntryChanges | undefined {
+  if (!Array.isArray(entry)) return undefined;
+  const [index, ...parts] = entry as unknown[];
+  if (!isCount(index)) return undefined;
+  const implied = versionOfEntry(incarnation, index);
+  const changes = parts.map((part) => decodePart(part, implied));
+  return changes.includes(undefined) ? undefined : { index, changes: changes as Change[] };
+}
+
+function decodePart(part: unknown, implied: Version): Change | undefined {
+  if (!Array.isArray(part)) return undefined;
+  const [type, key, value, contentType] = part as unknown[];
+  const version = decodeVersion(part.slice(type === 'put' ? 4 : 2), implied);
+  if (!isBytes(key) || version === undefined) return undefined;
+  if (type === 'delete' || type === 'expire') return { type, key, ...version };
+  if (type !== 'put' || !isBytes(value) || typeof contentType !== 'string') return undefined;
+  return { type, key, value, contentType, ...version };
+}
+
+function decodeVersion([incarnation, revision]: readonly unknown[], implied: Version): Version | undefined {
+  if (incarnation === undefined) return implied;
+  return isCount(incarnation) && isCount(revision) ? { incarnation, revision } : undefined;
+}

@@ -1,0 +1,121 @@
+/**
+ * Where a watcher is in the history of each partition that it watches, as text that clients keep and send back: it holds whichever node they go
+ * on at, and whoever leads by then. Opaque to them.
+ *
+ * ```
+ * u8 version (1) | 8 bytes that name what is watched | varint cluster | for each partition: varints id, incarnation, index, done
+ * ```
+ *
+ * During the initial listing the version is 2, and `u32 length | the lowest unlisted key` follows the name. That key is
+ * stored without the watched prefix, so a forged cursor cannot reach keys that the watch is not authorized for.
+ */
+import { createHash } from 'node:crypto';
+import { prefixEnd, successor } from '../../../base/bytes.ts';
+import { listingCursorVersion } from '../../../base/watch-cursor.ts';
+import type { KeyBounds } from '../../../core/kv/key-bounds.ts';
+import type { PartitionId } from '../../../core/ports/ids.ts';
+
+/** All entries up to `index` were told, and the first `done` changes of the one behind it. */
+export interface WatchPosition {
+  readonly incarnation: number;
+  readonly index: number;
+  readonly done: number;
+}
+
+/** What is watched: all keys, those that begin with `bytes`, or the one that is `bytes`. */
+export interface WatchTarget {
+  readonly type: 'prefix' | 'key';
+  readonly bytes: Uint8Array;
+}
+
+export function keysOf({ type, bytes }: WatchTarget): KeyBounds {
+  return { from: bytes, to: type === 'key' ? successor(bytes) : prefixEnd(bytes) };
+}
+
+export type Positions = ReadonlyMap<PartitionId, WatchPosition>;
+
+export interface WatchCursor {
+  /** `clusterTag` of the cluster that gave it: another one under the same address has other histories, of the same length or longer. */
+  readonly cluster: number;
+  readonly positions: Positions;
+  /** Present during the initial listing: the lowest key that is not listed yet, without the target's bytes. */
+  readonly unlistedSuffix?: Uint8Array | undefined;
+}
+
+const version = 1;
+const nameBytes = 8;
+/** The longest varints of a partition id (21 bits), an incarnation (32), an index (53) and a change count (21). */
+const positionBytesMax = 3 + 5 + 8 + 3;
+const clusterBytesMax = 5;
+const suffixLengthBytes = 4;
+
+/** The length of the longest cursor over so many partitions, in characters, without the key of a listing. */
+export function cursorLengthMax(partitions: number): number {
+  return Math.ceil(((1 + nameBytes + clusterBytesMax + partitions * positionBytesMax) * 4) / 3);
+}
+
+/** `name`: of what is watched. */
+export function formatCursor(name: Uint8Array, { cluster, positions, unlistedSuffix }: WatchCursor): string {
+  const bytes = [unlistedSuffix === undefined ? version : listingCursorVersion, ...name];
+  if (unlistedSuffix !== undefined) {
+    for (const shift of [24, 16, 8, 0]) bytes.push((unlistedSuffix.length >>> shift) & 0xff);
+    for (const byte of unlistedSuffix) bytes.push(byte);
+  }
+  pushVarint(bytes, cluster);
+  for (const [partition, { incarnation, index, done }] of positions) {
+    for (const number of [partition, incarnation, index, done]) pushVarint(bytes, number);
+  }
+  return Buffer.from(bytes).toString('base64url');
+}
+
+/** `of_another`: it is a cursor, and belongs to another watch. */
+export function parseCursor(target: WatchTarget, text: string): WatchCursor | 'malformed' | 'of_another' {
+  const bytes = Buffer.from(text, 'base64url');
+  const isListing = bytes[0] === listingCursorVersion;
+  if (bytes.toString('base64url') !== text || (bytes[0] !== version && !isListing)) return 'malformed';
+  const suffixAt = 1 + nameBytes + (isListing ? suffixLengthBytes : 0);
+  if (bytes.length < suffixAt) return 'malformed';
+  if (!bytes.subarray(1, 1 + nameBytes).equals(nameOf(target))) return 'of_another';
+  const numbersAt = suffixAt + (isListing ? bytes.readUInt32BE(1 + nameBytes) : 0);
+  const numbers = readVarints(bytes.subarray(numbersAt));
+  if (numbers === undefined || numbers.length % 4 !== 1) return 'malformed';
+  const [cluster = 0, ...places] = numbers;
+  const positions = new Map<PartitionId, WatchPosition>();
+  for (let at = 0; at < places.length; at += 4) {
+    const [partition = 0, incarnation = 0, index = 0, done = 0] = places.slice(at, at + 4);
+    positions.set(partition as PartitionId, { incarnation, index, done });
+  }
+  return { cluster, positions, ...(isListing && { unlistedSuffix: bytes.subarray(suffixAt, numbersAt) }) };
+}
+
+/** Of a cluster's id, 32 hexadecimal digits. */
+export function clusterTag(clusterId: string): number {
+  return Number.parseInt(clusterId.slice(0, 8), 16);
+}
+
+/** Tells a watch's cursors from those of another. */
+export function nameOf({ type, bytes }: WatchTarget): Buffer {
+  return createHash('sha256').update(`${type} `).update(bytes).digest().subarray(0, nameBytes);
+}
+
+/** Seven bits a byte, the lowest first; the highest bit says that more follow (LEB128). */
+function pushVarint(bytes: number[], number: number): void {
+  let rest = number;
+  for (; rest >= 0x80; rest = Math.floor(rest / 0x80)) bytes.push((rest % 0x80) | 0x80);
+  bytes.push(rest);
+}
+
+/** Undefined when the last one is cut short, or one is no exact number. */
+function readVarints(bytes: Buffer): readonly number[] | undefined {
+  const numbers: number[] = [];
+  let [number, scale] = [0, 1];
+  for (const byte of bytes) {
+    number += (byte & 0x7f) * scale;
+    scale *= 0x80;
+    if (number > Number.MAX_SAFE_INTEGER || scale > 2 ** 56) return undefined;
+    if (byte >= 0x80) continue;
+    numbers.push(number);
+    [number, scale] = [0, 1];
+  }
+  return scale === 1 ? numbers : undefined;
+}

@@ -1,0 +1,204 @@
+/** Reads a partition's changes once for all watchers of this node, and delivers each to those that it concerns. */
+import type { ChangePoint, ChangesOutcome } from '../../../cluster/replica/change-log.ts';
+import type { Clock } from '../../../base/clock.ts';
+import type { PartitionId } from '../../../core/ports/ids.ts';
+import type { WatchBuffers } from './buffers.ts';
+import type { CatchUpReads } from './catch-up-reads.ts';
+import type { ChangeSource } from './change-source.ts';
+import { WatcherIndex } from './watcher-index.ts';
+import type { Watcher } from './watcher.ts';
+
+export interface FeedOptions {
+  readonly partition: PartitionId;
+  readonly source: Pick<ChangeSource, 'poll'>;
+  readonly catchUp: CatchUpReads;
+  readonly buffers: WatchBuffers;
+  readonly clock: Clock;
+  readonly pollMs: number;
+  /** The delay after a read that no replica could serve. */
+  readonly retryMs: number;
+  /** Its last poll has returned without a watcher left. The feed must not be used again. */
+  readonly onFinished: () => void;
+}
+
+/** Polls of the leader are short, because the local replica is not read while a frozen leader fails to answer one. */
+const leaderPollMs = 500;
+
+export class Feed {
+  readonly #options: FeedOptions;
+  readonly #watchers = new Set<Watcher>();
+  readonly #index = new WatcherIndex();
+  #position: ChangePoint;
+  /** What the partition's leader had when it was last asked. */
+  #goal: ChangePoint | undefined;
+  #reached: (() => void)[] = [];
+  /** The replica here does not come up to what its leader says it has. */
+  #distrustLocal = false;
+  /** The watchers that need the changes from the leader. */
+  readonly #fromLeader = new Set<Watcher>();
+  /** Identifies the loop that polls. A loop ends when it is no longer this one. */
+  #loop: symbol | undefined;
+  #isPollingLeader = false;
+
+  /** `position`: of the first who watches. */
+  constructor(options: FeedOptions, position: ChangePoint) {
+    this.#options = options;
+    this.#position = position;
+  }
+
+  get partition(): PartitionId {
+    return this.#options.partition;
+  }
+
+  get position(): ChangePoint {
+    return this.#position;
+  }
+
+  get watchers(): ReadonlySet<Watcher> {
+    return this.#watchers;
+  }
+
+  get isIdle(): boolean {
+    return this.#watchers.size === 0;
+  }
+
+  add(watcher: Watcher): void {
+    this.#watchers.add(watcher);
+    this.#index.add(watcher);
+    if (!this.#maybeFollow(watcher)) void this.#catchUp(watcher);
+    if (watcher.fromLeader) this.#fromLeader.add(watcher);
+    // A watcher that needs the leader cannot wait for a poll of the local replica to end.
+    if (this.#loop === undefined || (watcher.fromLeader && !this.#isPollingLeader)) void this.#run();
+  }
+
+  remove(watcher: Watcher): void {
+    if (!this.#watchers.delete(watcher)) return;
+    watcher.fallBehind(this.partition);
+    this.#index.delete(watcher);
+    this.#fromLeader.delete(watcher);
+    if (this.isIdle) this.#settle();
+  }
+
+  /** Whether everything up to `goal` is told, within `withinMs`. If it is not, others are asked instead of the replica here. */
+  async reaches(goal: ChangePoint, withinMs: number): Promise<boolean> {
+    if (!this.#isAt(goal)) {
+      this.#goal = goal;
+      await new Promise<void>((resolve) => {
+        const cancel = this.#options.clock.after(withinMs, resolve);
+        this.#reached.push(() => {
+          cancel();
+          resolve();
+        });
+      });
+    }
+    const reached = this.#isAt(goal);
+    this.#distrustLocal = !reached;
+    return reached;
+  }
+
+  /** Nobody leads it that answers: the replica here may be the one that is cut off. */
+  distrustLocal(): void {
+    this.#distrustLocal = true;
+  }
+
+  /** A poll cannot be canceled. So the feed outlives its last watcher until the poll returns, and new watchers reuse it. */
+  async #run(): Promise<void> {
+    const { source, partition, pollMs, onFinished } = this.#options;
+    const loop = (this.#loop = Symbol());
+    while (!this.isIdle && this.#loop === loop) {
+      const fromLeader = (this.#isPollingLeader = this.#fromLeader.size > 0);
+      const found = await source.poll(partition, this.#position, {
+        waitMs: fromLeader ? Math.min(pollMs, leaderPollMs) : pollMs,
+        distrustLocal: fromLeader || this.#distrustLocal,
+      });
+      if (this.#loop !== loop) return;
+      if (found.type === 'too_old') this.#lost(found.detail);
+      if (found.type === 'changes') this.#deliver(found);
+      else await this.#pause();
+    }
+    if (this.#loop === loop) onFinished();
+  }
+
+  /** Safety: the position advances last. A watcher that has no room leaves the feed first, and so skips nothing. */
+  #deliver({ entries, through }: Extract<ChangesOutcome, { type: 'changes' }>): void {
+    const { partition, buffers } = this.#options;
+    for (const watcher of this.#index.candidatesFor(entries)) {
+      if (watcher.ended || watcher.isBehind(partition)) continue;
+      if (!watcher.tell(partition, entries, through, buffers)) void this.#catchUp(watcher);
+    }
+    this.#position = through;
+    if (this.#goal !== undefined && this.#isAt(this.#goal)) this.#settle();
+  }
+
+  /** No log reaches back to the feed's position. It continues from the lowest position of the watchers beyond it. */
+  #lost(detail: string): void {
+    const { partition } = this;
+    let next: ChangePoint | undefined;
+    for (const watcher of [...this.#watchers]) {
+      const at = watcher.at(partition);
+      if (at.incarnation === this.#position.incarnation && at.index <= this.#position.index)
+        watcher.end({ type: 'too_old', detail });
+      else if (next === undefined || at.index < next.index) next = at;
+    }
+    if (next === undefined) return;
+    const following = [...this.#watchers].filter((watcher) => !watcher.isBehind(partition));
+    for (const watcher of following) watcher.fallBehind(partition);
+    this.#position = next;
+    for (const watcher of following) if (!watcher.ended && !this.#maybeFollow(watcher)) void this.#catchUp(watcher);
+  }
+
+  /** Lets the watcher follow this feed if it has reached its position. */
+  #maybeFollow(watcher: Watcher): boolean {
+    const { index, incarnation } = watcher.at(this.partition);
+    if (incarnation !== this.#position.incarnation || index < this.#position.index) return false;
+    watcher.follow(this.partition, this);
+    return true;
+  }
+
+  /** Takes a watcher through the log, as fast as it reads, until it has reached the feed's position. */
+  async #catchUp(watcher: Watcher): Promise<void> {
+    const { partition, buffers } = this.#options;
+    watcher.fallBehind(partition);
+    // The feed has read further, so a local replica that returns nothing is lagging.
+    let isLocalLagging = false;
+    for (;;) {
+      await buffers.room(watcher);
+      if (this.#isOver(watcher) || this.#maybeFollow(watcher)) return;
+      const step = await this.#catchUpOnePage(watcher, this.#distrustLocal || isLocalLagging);
+      if (step === 'empty') isLocalLagging = true;
+      if (step !== 'read') await this.#pause();
+    }
+  }
+
+  /** A function of its own, so that the page is not retained while the watcher waits. */
+  async #catchUpOnePage(watcher: Watcher, distrustLocal: boolean): Promise<'read' | 'empty' | 'failed'> {
+    const { partition, catchUp, buffers, clock } = this.#options;
+    const found = await catchUp.read(partition, watcher.at(partition), distrustLocal);
+    if (this.#isOver(watcher)) return 'read';
+    if (found.type === 'too_old') watcher.end(found);
+    if (found.type !== 'changes') return 'failed';
+    if (found.through.index <= watcher.at(partition).index) return 'empty';
+    watcher.tell(partition, found.entries, found.through, buffers);
+    watcher.assuredAt = clock.monotonicMs();
+    return 'read';
+  }
+
+  #pause(): Promise<void> {
+    const { clock, retryMs } = this.#options;
+    return new Promise((resolve) => void clock.after(retryMs, resolve));
+  }
+
+  #isOver(watcher: Watcher): boolean {
+    return watcher.ended || !this.#watchers.has(watcher);
+  }
+
+  #isAt(goal: ChangePoint): boolean {
+    const { incarnation, index } = this.#position;
+    return incarnation === goal.incarnation && index >= goal.index;
+  }
+
+  #settle(): void {
+    this.#goal = undefined;
+    for (const resolve of this.#reached.splice(0)) resolve();
+  }
+}

@@ -1,0 +1,302 @@
+/**
+ * The watches of this node. A watch starts at or after every write to its keys that was acknowledged before the request,
+ * and continues through elections, replica moves and restarts of other nodes.
+ */
+import { Usage, type Quotas } from '../../../base/quotas.ts';
+import type { WatchConfig } from '../../../config/config.ts';
+import type { ChangePoint } from '../../../cluster/replica/change-log.ts';
+import type { Clock } from '../../../base/clock.ts';
+import type { PartitionId } from '../../../core/ports/ids.ts';
+import { keyHash, throughTag } from '../../../base/key-hash.ts';
+import type { PartitionMap } from '../../../cluster/map/partition-map.ts';
+import type { KvOutcome } from '../../../cluster/routing/requests.ts';
+import type { KeyBounds } from '../../../core/kv/key-bounds.ts';
+import { BookmarkRound } from './bookmarks.ts';
+import { WatchBuffers } from './buffers.ts';
+import { CatchUpReads } from './catch-up-reads.ts';
+import type { ChangeSource } from './change-source.ts';
+import { keysOf, type Positions, type WatchCursor, type WatchPosition, type WatchTarget } from './cursor.ts';
+import { Feed } from './feed.ts';
+import type { ReadListingPage } from './listing-page.ts';
+import { Listing } from './listing.ts';
+import { mayLackWrites, type AskPoint } from './positions.ts';
+import { ReadSlots } from './read-slots.ts';
+import { SharedPoints } from './shared-points.ts';
+import { Watcher, type WatchSink } from './watcher.ts';
+
+export interface WatchHubOptions {
+  readonly map: PartitionMap;
+  readonly source: ChangeSource;
+  readonly clock: Clock;
+  readonly limits: WatchConfig;
+  readonly quotas?: Quotas | undefined;
+  /** As cursors name it; undefined while this node is of none. */
+  readonly cluster: () => number | undefined;
+  readonly point: AskPoint;
+  /** Asks the replicas to keep the log after these indexes for a while. */
+  readonly keepHistory?: (indexes: ReadonlyMap<PartitionId, number>) => void;
+}
+
+export interface WatchCall {
+  readonly target: WatchTarget;
+  /** The token whose quota the watch counts against. */
+  readonly owner?: string;
+  /** Undefined: from now on. */
+  readonly from: WatchCursor | undefined;
+  /** For its beginning; monotonic ms. */
+  readonly deadlineAt: number;
+  /** Called once it is certain that the watch begins, before anything is told. */
+  readonly begin: () => WatchSink;
+  /** Sends the first bookmark and nothing else. */
+  readonly cursorOnly?: true;
+  /** Lists the current entries first, or the rest of them if `from` is the cursor of a listing. */
+  readonly list?: ReadListingPage | undefined;
+  /**
+   * A new watch of a prefix with a tag follows only the tag's partition. Nodes of an earlier version refuse its cursors.
+   * A resumed watch keeps the partitions of its cursor.
+   */
+  readonly byTag?: boolean;
+  /** Reads the changes from the leader. A follower learns of the last commit only with the next message. */
+  readonly fromLeader?: boolean;
+}
+
+export type WatchOutcome =
+  /** `close`: nobody is there any more. */
+  | { readonly type: 'watching'; readonly close: () => void }
+  | { readonly type: 'too_old'; readonly detail: string }
+  | { readonly type: 'bad_cursor'; readonly detail: string }
+  | { readonly type: 'too_many'; readonly detail: string }
+  | { readonly type: 'failed'; readonly outcome: KvOutcome };
+
+/** The pages of all listings together. They also count against the node's memory budget, of which this leaves most. */
+const listingBytesMax = 32 * 1024 * 1024;
+
+export class WatchHub {
+  readonly #options: WatchHubOptions;
+  /** For watches that begin. */
+  readonly #points: SharedPoints;
+  readonly #buffers: WatchBuffers;
+  readonly #catchUp: CatchUpReads;
+  readonly #listingSlots: ReadSlots;
+  readonly #feeds = new Map<PartitionId, Feed>();
+  /** Each with its owner. */
+  readonly #watchers = new Map<Watcher, string>();
+  /** The watchers that are being sent their initial listing, and have not joined the feeds. */
+  readonly #listing = new Set<Watcher>();
+  /** Includes the watches that are starting. */
+  readonly #admitted = new Usage();
+  #cancelRound: () => void = () => undefined;
+  #rounds = false;
+  #stopped = false;
+
+  constructor(options: WatchHubOptions) {
+    this.#options = options;
+    const { point: ask, source, clock, limits } = options;
+    this.#buffers = new WatchBuffers(clock, limits);
+    this.#catchUp = new CatchUpReads(source, clock);
+    this.#listingSlots = new ReadSlots(clock, listingBytesMax);
+    this.#points = new SharedPoints({ ask, clock, waitMs: limits.sharedQuestionMs });
+  }
+
+  get watchers(): number {
+    return this.#watchers.size;
+  }
+
+  /** The memory held by unread events and by the pages of listings. */
+  get queuedBytes(): number {
+    return this.#buffers.measure() + this.#listingSlots.heldBytes;
+  }
+
+  async watch(call: WatchCall): Promise<WatchOutcome> {
+    const { watchersMax } = this.#options.limits;
+    const { owner = '' } = call;
+    const { total } = this.#admitted;
+    if (this.#stopped) return { type: 'failed', outcome: { type: 'shutting_down' } };
+    if (total >= watchersMax)
+      return { type: 'too_many', detail: `this node has reached its limit of ${watchersMax} open watches` };
+    const share = { owner, own: this.#admitted.of(owner), total, count: 1, capacity: watchersMax };
+    const detail = this.#options.quotas?.checkShare('watches', share);
+    if (detail !== undefined) return { type: 'too_many', detail };
+    this.#admitted.add(owner, 1);
+    let watching = false;
+    try {
+      const outcome = await this.#begin(call);
+      watching = outcome.type === 'watching' && call.cursorOnly !== true;
+      return outcome;
+    } finally {
+      if (!watching) this.#admitted.add(owner, -1);
+    }
+  }
+
+  /** All watches end, each with its cursor. */
+  stop(): void {
+    this.#stopped = true;
+    this.#cancelRound();
+    for (const watcher of [...this.#watchers.keys()]) {
+      watcher.end({ type: 'shutting_down' });
+      this.#close(watcher);
+    }
+  }
+
+  async #begin(call: WatchCall): Promise<WatchOutcome> {
+    const { target, from, deadlineAt, begin, cursorOnly, list, byTag, fromLeader = false } = call;
+    const { clock } = this.#options;
+    const partitions = this.#partitionsOf(target, from === undefined ? byTag === true : from.positions.size === 1);
+    const keys = keysOf(target);
+    const points = await Promise.all(partitions.map((id) => this.#startingPoint(id, keys, deadlineAt)));
+    const failed = points.find(({ type }) => type !== 'point');
+    if (failed !== undefined) return { type: 'failed', outcome: failed };
+    // Behind the points: a node that was emptied learns only while it waits for them of which cluster it is.
+    const cluster = this.#options.cluster();
+    if (cluster === undefined) return { type: 'failed', outcome: notOfAClusterYet(partitions) };
+    if (from !== undefined && (from.cluster !== cluster || !isOf(from.positions, partitions))) {
+      return { type: 'bad_cursor', detail: 'it belongs to another cluster' };
+    }
+    const positions = new Map<PartitionId, WatchPosition>();
+    for (const [at, outcome] of points.entries()) {
+      const partition = partitions[at] as PartitionId;
+      if (outcome.type !== 'point') continue;
+      const wanted = from?.positions.get(partition) ?? { ...outcome.point, done: 0 };
+      const refusal = wrongPlace(partition, wanted, outcome.point);
+      if (refusal !== undefined) return refusal;
+      positions.set(partition, wanted);
+    }
+    // All at once: each may take a while.
+    const refusals = await Promise.all(
+      [...(from === undefined ? [] : positions)].map(([id, place]) => this.#tooOld(id, place)),
+    );
+    const refusal = refusals.find((one) => one !== undefined);
+    if (refusal !== undefined) return refusal;
+    if (this.#stopped) return { type: 'failed', outcome: { type: 'shutting_down' } };
+    const unlistedSuffix = list && (from?.unlistedSuffix ?? Buffer.alloc(0));
+    const nowMs = clock.monotonicMs();
+    const watcher = new Watcher({ target, positions, cluster, sink: begin(), nowMs, unlistedSuffix, fromLeader });
+    this.#keepHistory([watcher]);
+    // Where it begins: it may go on from there even if nothing comes.
+    watcher.sink.bookmark(watcher.cursor());
+    if (cursorOnly === true) return { type: 'watching', close: () => undefined };
+    this.#watchers.set(watcher, call.owner ?? '');
+    if (list === undefined) this.#joinFeeds(watcher);
+    else void this.#list(watcher, list);
+    this.#startRounds();
+    return { type: 'watching', close: () => this.#close(watcher) };
+  }
+
+  async #startingPoint(partition: PartitionId, keys: KeyBounds, deadlineAt: number): Promise<KvOutcome> {
+    const outcome = await this.#points.ask(partition, deadlineAt);
+    return mayLackWrites(outcome, keys) ? this.#points.ask(partition, deadlineAt, keys) : outcome;
+  }
+
+  async #list(watcher: Watcher, read: ReadListingPage): Promise<void> {
+    const { map, clock, limits } = this.#options;
+    this.#listing.add(watcher);
+    await new Listing(watcher, {
+      ...{ read, clock, limits, catchUp: this.#catchUp, buffers: this.#buffers },
+      // A lock's queue is consumed at once, and must not wait for the listings of slow clients.
+      slots: watcher.fromLeader ? undefined : this.#listingSlots,
+      point: (partition, deadlineAt) => this.#points.ask(partition, deadlineAt),
+      partitionOf: (key) => map.partitionOf(keyHash(key)).id,
+    }).run();
+    this.#listing.delete(watcher);
+    if (watcher.ended) return this.#close(watcher);
+    watcher.assuredAt = clock.monotonicMs();
+    this.#joinFeeds(watcher);
+  }
+
+  #joinFeeds(watcher: Watcher): void {
+    for (const partition of watcher.partitions()) this.#feed(partition, watcher.at(partition)).add(watcher);
+  }
+
+  #keepHistory(watchers: Iterable<Watcher>): void {
+    const oldest = new Map<PartitionId, number>();
+    for (const watcher of watchers) {
+      for (const partition of watcher.partitions()) {
+        oldest.set(partition, Math.min(watcher.at(partition).index, oldest.get(partition) ?? Infinity));
+      }
+    }
+    this.#options.keepHistory?.(oldest);
+  }
+
+  #partitionsOf({ type, bytes }: WatchTarget, byTag: boolean): readonly PartitionId[] {
+    const { map } = this.#options;
+    const isOne = type === 'key' || (byTag && throughTag(bytes) !== undefined);
+    return isOne ? [map.partitionOf(keyHash(bytes)).id] : map.partitions.map(({ id }) => id);
+  }
+
+  /** Looked at before anything is answered: later it could only be broken off. */
+  async #tooOld(partition: PartitionId, from: WatchPosition): Promise<WatchOutcome | undefined> {
+    const found = await this.#catchUp.read(partition, from, false);
+    return found.type === 'too_old' ? found : undefined;
+  }
+
+  #feed(partition: PartitionId, position: ChangePoint): Feed {
+    const known = this.#feeds.get(partition);
+    if (known !== undefined) return known;
+    const { source, clock, limits } = this.#options;
+    const feed = new Feed(
+      {
+        partition,
+        source,
+        clock,
+        pollMs: limits.pollMs,
+        retryMs: limits.retryMs,
+        catchUp: this.#catchUp,
+        buffers: this.#buffers,
+        onFinished: () => this.#feeds.delete(partition),
+      },
+      position,
+    );
+    this.#feeds.set(partition, feed);
+    return feed;
+  }
+
+  #close(watcher: Watcher): void {
+    const owner = this.#watchers.get(watcher);
+    if (owner === undefined) return;
+    this.#watchers.delete(watcher);
+    this.#admitted.add(owner, -1);
+    watcher.ended = true;
+    this.#buffers.remove(watcher);
+    for (const partition of watcher.partitions()) this.#feeds.get(partition)?.remove(watcher);
+  }
+
+  #startRounds(): void {
+    if (this.#rounds) return;
+    this.#rounds = true;
+    const { clock, limits } = this.#options;
+    this.#cancelRound = clock.after(limits.bookmarkMs, () => void this.#round());
+  }
+
+  async #round(): Promise<void> {
+    const round = new BookmarkRound(this.#options);
+    await Promise.all([...this.#feeds.values()].filter(({ isIdle }) => !isIdle).map((feed) => round.confirm(feed)));
+    if (this.#stopped) return;
+    for (const watcher of [...this.#watchers.keys()]) {
+      if (this.#listing.has(watcher)) continue;
+      round.conclude(watcher);
+      if (watcher.ended) this.#close(watcher);
+    }
+    this.#keepHistory(this.#watchers.keys());
+    this.#rounds = false;
+    if (this.#watchers.size > 0) this.#startRounds();
+  }
+}
+
+function notOfAClusterYet([partition]: readonly PartitionId[]): KvOutcome {
+  const detail = 'this node has not joined its cluster yet';
+  return { type: 'no_leader', partition: partition as PartitionId, detail };
+}
+
+function isOf(positions: Positions, partitions: readonly PartitionId[]): boolean {
+  return positions.size === partitions.length && partitions.every((partition) => positions.has(partition));
+}
+
+/** A cursor that says more than the partition has was never given for it. */
+function wrongPlace(partition: PartitionId, from: WatchPosition, now: ChangePoint): WatchOutcome | undefined {
+  if (from.incarnation < now.incarnation) {
+    return { type: 'too_old', detail: `partition ${partition} was force-recovered or restored` };
+  }
+  const within = from.done > 0 ? from.index + 1 : from.index;
+  if (from.incarnation === now.incarnation && within <= now.index) return undefined;
+  return { type: 'bad_cursor', detail: `the cursor is ahead of partition ${partition}` };
+}

@@ -1,0 +1,25 @@
+/** Finds the log position from which a watch misses no acknowledged write to its keys. */
+import type { KvOutcome } from '../../../cluster/routing/requests.ts';
+import { overlap, type KeyBounds } from '../../../core/kv/key-bounds.ts';
+import type { PartitionId } from '../../../core/ports/ids.ts';
+
+/**
+ * Asks a partition's leader for its position, and responds by `deadlineAt`.
+ *
+ * Without `keys` it waits for no transaction, so watches of any keys can share the request. The response then reports
+ * which keys are locked. With `keys` it waits for the transactions that lock one of them.
+ */
+export type AskPoint = (partition: PartitionId, deadlineAt: number, keys?: KeyBounds) => Promise<KvOutcome>;
+
+/**
+ * Safety: a transaction can be acknowledged before it has written its share in this partition, but it holds its locks
+ * until then. A position at which none of `keys` is locked therefore includes all acknowledged writes to them.
+ */
+export function mayLackWrites(outcome: KvOutcome, keys: KeyBounds): boolean {
+  return outcome.type === 'point' && outcome.locked?.some((locked) => overlap(locked, keys)) === true;
+}
+
+/** Identifies a range in a map. */
+export function rangeName({ from, to }: KeyBounds): string {
+  return `${Buffer.from(from).toString('hex')}-${Buffer.from(to ?? []).toString('hex')}`;
+}

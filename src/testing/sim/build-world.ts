@@ -1,0 +1,207 @@
+/** Builds the nodes, network, faults, clients and checkers of one simulation. Each gets its own random stream. */
+import { keyHash } from '../../base/key-hash.ts';
+import { buildPartitionMap, type PartitionMap } from '../../cluster/map/partition-map.ts';
+import type { TransactionClients } from '../history/transaction-clients.ts';
+import type { NodeId, PartitionId } from '../../core/ports/ids.ts';
+import { DigestJudge } from './checkers/digest-judge.ts';
+import { LogClockJudge } from './checkers/log-clock-judge.ts';
+import { RaftJudge } from './checkers/raft-judge.ts';
+import { TransactionJudge } from './checkers/transaction-judge.ts';
+import { WatchJudge } from './checkers/watch-judge.ts';
+import { lowestFactor } from './faults/cluster/factor-changes.ts';
+import { FaultInjector } from './faults/fault-injector.ts';
+import { Random } from './random.ts';
+import { simConfig } from './sim-config.ts';
+import { drawSwarm, type Swarm } from './swarm.ts';
+import { Trace } from './trace.ts';
+import { Violation } from './violation.ts';
+import { BackupClients } from './workload/backups.ts';
+import { GroupClient } from './workload/groups.ts';
+import { LeaseClients } from './workload/leases.ts';
+import { LockClients } from './workload/locks.ts';
+import { SessionClient } from './workload/sessions.ts';
+import { transactionClients } from './workload/transactions.ts';
+import { Watchers } from './workload/watchers.ts';
+import { Workload } from './workload/workload.ts';
+import { SimDisk } from './world/disk.ts';
+import { Network } from './world/network.ts';
+import { Scheduler } from './world/scheduler.ts';
+import { SimNode } from './world/sim-node.ts';
+import type { World } from './world/world.ts';
+
+export interface SimulationOptions {
+  readonly seed: number;
+  /** Overrides the parameters that the seed selects. */
+  readonly swarm?: Partial<Swarm>;
+  /** Receives a line for each event. */
+  readonly print?: (line: string) => void;
+}
+
+export interface Simulation {
+  readonly world: World;
+  readonly swarm: Swarm;
+  /** The initial members, followed by the reserve. */
+  readonly nodes: readonly SimNode[];
+  readonly injector: FaultInjector;
+  readonly workload: Workload;
+  readonly watchers: Watchers;
+  readonly leases: LeaseClients;
+  readonly backups: BackupClients;
+  readonly transactions: TransactionJudge;
+  readonly locks: LockClients;
+  readonly transactionClients: TransactionClients;
+  readonly groups: GroupClient;
+  readonly sessions: SessionClient;
+  /** The first violation, which ends the run. */
+  readonly violation: () => Violation | undefined;
+  readonly hasFailed: () => boolean;
+  /** Advances virtual time by `ms`, or to the first violation. */
+  readonly run: (ms: number) => Promise<void>;
+}
+
+export function buildWorld({ seed, swarm: overrides = {}, print }: SimulationOptions): Simulation {
+  const swarm = drawSwarm(new Random(seed, 'swarm'), overrides);
+  const scheduler = new Scheduler();
+  const trace = new Trace(() => scheduler.now(), print);
+  const config = simConfig(swarm);
+  const map = buildPartitionMap(config.bootstrap);
+  let violation: Violation | undefined;
+  const violated = (error: unknown): void => {
+    violation ??= Violation.of(error);
+  };
+  const world: World = {
+    seed,
+    config,
+    map,
+    scheduler,
+    trace,
+    network: new Network({
+      scheduler,
+      trace,
+      random: (stream) => new Random(seed, stream),
+      config: config.transport,
+      quality: swarm.quality,
+      encoded: swarm.encoded,
+    }),
+    judge: buildRaftJudge(map, swarm),
+    digests: new DigestJudge(violated),
+    watches: new WatchJudge(),
+    keyIn: probeKeys(map),
+    installing: (nodeId) => injector.installing(nodeId),
+    violated,
+  };
+  const nodes = buildNodes(world, swarm, () => injector);
+  const onCutOff = (leader: SimNode): void => {
+    workload.turnTo(leader);
+    backups.turnTo(leader);
+  };
+  const injector: FaultInjector = new FaultInjector({ world, swarm, nodes, onCutOff });
+  world.judge.onElected = (partition) => injector.elected(partition);
+  world.judge.onShrinking = (target) => injector.shrinking(target);
+
+  const watchers = new Watchers({ world, random: new Random(seed, 'watchers'), nodes });
+  const leases = new LeaseClients({ scheduler, trace, random: new Random(seed, 'leases'), nodes, swarm, violated });
+  const timeoutMs = swarm.requestTimeoutMs;
+  const clientOptions = { scheduler, trace, nodes, timeoutMs, violated };
+  const listsAndBank = transactionClients({ ...clientOptions, random: new Random(seed, 'transactions') });
+  const backups = new BackupClients({
+    ...clientOptions,
+    network: world.network,
+    random: new Random(seed, 'backups'),
+    onBackup: (source, entries) => listsAndBank.checkTotal(source, entries),
+  });
+  const transactions = new TransactionJudge();
+  const logClock = buildLogClockJudge(world, swarm, nodes);
+  const random = new Random(seed, 'clients');
+  const workload = new Workload({ scheduler, trace, random, nodes, map, swarm, transactions, logClock, violated });
+  const locks = new LockClients({ ...clientOptions, random: new Random(seed, 'locks') });
+  const partitionOf = (key: Uint8Array): PartitionId => map.partitionOf(keyHash(key)).id;
+  const { clockDrift } = swarm;
+  const groups = new GroupClient({ ...clientOptions, random: new Random(seed, 'groups'), clockDrift, partitionOf });
+  const sessions = new SessionClient({ ...clientOptions, random: new Random(seed, 'sessions'), partitionOf });
+
+  const hasFailed = (): boolean => violation !== undefined;
+  const run = (ms: number): Promise<void> => scheduler.runUntil(scheduler.now() + ms, hasFailed);
+  return {
+    world,
+    swarm,
+    nodes,
+    injector,
+    workload,
+    watchers,
+    leases,
+    backups,
+    transactions,
+    locks,
+    transactionClients: listsAndBank,
+    groups,
+    sessions,
+    violation: () => violation,
+    hasFailed,
+    run,
+  };
+}
+
+/** `injector` is a function because the injector is built after the nodes. */
+function buildNodes(world: World, swarm: Swarm, injector: () => FaultInjector): SimNode[] {
+  const { seed, config, scheduler, trace } = world;
+  const clocks = new Random(seed, 'clocks');
+  return Array.from({ length: swarm.nodes + swarm.reserve }, (_, index) => {
+    const nodeId = `n${index + 1}` as NodeId;
+    const disk = new SimDisk({
+      nodeId,
+      clusterName: config.clusterName,
+      random: new Random(seed, `disk ${nodeId}`).next,
+      after: (delayMs, run) =>
+        scheduler.after(delayMs, () => {
+          scheduler.promisesMove();
+          run();
+        }),
+      faults: () => injector().diskFaults(nodeId),
+      onEvent: (event) => {
+        trace.mix(index);
+        if (event.type === 'write') trace.mix(event.checksum);
+        else trace.text(event.type);
+        trace.note(() => `${nodeId} disk: ${JSON.stringify(event)}`);
+      },
+    });
+    const node: SimNode = new SimNode({
+      world,
+      nodeId,
+      number: index,
+      disk,
+      random: new Random(seed, `node ${nodeId}`),
+      joins: index >= swarm.nodes,
+      clock: { rate: 1 + clocks.between(-1, 1) * swarm.clockDrift, wallOffsetMs: 0 },
+      damageExpected: () => injector().isDamaged(nodeId),
+      onStopped: () => injector().restartLater(node),
+    });
+    return node;
+  });
+}
+
+function buildRaftJudge(map: PartitionMap, swarm: Swarm): RaftJudge {
+  const members = new Map([map.metadata, ...map.partitions].map((partition) => [partition.id, partition.replicas]));
+  return new RaftJudge(
+    (partition) => members.get(partition) ?? [],
+    swarm.clusterChangeEveryMs > 0 ? lowestFactor(swarm) : 0,
+  );
+}
+
+function buildLogClockJudge({ network }: World, swarm: Swarm, nodes: readonly SimNode[]): LogClockJudge {
+  const { delayMsMax, stragglerChance, stragglerMs } = swarm.quality;
+  const oneWayMsMax = (): number => delayMsMax + (stragglerChance > 0 ? stragglerMs : 0) + network.longestClogMs;
+  const restarted = (): boolean => nodes.some(({ starts }) => starts > 1);
+  return new LogClockJudge(swarm.clockDrift, oneWayMsMax, restarted);
+}
+
+/** For each partition, a key that no client uses. */
+function probeKeys(map: PartitionMap): (partition: PartitionId) => string {
+  const keys = new Map<PartitionId, string>();
+  for (let number = 0; keys.size < map.partitions.length; number += 1) {
+    const key = `probe-${number}`;
+    const { id } = map.partitionOf(keyHash(Buffer.from(key)));
+    if (!keys.has(id)) keys.set(id, key);
+  }
+  return (partition) => keys.get(partition) ?? '';
+}

@@ -1,0 +1,64 @@
+/** Checks that a calm cluster is balanced. It looks at the Raft groups themselves, not at the controller's plan. */
+import { decodeRecord, metadataPartition, nodeKey } from '../../../cluster/map/records.ts';
+import { quotasOf } from '../../../cluster/placement/planner-quotas.ts';
+import type { PartitionId } from '../../../core/ports/ids.ts';
+import type { SimNode } from '../world/sim-node.ts';
+import type { World } from '../world/world.ts';
+
+export interface GroupLayout {
+  readonly id: PartitionId;
+  readonly leader: string;
+  readonly hosts: readonly string[];
+}
+
+/** Describes an imbalance of the running cluster; undefined if there is none. */
+export function findImbalance({ map }: World, nodes: readonly SimNode[]): string | undefined {
+  const groups: GroupLayout[] = [];
+  for (const { id } of [map.metadata, ...map.partitions]) {
+    const leader = nodes.find((node) => node.replica(id)?.status().role === 'leader');
+    const hosts = leader?.replica(id)?.status().configuration.hosts;
+    if (leader === undefined || hosts === undefined) return `partition ${id} has no leader`;
+    groups.push({ id, leader: leader.nodeId, hosts: [...hosts.values()] });
+  }
+  const metadata = nodes.find(({ nodeId }) => nodeId === groups[0]?.leader)?.replica(metadataPartition);
+  const records = nodes.flatMap(({ nodeId }) => {
+    const stored = metadata?.staleRead(nodeKey(nodeId))?.record;
+    const decoded = stored && decodeRecord(nodeKey(nodeId), stored.value);
+    return decoded?.type === 'node' ? [decoded.record] : [];
+  });
+  // Until membership changes, the bootstrap placement stands; it does not count the metadata group.
+  if (records.length === 0) return leaderImbalance(groups);
+  const weights = new Map<string, number>();
+  for (const { nodeId, standing, weight } of [...map.nodes, ...records]) {
+    if (standing === 'up') weights.set(nodeId, weight);
+    else weights.delete(nodeId);
+  }
+  return replicaImbalance(groups, weights) ?? leaderImbalance(groups);
+}
+
+/** Every member must be less than one replica away from its weighted share. Simulated nodes have no labels. */
+export function replicaImbalance(
+  groups: readonly GroupLayout[],
+  weights: ReadonlyMap<string, number>,
+): string | undefined {
+  const replicas = groups.flatMap(({ hosts }) => hosts);
+  const shares = quotasOf({ weights: [...weights.values()], total: replicas.length, each: groups.length });
+  for (const [index, nodeId] of [...weights.keys()].entries()) {
+    const count = replicas.filter((host) => host === nodeId).length;
+    const share = shares[index] ?? 0;
+    if (Math.abs(count - share) >= 1) return `${nodeId} holds ${count} replicas, but its share is ${share.toFixed(2)}`;
+  }
+  return undefined;
+}
+
+/** No leader of a data partition may lead two partitions more than one of its followers does. */
+export function leaderImbalance(groups: readonly GroupLayout[]): string | undefined {
+  const data = groups.filter(({ id }) => id !== metadataPartition);
+  const leads = (nodeId: string): number => data.filter(({ leader }) => leader === nodeId).length;
+  for (const { leader, hosts } of data) {
+    const lighter = hosts.find((host) => leads(host) <= leads(leader) - 2);
+    if (lighter !== undefined)
+      return `${leader} leads ${leads(leader)} partitions, but ${lighter} leads ${leads(lighter)}`;
+  }
+  return undefined;
+}

@@ -1,0 +1,223 @@
+/**
+ * Compares watch events with the writes that replicas applied. A watcher receives every change after its start once, in
+ * log order, with the revision and value of the write, on whichever node it resumes. No bookmark skips a change.
+ */
+import { asBuffer } from '../../../base/bytes.ts';
+import type { Positions } from '../../../server/service/watch/cursor.ts';
+import type { Change } from '../../../core/kv/changes.ts';
+import type { StateWrite } from '../../../core/kv/types.ts';
+import type { PartitionId } from '../../../core/ports/ids.ts';
+import { Violation } from '../violation.ts';
+
+const rule = 'watches';
+
+/** The state in which a log entry left a key. */
+export interface KeyVersion {
+  readonly index: number;
+  readonly revision: number;
+  /** Undefined if the entry removed the key. */
+  readonly value: string | undefined;
+}
+
+/** The keys that an entry changed. */
+type Entry = ReadonlyMap<string, KeyVersion>;
+
+/** The writes of a transaction that spans partitions have the revision of its prepare, not of the entry that applies them. */
+class Prepares {
+  /** By the index of a prepare, the index of the entry that removed its intent. */
+  readonly settledAt = new Map<number, number>();
+  readonly #bySlot = new Map<number, number>();
+  #applied = 0;
+
+  /** Returns the revision of the entry's writes. Entries are first applied in order, and repeats are ignored. */
+  revisionOf(index: number, writes: readonly StateWrite[]): number {
+    if (index <= this.#applied) return index;
+    this.#applied = index;
+    let revision = index;
+    for (const write of writes) {
+      if (write.type !== 'transaction') continue;
+      const prepared = this.#bySlot.get(write.slot);
+      this.#bySlot.delete(write.slot);
+      if (write.record?.type === 'intent') this.#bySlot.set(write.slot, index);
+      if (prepared === undefined) continue;
+      this.settledAt.set(prepared, index);
+      revision = prepared;
+    }
+    return revision;
+  }
+}
+
+export class WatchJudge {
+  readonly #prepares = new Map<PartitionId, Prepares>();
+  readonly #partitions = new Map<PartitionId, Map<number, Entry>>();
+  readonly #histories = new Map<PartitionId, Map<string, KeyVersion[]>>();
+  /** The highest index that changed something. */
+  readonly #last = new Map<PartitionId, number>();
+
+  /** Some replica has applied the entry at `index`. */
+  applied(partition: PartitionId, index: number, writes: readonly StateWrite[]): void {
+    const entries = this.#entriesOf(partition);
+    if (index <= this.last(partition)) return;
+    const prepares = this.#prepares.get(partition) ?? new Prepares();
+    this.#prepares.set(partition, prepares);
+    const revision = prepares.revisionOf(index, writes);
+    const changed = writes.flatMap((write): [string, KeyVersion][] =>
+      // A touch stores a value of an earlier revision again, which is no change.
+      (write.type === 'put' && write.record.revision === revision) || write.type === 'delete'
+        ? [
+            [
+              textOf(write.key),
+              { index, revision, value: write.type === 'put' ? textOf(write.record.value) : undefined },
+            ],
+          ]
+        : [],
+    );
+    if (changed.length === 0) return;
+    entries.set(index, new Map(changed));
+    this.#last.set(partition, index);
+    const histories = this.#histories.get(partition) ?? new Map<string, KeyVersion[]>();
+    this.#histories.set(partition, histories);
+    for (const [key, version] of changed) {
+      const versions = histories.get(key) ?? [];
+      versions.push(version);
+      histories.set(key, versions);
+    }
+  }
+
+  /** The versions of each key, oldest first. */
+  histories(partition: PartitionId): ReadonlyMap<string, readonly KeyVersion[]> {
+    return this.#histories.get(partition) ?? new Map();
+  }
+
+  /** The entry that made a change. A prepare itself changes nothing, but it removes expired keys. */
+  indexOf(partition: PartitionId, { type, revision }: Change): number {
+    return (type === 'expire' ? undefined : this.#prepares.get(partition)?.settledAt.get(revision)) ?? revision;
+  }
+
+  last(partition: PartitionId): number {
+    return this.#last.get(partition) ?? 0;
+  }
+
+  entry(partition: PartitionId, index: number): Entry | undefined {
+    return this.#entriesOf(partition).get(index);
+  }
+
+  /** The first entry with changes behind `after` and before `to`. */
+  firstBetween(partition: PartitionId, after: number, to: number): number | undefined {
+    const entries = this.#entriesOf(partition);
+    for (let index = after + 1; index < to; index += 1) if (entries.has(index)) return index;
+    return undefined;
+  }
+
+  #entriesOf(partition: PartitionId): Map<number, Entry> {
+    const known = this.#partitions.get(partition);
+    if (known !== undefined) return known;
+    const entries = new Map<number, Entry>();
+    this.#partitions.set(partition, entries);
+    return entries;
+  }
+}
+
+/** What one watcher has been told so far. */
+export class Told {
+  readonly #judge: WatchJudge;
+  readonly #at = new Map<PartitionId, { index: number; keys: Set<string> }>();
+
+  /** Begins where the first bookmark says. */
+  constructor(judge: WatchJudge, from: Positions) {
+    this.#judge = judge;
+    for (const [partition, { index }] of from) this.#at.set(partition, { index, keys: new Set() });
+  }
+
+  /** Throws a Violation. */
+  event(partition: PartitionId, change: Change): void {
+    const at = this.#place(partition);
+    const { type } = change;
+    const index = this.#judge.indexOf(partition, change);
+    const key = textOf(change.key);
+    if (index < at.index) throw new Violation(rule, `entry ${index} is told after ${at.index}`, partition);
+    if (index > at.index) {
+      this.#expectWhole(partition, at, index);
+      at.index = index;
+      at.keys = new Set();
+    }
+    const written = this.#judge.entry(partition, index)?.get(key);
+    const hasValue = written?.value !== undefined;
+    // A key that was due and is put in the same entry is told of twice: that it expired, and that it was put.
+    const isRight = hasValue === (type === 'put') || (type === 'expire' && hasValue);
+    if (written === undefined || !isRight) {
+      throw new Violation(
+        rule,
+        `${type} of ${JSON.stringify(key)} is told of entry ${index}, which did no such thing`,
+        partition,
+      );
+    }
+    if (change.revision !== written.revision) {
+      const what = `has revision ${change.revision}, but its write has ${written.revision}`;
+      throw new Violation(rule, `the ${type} event of ${JSON.stringify(key)} ${what}`, partition);
+    }
+    if (change.type === 'put' && textOf(change.value) !== written.value) {
+      throw new Violation(
+        rule,
+        `the put event of ${JSON.stringify(key)} in entry ${index} has another value`,
+        partition,
+      );
+    }
+    const name = type === 'expire' && hasValue ? `expired ${key}` : key;
+    if (at.keys.has(name))
+      throw new Violation(rule, `${type} of ${JSON.stringify(key)} in entry ${index} is told twice`, partition);
+    at.keys.add(name);
+  }
+
+  /** All up to there was told, by the word of the node. Throws a Violation. */
+  bookmark(positions: Positions): void {
+    for (const [partition, { index, done }] of positions) {
+      const at = this.#place(partition);
+      const through = done > 0 ? index : index + 1;
+      this.#expectWhole(partition, at, through);
+      if (index > at.index) {
+        at.index = index;
+        at.keys = new Set(this.#judge.entry(partition, index)?.keys());
+      }
+    }
+  }
+
+  /** Whether it has heard of everything that is known to have been applied. */
+  missing(partitions: readonly PartitionId[]): PartitionId | undefined {
+    return partitions.find((partition) => {
+      const { index } = this.#place(partition);
+      return index < this.#judge.last(partition);
+    });
+  }
+
+  /** The entry where it is was told wholly, and between it and `to` there is nothing. */
+  #expectWhole(
+    partition: PartitionId,
+    at: { readonly index: number; readonly keys: ReadonlySet<string> },
+    to: number,
+  ): void {
+    const entry = to > at.index ? this.#judge.entry(partition, at.index) : undefined;
+    const untold = at.keys.size === 0 ? undefined : [...(entry?.keys() ?? [])].find((key) => !at.keys.has(key));
+    if (untold !== undefined) {
+      throw new Violation(
+        rule,
+        `${JSON.stringify(untold)} of entry ${at.index} is not told, and what lies behind it is`,
+        partition,
+      );
+    }
+    const skipped = this.#judge.firstBetween(partition, at.index, to);
+    if (skipped !== undefined) {
+      throw new Violation(rule, `entry ${skipped} is not told, and what lies behind it is`, partition);
+    }
+  }
+
+  #place(partition: PartitionId): { index: number; keys: Set<string> } {
+    const at = this.#at.get(partition);
+    if (at === undefined) throw new Violation(rule, 'a partition is told of that is not watched', partition);
+    return at;
+  }
+}
+
+export function textOf(bytes: Uint8Array): string {
+  return asBuffer(bytes).toString('latin1');
+}

@@ -1,0 +1,77 @@
+/**
+ * Changes the membership of groups directly: adds learners, also on nodes that had a replica before, and promotes,
+ * replaces and removes members, including the leader. A group never has fewer voters than it started with, so it
+ * tolerates as many damaged disks. Enough voters stay on the initial nodes that one of them is undamaged, because the
+ * partition map lists no others, and a node without a replica sends its requests there.
+ */
+import type { PartitionDescriptor } from '../../../../cluster/map/descriptors.ts';
+import type { ConfigurationChange, RaftStatus } from '../../../../core/raft/types.ts';
+import type { Fault, FaultContext } from '../fault.ts';
+
+export const memberChanges: Fault = {
+  background: true,
+  create(context) {
+    const { world, random, isHealed } = context;
+    const everyMs = context.swarm.memberChangeEveryMs;
+    let appended = 0;
+    const attempt = (partition: PartitionDescriptor): void => attemptChange(context, partition, () => (appended += 1));
+    return {
+      start: () => context.repeat(everyMs, () => attempt(random.pick(world.map.partitions))),
+      // Tests that a new leader refuses changes until it has committed an entry.
+      onElected(id) {
+        const partition = world.map.partitions.find((candidate) => candidate.id === id);
+        if (everyMs === 0 || isHealed() || partition === undefined || !random.chance(0.3)) return;
+        world.scheduler.after(random.magnitude(0.05, 20), () => {
+          if (!isHealed()) attempt(partition);
+        });
+      },
+      counters: () => ({ memberChanges: appended }),
+    };
+  },
+};
+
+function attemptChange(context: FaultContext, partition: PartitionDescriptor, onAppended: () => void): void {
+  const { world, nodes } = context;
+  const leader = nodes.find((node) => node.replica(partition.id)?.status().role === 'leader');
+  leader?.run(() => {
+    const replica = leader.replica(partition.id);
+    if (replica === undefined) return;
+    const status = replica.status();
+    const change = drawChange(context, partition, status);
+    if (change === undefined || !keepsInitialNodes(partition, status, change)) return;
+    const result = replica.changeConfiguration(change);
+    world.trace.text(`${change.type} ${result.type}`);
+    world.trace.note(() => `members of p${partition.id}: ${JSON.stringify(change)}: ${JSON.stringify(result)}`);
+    if (result.type === 'appended') onAppended();
+  });
+}
+
+function keepsInitialNodes(
+  { replicas }: PartitionDescriptor,
+  { configuration }: RaftStatus,
+  change: ConfigurationChange,
+): boolean {
+  if (change.type !== 'changeVoters') return true;
+  const damagedMax = (replicas.length - 1) / 2;
+  const hosts = new Set(change.voters.map((replicaId) => configuration.hosts.get(replicaId)));
+  return replicas.filter(({ nodeId }) => hosts.has(nodeId)).length > damagedMax;
+}
+
+function drawChange(
+  { random, nodes }: FaultContext,
+  partition: PartitionDescriptor,
+  { configuration }: RaftStatus,
+): ConfigurationChange | undefined {
+  const { voters, learners } = configuration;
+  const [learner] = random.shuffle(learners);
+  if (learner !== undefined) {
+    if (random.chance(0.15)) return { type: 'removeLearner', replicaId: learner };
+    const others = random.chance(0.4) ? voters : random.shuffle(voters).slice(1);
+    return { type: 'changeVoters', voters: [...others, learner] };
+  }
+  const spare = voters.length > partition.replicas.length;
+  if (spare && random.chance(0.5)) return { type: 'changeVoters', voters: random.shuffle(voters).slice(1) };
+  const taken = new Set(configuration.hosts.values());
+  const free = nodes.filter(({ nodeId }) => !taken.has(nodeId));
+  return free.length === 0 ? undefined : { type: 'addLearner', host: random.pick(free).nodeId };
+}

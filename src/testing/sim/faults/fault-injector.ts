@@ -1,0 +1,175 @@
+/** Injects the faults that the seed selected, often several at once, and in the end heals them all. */
+import type { NodeId, PartitionId } from '../../../core/ports/ids.ts';
+import { Random } from '../random.ts';
+import { sumCounters, type Happened } from '../report.ts';
+import type { DiskFaults } from '../world/disk.ts';
+import type { SimNode } from '../world/sim-node.ts';
+import type { FaultContext, FaultHooks } from './fault.ts';
+import { faultNames, faults, type FaultKind } from './faults.ts';
+
+export type FaultInjectorOptions = Pick<FaultContext, 'world' | 'swarm' | 'nodes' | 'onCutOff'>;
+
+interface ActiveFault {
+  readonly kind: FaultKind;
+  readonly end: () => void;
+}
+
+const durationMsMin = 50;
+const durationMsMax = 8000;
+
+export class FaultInjector {
+  /** How often each kind occurred. */
+  readonly counts = new Map<FaultKind, number>();
+  /** Kinds that overlapped, as `one + other` in alphabetical order. */
+  readonly pairs = new Set<string>();
+  readonly #options: FaultInjectorOptions;
+  readonly #random: Random;
+  readonly #hooks: ReadonlyMap<FaultKind, FaultHooks>;
+  readonly #active = new Set<ActiveFault>();
+  readonly #diskChanges = new Map<NodeId, () => Partial<DiskFaults>>();
+  #healed = false;
+  #endsAt = 0;
+  #lastDisturbedAt = 0;
+
+  constructor(options: FaultInjectorOptions) {
+    this.#options = options;
+    this.#random = new Random(options.world.seed, 'faults');
+    this.#hooks = new Map(faultNames.map((kind) => [kind, faults[kind].create(this.#contextFor(kind))]));
+  }
+
+  /** Call `heal` after `durationMs`. */
+  start(durationMs: number): void {
+    const { world, swarm, nodes } = this.#options;
+    const random = this.#random;
+    this.#endsAt = world.scheduler.now() + durationMs;
+    for (const hooks of this.#hooks.values()) hooks.start?.();
+    this.#repeat(random, swarm.faultEveryMs, () => {
+      const hooks = this.#hooks.get(random.pick(swarm.faults));
+      hooks?.inject?.({ node: random.pick(nodes), durationMs: this.#drawDurationMs(random, durationMsMin) });
+    });
+  }
+
+  /** Ends all faults, repairs links and disks, and starts every node that is not quarantined. */
+  heal(): void {
+    this.#healed = true;
+    for (const hooks of this.#hooks.values()) hooks.heal?.();
+    for (const active of [...this.#active]) active.end();
+    this.#options.world.network.heal();
+    for (const node of this.#options.nodes) {
+      node.disk.setFull(false);
+      node.resume();
+      node.start();
+    }
+  }
+
+  /** The node stopped because its disk failed. After a while an operator repairs the disk and starts the node. */
+  restartLater(node: SimNode): void {
+    this.#options.world.scheduler.after(this.#random.between(100, 3000), () => {
+      node.disk.setFull(false);
+      this.#diskChanges.delete(node.nodeId);
+      node.start();
+    });
+  }
+
+  /** The current behavior of the node's disk. */
+  diskFaults(nodeId: NodeId): DiskFaults {
+    const { disk } = this.#options.swarm;
+    const change = this.#diskChanges.get(nodeId);
+    return change === undefined ? disk : { ...disk, ...change() };
+  }
+
+  /** Whether a fault is active or ended less than `graceMs` ago. */
+  disturbedWithin(graceMs: number): boolean {
+    return this.#active.size > 0 || this.#options.world.scheduler.now() - this.#lastDisturbedAt < graceMs;
+  }
+
+  elected(partition: PartitionId): void {
+    for (const hooks of this.#hooks.values()) hooks.onElected?.(partition);
+  }
+
+  /** The hooks run as an event of their own, because a node is in the middle of applying an entry. */
+  shrinking(target: readonly NodeId[]): void {
+    const { world, nodes } = this.#options;
+    const staying = nodes.filter(({ nodeId }) => target.includes(nodeId));
+    world.scheduler.after(0, () => {
+      if (!this.#healed) for (const hooks of this.#hooks.values()) hooks.onShrinking?.(staying);
+    });
+  }
+
+  installing(nodeId: NodeId): void {
+    const node = this.#options.nodes.find((candidate) => candidate.nodeId === nodeId);
+    if (node !== undefined) for (const hooks of this.#hooks.values()) hooks.onInstalling?.(node);
+  }
+
+  isDamaged(nodeId: NodeId): boolean {
+    return [...this.#hooks.values()].some((hooks) => hooks.hasDamaged?.(nodeId));
+  }
+
+  absentNodes(): readonly NodeId[] {
+    return [...this.#hooks.values()].flatMap((hooks) => hooks.absentNodes?.() ?? []);
+  }
+
+  counters(): Happened {
+    return sumCounters([...this.#hooks.values()].map((hooks) => hooks.counters?.() ?? {}));
+  }
+
+  #contextFor(kind: FaultKind): FaultContext {
+    const random = faults[kind].background ? new Random(this.#options.world.seed, kind) : this.#random;
+    return {
+      ...this.#options,
+      random,
+      record: () => this.#record(kind),
+      hold: (durationMs, undo) => this.#hold(kind, durationMs, undo),
+      holdDisk: ({ node: { nodeId }, durationMs }, change) => {
+        this.#diskChanges.set(nodeId, change);
+        this.#hold(kind, durationMs, () => this.#diskChanges.delete(nodeId));
+      },
+      repeat: (everyMs, attempt) => this.#repeat(random, everyMs, attempt),
+      drawDurationMs: (msMin) => this.#drawDurationMs(random, msMin),
+      isHealed: () => this.#healed,
+      disturbedWithin: (graceMs) => this.disturbedWithin(graceMs),
+    };
+  }
+
+  #repeat(random: Random, everyMs: number, attempt: () => void): void {
+    if (everyMs === 0) return;
+    this.#options.world.scheduler.after(random.exponential(everyMs), () => {
+      if (this.#healed) return;
+      attempt();
+      this.#repeat(random, everyMs, attempt);
+    });
+  }
+
+  #drawDurationMs(random: Random, msMin: number): number {
+    return Math.min(random.magnitude(msMin, durationMsMax), this.#endsAt - this.#options.world.scheduler.now());
+  }
+
+  #record(kind: FaultKind): void {
+    const { scheduler, trace } = this.#options.world;
+    this.counts.set(kind, (this.counts.get(kind) ?? 0) + 1);
+    for (const other of this.#active) {
+      // The report's total covers only the faults that a seed selects.
+      if (other.kind === kind || faults[kind].background === true || faults[other.kind].background === true) continue;
+      this.pairs.add([kind, other.kind].toSorted().join(' + '));
+    }
+    this.#lastDisturbedAt = scheduler.now();
+    trace.text(kind);
+    trace.note(() => `fault: ${kind}`);
+  }
+
+  #hold(kind: FaultKind, durationMs: number, undo: () => void): void {
+    const { scheduler, trace } = this.#options.world;
+    this.#record(kind);
+    const active: ActiveFault = {
+      kind,
+      end: () => {
+        if (!this.#active.delete(active)) return;
+        this.#lastDisturbedAt = scheduler.now();
+        trace.note(() => `fault over: ${kind}`);
+        undo();
+      },
+    };
+    this.#active.add(active);
+    scheduler.after(durationMs, active.end);
+  }
+}

@@ -1,0 +1,89 @@
+/** Seeded bugs in membership changes and the node lifecycle. */
+import type { Mutant } from './patch.ts';
+
+export const clusterMutants = {
+  'dead-id-founded-again': {
+    description:
+      'At startup a node recreates a removed and destroyed replica from the partition map, and the replica votes ' +
+      'again with no record of its earlier votes.',
+    edits: [
+      {
+        file: 'server/node/groups/replica-lifecycle',
+        find: 'if (this.#isInitialRemoved(partition)) {',
+        replace: 'if (false) {',
+      },
+    ],
+  },
+  'emptied-let-in-unpurged': {
+    description:
+      'A wiped node is admitted as new while its old replicas are still members, so they vote again with no record ' +
+      'of their earlier votes.',
+    edits: [
+      { file: 'cluster/metadata/admission', find: 'const wasHere = stay > 0;', replace: 'const wasHere = false;' },
+    ],
+  },
+  'emptied-not-buried': {
+    description: 'A wiped node is not told which of its replica ids were removed, so it recreates its old replicas.',
+    edits: [
+      {
+        file: 'server/node/lifecycle/join-phase',
+        find: 'storage.dead(partition).through >= replicaId',
+        replace: 'true',
+      },
+    ],
+  },
+  'directory-before-group': {
+    description:
+      "The directory lists a partition's new members before the membership change completes, so a lost change " +
+      'leaves it permanently wrong.',
+    edits: [
+      {
+        file: 'cluster/metadata/move',
+        find: "waits('leave', 'the change of voters is being committed')",
+        replace: "{ type: 'done' }",
+      },
+    ],
+  },
+  'source-leaves-first': {
+    description: 'A move removes the source replica before adding the target replica.',
+    edits: [
+      {
+        file: 'cluster/metadata/move',
+        find: 'if (next !== undefined)',
+        replace: 'if (next !== undefined && staying.length === voters.size)',
+      },
+    ],
+  },
+  'retired-before-empty': {
+    description:
+      'A drained node is removed from the cluster before it learns that its replicas were removed, so its data is ' +
+      'never deleted.',
+    edits: [{ file: 'cluster/metadata/controller', find: 'reports.get(nodeId)?.length === 0', replace: 'true' }],
+  },
+  'shrink-to-dead': {
+    description: 'A group shrinks to voters that are down, and its joint configuration then commits nothing.',
+    edits: [{ file: 'cluster/metadata/move', find: '2 * live > wanted.length && live >= needed', replace: 'true' }],
+  },
+  'doubt-by-target': {
+    description: 'A node trusts the target replication factor, and quarantines the only copy of a partition.',
+    edits: [{ file: 'server/node/quarantine/doubt', find: '|| onlyCopiesOn(', replace: '&& onlyCopiesOn(' }],
+  },
+  'address-from-old-start': {
+    description:
+      'A node accepts the address that an earlier start of a member announces, so a stale copy diverts traffic.',
+    storyOnly: true,
+    edits: [{ file: 'cluster/addresses/announcements', find: 'return isNewestStart &&', replace: 'return' }],
+  },
+  'in-doubt-until-restart': {
+    description:
+      "A replica's quarantine is kept only in memory, so after a restart it votes and acknowledges despite having " +
+      'lost data.',
+    edits: [
+      {
+        file: 'server/node/quarantine/replicas-in-doubt',
+        find: 'const { doubts, isDead } = this.#options;',
+        replace: '$& for (const { partition } of this.#silent()) doubts.forget(partition);',
+      },
+    ],
+  },
+} satisfies Record<string, Mutant>;

@@ -1,0 +1,15 @@
+/** Seeded bugs in leases. */
+import type { Mutant } from './patch.ts';
+
+export const leaseMutants = {
+  'expiry-unchecked': {
+    description:
+      'An expiry does not check the deadline again when it is applied, so it ends a lease that was just renewed.',
+    edits: [{ file: 'core/kv/commands/lease', find: '&& record.expiresAt <= logTime', replace: '' }],
+  },
+  'revoke-by-key': {
+    description:
+      'An ended lease deletes its keys whatever their version, including values that were written without it.',
+    edits: [{ file: 'core/kv/commands/lease', find: '?.revision === attachment.revision', replace: '!== undefined' }],
+  },
+} satisfies Record<string, Mutant>;

@@ -1,0 +1,30 @@
+/** Loads the simulator with a seeded bug applied. No file is changed. */
+import nodeModule from 'node:module';
+import type { simulate } from '../simulation.ts';
+import { initialize, load, resolve, type HookData } from './hooks.ts';
+import { mutants, type SeededBug } from './mutants.ts';
+import { BrokenMutantError, moduleUrl, patchModules } from './patch.ts';
+
+/**
+ * With a bug, the simulator and all its imports are loaded again under URLs that end in `?mutant=<bug>`, and only those
+ * copies are patched. It does not matter which modules this thread has already loaded, and they stay as they are.
+ */
+export async function loadSimulate(bug: SeededBug | undefined): Promise<typeof simulate> {
+  if (bug === undefined) return (await import('../simulation.ts')).simulate;
+  const query = `?mutant=${bug}`;
+  const sources = new Map([...patchModules(mutants[bug])].map(([file, text]) => [moduleUrl(file).href + query, text]));
+  registerHooks({ query, sources });
+  try {
+    const patched = (await import(moduleUrl('testing/sim/simulation').href + query)) as { simulate: typeof simulate };
+    return patched.simulate;
+  } catch (cause) {
+    throw new BrokenMutantError(`the patched modules do not load: ${String(cause)}`, { cause });
+  }
+}
+
+/** Node 26 prints a deprecation warning for `register`, and Node 20 lacks its successor. */
+function registerHooks(data: HookData): void {
+  if (Number.parseInt(process.versions.node) < 26) return nodeModule.register('./hooks.js', import.meta.url, { data });
+  void initialize(data);
+  (nodeModule as unknown as { registerHooks(hooks: object): void }).registerHooks({ resolve, load });
+}

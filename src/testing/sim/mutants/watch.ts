@@ -1,0 +1,75 @@
+/** Seeded bugs in watches. */
+import type { Mutant } from './patch.ts';
+
+export const watchMutants = {
+  'watch-gap-at-leader-change': {
+    description: 'When entries are read for watchers, those with an earlier term than the last one are skipped.',
+    edits: [
+      {
+        file: 'cluster/replica/change-log',
+        find: 'for (const entry of found)',
+        replace: 'for (const entry of found.filter(({ term }) => term === found.at(-1).term))',
+      },
+    ],
+  },
+  'watch-repeats-after-resume': {
+    description: "A resumed watch starts at the cursor's own entry, which was already delivered.",
+    edits: [
+      {
+        file: 'server/service/watch/hub',
+        find: 'from?.positions.get(partition) ??',
+        replace:
+          '((at) => at && { ...at, index: Math.max(0, at.index - 1), done: 0 })(from?.positions.get(partition)) ??',
+      },
+    ],
+  },
+  'watch-over-snapshot': {
+    description: 'A watch silently skips the entries that a snapshot replaced.',
+    edits: [
+      {
+        file: 'cluster/replica/change-log',
+        find: 'const from = (after.index + 1)',
+        replace: 'const from = Math.max(after.index + 1, firstIndex())',
+      },
+    ],
+  },
+  'watch-presumes-outcome': {
+    description:
+      'Watch events are derived from the command instead of its recorded outcome, so failed conditional writes and ' +
+      'retries produce events.',
+    edits: [
+      { file: 'cluster/replica/change-log', find: 'storage.keptChanges(partition, entry.index)', replace: 'undefined' },
+    ],
+  },
+  'increment-not-kept': {
+    description: 'No change record is stored for a computed value, so watchers miss increments.',
+    edits: [
+      {
+        file: 'core/kv/changes',
+        find: 'const actual = actualChanges(command, events)',
+        replace: "$&.filter(({ type }) => type !== 'computed')",
+      },
+    ],
+  },
+  'remote-revision-from-index': {
+    description:
+      "A node without a replica derives an event's revision from the log index, which is wrong for a transaction across partitions.",
+    edits: [{ file: 'server/service/watch/changes-messages', find: 'return isImplied ?', replace: 'return true ?' }],
+  },
+  'listing-page-not-updated': {
+    description:
+      'A page of an initial listing is sent as it was read, although the watch has moved past later changes to it.',
+    edits: [{ file: 'server/service/watch/listing', find: 'page.apply(change)', replace: 'undefined' }],
+  },
+  'watch-waits-for-all-intents': {
+    description:
+      'A watch starts only after every transaction in its partition has ended, so a stalled one blocks unrelated watches and locks.',
+    edits: [
+      {
+        file: 'cluster/replica/read/read-answers',
+        find: 'if (reportsLocks === true && table.hasLocks)',
+        replace: 'if (false)',
+      },
+    ],
+  },
+} satisfies Record<string, Mutant>;

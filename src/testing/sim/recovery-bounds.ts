@@ -1,0 +1,58 @@
+/** How long a correct cluster may take to recover once the faults have ended. */
+import type { PartitionId } from '../../core/ports/ids.ts';
+import type { Simulation } from './build-world.ts';
+import { livenessBoundMs } from './checkers/liveness-bound.ts';
+import { leaderStatus } from './checkers/settled-check.ts';
+import { lowestFactor } from './faults/cluster/factor-changes.ts';
+
+/** A generous size for one key in a snapshot, alone in its chunk. */
+const recordBytes = 250;
+/** The round trip of a snapshot chunk, without the fsync. */
+const chunkMs = 20;
+
+/** The time in which every partition must accept a write, unless it needs a snapshot first. */
+export function availableWithinMs({ world: { config }, swarm, nodes, injector }: Simulation): number {
+  const { tickMs, electionTicksMax } = config.raft;
+  const { diskToldMs, diskCheckMs } = config.storage;
+  const { lowDisks, emptied } = injector.counters();
+  // The message that a disk has free space again may have been lost.
+  const diskNoticeMs = lowDisks > 0 ? diskToldMs + diskCheckMs : 0;
+  return (
+    diskNoticeMs +
+    livenessBoundMs({
+      quality: swarm.quality,
+      // A group that has removed a wiped node and not yet replaced it has one voter less.
+      votersMin: lowestFactor(swarm) - (emptied > 0 ? 1 : 0),
+      votersMax: nodes.length,
+      away: nodes.filter((node) => node.state() === 'in_doubt').length + injector.absentNodes().length,
+      electionTimeoutMs: tickMs * electionTicksMax,
+    })
+  );
+}
+
+/** A snapshot holds keys and idempotency records. It is limited by the transfer rate and by one fsync per chunk. */
+export function slowestTransferMs({ swarm, workload }: Simulation): number {
+  const records = swarm.hotKeys + swarm.coldKeys + workload.operations.length;
+  const chunks = records / Math.max(1, swarm.snapshotChunkBytes / recordBytes);
+  return (1000 * recordBytes * records) / swarm.snapshotBytesPerSecondMax + chunks * (swarm.disk.fsyncMsMax + chunkMs);
+}
+
+/**
+ * If a quorum needs voters that lag behind the leader's compacted log, a write waits for their snapshots, which share
+ * the node's transfer rate. Each may be sent twice: a log that reaches its size limit is compacted even during a
+ * transfer, which makes that snapshot too old. There is no third time, because without a quorum nothing more is
+ * committed or compacted.
+ */
+export function awaitedTransfersMs(simulation: Simulation, partition: PartitionId): number {
+  const { nodes } = simulation;
+  const status = leaderStatus(nodes, partition);
+  if (status === undefined) return 0;
+  const { voters, hosts } = status.configuration;
+  const down = new Set(nodes.filter((node) => node.state() !== 'up').map((node): string => node.nodeId));
+  const present = voters.filter((voter) => !down.has(hosts.get(voter) ?? ''));
+  const lagging = status.progress.filter(
+    ({ replicaId, matchIndex }) => present.includes(replicaId) && matchIndex < status.firstIndex - 1,
+  );
+  const hasQuorum = 2 * (present.length - lagging.length) > voters.length;
+  return hasQuorum ? 0 : 2 * lagging.length * slowestTransferMs(simulation);
+}

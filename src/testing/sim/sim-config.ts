@@ -1,0 +1,84 @@
+/** The configuration of the simulated nodes. */
+import { defaults, type Config } from '../../config/config.ts';
+import type { NodeId } from '../../core/ports/ids.ts';
+import type { Swarm } from './swarm.ts';
+import type { World } from './world/world.ts';
+
+type SimConfig = World['config'] & { readonly bootstrap: NonNullable<Config['bootstrap']> };
+
+export function simConfig(swarm: Swarm): SimConfig {
+  const names = Array.from({ length: swarm.nodes }, (_, index) => `n${index + 1}` as NodeId);
+  return {
+    ...defaults,
+    dataDir: '/none',
+    http: { host: '127.0.0.1', port: 1, advertise: '127.0.0.1:1' },
+    peer: { host: '127.0.0.1', port: 1, advertise: '127.0.0.1:1' },
+    storage: {
+      ...defaults.storage,
+      writeBufferBytes: swarm.logBytes,
+      batchBytesMax: swarm.logBytes,
+      // Small enough to be reached on slow disks, which refuses writes and delays applying committed entries.
+      pendingBytesMax: swarm.logBytes,
+      headerCacheBytes: swarm.headerCacheBytes,
+      // Small enough to be overwritten many times.
+      valueCacheBytes: 8 * 1024,
+    },
+    raft: {
+      ...defaults.raft,
+      appendBytesMax: swarm.appendBytesMax,
+      logKeepEntries: swarm.logKeepEntries,
+      logKeepBytes: swarm.logBytesMax / 2,
+      logBytesMax: swarm.logBytesMax,
+      compactEntriesMin: swarm.compactEntriesMin,
+      quiesceTicks: swarm.quiesceTicks,
+    },
+    // Still longer than any client retries.
+    state: { ...defaults.state, ...(swarm.outlivesSession && { idempotencyRetentionMs: 60_000 }) },
+    snapshots: {
+      ...defaults.snapshots,
+      chunkBytes: swarm.snapshotChunkBytes,
+      // The time limits of the final checks assume that transfers do not pause.
+      pauseFactor: 0,
+    },
+    placement: {
+      ...defaults.placement,
+      moveBytesPerSecondMax: swarm.snapshotBytesPerSecondMax,
+      // Short where the run waits for balance. Automatic transfers then also happen between faults.
+      ...(swarm.clusterChangeEveryMs > 0 && { evenLeadersAfterMs: 2000 }),
+    },
+    scrub: {
+      everyMs: swarm.scrubEveryMs,
+      bytesPerSecondMax: swarm.scrubBytesPerSecondMax,
+      pieceBytes: swarm.scrubPieceBytes,
+      trapTimeoutMs: 2000,
+      timeoutMs: 20_000,
+      askEveryMs: 100,
+      askTimeoutMs: 1000,
+      silenceMs: 3000,
+      retryMs: 500,
+    },
+    // Small enough for runs to reach the limits.
+    watch: {
+      watchersMax: 100,
+      sharedQuestionMs: 20,
+      bookmarkMs: 1000,
+      confirmMs: 500,
+      contactMs: 5000,
+      pollMs: 1000,
+      pollReturnMs: 500,
+      retryMs: 50,
+      pageBytesMax: 500,
+      bufferBytesMax: 500,
+      buffersBytesMax: 1000,
+    },
+    bootstrap: {
+      partitions: swarm.partitions,
+      replicationFactor: swarm.replicationFactor,
+      nodes: names.map((nodeId, index) => ({
+        nodeId,
+        http: `http://${nodeId}:${index + 1}`,
+        peer: `${nodeId}:${index + 1}`,
+      })),
+    },
+  };
+}

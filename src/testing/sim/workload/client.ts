@@ -1,0 +1,42 @@
+/** Promise-based calls for simulated clients that are written as sequential code. */
+import { prefixEnd } from '../../../base/bytes.ts';
+import type { Caller, KeyOutcome } from '../../../server/service/kv-service.ts';
+import type { ScanQuery } from '../../../server/service/scan/merge.ts';
+import type { Random } from '../random.ts';
+import type { Scheduler } from '../world/scheduler.ts';
+import type { SimNode } from '../world/sim-node.ts';
+import { callService, type ServiceCall, type ServiceCallOptions } from './service-call.ts';
+
+export function sleep(scheduler: Scheduler, ms: number): Promise<void> {
+  return new Promise((resolve) => {
+    scheduler.after(ms, () => {
+      scheduler.promisesMove();
+      resolve();
+    });
+  });
+}
+
+/** Resolves with undefined if there is no response. */
+export function call<Result>(options: ServiceCallOptions, request: ServiceCall<Result>): Promise<Result | undefined> {
+  return new Promise((resolve) => {
+    callService(options, request, (reply) => {
+      options.scheduler.promisesMove();
+      resolve(reply.type === 'response' ? reply.result : undefined);
+    });
+  });
+}
+
+/** Adapts a single-key operation, which takes callbacks. */
+export function outcomeOf(start: (caller: Caller) => void): Promise<KeyOutcome> {
+  return new Promise((answer, fail) => start({ answer, fail }));
+}
+
+/** A node that is ready, as a load balancer would choose it, or any node if none is. */
+export function pickReady(random: Random, nodes: readonly SimNode[]): SimNode {
+  const ready = nodes.filter((node) => node.admin()?.readiness().ready === true);
+  return random.pick(ready.length > 0 ? ready : nodes);
+}
+
+export function prefixQuery(prefix: Buffer, reverse = false): ScanQuery {
+  return { from: prefix, to: prefixEnd(prefix), reverse, keysOnly: false };
+}

@@ -1,0 +1,103 @@
+/**
+ * A call that fans out from one node: a batch, a scan or a prefix delete. It runs on a `KvService` of its own over the
+ * node's backend, so that it can have limits small enough for a few keys to take several steps.
+ */
+import type { KvOutcome, KvRequest, RequestOptions } from '../../../cluster/routing/requests.ts';
+import type { LimitsConfig } from '../../../config/config.ts';
+import type { KvBackend, ServicePorts } from '../../../server/service/backend.ts';
+import { KvService } from '../../../server/service/kv-service.ts';
+import { RequestMemory } from '../../../server/service/memory-budget.ts';
+import type { Random } from '../random.ts';
+import type { Scheduler } from '../world/scheduler.ts';
+import type { SimNode } from '../world/sim-node.ts';
+import { wayMsMax, wayMsMin } from './attempt.ts';
+import { allowAll } from '../../../server/service/access.ts';
+
+export interface ServiceCallOptions {
+  readonly scheduler: Scheduler;
+  readonly random: Random;
+  readonly violated: (error: unknown) => void;
+}
+
+export interface ServiceCall<Result> {
+  readonly node: SimNode;
+  readonly limits?: Partial<LimitsConfig>;
+  /** Sees each step before it is sent. Returns the step to send instead, or undefined to refuse it. */
+  readonly intercept?: (request: KvRequest) => KvRequest | undefined;
+  /** Holds a step back for this long, as a stalled node would. */
+  readonly delayMs?: (request: KvRequest) => number;
+  /** After this long the client considers the response lost. */
+  readonly waitMs: number;
+  readonly run: (kv: KvService, memory: RequestMemory) => Promise<Result>;
+}
+
+export type Reply<Result> =
+  | { readonly type: 'response'; readonly result: Result }
+  /** The node was down, so nothing was applied. */
+  | { readonly type: 'unreachable' }
+  /** Any step may have been applied, or may still be. */
+  | { readonly type: 'lost' };
+
+export function callService<Result>(
+  { scheduler, random, violated }: ServiceCallOptions,
+  call: ServiceCall<Result>,
+  done: (reply: Reply<Result>) => void,
+): void {
+  const { node } = call;
+  scheduler.after(random.between(wayMsMin, wayMsMax), () => {
+    const ports = node.servicePorts();
+    if (ports === undefined) return done({ type: 'unreachable' });
+    let waiting = true;
+    const end = (reply: Reply<Result>): void => {
+      if (!waiting) return;
+      waiting = false;
+      forget();
+      cancel();
+      done(reply);
+    };
+    const forget = node.onEnd(() => end({ type: 'lost' }));
+    const cancel = scheduler.after(call.waitMs, () => end({ type: 'lost' }));
+    node.run(() => {
+      const limits = { ...ports.limits, ...call.limits };
+      const kv = new KvService({ ...ports, limits, backend: intercepted(ports, call, scheduler) }, allowAll);
+      scheduler.promisesMove();
+      node.counted(call.run(kv, new RequestMemory(kv.memory))).then((result) => {
+        scheduler.after(random.between(wayMsMin, wayMsMax), () => end({ type: 'response', result }));
+      }, violated);
+    });
+  });
+}
+
+function intercepted(ports: ServicePorts, call: ServiceCall<unknown>, scheduler: Scheduler): KvBackend {
+  const { node, intercept = (request) => request } = call;
+  const { backend } = ports;
+  const send = (request: KvRequest, options: RequestOptions): Promise<KvOutcome> => {
+    // A promise outlives a simulated process, which must send nothing after it has died.
+    const step = node.servicePorts() === ports ? intercept(request) : undefined;
+    return step === undefined ? Promise.resolve({ type: 'shutting_down' }) : backend.execute(step, options);
+  };
+  const execute: typeof send = (request, options) => {
+    const delayMs = call.delayMs?.(request) ?? 0;
+    if (delayMs === 0) return send(request, options);
+    return new Promise((resolve) => {
+      scheduler.after(delayMs, () => {
+        if (node.servicePorts() !== ports) return;
+        node.run(() => {
+          scheduler.promisesMove();
+          resolve(node.counted(send(request, options)));
+        });
+      });
+    });
+  };
+  return {
+    execute,
+    perform: (request, options, { answer, fail }) => void execute(request, options).then(answer, fail),
+    refusal: (key) => backend.refusal(key),
+    partitionOf: (key) => backend.partitionOf(key),
+    partitions: () => backend.partitions(),
+    activeLevel: () => backend.activeLevel(),
+    appliedRead: (key, lease) => backend.appliedRead(key, lease),
+    watch: (call) => backend.watch(call),
+    endWatches: () => backend.endWatches(),
+  };
+}

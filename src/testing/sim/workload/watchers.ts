@@ -1,0 +1,246 @@
+/**
+ * Clients that watch all keys. They resume from their last cursor on a random node when the watch ends, and now and then
+ * for no reason. Some stop reading for a while, and some start again with an initial listing.
+ */
+import { parseCursor, type Positions, type WatchTarget } from '../../../server/service/watch/cursor.ts';
+import type { Refusal } from '../../../server/service/refusal.ts';
+import type { WatchOutcome } from '../../../server/service/watch/hub.ts';
+import type { WatchSink } from '../../../server/service/watch/watcher.ts';
+import type { Random } from '../random.ts';
+import type { SimNode } from '../world/sim-node.ts';
+import { ListingJudge } from '../checkers/listing-judge.ts';
+import { mayRot } from '../faults/disk/rotten-values.ts';
+import { Told } from '../checkers/watch-judge.ts';
+import { Violation } from '../violation.ts';
+import type { World } from '../world/world.ts';
+import { clientContext } from './context.ts';
+
+const watchers = 3;
+const lookEveryMs = 250;
+const movesEveryMs = 6000;
+const stuckChance = 0.02;
+const stuckMsMax = 3000;
+const beginsWithinMs = 3000;
+/** The share of moves that drop the cursor and list all keys. */
+const listingShare = 0.25;
+/** Small enough that a listing takes several pages. */
+const pageKeysMin = 10;
+const pageKeysMax = 100;
+const all: WatchTarget = { type: 'prefix', bytes: Buffer.alloc(0) };
+
+export interface WatchersOptions {
+  readonly world: World;
+  readonly random: Random;
+  readonly nodes: readonly SimNode[];
+}
+
+export class Watchers {
+  readonly #options: WatchersOptions;
+  readonly #watchers: SimWatcher[] = [];
+
+  constructor(options: WatchersOptions) {
+    this.#options = options;
+  }
+
+  get events(): number {
+    return this.#watchers.reduce((sum, { events }) => sum + events, 0);
+  }
+
+  /** The initial listings that were completed. */
+  get listings(): number {
+    return this.#watchers.reduce((sum, { listings }) => sum + listings, 0);
+  }
+
+  start(): void {
+    for (let number = 0; number < watchers; number += 1) {
+      const watcher = new SimWatcher(this.#options);
+      this.#watchers.push(watcher);
+      watcher.look();
+    }
+  }
+
+  /** They stay where they are as long as they can, and take all that comes. */
+  settle(): void {
+    for (const watcher of this.#watchers) watcher.settle();
+  }
+
+  /** In words; undefined when all have heard everything. */
+  missing(): string | undefined {
+    const partitions = this.#options.world.map.partitions.map(({ id }) => id);
+    for (const [number, { told, at }] of this.#watchers.entries()) {
+      const partition = told === undefined ? partitions[0] : told.missing(partitions);
+      if (partition !== undefined)
+        return `watcher ${number}, at ${at ?? 'no node'}, lacks changes of partition ${partition}`;
+    }
+    return undefined;
+  }
+}
+
+class SimWatcher {
+  told: Told | undefined;
+  /** Where it watches, or is about to. */
+  at: string | undefined;
+  events = 0;
+  listings = 0;
+  readonly #options: WatchersOptions;
+  #settled = false;
+  /** Replaces `told` until `synced`. */
+  #listing: ListingJudge | undefined;
+  #cursor: string | undefined;
+  /** Of its stays at nodes: what comes of an earlier one is nobody's any more. */
+  #stay = 0;
+  #close: () => void = () => undefined;
+  #stuck = false;
+  #untaken = 0;
+  #unstick: () => void = () => undefined;
+
+  constructor(options: WatchersOptions) {
+    this.#options = options;
+  }
+
+  look(): void {
+    const { world, random } = this.#options;
+    if (this.at === undefined) this.#begin();
+    else if (!this.#settled) {
+      if (random.chance(lookEveryMs / movesEveryMs)) this.#move();
+      else if (!this.#stuck && random.chance(stuckChance)) this.#stick();
+    }
+    world.scheduler.after(lookEveryMs, () => this.look());
+  }
+
+  /** Gives up a listing, whose duration on a lossy network has no useful bound. */
+  settle(): void {
+    this.#settled = true;
+    if (this.#listing === undefined) return;
+    this.#forget();
+    this.#leave();
+  }
+
+  #move(): void {
+    const { world, random } = this.#options;
+    this.#leave();
+    if (this.#listing !== undefined || !random.chance(listingShare)) return;
+    this.#forget();
+    const partitions = world.map.partitions.map(({ id }) => id);
+    this.#listing = new ListingJudge(world.watches, partitions, mayRot);
+  }
+
+  #begin(): void {
+    const { world, random, nodes } = this.#options;
+    const up = nodes.filter((node) => node.admin() !== undefined);
+    if (up.length === 0) return;
+    const node = random.pick(up);
+    const from = this.#cursor === undefined ? undefined : parseCursor(all, this.#cursor);
+    if (typeof from === 'string') throw new Error(`the cursor is ${from}`);
+    this.#stay += 1;
+    const stay = this.#stay;
+    this.at = node.nodeId;
+    world.trace.note(() => `a watcher goes to ${node.nodeId}`);
+    node.onEnd(() => {
+      if (this.#stay === stay) this.#leave();
+    });
+    const begin = (): WatchSink => this.#sink(stay);
+    const request = { target: all, from, begin, initial: this.#listing !== undefined };
+    const limits = { scanKeysMax: random.whole(pageKeysMin, pageKeysMax) };
+    node.watch(request, clientContext(beginsWithinMs), limits).then((outcome) => {
+      if (this.#stay !== stay) return;
+      if (outcome?.type === 'watching') this.#close = outcome.close;
+      else this.#refused(outcome);
+    }, world.violated);
+  }
+
+  #refused(outcome: WatchOutcome | Refusal | undefined): void {
+    if (outcome?.type === 'bad_cursor' || outcome?.type === 'refused')
+      this.#options.world.violated(new Error(`a watch was refused: ${outcome.detail}`));
+    // What lies between can't be told any more: it begins anew.
+    if (outcome?.type === 'too_old') this.#forget();
+    this.#leave();
+  }
+
+  #forget(): void {
+    this.#cursor = undefined;
+    this.told = undefined;
+    this.#listing = undefined;
+  }
+
+  #leave(): void {
+    this.#stay += 1;
+    this.at = undefined;
+    this.#options.world.scheduler.promisesMove();
+    this.#close();
+    this.#close = () => undefined;
+    this.#take();
+  }
+
+  #stick(): void {
+    const { world, random } = this.#options;
+    this.#stuck = true;
+    const stay = this.#stay;
+    world.scheduler.after(random.between(0, stuckMsMax), () => {
+      if (this.#stay === stay) this.#take();
+    });
+  }
+
+  #take(): void {
+    this.#stuck = false;
+    this.#untaken = 0;
+    this.#options.world.scheduler.promisesMove();
+    this.#unstick();
+    this.#unstick = () => undefined;
+  }
+
+  #sink(stay: number): WatchSink {
+    const { world } = this.#options;
+    const heard = (hear: () => void): void => {
+      if (this.#stay !== stay) return;
+      try {
+        hear();
+      } catch (violation) {
+        world.violated(violation);
+      }
+    };
+    return {
+      event: (change, partition, cursor) =>
+        heard(() => {
+          world.trace.text(change.type);
+          world.trace.mix(partition, change.revision);
+          (this.#listing ?? this.told)?.event(partition, change);
+          this.events += 1;
+          this.#cursor = cursor;
+          if (this.#stuck) this.#untaken += change.key.length + (change.type === 'put' ? change.value.length : 0);
+        }),
+      bookmark: (cursor) =>
+        heard(() => {
+          this.#cursor = cursor;
+          if (this.#listing !== undefined) return;
+          const positions = positionsOf(cursor);
+          this.told ??= new Told(world.watches, positions);
+          this.told.bookmark(positions);
+        }),
+      synced: (cursor) =>
+        heard(() => {
+          if (this.#listing === undefined) throw new Violation('watches', 'a watch without a listing is sent synced');
+          const positions = positionsOf(cursor);
+          this.#listing.synced(positions);
+          this.#listing = undefined;
+          this.listings += 1;
+          this.told = new Told(world.watches, positions);
+          this.#cursor = cursor;
+        }),
+      end: ({ type }) =>
+        heard(() => {
+          if (type === 'too_old') this.#forget();
+          this.#leave();
+        }),
+      queuedBytes: () => (this.#stay === stay ? this.#untaken : 0),
+      drained: () =>
+        this.#stay === stay && this.#stuck ? new Promise((resolve) => (this.#unstick = resolve)) : Promise.resolve(),
+    };
+  }
+}
+
+function positionsOf(cursor: string): Positions {
+  const parsed = parseCursor(all, cursor);
+  if (typeof parsed === 'string') throw new Error(`a cursor is ${parsed}`);
+  return parsed.positions;
+}

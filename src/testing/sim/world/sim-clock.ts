@@ -1,0 +1,53 @@
+import type { Clock } from '../../../base/clock.ts';
+import type { Scheduler } from './scheduler.ts';
+
+const worldBeganAt = Date.UTC(2026, 0, 1);
+/** Rounding can swallow a shorter delay, and a timer that is set again for the time left would then fire forever. */
+const delayMsMin = 1e-6;
+
+/** What a machine's clocks do, whoever runs on it. */
+export interface ClockSetting {
+  /** Monotonic seconds per true second. */
+  readonly rate: number;
+  /** By how much wall time is off. */
+  wallOffsetMs: number;
+}
+
+/** The clocks as one start of a node sees them: its timers end with it. */
+export class SimClock implements Clock {
+  readonly #scheduler: Scheduler;
+  readonly #setting: ClockSetting;
+  readonly #deliver: (event: () => void) => void;
+
+  /** `deliver` runs a timer that is due: see `SimNode`. */
+  constructor(scheduler: Scheduler, setting: ClockSetting, deliver: (event: () => void) => void) {
+    this.#scheduler = scheduler;
+    this.#setting = setting;
+    this.#deliver = deliver;
+  }
+
+  monotonicMs(): number {
+    return this.#scheduler.now() * this.#setting.rate;
+  }
+
+  wallMs(): number {
+    return worldBeganAt + this.monotonicMs() + this.#setting.wallOffsetMs;
+  }
+
+  after(delayMs: number, callback: () => void): () => void {
+    let cancelled = false;
+    const trueMs = delayMs > 0 ? Math.max(delayMsMin, delayMs / this.#setting.rate) : 0;
+    const cancel = this.#scheduler.after(trueMs, () =>
+      this.#deliver(() => {
+        if (cancelled) return;
+        // Somebody may wait for this timer by a promise.
+        this.#scheduler.promisesMove();
+        callback();
+      }),
+    );
+    return () => {
+      cancelled = true;
+      cancel();
+    };
+  }
+}

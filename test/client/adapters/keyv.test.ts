@@ -1,0 +1,147 @@
+/** `flotilla/keyv` on three node processes: Keyv's own suite, and the cases that it leaves out. */
+import keyvTestSuite, { keyvIteratorTests } from '@keyv/test-suite';
+import Keyv, { type KeyvStoreAdapter } from 'keyv';
+import * as vitest from 'vitest';
+import { KeyvFlotilla, type KeyvFlotillaOptions } from '../../../src/client/adapters/keyv.ts';
+import { connect, FlotillaError, type Store } from '../../../src/client/connect.ts';
+import { startCluster, type TestCluster } from '../../../src/testing/cluster.ts';
+
+const { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it } = vitest;
+
+let cluster: TestCluster;
+let client: Store;
+const stores: KeyvFlotilla[] = [];
+
+function newStore(options: KeyvFlotillaOptions = {}): KeyvFlotilla {
+  const urls = cluster.nodes.map(({ url }) => url);
+  const store = new KeyvFlotilla(urls, { timeoutMs: 30_000, ...options });
+  stores.push(store);
+  return store;
+}
+
+const newKeyv = (namespace: string, options = {}) =>
+  new Keyv(newStore(), { namespace, throwOnErrors: true, ...options });
+
+async function entriesOf(keyv: Keyv): Promise<unknown[]> {
+  const entries: unknown[] = [];
+  for await (const entry of keyv.iterator!(undefined)) entries.push(entry);
+  return entries;
+}
+
+beforeAll(async () => {
+  cluster = await startCluster({ nodes: 3, partitions: 3 });
+  client = connect(cluster.nodes[0]!.url, { timeoutMs: 30_000 });
+});
+// The suite does not await all its writes. Disconnecting does, so none reaches the next test.
+afterEach(() => Promise.all(stores.splice(0).map((store) => store.disconnect())));
+afterAll(async () => {
+  await client.close();
+  await cluster.close();
+});
+
+describe('@keyv/test-suite', () => {
+  beforeEach((context) => context.expect.hasAssertions());
+  describe('core', () => keyvTestSuite(vitest, Keyv, newStore));
+  describe('iterator', () => keyvIteratorTests(vitest, Keyv, newStore));
+
+  it('has run all its tests', ({ task, expect }) => {
+    const tests = task.suite!.tasks.flatMap((group) => (group.type === 'suite' ? group.tasks : []));
+    expect(tests.map(({ result }) => result?.state)).toEqual(Array(42).fill('pass'));
+  });
+});
+
+describe('namespaces', () => {
+  it.each([true, false])('do not overlap, whatever their names (useKeyPrefix: %s)', async (useKeyPrefix) => {
+    const names = ['', 'a', 'ab', 'a:b', 'a/', 'a%2F', '/', '{a}', '{', 'ä'];
+    const all = names.map((name) => newKeyv(name, { useKeyPrefix }));
+    const keys = ['', 'k', 'b:k', '/k'];
+    await Promise.all(all.flatMap((keyv, index) => keys.map((key) => keyv.set(key, index))));
+    for (const [index, keyv] of all.entries()) {
+      expect(await keyv.get(keys), names[index]).toEqual(keys.map(() => index));
+      expect(await entriesOf(keyv), names[index]).toHaveLength(keys.length);
+      await keyv.clear();
+      expect(await entriesOf(keyv), names[index]).toEqual([]);
+    }
+  });
+
+  it('keep the documented layout, in which a name is never a tag', async () => {
+    await newKeyv('{x}/%').set('k', 1);
+    expect((await client.get('keyv/%7Bx%7D%2F%25/{x}/%:k'))?.text()).toBe('{"value":1}');
+  });
+
+  it('stay apart when Keyv instances share a store', async () => {
+    const store: KeyvStoreAdapter = newStore();
+    const [first, second] = [new Keyv(store, { namespace: 'first' }), new Keyv(store, { namespace: 'second' })];
+    await first.set('a:k', 1);
+    await second.set('a:k', 2);
+    await second.clear();
+    expect([await newKeyv('first').get('a:k'), await second.get('a:k')]).toEqual([1, undefined]);
+  });
+
+  it('are an option of Keyv, not of the store', () => {
+    expect(() => newStore({ namespace: 'a' } as KeyvFlotillaOptions)).toThrow('Pass the namespace to Keyv');
+  });
+});
+
+it('lets the cluster expire a key, and accepts every TTL that Keyv does', async () => {
+  const keyv = newKeyv('ttl');
+  const ttls = { hour: 3_600_000.5, zero: 0, forever: Infinity, century: 3.2e12, past: -1, brief: 0.1 };
+  for (const [key, ttl] of Object.entries(ttls)) await keyv.set(key, key, ttl);
+  const expiries = async () => {
+    const found: Record<string, boolean> = {};
+    for await (const { key, expiresAt } of client.scan({ prefix: 'keyv/ttl/' })) {
+      found[String(key).replace('keyv/ttl/ttl:', '')] = expiresAt !== undefined;
+    }
+    return found;
+  };
+  await expect.poll(expiries, { timeout: 30_000 }).toEqual({ hour: true, zero: false, forever: false, century: false });
+  expect(await keyv.get(Object.keys(ttls))).toEqual(['hour', 'zero', 'forever', 'century', undefined, undefined]);
+});
+
+it('handles more keys than fit into one request', async () => {
+  const keyv = newKeyv('many');
+  const keys = Array.from({ length: 1100 }, (_, index) => String(index));
+  expect(await keyv.setMany(keys.map((key) => ({ key, value: key })))).toEqual(keys.map(() => true));
+  expect(await keyv.getMany(keys)).toEqual(keys);
+  expect(await keyv.deleteMany(keys.slice(0, 50))).toBe(true);
+  expect(await entriesOf(keyv)).toHaveLength(1050);
+  await keyv.clear();
+  expect(await entriesOf(keyv)).toEqual([]);
+});
+
+it('keeps the last entry of a key in setMany, and starts no more writes after a failure', async () => {
+  const keyv = newKeyv('slices');
+  expect(await keyv.setMany([1, 2, 3].map((value) => ({ key: 'k', value })))).toEqual([true, true, true]);
+  expect(await keyv.get('k')).toBe(3);
+  const rest = Array.from({ length: 300 }, (_, index) => ({ key: String(index), value: index }));
+  const failed = keyv.setMany([{ key: 'k'.repeat(1024), value: 0 }, ...rest]);
+  await expect(failed).rejects.toMatchObject({ code: 'invalid_key' });
+  expect(await keyv.get(['254', '255'])).toEqual([254, undefined]);
+  expect([await keyv.deleteMany(['k', 'k']), await keyv.deleteMany(['0', 'absent'])]).toEqual([true, false]);
+});
+
+it('rejects what it cannot store, and keeps the previous value', async () => {
+  const keyv = newKeyv('limits');
+  await keyv.set('k', 'kept');
+  await expect(keyv.set('k', 'x'.repeat(2 ** 20))).rejects.toMatchObject({ code: 'value_too_large' });
+  await expect(keyv.set('k'.repeat(1024), 'x')).rejects.toMatchObject({ code: 'invalid_key' });
+  await expect(newKeyv('limits', { serialize: undefined }).set('k', {})).rejects.toThrow('must be a string');
+  expect(await keyv.get('k')).toBe('kept');
+});
+
+it('passes its options to connect, and emits the error of a get that Keyv reports as a miss', async () => {
+  expect(() => newStore({ timeoutMs: 0 })).toThrow('timeoutMs');
+  const keyv = new Keyv(newStore({ clusterId: '0'.repeat(32), failFast: true }));
+  const errors: unknown[] = [];
+  keyv.on('error', (error) => errors.push(error));
+  expect(await keyv.get('k')).toBeUndefined();
+  expect(errors).toEqual([expect.any(FlotillaError)]);
+});
+
+it('finishes writes in flight before it disconnects', async () => {
+  const store = newStore();
+  const written = store.set('last', 'word');
+  await store.disconnect();
+  expect(await written).toBe(true);
+  await expect(store.get('last')).rejects.toMatchObject({ code: 'closed' });
+});

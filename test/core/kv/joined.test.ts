@@ -1,0 +1,31 @@
+/** Writes that share an entry do what they do alone. */
+import { expect, test } from 'vitest';
+import { decodeCommand, encodeCommand } from '../../../src/core/kv/command.ts';
+import { joinCommands, loneKey } from '../../../src/core/kv/joined.ts';
+import type { Command } from '../../../src/core/kv/commands/table.ts';
+import { del, get, named, put } from './partition.ts';
+
+test('only lone puts and deletes without an idempotency key have a lone key', () => {
+  expect(loneKey(encodeCommand(put('k/ü', 'v', { ttlMs: 5 })))).toBe(Buffer.from('k/ü').toString('latin1'));
+  expect(loneKey(encodeCommand(del('k')))).toBe('k');
+  expect(loneKey(encodeCommand(put('k', 'v'), named('name', 1)))).toBeUndefined();
+  const items = [{ operation: put('k', 'v'), dedup: undefined }];
+  const others: Command[] = [
+    { type: 'batch', items },
+    { type: 'transaction', compare: [], then: [get('k')], otherwise: [] },
+    { type: 'sweep', expire: [], forget: [] },
+  ];
+  for (const command of others) expect(loneKey(encodeCommand(command))).toBeUndefined();
+});
+
+test('what is joined is the very batch that one would have encoded of the same operations', () => {
+  const operations = [
+    put('a', 'one', { ttlMs: 60_000, conditions: { match: 'any', noneMatch: undefined } }),
+    del('b', { match: undefined, noneMatch: [{ incarnation: 4, revision: 9 }] }),
+    put('c', ''),
+  ];
+  const joined = joinCommands(operations.map((operation) => encodeCommand(operation)));
+  const items = operations.map((operation) => ({ operation, dedup: undefined }));
+  expect(joined.equals(encodeCommand({ type: 'batch', items }))).toBe(true);
+  expect(decodeCommand(joined).command).toEqual({ type: 'batch', items });
+});

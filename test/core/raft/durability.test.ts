@@ -1,0 +1,23 @@
+/** The newest hand-out is kept apart from those before it: a truncation has to reach them all. */
+import { expect, test } from 'vitest';
+import { Durability } from '../../../src/core/raft/durability.ts';
+import type { Message } from '../../../src/core/raft/types.ts';
+import { at, command, inTerm, replica } from './member.ts';
+
+test('hand-outs that a truncation overtook count up to it and release nothing; the one behind it does', () => {
+  const hardState = { currentTerm: inTerm(2), votedFor: replica(1) };
+  const durability = new Durability({ lastIndex: at(0), hardState });
+  const handOut = (index: number, term: number) => {
+    durability.hold({ type: 'AppendEntriesResponse', index } as Message);
+    return durability.handOut([command({ index, term })], hardState);
+  };
+  const overtaken = [handOut(1, 1), handOut(2, 1), handOut(3, 1)];
+  durability.truncated(at(2));
+  const replacing = handOut(2, 2);
+  for (const persist of overtaken) {
+    expect([durability.completed(persist, inTerm(2)), durability.durableIndex]).toEqual([[], 1]);
+  }
+  expect([durability.completed(replacing, inTerm(2)), durability.durableIndex]).toMatchObject([[{ index: 2 }], 2]);
+  const neverHandedOut = { ...replacing, sequence: 5 };
+  expect(() => durability.completed(neverHandedOut, inTerm(2))).toThrow('completion 5 out of order');
+});

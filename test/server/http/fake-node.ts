@@ -1,0 +1,286 @@
+/**
+ * A node with one partition in plain maps, below the real `KvService`. It shows what the service and the HTTP server make
+ * of an outcome: `answerNext` replaces the store's own.
+ */
+import type {
+  ChangeOptions,
+  ClusterChange,
+  ClusterChangeOutcome,
+  OperationsOutcome,
+  PlanSummary,
+} from '../../../src/cluster/admin/change-types.ts';
+import type {
+  ClusterStatus,
+  KeyLocation,
+  PartitionStatus,
+  Readiness,
+} from '../../../src/cluster/admin/status-types.ts';
+import type { TransferOutcome } from '../../../src/cluster/admin/transfer-types.ts';
+import type { Asker, KvOutcome, KvRequest, Origin, RequestOptions } from '../../../src/cluster/routing/requests.ts';
+import type { AdminBackend } from '../../../src/server/service/admin-backend.ts';
+import type { KvBackend, ServicePorts } from '../../../src/server/service/backend.ts';
+import { KvService } from '../../../src/server/service/kv-service.ts';
+import { allowAll } from '../../../src/server/service/access.ts';
+import type { Config } from '../../../src/config/config.ts';
+import { systemClock } from '../../../src/server/node/clock.ts';
+import { asBuffer } from '../../../src/base/bytes.ts';
+import type { WatchCall, WatchOutcome } from '../../../src/server/service/watch/hub.ts';
+import type { WatchSink } from '../../../src/server/service/watch/watcher.ts';
+import { decodeCommand } from '../../../src/core/kv/command.ts';
+import type { CommandResult, KeyRange, RangePage } from '../../../src/core/kv/types.ts';
+import type { NodeId, PartitionId } from '../../../src/core/ports/ids.ts';
+import type { Term } from '../../../src/core/raft/types.ts';
+import { Partition } from '../../core/kv/partition.ts';
+import { supportedLevel } from '../../../src/base/feature-levels.ts';
+import { upgradeStatus } from '../../../src/cluster/features/upgrade-status.ts';
+import { silentLogger, type Logger } from '../../../src/base/logger.ts';
+import { AuditLog } from '../../../src/server/service/auth/audit-log.ts';
+import { createServices, type Services } from '../../../src/server/service/services.ts';
+import { FakeBackups } from './fake-backups.ts';
+import { noRestores } from './fake-restores.ts';
+import { FakePolicy } from './fake-policy.ts';
+
+export interface SeenRequest {
+  readonly request: KvRequest;
+  readonly options: RequestOptions;
+  readonly at: number;
+}
+
+export interface SeenTransfer {
+  readonly partition: number;
+  readonly to: string;
+  readonly timeoutMs: number;
+}
+
+export interface SeenChange {
+  readonly change: ClusterChange;
+  readonly dryRun: boolean;
+  readonly timeoutMs: number;
+}
+
+const levels = { supported: supportedLevel, promised: supportedLevel, active: supportedLevel };
+const finalized = upgradeStatus(levels, new Map([['n1' as NodeId, levels]]));
+
+type Answer = (request: KvRequest, store: () => KvOutcome) => KvOutcome | Promise<KvOutcome>;
+
+export class FakeNode implements KvBackend, AdminBackend {
+  readonly nodeId = 'n1' as NodeId;
+  readonly auth = new FakePolicy(() => this.wallMs());
+  readonly backups = new FakeBackups();
+  readonly seen: SeenRequest[] = [];
+  readonly seenTransfers: SeenTransfer[] = [];
+  readonly seenChanges: SeenChange[] = [];
+  /** How long each question for operations might have taken, ms. */
+  readonly seenOperations: number[] = [];
+  /** What comes of changes of the cluster, and what is told of moves. */
+  changeOutcome: () => ClusterChangeOutcome | Promise<ClusterChangeOutcome> = () => accepted;
+  operationsOutcome: () => OperationsOutcome | Promise<OperationsOutcome> = () => ({
+    type: 'operations',
+    operations: [],
+  });
+  activeLevel: () => number = () => supportedLevel;
+  stats: AdminBackend['stats'] = () => Promise.resolve([{ id: this.nodeId, reachable: true, figures: undefined }]);
+  events: AdminBackend['events'] = () => Promise.resolve([]);
+  certificates: AdminBackend['certificates'] = () => Promise.resolve({ nodes: [], revoked: [] });
+  upgradeStatus: AdminBackend['upgradeStatus'] = () => Promise.resolve(finalized);
+  finalizeUpgrade: AdminBackend['finalizeUpgrade'] = () => Promise.resolve({ type: 'finalized', status: finalized });
+  clusterId: () => string | undefined = () => 'c'.repeat(32);
+  readiness: () => Readiness = () => ({ ready: true, reasons: [] });
+  readonly #partition = new Partition();
+  readonly #answers: Answer[] = [];
+  readonly #transferAnswers: (() => TransferOutcome | Promise<TransferOutcome>)[] = [];
+  #leader: NodeId = this.nodeId;
+  #term: Term = oneTerm;
+
+  /** Builds a service on this node and its clock. */
+  service(config: Pick<Config, 'limits' | 'transport'>, authorize = allowAll.authorize): KvService {
+    return new KvService(this.#ports(config), { ...allowAll, authorize });
+  }
+
+  /** Builds all services, which authorize by `auth`. */
+  services(config: Pick<Config, 'limits' | 'transport' | 'auth' | 'backup'>, logger: Logger = silentLogger): Services {
+    const kv = this.#ports(config);
+    const audit = new AuditLog({ logger, clock: kv.clock, linesMax: config.auth.auditLinesMax });
+    const backup = { backend: this.backups, limits: config.backup };
+    return createServices({ kv, admin: this, auth: this.auth, backup, restore: noRestores, policy: this.auth, audit });
+  }
+
+  #ports({ limits, transport }: Pick<Config, 'limits' | 'transport'>): ServicePorts {
+    const clock = { ...systemClock, monotonicMs: () => this.nowMs(), wallMs: () => this.wallMs() };
+    return { backend: this, clock, limits, frameBytesMax: transport.frameBytesMax };
+  }
+
+  /** Requests to come are answered so, in turn, before the store answers by itself again. */
+  answerNext(answer: Answer): void {
+    this.#answers.push(answer);
+  }
+
+  answerNextTransfer(answer: () => TransferOutcome | Promise<TransferOutcome>): void {
+    this.#transferAnswers.push(answer);
+  }
+
+  nowMs(): number {
+    return performance.now();
+  }
+
+  /** Stands still. */
+  wallMs(): number {
+    return Date.UTC(2026, 0, 1);
+  }
+
+  async execute(request: KvRequest, options: RequestOptions): Promise<KvOutcome> {
+    this.seen.push({ request, options, at: this.nowMs() });
+    const answer = this.#answers.shift();
+    const store = (): KvOutcome => this.#apply(request);
+    return answer === undefined ? store() : answer(request, store);
+  }
+
+  perform(request: KvRequest, options: RequestOptions, { answer, fail }: Asker): void {
+    this.execute(request, options).then(answer, fail);
+  }
+
+  /** What comes of a write whatever it says. */
+  refusal: KvBackend['refusal'] = () => undefined;
+
+  appliedRead: KvBackend['appliedRead'] = () => undefined;
+
+  /** What comes of watches. */
+  watchOutcome: (call: WatchCall) => WatchOutcome = (call) => {
+    this.watches.push({ call, sink: call.begin() });
+    return { type: 'watching', close: () => (this.watchesClosed += 1) };
+  };
+  readonly watches: { readonly call: WatchCall; readonly sink: WatchSink }[] = [];
+  watchesClosed = 0;
+
+  watch(call: WatchCall): Promise<WatchOutcome> {
+    return Promise.resolve(this.watchOutcome(call));
+  }
+
+  endWatches(): void {
+    for (const { sink } of this.watches) sink.end({ type: 'shutting_down' });
+  }
+
+  /** Where keys lie, as far as the front asks. */
+  placement: (key: Buffer) => number = () => onePartition;
+
+  partitionOf(key: Uint8Array): PartitionId {
+    return this.placement(asBuffer(key)) as PartitionId;
+  }
+
+  locate(key: Uint8Array): KeyLocation {
+    const partition = this.partitionOf(key);
+    return { hash: 0x1234_5678, partition, leader: this.#leader, replicas: nodeIds };
+  }
+
+  partitions(): readonly PartitionId[] {
+    return [onePartition];
+  }
+
+  clusterStatus(): Promise<ClusterStatus> {
+    const nodes = nodeIds.map((nodeId) => {
+      const node = { nodeId, http: 'http://127.0.0.1:1', peer: '127.0.0.1:2', labels: { zone: 'a' } };
+      return { ...node, state: 'up', leads: nodeId === this.#leader ? 1 : 0, replicas: 1 } as const;
+    });
+    return Promise.resolve({
+      clusterId: this.clusterId() ?? '',
+      name: 'test',
+      epoch: 1,
+      partitions: 1,
+      replication: { target: 3, achieved: 3, pending: 0 },
+      nodes,
+    });
+  }
+
+  partitionStatus(): Promise<readonly PartitionStatus[]> {
+    const replicas = nodeIds.map((nodeId) => {
+      const role = nodeId === this.#leader ? 'leader' : 'follower';
+      return { nodeId, role, matchIndex: this.#partition.state.appliedIndex, lag: 0, state: 'ok' } as const;
+    });
+    const status: PartitionStatus = {
+      id: onePartition,
+      range: [0, 0xffff_ffff],
+      epoch: 1,
+      incarnation: 1,
+      leader: this.#leader,
+      term: this.#term,
+      commitIndex: this.#partition.state.appliedIndex,
+      appliedIndex: this.#partition.state.appliedIndex,
+      replicas,
+      keys: this.#partition.records.size,
+    };
+    return Promise.resolve([status]);
+  }
+
+  async transferLeadership(partition: PartitionId, to: NodeId, deadlineAt: number): Promise<TransferOutcome> {
+    this.seenTransfers.push({ partition, to, timeoutMs: deadlineAt - this.nowMs() });
+    const answer = this.#transferAnswers.shift();
+    if (answer !== undefined) return answer();
+    if (partition !== onePartition) return { type: 'not_found', detail: 'no such partition' };
+    if (!nodeIds.includes(to)) return { type: 'not_found', detail: 'no such node' };
+    if (to !== this.#leader) this.#term = (this.#term + 1) as Term;
+    this.#leader = to;
+    return { type: 'done', partition, leader: to, term: this.#term };
+  }
+
+  async changeCluster(change: ClusterChange, { dryRun, deadlineAt }: ChangeOptions): Promise<ClusterChangeOutcome> {
+    this.seenChanges.push({ change, dryRun, timeoutMs: deadlineAt - this.nowMs() });
+    return this.changeOutcome();
+  }
+
+  async operations(deadlineAt: number): Promise<OperationsOutcome> {
+    this.seenOperations.push(deadlineAt - this.nowMs());
+    return this.operationsOutcome();
+  }
+
+  async metadataStatus(): Promise<PartitionStatus> {
+    const [status] = await this.partitionStatus();
+    if (status === undefined) throw new Error('there is one partition');
+    const { keys: _keys, ...others } = status;
+    return { ...others, id: 0 as PartitionId, term: 3 };
+  }
+
+  #page({ from, to, reverse, limit, keysOnly }: KeyRange): RangePage {
+    const within = [...this.#partition.records]
+      .map(([name, record]) => ({ key: Buffer.from(name, 'latin1'), record }))
+      .filter(({ key }) => Buffer.compare(key, from) >= 0 && (to === undefined || Buffer.compare(key, to) < 0))
+      .sort((one, other) => Buffer.compare(one.key, other.key));
+    if (reverse) within.reverse();
+    const values = within
+      .slice(0, limit)
+      .map(({ key, record }) => ({ key, record: keysOnly ? { ...record, value: Buffer.alloc(0) } : record }));
+    return { values, moreAfter: within.length > limit ? values.at(-1)?.key : undefined };
+  }
+
+  #apply(request: KvRequest): KvOutcome {
+    const logTime = this.wallMs();
+    if (request.type === 'read') {
+      const name = Buffer.from(request.key).toString('latin1');
+      return { type: 'value', origin: localOrigin, record: this.#partition.records.get(name), logTime };
+    }
+    if (request.type === 'stale') {
+      const record = this.#partition.records.get(Buffer.from(request.key).toString('latin1'));
+      return { type: 'stale_value', origin: otherOrigin, record, logTime, stalenessMs: 120, estimated: false };
+    }
+    if (request.type === 'range') {
+      return { type: 'values', origin: localOrigin, page: this.#page(request.range), logTime };
+    }
+    if (request.type === 'point') return { type: 'point', origin: localOrigin, point: { incarnation: 1, index: 1 } };
+    if (request.type === 'leases') {
+      const result: Extract<CommandResult, { type: 'keys' | 'leases' }> =
+        request.query.type === 'keys' ? { type: 'keys', keys: [], more: false } : { type: 'leases', records: [] };
+      return { type: 'done', origin: localOrigin, result, logTime, replayed: false };
+    }
+    const { command, dedup } = decodeCommand(request.body);
+    const { result, replayed } = this.#partition.apply(command, dedup === undefined ? { logTime } : { logTime, dedup });
+    if (result.type === 'wrong_epoch') throw new Error('there is one epoch');
+    return { type: 'done', origin: localOrigin, result, logTime, replayed };
+  }
+}
+
+const nodeIds = ['n1', 'n2'] as NodeId[];
+const emptyPlan: PlanSummary = { moves: [], replicas: 0, bytes: 0, fraction: 0, ideal: 0, risks: [] };
+const accepted: ClusterChangeOutcome = { type: 'accepted', plan: emptyPlan };
+export const onePartition = 1 as PartitionId;
+export const oneTerm = 7 as Term;
+export const localOrigin: Origin = { partition: onePartition, term: oneTerm, nodeId: 'n1' as NodeId };
+export const otherOrigin: Origin = { partition: onePartition, term: oneTerm, nodeId: 'n2' as NodeId };

@@ -1,0 +1,55 @@
+/** A policy in memory, changed by the real rules, in place of the metadata group. It requires no tokens by default. */
+import type { MemberReports } from '../../../src/cluster/auth/members.ts';
+import { changePolicy } from '../../../src/cluster/auth/policy-changes.ts';
+import type { ChangeAnswer, ChangeRequest } from '../../../src/cluster/auth/policy-leader.ts';
+import { emptyPolicy, type Policy } from '../../../src/cluster/auth/policy.ts';
+import { authLimits } from '../../../src/api/limits.ts';
+import { supportedLevel } from '../../../src/base/feature-levels.ts';
+import type { NodeId } from '../../../src/core/ports/ids.ts';
+import type { AuthBackend } from '../../../src/server/service/auth/auth-service.ts';
+
+export class FakePolicy implements AuthBackend {
+  required = false;
+  policy: Policy = emptyPolicy;
+  readonly #wallMs: () => number;
+  #notify: () => void = () => undefined;
+
+  constructor(wallMs: () => number) {
+    this.#wallMs = wallMs;
+  }
+
+  current(): Policy {
+    return this.policy;
+  }
+
+  follow(): void {
+    // The copy is always current.
+  }
+
+  onChange(notify: () => void): void {
+    this.#notify = notify;
+  }
+
+  featureRefusal(): undefined {
+    return undefined;
+  }
+
+  readPolicy(): Promise<Policy> {
+    return Promise.resolve(this.policy);
+  }
+
+  changePolicy({ change, by }: ChangeRequest): Promise<ChangeAnswer> {
+    const context = { by, wallMs: this.#wallMs(), bytesMax: authLimits.policyBytesMax, level: supportedLevel };
+    const changed = changePolicy(this.policy, change, context);
+    if (changed.type === 'refused') return Promise.resolve({ ...changed });
+    this.policy = change.type === 'enable' ? { ...changed.policy, state: 'enabled' } : changed.policy;
+    this.required ||= change.type === 'enable';
+    this.#notify();
+    return Promise.resolve({ type: 'changed', created: changed.created });
+  }
+
+  syncMembers(): Promise<MemberReports> {
+    const { required } = this;
+    return Promise.resolve(new Map([['n1' as NodeId, { required, promised: required, plaintext: [] }]]));
+  }
+}

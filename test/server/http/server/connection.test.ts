@@ -1,0 +1,41 @@
+/** Whether a client still takes what waits for it: asked with times of the test's own, of a real socket. */
+import { once } from 'node:events';
+import { connect, createServer, type AddressInfo, type Socket } from 'node:net';
+import { expect, it, vi } from 'vitest';
+import { Connection } from '../../../../src/server/http/server/connection.ts';
+
+/** More than sockets hold. */
+const answerBytes = 32 * 1024 * 1024;
+
+it('a reader has stalled when it takes nothing, and not when it takes one large answer bit by bit', async () => {
+  const server = createServer().listen(0, '127.0.0.1');
+  await once(server, 'listening');
+  const accepted = once(server, 'connection') as Promise<[Socket]>;
+  const reader = connect((server.address() as AddressInfo).port, '127.0.0.1').pause();
+  const [socket] = await accepted;
+  const connection = new Connection(socket, () => undefined);
+  let now = 0;
+  const aSecondLater = (): number => connection.stalledMs((now += 1000));
+  expect([aSecondLater(), aSecondLater()]).toEqual([0, 0]);
+
+  socket.write(Buffer.alloc(answerBytes));
+  expect(aSecondLater()).toBe(0);
+  // The system goes on taking for a moment.
+  await vi.waitFor(() => expect(aSecondLater()).toBe(3000));
+
+  let bytes = 0;
+  reader.on('data', (chunk: Buffer) => {
+    bytes += chunk.length;
+    if (bytes > answerBytes / 2) reader.pause();
+  });
+  reader.resume();
+  await vi.waitFor(() => expect(aSecondLater()).toBe(0));
+  expect(socket.writableLength).toBe(answerBytes);
+
+  reader.removeAllListeners('data').resume();
+  await vi.waitFor(() => expect(socket.writableLength).toBe(0));
+  expect(aSecondLater()).toBe(0);
+  reader.destroy();
+  socket.destroy();
+  server.close();
+});

@@ -1,0 +1,78 @@
+/** Pages from other origins cannot change state through any route. */
+import fc from 'fast-check';
+import { afterAll, beforeAll, describe, expect, it } from 'vitest';
+import { routes } from '../../../../src/server/http/application.ts';
+import { isCrossSite } from '../../../../src/server/http/server/cross-site.ts';
+import { expectProblem } from '../expect-answer.ts';
+import { send } from '../http-client.ts';
+import { startFront, type Front } from '../start-front.ts';
+
+const setByGet = { method: 'GET', path: '/set?key=k&value=v' };
+const put = { method: 'PUT', path: '/v1/kv/k' };
+const changes = [...routes, ...['/v1/kv/k', '/v1/kv64/YQ'].map((path) => ({ path, methods: ['PUT', 'DELETE'] }))]
+  .flatMap(({ path, methods }) => methods.map((method) => ({ method, path: path.replace('{id}', '1') })))
+  .filter(({ method }) => method !== 'GET' && method !== 'HEAD')
+  .concat(setByGet, { method: 'GET', path: '/set/?key=k&value=v' });
+
+describe.each([true, false])('fast path: %s', (fastPath) => {
+  let front: Front;
+  beforeAll(async () => {
+    front = await startFront({ limits: { fastPath } });
+  });
+  afterAll(() => front.close());
+  const ask = (call: typeof put, headers: Record<string, string>) =>
+    send(front.baseUrl, { ...call, headers: { Host: 'db.test:8000', Connection: 'keep-alive', ...headers } });
+
+  it.each<Record<string, string>>([
+    { Origin: 'http://other.test' },
+    { Origin: 'null' },
+    { Origin: 'http://db.test:3000', 'Sec-Fetch-Site': 'same-site' },
+    { Origin: 'http://other.test', Referer: 'http://db.test:8000/' },
+    { Origin: 'http://other.test', 'X-Forwarded-Host': 'proxy.test' },
+    { Referer: 'http://other.test/db.test:8000' },
+  ])('refuses every change with %j, and no read', async (headers) => {
+    const before = front.node.seen.length;
+    for (const call of changes) expectProblem(await ask(call, headers), 'cross_site_refused');
+    expect(front.node.seen).toHaveLength(before);
+    expectProblem(await ask({ method: 'GET', path: '/v1/kv/set' }, headers), 'key_not_found');
+  });
+
+  it('refuses an image without a referrer', async () => {
+    expectProblem(await ask(setByGet, { Accept: 'image/avif,image/webp,*/*' }), 'cross_site_refused');
+  });
+
+  it.each<Record<string, string>>([
+    { Accept: '*/*' },
+    { Accept: 'text/html,image/avif,*/*' },
+    { Origin: 'http://db.test:8000' },
+    { Referer: 'http://db.test:8000/docs' },
+    { Origin: 'https://db.test', Host: 'DB.test:443' },
+    { Origin: 'http://[::1]:8000', Host: '[::1]:8000' },
+    { Origin: 'https://proxy.test', 'Sec-Fetch-Site': 'same-origin' },
+    { Origin: 'http://proxy.test', 'X-Forwarded-Host': 'proxy.test, inner.test' },
+    { Origin: 'http://proxy.test:81', Forwarded: 'for=unknown;host="proxy.test:81"' },
+    { Origin: 'http://proxy.test', 'Flotilla-Route': 'forward' },
+  ])('accepts %j', async (headers) => {
+    for (const call of [put, setByGet]) expect((await ask(call, headers)).status).toBeLessThan(300);
+  });
+
+  it('grants no CORS preflight', async () => {
+    for (const { method, path } of changes) {
+      const preflight = { Origin: 'http://other.test', 'Access-Control-Request-Method': method };
+      const { headers } = await ask({ method: 'OPTIONS', path }, preflight);
+      expect(headers['access-control-allow-origin']).toBeUndefined();
+    }
+  });
+});
+
+it('treats any other Origin as foreign', () => {
+  const refused = fc.property(fc.oneof(fc.string(), fc.webUrl()), fc.string(), (origin, forwarded) =>
+    isCrossSite({
+      method: 'POST',
+      httpVersion: '1.1',
+      complete: true,
+      headers: { host: 'db.test', origin, forwarded },
+    }),
+  );
+  fc.assert(refused, { seed: 1 });
+});

@@ -1,0 +1,205 @@
+import { beforeEach, describe, expect, test } from 'vitest';
+import { StalledWrites } from '../../../../src/server/node/admission/stalled-writes.ts';
+import { WriteAdmission } from '../../../../src/server/node/admission/write-admission.ts';
+
+const limits = { writeWaitMs: 120, writesUnderWayMin: 20, stallWaitMs: 1000, stalledBytesMax: 1 << 20 };
+const deadlineMs = 5000;
+const slot = 128;
+/** As whoever is refused by the disk's pace is told. */
+const refusal = /^128 writes are waiting for this node's disk, which takes [\d.]+ ms per write$/;
+
+let at: number;
+let admission: WriteAdmission;
+let stalled: StalledWrites;
+/** What became of each write that came: nothing yet, `started`, or why it was refused. */
+let fates: (string | undefined)[];
+
+beforeEach(() => {
+  at = 0;
+  fates = [];
+  admission = new WriteAdmission({ limits, now: () => at });
+  stalled = new StalledWrites({ admission, limits, now: () => at });
+});
+
+describe('while the disk stands still', () => {
+  test('writes wait for it, and are taken on in their order once it goes on', () => {
+    take(slot);
+    const durable = stall(300);
+    come(300);
+    expect(stalled.size).toBe(300);
+    turn();
+    expect(fates).toEqual(Array(300).fill(undefined));
+    durable();
+    answer(slot);
+    turn();
+    expect(fates).toEqual([...Array<string>(slot).fill('started'), ...Array<undefined>(300 - slot).fill(undefined)]);
+    answer(100);
+    turn();
+    expect(startedCount()).toBe(slot + 100);
+    // Nobody overtakes.
+    come(1);
+    answer(slot);
+    turn();
+    expect(new Set(fates)).toEqual(new Set(['started']));
+    expect(stalled.size).toBe(0);
+  });
+
+  test('no more are under way than one long flush leaves room for', () => {
+    take(slot);
+    stall(300)();
+    // It is over, and nobody waited.
+    expect(stalled.isOpen).toBe(false);
+    stall(300);
+    come(1000);
+    for (let batch = 0; batch < 5; batch += 1) turn();
+    expect(admission.underWay).toBe(slot);
+  });
+
+  test('nobody waits for longer than `stallWaitMs`, nor who would not wait so long', () => {
+    take(slot);
+    stall(100);
+    come(1);
+    come(1, { timeoutMs: limits.stallWaitMs });
+    at += 500;
+    come(1);
+    at += 499;
+    turn();
+    expect(fates).toEqual([undefined, expect.stringMatching(refusal), undefined]);
+    at += 1;
+    turn();
+    expect(fates).toEqual([expect.stringMatching(refusal), expect.stringMatching(refusal), undefined]);
+  });
+
+  test('who waited in vain is told of the stall, also when it has just ended', () => {
+    take(slot);
+    const durable = stall(300);
+    come(1);
+    at += limits.stallWaitMs;
+    durable();
+    turn();
+    expect(fates).toEqual(["128 writes are waiting for this node's disk, which stalled"]);
+  });
+
+  test('who would not wait out a stall may join a line that is moving', () => {
+    take(slot);
+    const durable = stall(300);
+    come(300);
+    durable();
+    answer(1);
+    turn();
+    come(1, { timeoutMs: 100 });
+    expect(fates.at(-1)).toBeUndefined();
+    for (let batch = 0; batch < 3; batch += 1) {
+      answer(admission.underWay);
+      turn();
+    }
+    expect(new Set(fates)).toEqual(new Set(['started']));
+  });
+
+  test('those who wait take no more than `stalledBytesMax`', () => {
+    take(slot);
+    const durable = stall(100);
+    come(1, { bytes: limits.stalledBytesMax });
+    expect(stalled.isOpen).toBe(false);
+    come(1);
+    expect(fates).toEqual([undefined, expect.stringMatching(refusal)]);
+    durable();
+    answer(slot);
+    turn();
+    stall(100);
+    take(slot - 1);
+    expect(stalled.isOpen).toBe(true);
+  });
+
+  test('whoever waits hears that the node stops', () => {
+    take(slot);
+    stall(100);
+    come(2);
+    stalled.stop();
+    expect(fates).toEqual(Array(2).fill('the node stopped before the write started'));
+  });
+});
+
+describe('a disk that is slow', () => {
+  test('has nobody wait', () => {
+    take(slot);
+    for (let batch = 0; batch < 9; batch += 1) flush(100);
+    stall(100);
+    expect(stalled.isOpen).toBe(false);
+    come(1);
+    expect(fates).toEqual([expect.stringMatching(refusal)]);
+  });
+
+  test('that turns out to be so while writes wait has room for some of them; the last are refused', () => {
+    take(slot);
+    const durable = stall(100);
+    come(500);
+    durable();
+    answer(slot);
+    // 128 writes in 100 ms each time: 153 in the 120 that one may wait.
+    for (let batch = 0; batch < 2; batch += 1) {
+      turn();
+      flush(100);
+    }
+    turn();
+    const refused = fates.filter((fate) =>
+      fate?.includes("writes are waiting for this node's disk, which takes 0.78 ms"),
+    );
+    expect(admission.underWay + stalled.size).toBe(153);
+    expect(refused.length).toBeGreaterThan(0);
+    expect(fates.slice(-refused.length)).toEqual(refused);
+    expect(startedCount() + stalled.size + refused.length).toBe(500);
+  });
+});
+
+function come(writes: number, { bytes = 256, timeoutMs = deadlineMs } = {}): void {
+  for (let write = 0; write < writes; write += 1) {
+    const number = fates.push(undefined) - 1;
+    const settle = (fate: string) => (): void => {
+      expect(fates[number]).toBeUndefined();
+      fates[number] = fate;
+    };
+    stalled.add({
+      bytes,
+      deadlineAt: at + timeoutMs,
+      start: settle('started'),
+      refuse: (reason) => settle(reason)(),
+    });
+  }
+}
+
+function startedCount(): number {
+  return fates.filter((fate) => fate === 'started').length;
+}
+
+function take(writes: number): void {
+  for (let write = 0; write < writes; write += 1) expect(admission.begin()).toBeUndefined();
+}
+
+function answer(writes: number): void {
+  for (let write = 0; write < writes; write += 1) admission.end();
+}
+
+function turn(): void {
+  admission.turn();
+  admission.turn();
+  stalled.turn();
+}
+
+/** A flush is under way for `ms`. Returns what ends it. */
+function stall(ms: number): () => void {
+  admission.turn();
+  const durable = admission.flushBegun();
+  at += ms;
+  admission.turn();
+  admission.turn();
+  return durable;
+}
+
+/** All that is under way is durable after `ms`, and answered. */
+function flush(ms: number): void {
+  const writes = admission.underWay;
+  stall(ms)();
+  answer(writes);
+  take(Math.max(0, writes - stalled.size));
+}

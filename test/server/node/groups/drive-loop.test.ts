@@ -1,0 +1,29 @@
+import { expect, test } from 'vitest';
+import { DriveLoop } from '../../../../src/server/node/groups/drive-loop.ts';
+
+/** A loop whose turn begins with a failure. What it did, in order. */
+function turnThatFails({ contain }: { readonly contain: boolean }): readonly string[] {
+  const did: string[] = [];
+  const turns: (() => void)[] = [];
+  const loop = new DriveLoop({
+    transport: { flush: () => did.push('sent') },
+    storage: { flush: () => did.push('written') },
+    schedule: (turn) => turns.push(turn),
+    onTurn: () => {
+      throw new Error('damaged');
+    },
+    contain: () => contain,
+    onFailure: (error) => did.push(`failed: ${(error as Error).message}`),
+  });
+  loop.wake({ isWaiting: false, drive: () => did.push('driven') });
+  for (const turn of turns) turn();
+  return did;
+}
+
+test('what fails as a turn begins, and is seen to, costs no other its turn', () => {
+  expect(turnThatFails({ contain: true })).toEqual(['driven', 'sent', 'written']);
+});
+
+test('otherwise the node fails, and nothing of that turn leaves it', () => {
+  expect(turnThatFails({ contain: false })).toEqual(['failed: damaged']);
+});

@@ -1,0 +1,18 @@
+/** The identity and configuration of n1, one of three initial members. */
+import { canonicalFounding } from '../../../../src/cluster/bootstrap/founding.ts';
+import type { NodeId } from '../../../../src/core/ports/ids.ts';
+import { newIdentity, SimIdentity } from '../../../../src/testing/sim/world/disk-identity.ts';
+import { bootstrap } from '../../../cluster/bootstrap/founders.ts';
+
+export const n1 = 'n1' as NodeId;
+export const founders = bootstrap(3);
+export const config = { nodeId: 'n1', bootstrap: founders, join: undefined };
+
+export function identityOf(replicationFactor = 3): SimIdentity {
+  const founding = canonicalFounding({ ...founders, replicationFactor });
+  return new SimIdentity({
+    self: { nodeId: n1, clusterName: 'demo', nonce: 'mine' },
+    stored: { ...newIdentity, formation: { phase: 'formed', clusterId: 'c'.repeat(32), founding } },
+    save: () => undefined,
+  });
+}

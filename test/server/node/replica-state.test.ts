@@ -1,0 +1,41 @@
+/** What a node says of its replica while that is being filled. */
+import { expect, test } from 'vitest';
+import { Random } from '../../../src/testing/sim/random.ts';
+import { Clients } from './clients.ts';
+import { Nodes, p1 } from './world.ts';
+
+/** The log does not reach back far, and the state takes seconds to be sent. */
+const settings = {
+  raft: { logKeepEntries: 4, logKeepBytes: 1024, compactEntriesMin: 4 },
+  snapshots: { chunkBytes: 1024 },
+  placement: { moveBytesPerSecondMax: 4096 },
+};
+
+test('a replica is in the state `snapshot` while it is sent one, and `ok` once it has it', async () => {
+  const nodes = await Nodes.start({ names: ['n1', 'n2', 'n3'], replicationFactor: 3, settings });
+  await nodes.lead('n1');
+  nodes.node('n3').kill();
+  await new Clients(nodes, new Random(1, 'clients')).write(40);
+  await nodes.run(3000);
+  const leaderSends = (): boolean | undefined =>
+    nodes
+      .node('n1')
+      .replica(p1)
+      ?.status()
+      .progress.some(({ state }) => state === 'snapshot');
+  const states = async (): Promise<Record<string, string>> => {
+    const admin = nodes.node('n2').admin();
+    if (admin === undefined) throw new Error('n2 is down');
+    nodes.world.scheduler.promisesMove();
+    const [partition] = (await nodes.done(admin.partitionStatus())).outcome;
+    return Object.fromEntries(partition?.replicas.map(({ nodeId, state }) => [nodeId, state]) ?? []);
+  };
+
+  nodes.node('n3').start();
+  await nodes.until(() => nodes.node('n3').state() === 'up' && leaderSends() === true);
+  await nodes.run(700);
+  expect(await states()).toEqual({ n1: 'ok', n2: 'ok', n3: 'snapshot' });
+
+  await nodes.until(() => leaderSends() === false);
+  expect(await states()).toEqual({ n1: 'ok', n2: 'ok', n3: 'ok' });
+});

@@ -1,0 +1,77 @@
+/** One step of a listing, with a log that changes between the read of the page and the leader's position. */
+import { expect, test } from 'vitest';
+import type { KvOutcome } from '../../../../src/cluster/routing/requests.ts';
+import { defaults } from '../../../../src/config/config.ts';
+import type { Change } from '../../../../src/core/kv/changes.ts';
+import type { PartitionId } from '../../../../src/core/ports/ids.ts';
+import { MemoryBudget } from '../../../../src/server/service/memory-budget.ts';
+import { WatchBuffers } from '../../../../src/server/service/watch/buffers.ts';
+import { CatchUpReads } from '../../../../src/server/service/watch/catch-up-reads.ts';
+import type { Polled } from '../../../../src/server/service/watch/change-source.ts';
+import { ListingPage } from '../../../../src/server/service/watch/listing-page.ts';
+import { Listing } from '../../../../src/server/service/watch/listing.ts';
+import { Watcher, type WatchSink } from '../../../../src/server/service/watch/watcher.ts';
+import { VirtualClock } from '../../../cluster/virtual-clock.ts';
+
+const partition = 1 as PartitionId;
+
+function put(key: string, revision: number, bytes = 1): Change {
+  return { type: 'put', key: Buffer.from(key), value: Buffer.alloc(bytes), contentType: '', revision, incarnation: 1 };
+}
+
+const remove = (key: string, revision: number): Change => ({ ...put(key, revision), type: 'delete' });
+
+function log(...changes: Change[]): Polled {
+  const entries = changes.map((change) => ({ index: change.revision, changes: [change] }));
+  return { type: 'changes', entries, through: { incarnation: 1, index: 20 } };
+}
+
+/** The watcher is at index 10 and has the keys below `b`. The page holds `c` and `d`. The leader is at index 20. */
+async function list(polled: Polled, incarnation = 1): Promise<string[]> {
+  const seen: string[] = [];
+  const sink: WatchSink = {
+    event: ({ type, key, revision }) => seen.push(`${type} ${Buffer.from(key).toString()} ${revision}`),
+    bookmark: () => undefined,
+    synced: () => seen.push('synced'),
+    end: ({ type }) => seen.push(type),
+    queuedBytes: () => 0,
+    drained: () => Promise.resolve(),
+  };
+  const watcher = new Watcher({
+    ...{ sink, cluster: 7, nowMs: 0, unlistedSuffix: Buffer.from('b') },
+    target: { type: 'prefix', bytes: Buffer.alloc(0) },
+    positions: new Map([[partition, { incarnation: 1, index: 10, done: 0 }]]),
+  });
+  const budget = Object.assign(new MemoryBudget(defaults.limits), { availableBytes: 1000 });
+  const page = new ListingPage(Buffer.from('b'), undefined, false, budget);
+  for (const entry of [put('c', 12), put('d', 5)]) page.apply(entry);
+  const clock = new VirtualClock();
+  const done = new Listing(watcher, {
+    clock,
+    limits: defaults.watch,
+    read: () => Promise.resolve(page),
+    catchUp: new CatchUpReads({ poll: () => Promise.resolve(polled) }, clock),
+    point: () => Promise.resolve({ type: 'point', point: { incarnation, index: 20 } } as KvOutcome),
+    partitionOf: () => partition,
+    buffers: new WatchBuffers(clock, defaults.watch),
+    slots: undefined,
+  }).run();
+  await clock.advance(2 * defaults.watch.contactMs);
+  await done;
+  expect(budget.availableBytes).toBe(1000);
+  return seen;
+}
+
+test('changes within the page are applied to it, and changes to listed keys are delivered', async () => {
+  const changes = log(put('c', 11), put('c', 12), remove('d', 13), put('a', 14), put('b', 15), put('c', 16));
+  expect(await list(changes)).toEqual(['put a 14', 'put b 15', 'put c 16', 'synced']);
+});
+
+test.each<[string, Polled, number, string]>([
+  ['the log is compacted', { type: 'too_old', detail: '' }, 1, 'too_old'],
+  ['the partition was force-recovered', log(), 2, 'too_old'],
+  ['no replica responds', { type: 'nobody' }, 1, 'no_contact'],
+  ['the page outgrows the memory budget', log(put('e', 11, 100_000)), 1, 'refused'],
+])('the page is not sent if %s', async (_, polled, incarnation, end) => {
+  expect(await list(polled, incarnation)).toEqual([end]);
+});

@@ -1,0 +1,18 @@
+/** A short simulation for the everyday suite. `simulation.test.ts` has the long runs and the regression seeds. */
+import { expect, test } from 'vitest';
+import { run } from '../../cli/program.ts';
+
+/** Runs keep their default length: one shorter than a simulated minute does not count (`src/testing/sim/busy.ts`). */
+const simulate = (...words: string[]) => run(['sim', '--from', '22', '--seeds', '2', '--workers', '1', ...words]);
+
+test('a few seeds violate no invariant', async () => {
+  const { code, stdout, stderr } = await simulate();
+  expect(code, stdout + stderr).toBe(0);
+  expect(stdout).toContain('\n2 runs (and 0 with too little activity to count)');
+});
+
+test('the same seeds catch a seeded bug', async () => {
+  const { code, stdout } = await simulate('--bug', 'vote-before-durable');
+  expect(code).toBe(1);
+  expect(stdout).toContain('VIOLATION');
+});
