@@ -21,7 +21,7 @@ const outsideGlobals = [
 
 const throughNet = 'A node listens and dials only through src/network/sockets/.';
 const socketModules = ['net', 'tls', 'http', 'https', 'http2', 'dgram'].map((name) => `node:${name}`);
-/** `network/sockets/` itself, and the code that does not run in a node. `cli/join.ts` does. */
+/** `network/sockets/` itself, and the code that does not run in a node. `cli/cluster/join.ts` does. */
 const mayOpenSockets = [
   'src/{net,client,console,adapters,transfer,testing,chaos}/**',
   'src/cli/!(join.ts)',

@@ -4,7 +4,7 @@
  * bug, 74 the disk failed, 128 + n stopped at once by signal n.
  */
 import { runCommandLine, type NodeStart } from './cli/program.ts';
-import { onStopRequest } from './cli/stop-signals.ts';
+import { onStopRequest } from './cli/terminal/stop-signals.ts';
 import { version } from './cli/version.ts';
 import { AssertionError } from './base/assert.ts';
 import { hostNames } from './base/host-names.ts';
@@ -37,7 +37,7 @@ await runCommandLine(process.argv.slice(2), (start) => {
 /** The process lives until it is asked to stop, or the node can't go on. */
 async function runNode({ config, advertiseOrigins, notices }: NodeStart): Promise<void> {
   const nodePart = import('./server/node/node.ts');
-  const joinPart = import('./cli/join.ts');
+  const joinPart = import('./cli/cluster/join.ts');
   const ask =
     (onRemoved: () => void): NodeOptions['askToJoin'] =>
     async (addresses, { http, peer }) => {

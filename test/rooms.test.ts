@@ -101,9 +101,9 @@ describe('the rooms', () => {
     ['server/http/routes/keys.ts', '../../api/errors.ts'],
     ['server/http/application.ts', 'express'],
     ['cli/program.ts', '../testing/cluster.ts'],
-    ['client/leaders.ts', '../cluster/map/hash.ts'],
+    ['client/routing/leaders.ts', '../cluster/map/hash.ts'],
     ['main.ts', './node/node.ts'],
-    ['cli/sim.ts', '../sim/mutants/load.ts'],
+    ['cli/testing/sim.ts', '../sim/mutants/load.ts'],
     ['server/metrics/metrics.ts', 'prom-client'],
     ['main.ts', './metrics/metrics.ts'],
   ])('let src/%s import %s', async (path, source) => {
@@ -139,8 +139,8 @@ describe('sockets', () => {
     ['network/transport/outbound.ts', uses('node:tls'), 'no-restricted-imports'],
     ['server/http/server/server.ts', uses('node:http'), 'no-restricted-imports'],
     ['server/http/server/server.ts', "import http from 'node:http';\nhttp.createServer();\n", 'no-restricted-imports'],
-    ['cli/join.ts', uses('node:https'), 'no-restricted-imports'],
-    ['cli/join.ts', uses('../client/connect.ts'), 'no-restricted-imports'],
+    ['cli/cluster/join.ts', uses('node:https'), 'no-restricted-imports'],
+    ['cli/cluster/join.ts', uses('../client/connect.ts'), 'no-restricted-imports'],
     ['server/node/node.ts', "await fetch('/');\n", 'no-restricted-globals'],
     ['main.ts', "await import('node:net');\n", 'no-restricted-syntax'],
   ])('may not be opened in src/%s by %j', async (path, code, rule) => {
@@ -149,9 +149,9 @@ describe('sockets', () => {
 
   it.each([
     ['network/sockets/listen.ts', uses('node:net')],
-    ['client/http-exchange.ts', uses('node:http')],
-    ['cli/default-server.ts', uses('node:net')],
-    ['cli/join.ts', uses('../net/dial.ts')],
+    ['client/http/http-exchange.ts', uses('node:http')],
+    ['cli/session/default-server.ts', uses('node:net')],
+    ['cli/cluster/join.ts', uses('../net/dial.ts')],
     ['network/transport/connection.ts', usesType('node:net')],
     [
       'server/http/server/server.ts',

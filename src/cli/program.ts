@@ -2,19 +2,19 @@
 import { Command, CommanderError, InvalidArgumentError, Option } from 'commander';
 import { redactTokens } from '../base/tokens.ts';
 import type { AdvertiseOrigins, Config } from '../config/config.ts';
-import { addAuthCommands } from './auth-commands.ts';
-import { addBackupCommand } from './backup-command.ts';
-import { addClientCommands, commandFirst } from './client-commands.ts';
-import { addClusterCommands } from './cluster-commands.ts';
+import { addAuthCommands } from './auth/auth-commands.ts';
+import { addBackupCommand } from './backup/backup-command.ts';
+import { addClientCommands, commandFirst } from './keys/client-commands.ts';
+import { addClusterCommands } from './cluster/cluster-commands.ts';
 import { addHelp } from './help.ts';
-import { addInitCommands } from './init.ts';
-import { addLeaseCommands } from './lease-commands.ts';
-import { addRestoreCommand } from './restore-command.ts';
-import { addRecover } from './recover.ts';
+import { addInitCommands } from './init/init.ts';
+import { addLeaseCommands } from './leases/lease-commands.ts';
+import { addRestoreCommand } from './backup/restore-command.ts';
+import { addRecover } from './recover/recover.ts';
 import { loadConfiguration, type ConfigurationResult, type Flag } from '../config/configuration.ts';
-import { reportProblems, usageExitCode } from './report.ts';
+import { reportProblems, usageExitCode } from './terminal/report.ts';
 import { addToolCommands } from './tool-commands.ts';
-import { addTransferCommands } from './transfer-commands.ts';
+import { addTransferCommands } from './import-export/transfer-commands.ts';
 import { version } from './version.ts';
 
 /** What a node is started with. */
@@ -113,7 +113,7 @@ function addDev(program: Command): void {
       if (options.ephemeral === true && options.data !== undefined) {
         program.error('flotilla: --ephemeral and --data cannot be used together');
       }
-      const { runDev } = await import('./dev.ts');
+      const { runDev } = await import('./dev/dev.ts');
       await runDev({
         nodes: Number(options.nodes),
         port: options.port,
@@ -146,7 +146,7 @@ function addSim(program: Command): void {
     .option('--transactions', 'run transactions across partitions in every seed (default: in a third of them)')
     .option('--workers <count>', 'worker threads (default: one per core)', countNumber)
     .action(async (options: SimOptions) => {
-      const { runSim, simWords } = await import('./sim.ts');
+      const { runSim, simWords } = await import('./testing/sim.ts');
       const words = simWords(options);
       if (words.type === 'bad') return program.error(`flotilla: ${words.problem}`);
       await runSim(words.words);
@@ -158,7 +158,7 @@ function addSim(program: Command): void {
     .option('--from <number>', 'first seed (default: derived from the Flotilla commit or version)', seedNumber)
     .option('--workers <count>', 'worker threads (default: one per core)', countNumber)
     .action(async (options: { readonly only?: string; readonly from?: number; readonly workers?: number }) => {
-      const { runMutants, simWords } = await import('./sim.ts');
+      const { runMutants, simWords } = await import('./testing/sim.ts');
       const words = simWords(options.only === undefined ? {} : { bug: options.only });
       if (words.type === 'bad') return program.error(`flotilla: ${words.problem}`);
       const { bug: only } = words.words;
@@ -179,7 +179,7 @@ function addChaos(program: Command): void {
     .option('--secure', 'require TLS and tokens (Linux only)')
     .option('--totals <file>', 'accumulate results across runs in this JSON file')
     .action(async (options: ChaosOptions) => {
-      const { faultsNamed, runChaos } = await import('./chaos.ts');
+      const { faultsNamed, runChaos } = await import('./testing/chaos.ts');
       const named = faultsNamed(options.faults);
       if ('problem' in named) return program.error(`flotilla: ${named.problem}`);
       await runChaos({ ...options, ...named, nodes: Number(options.nodes), totals: options.totals });
@@ -221,7 +221,7 @@ function addCheck(program: Command): void {
     .argument('<history>', 'JSON Lines file with one operation per line, or - for standard input')
     .option('--seconds <seconds>', 'time limit; an undecided check exits with code 1', seconds, 60)
     .action(async (file: string, options: { readonly seconds: number }) => {
-      const { runCheck } = await import('./check.ts');
+      const { runCheck } = await import('./testing/check.ts');
       await runCheck({ file, seconds: options.seconds });
     });
 }

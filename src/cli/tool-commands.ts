@@ -1,7 +1,7 @@
 /** `txn`, `locate`, `doctor` and `completion`. */
 import { Argument, type Command } from 'commander';
-import { clientCommand } from './client-commands.ts';
-import type { ClientWords } from './client-session.ts';
+import { clientCommand } from './keys/client-commands.ts';
+import type { ClientWords } from './session/client-session.ts';
 import type { DoctorWords } from './doctor/doctor-run.ts';
 
 export function addToolCommands(program: Command): void {
@@ -9,14 +9,14 @@ export function addToolCommands(program: Command): void {
     .description('run a transaction; exits with code 4 if a comparison fails')
     .argument('[file]', 'JSON with compare, then and else: a file, the text itself, or - for standard input', '-')
     .action(async (source: string, words: ClientWords) => {
-      const { runTxn } = await import('./txn-run.ts');
+      const { runTxn } = await import('./keys/txn-run.ts');
       await runTxn(source, words);
     });
   clientCommand(program, 'locate')
     .description('show the partition, leader and replicas of keys')
     .argument('<keys...>')
     .action(async (keys: readonly string[], words: ClientWords) => {
-      const { runLocate } = await import('./locate-run.ts');
+      const { runLocate } = await import('./keys/locate-run.ts');
       await runLocate(keys, words);
     });
   clientCommand(program, 'doctor')

@@ -13,30 +13,30 @@
  *
  * One address is enough: the client discovers the other nodes. Stores share no state.
  */
-import { parseServers } from './addresses.ts';
-import { optionCheckers } from './arguments.ts';
+import { parseServers } from './routing/addresses.ts';
+import { optionCheckers } from './arguments/arguments.ts';
 import { clientLimits } from './limits.ts';
 import type { ConnectOptions } from './options.ts';
 import { Store } from './store.ts';
-import { trustedCas } from './tls.ts';
+import { trustedCas } from './http/tls.ts';
 
 export { FlotillaError, type ClientErrorCode } from './flotilla-error.ts';
-export type { AuthCalls } from './auth.ts';
-export type * from './auth-options.ts';
-export type * from './certificate-options.ts';
-export type { ClusterCalls } from './cluster.ts';
-export type * from './cluster-options.ts';
+export type { AuthCalls } from './admin/auth.ts';
+export type * from './admin/auth-options.ts';
+export type * from './admin/certificate-options.ts';
+export type { ClusterCalls } from './admin/cluster.ts';
+export type * from './admin/cluster-options.ts';
 export type { Election } from './leases/election.ts';
 export type { LeaseCalls } from './leases/lease-calls.ts';
 export type { Lease } from './leases/lease.ts';
 export type { LockCalls } from './leases/lock-calls.ts';
 export type { Lock } from './leases/lock.ts';
 export type * from './leases/options.ts';
-export type { Mirror } from './mirror.ts';
+export type { Mirror } from './watch/mirror.ts';
 export type * from './options.ts';
-export type * from './watch-options.ts';
+export type * from './watch/watch-options.ts';
 export type { Store } from './store.ts';
-export type { TlsOptions } from './tls.ts';
+export type { TlsOptions } from './http/tls.ts';
 
 /**
  * Creates a client. `servers` is an address (`localhost:7001`, `https://proxy/flotilla`), a comma-separated list or an

@@ -1,17 +1,17 @@
 /** What a store shares with its namespaces: the connections, the watches, the leases and the default timeout. */
-import { AuthCalls } from './auth.ts';
-import { Backups } from './backup.ts';
-import { Caller, type CallerOptions, type CallLimits } from './caller.ts';
-import { ClusterCalls } from './cluster.ts';
+import { AuthCalls } from './admin/auth.ts';
+import { Backups } from './admin/backup.ts';
+import { Caller, type CallerOptions, type CallLimits } from './calls/caller.ts';
+import { ClusterCalls } from './admin/cluster.ts';
 import { LeaseKeeper } from './leases/keeper.ts';
 import type { LeaseState } from './leases/lease-state.ts';
 import { SpareLeases } from './leases/spare-leases.ts';
 import { WaitingLines } from './leases/waiting-lines.ts';
 import { leaseLimits } from './leases/limits.ts';
 import { clientLimits } from './limits.ts';
-import { Operations, type WriteSettings } from './operations.ts';
+import { Operations, type WriteSettings } from './keys/operations.ts';
 import type { BatchOptions, CallOptions } from './options.ts';
-import { Watches } from './watch.ts';
+import { Watches } from './watch/watch.ts';
 
 export interface StoreOptions extends CallerOptions {
   /** Undefined selects the default. */

@@ -1,13 +1,13 @@
 /** The client's public methods. Each checks its arguments, applies the namespace and delegates. */
-import { optionCheckers, withAmount, withPrefix } from './arguments.ts';
-import type { AuthCalls } from './auth.ts';
-import { clusterStatus, type ClusterCalls } from './cluster.ts';
+import { optionCheckers, withAmount, withPrefix } from './arguments/arguments.ts';
+import type { AuthCalls } from './admin/auth.ts';
+import { clusterStatus, type ClusterCalls } from './admin/cluster.ts';
 import { Connection, type StoreOptions } from './connection.ts';
-import { deletePrefix } from './delete-prefix.ts';
+import { deletePrefix } from './keys/delete-prefix.ts';
 import { invalidArgument } from './flotilla-error.ts';
-import { getAtomically, getMany } from './get-many.ts';
-import { checkedOperations, deleteOf, incrementOf, putOf, touchOf } from './key-operation.ts';
-import { KeySpace } from './key-space.ts';
+import { getAtomically, getMany } from './keys/get-many.ts';
+import { checkedOperations, deleteOf, incrementOf, putOf, touchOf } from './keys/key-operation.ts';
+import { KeySpace } from './keys/key-space.ts';
 import { Election } from './leases/election.ts';
 import { grantLease, LeaseCalls } from './leases/lease-calls.ts';
 import { Lease } from './leases/lease.ts';
@@ -15,7 +15,7 @@ import { LockCalls, takeLock, waitForLock, whileHolding } from './leases/lock-ca
 import { lockNameOf } from './leases/lock-names.ts';
 import type { Lock } from './leases/lock.ts';
 import type { ElectionOptions, LeaseOptions, LockOptions, LockWork, TryLockOptions } from './leases/options.ts';
-import { Mirror } from './mirror.ts';
+import { Mirror } from './watch/mirror.ts';
 import type {
   BackupOptions,
   BackupSource,
@@ -50,13 +50,13 @@ import type {
   Value,
   WriteOptions,
 } from './options.ts';
-import { abortRestore, abortTimeoutMsDefault, restore } from './restore.ts';
-import { bytesOf, ownBytes } from './request-parts.ts';
-import { scanPages } from './scan.ts';
-import { runOptimistic } from './optimistic.ts';
-import { prepareTransaction } from './txn.ts';
-import { Update } from './update.ts';
-import { jsonText } from './values.ts';
+import { abortRestore, abortTimeoutMsDefault, restore } from './admin/restore.ts';
+import { bytesOf, ownBytes } from './calls/request-parts.ts';
+import { scanPages } from './keys/scan.ts';
+import { runOptimistic } from './transactions/optimistic.ts';
+import { prepareTransaction } from './transactions/txn.ts';
+import { Update } from './transactions/update.ts';
+import { jsonText } from './keys/values.ts';
 import type {
   InitialWatchOptions,
   MirrorOptions,
@@ -66,7 +66,7 @@ import type {
   WatchEvent,
   WatchOptions,
   WatchSynced,
-} from './watch-options.ts';
+} from './watch/watch-options.ts';
 
 type AnyScanOptions = ScanOptions & { readonly keysOnly?: boolean };
 

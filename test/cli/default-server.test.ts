@@ -1,6 +1,6 @@
 /** Which node a command contacts when no server is given. */
 import { afterEach, expect, it } from 'vitest';
-import { chooseServer, otherDevServers } from '../../src/cli/default-server.ts';
+import { chooseServer, otherDevServers } from '../../src/cli/session/default-server.ts';
 import { ok, startStub, type StubNode } from '../client/stub-node.ts';
 
 const stubs: StubNode[] = [];

@@ -1,7 +1,7 @@
 /** A node that asks to be let in: what it waits out, what it takes for an answer, and the call that it prints where it knows no member. */
 import { execFileSync } from 'node:child_process';
 import { afterEach, expect, test } from 'vitest';
-import { askToJoin } from '../../src/cli/join.ts';
+import { askToJoin } from '../../src/cli/cluster/join.ts';
 import { defaults } from '../../src/config/config.ts';
 import { ok, refusal, startStub, type Script, type StubNode } from '../client/stub-node.ts';
 import { expectJson } from '../server/http/expect-answer.ts';

@@ -1,5 +1,5 @@
 import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
-import { formatBytes, Progress, type ProgressOptions } from '../../src/cli/progress.ts';
+import { formatBytes, Progress, type ProgressOptions } from '../../src/cli/terminal/progress.ts';
 
 function screen(options: ProgressOptions, terminal: { isTTY?: boolean; columns?: number } = { isTTY: true }) {
   const writes: string[] = [];

@@ -4,7 +4,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { PassThrough } from 'node:stream';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import { confirm, type Terminal } from '../../src/cli/recover-run.ts';
+import { confirm, type Terminal } from '../../src/cli/recover/recover-run.ts';
 import { run } from './program.ts';
 
 let directory: string;

@@ -1,7 +1,7 @@
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
-import { table } from '../../src/cli/table.ts';
-import { escapeField, escapeLines } from '../../src/cli/terminal-text.ts';
+import { table } from '../../src/cli/terminal/table.ts';
+import { escapeField, escapeLines } from '../../src/cli/terminal/terminal-text.ts';
 
 const text = fc.string({ unit: fc.constantFrom(...Array.from('a\\"\n\r\t\0\u001b\u007f\u009b\u2028\u202e🚢')) });
 

@@ -1,7 +1,7 @@
 /** Wrong arguments and aborted signals, for every method. None of these calls may reach a node. */
 import fc from 'fast-check';
 import { afterAll, afterEach, beforeAll, describe, expect, it, onTestFinished, vi } from 'vitest';
-import { checkOperation, optionCheckers } from '../../src/client/arguments.ts';
+import { checkOperation, optionCheckers } from '../../src/client/arguments/arguments.ts';
 import { connect, FlotillaError, type Store } from '../../src/client/connect.ts';
 import { startStub, written, type StubNode } from './stub-node.ts';
 

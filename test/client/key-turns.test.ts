@@ -1,15 +1,15 @@
 /** Contended updates and transactions of one store, against a key-value map with a fixed latency, on fake timers. */
 import { performance } from 'node:perf_hooks';
 import { afterEach, beforeEach, expect, it, vi } from 'vitest';
-import { abortedRefusal } from '../../src/client/abort.ts';
-import type { CallLimits } from '../../src/client/caller.ts';
+import { abortedRefusal } from '../../src/client/calls/abort.ts';
+import type { CallLimits } from '../../src/client/calls/caller.ts';
 import type { Connection } from '../../src/client/connection.ts';
 import { FlotillaError } from '../../src/client/flotilla-error.ts';
-import { KeySpace } from '../../src/client/key-space.ts';
-import type { Operations } from '../../src/client/operations.ts';
-import { runOptimistic, type OptimisticSource } from '../../src/client/optimistic.ts';
+import { KeySpace } from '../../src/client/keys/key-space.ts';
+import type { Operations } from '../../src/client/keys/operations.ts';
+import { runOptimistic, type OptimisticSource } from '../../src/client/transactions/optimistic.ts';
 import type { CallOptions, Key, TransactionFunction, Tx, Updater } from '../../src/client/options.ts';
-import { Update } from '../../src/client/update.ts';
+import { Update } from '../../src/client/transactions/update.ts';
 import { Random } from '../../src/testing/sim/random.ts';
 
 beforeEach(() => {

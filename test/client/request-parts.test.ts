@@ -1,6 +1,6 @@
 /** What is sent arrives as it was given, whatever proxies make of paths. */
 import { describe, expect, it } from 'vitest';
-import { keyPath, ttlText } from '../../src/client/request-parts.ts';
+import { keyPath, ttlText } from '../../src/client/calls/request-parts.ts';
 
 describe('the path of a key', () => {
   it.each([

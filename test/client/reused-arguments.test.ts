@@ -2,7 +2,7 @@
 import { expect, it, onTestFinished } from 'vitest';
 import { FlotillaLevel } from '../../src/client/adapters/level.ts';
 import { connect, type Store } from '../../src/client/connect.ts';
-import { ownBytes } from '../../src/client/request-parts.ts';
+import { ownBytes } from '../../src/client/calls/request-parts.ts';
 import { bookmark, ok, refusal, startStub, watched, type StubNode } from './stub-node.ts';
 
 const stored = { status: 201, revision: 7, etag: '"1-7"', created: true };

@@ -2,10 +2,10 @@
 import { X509Certificate } from 'node:crypto';
 import { inspect } from 'node:util';
 import { afterEach, describe, expect, it, vi } from 'vitest';
-import { isLoopback, parseServers, withTls } from '../../src/client/addresses.ts';
+import { isLoopback, parseServers, withTls } from '../../src/client/routing/addresses.ts';
 import { connect, FlotillaError, type ConnectOptions, type Store } from '../../src/client/connect.ts';
-import { certificatesIn } from '../../src/client/tls.ts';
-import { TokenGuard } from '../../src/client/token-guard.ts';
+import { certificatesIn } from '../../src/client/http/tls.ts';
+import { TokenGuard } from '../../src/client/http/token-guard.ts';
 import { createCa, issueNodeCertificate } from '../../src/network/pki/certificates.ts';
 import {
   bookmark,

@@ -1,9 +1,9 @@
 /** How `update` reacts to failed writes. `calls.test.ts` runs it against real nodes. */
 import { expect, it } from 'vitest';
 import { FlotillaError, type FlotillaErrorDetails } from '../../src/client/flotilla-error.ts';
-import type { Operations } from '../../src/client/operations.ts';
+import type { Operations } from '../../src/client/keys/operations.ts';
 import type { UpdateOptions } from '../../src/client/options.ts';
-import { Update } from '../../src/client/update.ts';
+import { Update } from '../../src/client/transactions/update.ts';
 
 type Failure = Pick<FlotillaErrorDetails, 'code'> & Partial<FlotillaErrorDetails>;
 

@@ -1,6 +1,6 @@
 /** Whether a node holds more keys than its header cache covers, or more tables than it keeps open. */
 import { FlotillaError } from '../../client/connect.ts';
-import { formatCount } from '../progress.ts';
+import { formatCount } from '../terminal/progress.ts';
 import { statsMissing } from './cluster-checks.ts';
 import { orOk, skip, warn, type Check } from './finding.ts';
 

@@ -1,9 +1,9 @@
 /** `flotilla doctor`. */
 import { FlotillaError } from '../../client/connect.ts';
-import { trustedCas } from '../../client/tls.ts';
-import { credentialsOf } from '../client-credentials.ts';
-import { exitCodes, line, print, printLines, withStore, type ClientWords } from '../client-session.ts';
-import { escapeField } from '../terminal-text.ts';
+import { trustedCas } from '../../client/http/tls.ts';
+import { credentialsOf } from '../session/client-credentials.ts';
+import { exitCodes, line, print, printLines, withStore, type ClientWords } from '../session/client-session.ts';
+import { escapeField } from '../terminal/terminal-text.ts';
 import { capacity } from './capacity-check.ts';
 import { reachability, redundancy, versions } from './cluster-checks.ts';
 import { fail, type Finding } from './finding.ts';

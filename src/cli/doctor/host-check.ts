@@ -1,8 +1,8 @@
 /** Whether the cluster survives the loss of a whole machine. */
 import { countsByHost, hostsOf, spansEnoughHosts } from '../../base/hosts.ts';
-import { isLoopback } from '../../client/addresses.ts';
+import { isLoopback } from '../../client/routing/addresses.ts';
 import type { ReplicaStatus } from '../../client/connect.ts';
-import { countOf } from '../report.ts';
+import { countOf } from '../terminal/report.ts';
 import { ok, warn, type Check } from './finding.ts';
 
 export const hosts: Check = ({ status: { nodes, partitions, replication } }) => {

@@ -1,8 +1,8 @@
 /** The checks on each node's statistics. Thresholds follow `config/deploy/prometheus-alerts.yaml` where it has one. */
-import { isLoopback, usesTls } from '../../client/addresses.ts';
+import { isLoopback, usesTls } from '../../client/routing/addresses.ts';
 import { FlotillaError, type Histogram, type NodeStats } from '../../client/connect.ts';
-import { formatBytes, formatCount } from '../progress.ts';
-import { countOf } from '../report.ts';
+import { formatBytes, formatCount } from '../terminal/progress.ts';
+import { countOf } from '../terminal/report.ts';
 import { statsMissing } from './cluster-checks.ts';
 import { fail, ok, orOk, skip, warn, type Check, type Finding } from './finding.ts';
 

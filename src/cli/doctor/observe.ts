@@ -9,7 +9,7 @@ import {
   type StoreStatus,
   type UpgradeStatus,
 } from '../../client/connect.ts';
-import { isRecord } from '../../client/option-checker.ts';
+import { isRecord } from '../../client/arguments/option-checker.ts';
 import { createHttpAgent, createHttpsAgent } from '../../network/sockets/dial.ts';
 
 /** A node's response to `/readyz` at its advertised address, or why there was none. */

@@ -1,7 +1,7 @@
 /** Whether the cluster requires tokens, and whether one is about to expire. */
-import { isLoopback, usesTls } from '../../client/addresses.ts';
+import { isLoopback, usesTls } from '../../client/routing/addresses.ts';
 import { FlotillaError } from '../../client/connect.ts';
-import { countOf } from '../report.ts';
+import { countOf } from '../terminal/report.ts';
 import { statsMissing } from './cluster-checks.ts';
 import { ok, orOk, skip, warn, type Check } from './finding.ts';
 

@@ -6,11 +6,11 @@
  * holding others back after a few milliseconds, so one that waits for a stalled partition delays only that lane.
  */
 import { performance } from 'node:perf_hooks';
-import type { Refusal } from '../answers.ts';
+import type { Refusal } from '../calls/answers.ts';
 import { clientLimits } from '../limits.ts';
-import type { Caller, CallLimits } from '../caller.ts';
-import type { Sender, WriteSettings } from '../sender.ts';
-import type { Sessions } from '../sessions.ts';
+import type { Caller, CallLimits } from '../calls/caller.ts';
+import type { Sender, WriteSettings } from '../calls/sender.ts';
+import type { Sessions } from '../calls/sessions.ts';
 import { Lane } from './lane.ts';
 import { Pending, type Burst, type SharedCall, type SharedResult } from './pending.ts';
 import { SharedRequest, type SharedRequestParts } from './shared-request.ts';

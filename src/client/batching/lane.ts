@@ -1,10 +1,10 @@
 /** The queued reads, writes or transactions of one partition. Its limits keep a stalled partition from using up shared resources. */
 import { performance } from 'node:perf_hooks';
-import { moreInformative, type Refusal } from '../answers.ts';
+import { moreInformative, type Refusal } from '../calls/answers.ts';
 import { FlotillaError } from '../flotilla-error.ts';
-import { Latency } from '../latency.ts';
+import { Latency } from '../flow-control/latency.ts';
 import { clientLimits } from '../limits.ts';
-import { isDecided } from '../outcome.ts';
+import { isDecided } from '../calls/outcome.ts';
 import type { Burst, Pending, QueueProgress } from './pending.ts';
 
 export class Lane implements QueueProgress {

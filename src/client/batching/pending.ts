@@ -1,17 +1,17 @@
 /** One call while the batcher holds it: its deadline, its abort signal, and what is known about its outcome. */
 import { randomUUID } from 'node:crypto';
 import { performance } from 'node:perf_hooks';
-import { abortedRefusal, onAbort } from '../abort.ts';
-import type { Refusal } from '../answers.ts';
-import { operationInJson } from '../batch.ts';
-import type { CallLimits } from '../caller.ts';
-import type { KeyOperation } from '../key-operation.ts';
+import { abortedRefusal, onAbort } from '../calls/abort.ts';
+import type { Refusal } from '../calls/answers.ts';
+import { operationInJson } from '../keys/batch.ts';
+import type { CallLimits } from '../calls/caller.ts';
+import type { KeyOperation } from '../keys/key-operation.ts';
 import type { TxnResult } from '../options.ts';
-import type { Latency } from '../latency.ts';
-import { labelledError } from '../outcome.ts';
-import type { WriteSettings } from '../sender.ts';
-import type { Success } from '../single.ts';
-import type { PreparedTransaction } from '../txn.ts';
+import type { Latency } from '../flow-control/latency.ts';
+import { labelledError } from '../calls/outcome.ts';
+import type { WriteSettings } from '../calls/sender.ts';
+import type { Success } from '../keys/single.ts';
+import type { PreparedTransaction } from '../transactions/txn.ts';
 
 export type SharedCall = KeyOperation | PreparedTransaction;
 export type SharedResult = Success | TxnResult;

@@ -5,13 +5,13 @@
 import { performance } from 'node:perf_hooks';
 import type { Problem } from '../../api/errors.ts';
 import { positionKey } from '../../api/session-keys.ts';
-import { resultOf, type JsonResult } from '../batch.ts';
-import type { Caller } from '../caller.ts';
-import { refusalOf } from '../answers.ts';
+import { resultOf, type JsonResult } from '../keys/batch.ts';
+import type { Caller } from '../calls/caller.ts';
+import { refusalOf } from '../calls/answers.ts';
 import { clientLimits } from '../limits.ts';
-import { isDecided, labelledError, type RetryPolicy } from '../outcome.ts';
-import type { Sessions, Ticket } from '../sessions.ts';
-import { transactionResultOf, type PreparedTransaction, type TxnResponse } from '../txn.ts';
+import { isDecided, labelledError, type RetryPolicy } from '../calls/outcome.ts';
+import type { Sessions, Ticket } from '../calls/sessions.ts';
+import { transactionResultOf, type PreparedTransaction, type TxnResponse } from '../transactions/txn.ts';
 import type { Lane } from './lane.ts';
 import type { Pending } from './pending.ts';
 

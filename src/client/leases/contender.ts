@@ -3,9 +3,9 @@
  * lease removes the contender whatever became of its requests.
  */
 import { performance } from 'node:perf_hooks';
-import { abortedRefusal, onAbort } from '../abort.ts';
-import { jsonOf } from '../answers.ts';
-import type { CallLimits } from '../caller.ts';
+import { abortedRefusal, onAbort } from '../calls/abort.ts';
+import { jsonOf } from '../calls/answers.ts';
+import type { CallLimits } from '../calls/caller.ts';
 import type { Connection } from '../connection.ts';
 import { FlotillaError } from '../flotilla-error.ts';
 import { leaseLimits } from './limits.ts';

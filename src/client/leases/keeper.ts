@@ -2,11 +2,11 @@
 import { isUtf8 } from 'node:buffer';
 import { performance } from 'node:perf_hooks';
 import type { Problem } from '../../api/errors.ts';
-import { closedRefusal, jsonOf } from '../answers.ts';
-import type { Call, Caller, CallLimits } from '../caller.ts';
+import { closedRefusal, jsonOf } from '../calls/answers.ts';
+import type { Call, Caller, CallLimits } from '../calls/caller.ts';
 import { FlotillaError } from '../flotilla-error.ts';
 import { leaseLimits } from './limits.ts';
-import { ttlText } from '../request-parts.ts';
+import { ttlText } from '../calls/request-parts.ts';
 import { LeaseState } from './lease-state.ts';
 import type { LeaseTerm } from './options.ts';
 import { change, hasCode } from './requests.ts';

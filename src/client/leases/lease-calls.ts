@@ -1,12 +1,12 @@
 /** Calls on leases by id. */
-import { jsonOf } from '../answers.ts';
-import { isLeaseId, optionCheckers } from '../arguments.ts';
+import { jsonOf } from '../calls/answers.ts';
+import { isLeaseId, optionCheckers } from '../arguments/arguments.ts';
 import type { Connection } from '../connection.ts';
 import { invalidArgument } from '../flotilla-error.ts';
-import type { KeySpace } from '../key-space.ts';
+import type { KeySpace } from '../keys/key-space.ts';
 import type { CallOptions } from '../options.ts';
-import { keyBytes } from '../request-parts.ts';
-import { keyOf } from '../values.ts';
+import { keyBytes } from '../calls/request-parts.ts';
+import { keyOf } from '../keys/values.ts';
 import { leasePath } from './keeper.ts';
 import type { LeaseState } from './lease-state.ts';
 import { Lease } from './lease.ts';

@@ -1,5 +1,5 @@
 /** A lease that renews itself. */
-import { optionCheckers } from '../arguments.ts';
+import { optionCheckers } from '../arguments/arguments.ts';
 import type { Connection } from '../connection.ts';
 import type { CallOptions } from '../options.ts';
 import { clockedController } from './lease-signal.ts';

@@ -1,9 +1,9 @@
 /** Taking and inspecting locks. */
 import { performance } from 'node:perf_hooks';
-import { optionCheckers } from '../arguments.ts';
+import { optionCheckers } from '../arguments/arguments.ts';
 import type { Connection } from '../connection.ts';
 import { FlotillaError } from '../flotilla-error.ts';
-import type { KeySpace } from '../key-space.ts';
+import type { KeySpace } from '../keys/key-space.ts';
 import type { CallOptions } from '../options.ts';
 import { Contender } from './contender.ts';
 import { leaseLimits } from './limits.ts';

@@ -1,7 +1,7 @@
 /** How a lock's name appears in routes and keys. */
 import { invalidArgument } from '../flotilla-error.ts';
-import type { KeySpace } from '../key-space.ts';
-import { bytesOf } from '../request-parts.ts';
+import type { KeySpace } from '../keys/key-space.ts';
+import { bytesOf } from '../calls/request-parts.ts';
 
 export interface LockName {
   /** As the application wrote it. */

@@ -1,8 +1,8 @@
 /** A held lock. */
-import { optionCheckers, partCheckers } from '../arguments.ts';
+import { optionCheckers, partCheckers } from '../arguments/arguments.ts';
 import type { Connection } from '../connection.ts';
 import { FlotillaError, invalidArgument } from '../flotilla-error.ts';
-import type { KeySpace } from '../key-space.ts';
+import type { KeySpace } from '../keys/key-space.ts';
 import { leaseLimits } from './limits.ts';
 import type {
   BatchOptions,
@@ -14,8 +14,8 @@ import type {
   TxnResult,
   Value,
 } from '../options.ts';
-import { runOptimistic } from '../optimistic.ts';
-import { prepareTransaction } from '../txn.ts';
+import { runOptimistic } from '../transactions/optimistic.ts';
+import { prepareTransaction } from '../transactions/txn.ts';
 import type { Contender, Grant } from './contender.ts';
 import { clockedController } from './lease-signal.ts';
 import { closedError } from './lease-state.ts';

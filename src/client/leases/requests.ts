@@ -1,6 +1,6 @@
 /** JSON requests to the lease and lock routes. */
-import { jsonOf } from '../answers.ts';
-import type { Call, Caller, CallLimits } from '../caller.ts';
+import { jsonOf } from '../calls/answers.ts';
+import type { Call, Caller, CallLimits } from '../calls/caller.ts';
 import { FlotillaError } from '../flotilla-error.ts';
 import { clientLimits } from '../limits.ts';
 

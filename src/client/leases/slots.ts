@@ -1,6 +1,6 @@
 /** Limits how many contenders do something at once, by name. The others wait in order of arrival. */
 import { performance } from 'node:perf_hooks';
-import { onAbort } from '../abort.ts';
+import { onAbort } from '../calls/abort.ts';
 
 interface Pool {
   used: number;

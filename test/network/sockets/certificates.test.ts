@@ -5,7 +5,7 @@ import { mkdirSync, renameSync, rmSync, symlinkSync, writeFileSync } from 'node:
 import { createServer, get } from 'node:https';
 import { join } from 'node:path';
 import { describe, expect, it, onTestFinished } from 'vitest';
-import { createAgents } from '../../../src/client/tls.ts';
+import { createAgents } from '../../../src/client/http/tls.ts';
 import { createHttpsAgent } from '../../../src/network/sockets/dial.ts';
 import { listen } from '../../../src/network/sockets/listen.ts';
 import { TlsFileError } from '../../../src/network/sockets/pem-files.ts';

@@ -8,7 +8,7 @@ import { encodeConfiguration } from '../../../src/core/raft/configuration.ts';
 import { EntryKind, type Entry, type LogIndex, type ReplicaId, type Term } from '../../../src/core/raft/types.ts';
 import type { NodeId, PartitionId } from '../../../src/core/ports/ids.ts';
 import { decide, type Decision } from '../../../src/server/recovery/decide.ts';
-import { transactionLines } from '../../../src/cli/recover-lines.ts';
+import { transactionLines } from '../../../src/cli/recover/recover-lines.ts';
 import { decodeSurvey, encodeSurvey } from '../../../src/server/recovery/survey-file.ts';
 import { openSurvivor, type Survivor } from '../../../src/server/recovery/survivor.ts';
 import type { LogStoreName } from '../../../src/storage/database.ts';

@@ -1,0 +1,153 @@
+/** Runs `flotilla backup`. The download is verified as it arrives, so success means a file that can be restored. */
+import { createReadStream } from 'node:fs';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { getSystemErrorMap } from 'node:util';
+import { BackupError } from '../../api/backup/backup-error.ts';
+import { readBackup, type BackupSummary } from '../../api/backup/reader.ts';
+import { FlotillaError, type Store } from '../../client/connect.ts';
+import { definedOnly } from '../keys/client-run.ts';
+import { exitCodes, line, print, printNotice, withStore, type ClientWords } from '../session/client-session.ts';
+import { isStream, writeAtomically, writeStream, type Write } from '../terminal/output-file.ts';
+import { formatBytes, formatCount, Progress } from '../terminal/progress.ts';
+import { usageExitCode } from '../terminal/report.ts';
+import { escapeField } from '../terminal/terminal-text.ts';
+
+export interface BackupWords extends ClientWords {
+  readonly credentials?: boolean;
+  /** In ms. */
+  readonly maxPause?: number;
+}
+
+const attemptsMax = 3;
+const retryDelayMs = 1000;
+
+export async function runBackup(file: string, words: BackupWords): Promise<void> {
+  const isStdout = file === '-' || file === '/dev/stdout';
+  if (file === '' || file.endsWith('/')) return misused('Name a file, such as backups/flotilla.ndjson.gz.');
+  if (isStdout && process.stdout.isTTY) return misused('A backup is binary. Redirect it, or name a file.');
+  await withStore(words, async (store) => {
+    // What was sent to a pipe cannot be taken back.
+    const isPipe = isStdout || (await isStream(file));
+    let written = false;
+    const fill = (write: Write): Promise<BackupSummary> =>
+      download(store, words, (chunk) => {
+        written = true;
+        return write(chunk);
+      });
+    const mayRetry = (): boolean => !(isPipe && written);
+    try {
+      const summary = isStdout
+        ? await retrying(() => fill(writeStdout), mayRetry)
+        : isPipe
+          ? await writeStream(file, (write) => retrying(() => fill(write), mayRetry))
+          : await retrying(() => writeAtomically(file, fill), mayRetry);
+      const text = report(summary, words, { file, verb: 'backed up' });
+      if (isStdout) process.stderr.write(text);
+      else await print(text);
+      if (words.credentials !== true && (await requiresTokens(store))) {
+        printNotice('warning: this backup omits the roles and tokens, which need --credentials');
+      }
+    } catch (error) {
+      fail(error, `write ${isStdout ? 'to standard output' : file}`, 'The download was damaged on its way');
+    }
+  });
+}
+
+export async function runVerify(file: string, words: ClientWords): Promise<void> {
+  if (file === '-' && process.stdin.isTTY) return misused('Pipe a backup into this command, or name a file.');
+  const name = file === '-' ? 'standard input' : file;
+  try {
+    const summary = await readWithProgress(file === '-' ? process.stdin : createReadStream(file), 'Verifying');
+    await print(report(summary, words, { file, verb: 'verified' }));
+  } catch (error) {
+    fail(error, `read ${name}`, name);
+  }
+}
+
+/** False if that cannot be learned, which must not fail a backup that is complete. */
+function requiresTokens({ auth }: Store): Promise<boolean> {
+  return auth.whoami({ timeoutMs: 2000 }).then(
+    ({ required }) => required,
+    () => false,
+  );
+}
+
+function download(store: Store, { credentials, maxPause }: BackupWords, write: Write): Promise<BackupSummary> {
+  async function* copied(): AsyncGenerator<Uint8Array> {
+    for await (const chunk of store.backup(definedOnly({ credentials, maxPauseMs: maxPause }))) {
+      await write(chunk);
+      yield chunk;
+    }
+  }
+  return readWithProgress(copied(), 'Backing up');
+}
+
+export async function readWithProgress(source: AsyncIterable<Uint8Array>, label: string): Promise<BackupSummary> {
+  const progress = new Progress({ label, unit: 'keys' });
+  try {
+    return await readBackup(source, {
+      onHeader: ({ keysMax }) => void (progress.total = keysMax),
+      onRecords: (records) => progress.add(records.length),
+    });
+  } finally {
+    progress.clear();
+  }
+}
+
+/** Starts over with a new cut if a node was lost or a partition had no leader. */
+async function retrying<Result>(attempt: () => Promise<Result>, mayRetry: () => boolean): Promise<Result> {
+  for (let attempts = 1; ; attempts += 1) {
+    try {
+      return await attempt();
+    } catch (error) {
+      const isTransient = error instanceof FlotillaError && ['backup_failed', 'no_leader'].includes(error.code);
+      if (!isTransient || attempts === attemptsMax || !mayRetry()) throw error;
+      printNotice(`attempt ${attempts} of ${attemptsMax} failed: ${error.detail}`);
+      await sleep(retryDelayMs);
+    }
+  }
+}
+
+function writeStdout(chunk: Uint8Array): Promise<void> {
+  return new Promise((resolve, reject) => {
+    process.stdout.write(chunk, (error) => (error === undefined || error === null ? resolve() : reject(error)));
+  });
+}
+
+function report(summary: BackupSummary, { json }: ClientWords, { file, verb }: { file: string; verb: string }): string {
+  const { header, keys, bytes, leasedKeys, sha256 } = summary;
+  const { id, clusterId, createdAt, generation } = header;
+  const credentials = header.credentials && {
+    roles: header.credentials.roles.length,
+    tokens: header.credentials.tokens.length,
+  };
+  if (json === true) {
+    return line({ file, id, clusterId, createdAt, generation, keys, bytes, leasedKeys, credentials, sha256 });
+  }
+  const lines = [
+    `${verb} ${counted(keys, 'key')} (${formatBytes(bytes)}) of cluster ${clusterId} as of ${createdAt}`,
+    ...(leasedKeys === 0 ? [] : [`omitted ${counted(leasedKeys, 'key')} attached to leases`]),
+    ...(credentials
+      ? [`includes ${counted(credentials.roles, 'role')} and ${counted(credentials.tokens, 'token')}`]
+      : []),
+  ];
+  return lines.map((text) => `${escapeField(text)}\n`).join('');
+}
+
+export function counted(count: number, noun: string): string {
+  return `${formatCount(count)} ${noun}${count === 1 ? '' : 's'}`;
+}
+
+/** Reports a bad backup or a failure of the file system. Throws any other error. */
+export function fail(error: unknown, action: string, subject: string): void {
+  const { errno, syscall } = error as NodeJS.ErrnoException;
+  if (error instanceof BackupError) printNotice(`${subject}: ${error.message}`);
+  else if (syscall === undefined || errno === undefined) throw error;
+  else printNotice(`cannot ${action}: ${getSystemErrorMap().get(errno)?.[1] ?? String(error)}`);
+  process.exitCode = exitCodes.other;
+}
+
+export function misused(message: string): void {
+  printNotice(message);
+  process.exitCode = usageExitCode;
+}

@@ -1,0 +1,26 @@
+/** The `restore` command. */
+import { InvalidArgumentError, Option, type Command } from 'commander';
+import { generationMax } from '../../api/limits.ts';
+import { clientCommand } from '../keys/client-commands.ts';
+import type { RestoreWords } from './restore-run.ts';
+
+export function addRestoreCommand(program: Command): void {
+  const abort = new Option('--abort', 'instead, delete what an unfinished restore imported and reopen the cluster');
+  const only = new Option('--credentials-only', 'restore only those, also into a cluster that holds keys');
+  clientCommand(program, 'restore')
+    .description('restore a backup into an empty cluster of any size')
+    .argument('[file]', 'the backup file, or - for standard input')
+    .option('--credentials', "also restore the backup's roles and tokens, as they were then")
+    .addOption(only.conflicts('generation'))
+    .option('--generation <number>', "lowest generation to continue in (default: the backup's plus one)", generation)
+    .addOption(abort.conflicts(['credentials', 'credentialsOnly', 'generation']))
+    .action(async (file: string | undefined, words: RestoreWords) => {
+      const { runRestore } = await import('./restore-run.ts');
+      await runRestore(file, words);
+    });
+}
+
+function generation(text: string): number {
+  if (/^\d{1,3}$/.test(text) && Number(text) >= 2 && Number(text) <= generationMax) return Number(text);
+  throw new InvalidArgumentError(`Expected a whole number from 2 to ${generationMax}.`);
+}

@@ -1,0 +1,57 @@
+/** Formats the output of `flotilla status`. */
+import type { ReplicationStatus, StoreStatus } from '../../client/connect.ts';
+import { table } from '../terminal/table.ts';
+
+export function statusLines(status: StoreStatus): string[] {
+  const { name, nodes, partitions, replication } = status;
+  const up = nodes.filter(({ state }) => state === 'up').length;
+  // Removed nodes are listed but not counted.
+  const members = nodes.filter(({ state }) => state !== 'removed').length;
+  const leaderless = partitions.filter(({ leader }) => leader === null).map(({ id }) => id);
+  const restoring = partitions.filter((partition) => partition.restoring === true);
+  const rows = nodes.map(({ nodeId, state, http, leads, replicas }) => [
+    nodeId,
+    state,
+    http,
+    String(leads),
+    String(replicas),
+  ]);
+  return [
+    `cluster ${name}: ${up} of ${members} nodes up, ${partitions.length} partitions`,
+    ...table([['node', 'state', 'API', 'leads', 'replicas'], ...rows]).map((line) => `  ${line}`),
+    ...(leaderless.length === 0 ? [] : [`without a leader: partitions ${leaderless.join(', ')}`]),
+    ...missingNodes(partitions),
+    ...(replication === undefined || replication.pending === 0 ? [] : [replicationLine(replication)]),
+    ...singleCopyWarning(status),
+    ...(restoring.length === 0 ? [] : restoreLines(restoring)),
+  ];
+}
+
+/** Names the nodes that the partitions without a leader wait for. Returns no line if there are none. */
+export function missingNodes(partitions: StoreStatus['partitions']): string[] {
+  const replicas = partitions.flatMap((partition) => (partition.leader === null ? partition.replicas : []));
+  const ids = new Set(replicas.filter(({ state }) => state === 'unreachable').map(({ nodeId }) => nodeId));
+  return ids.size === 0 ? [] : [`${[...ids].sort().join(', ')} ${ids.size === 1 ? 'is' : 'are'} unreachable`];
+}
+
+function restoreLines(closed: StoreStatus['partitions']): string[] {
+  const isCounted = closed.every(({ keys }) => keys !== undefined);
+  const imported = isCounted ? `, ${closed.reduce((sum, { keys = 0 }) => sum + keys, 0)} keys imported` : '';
+  return [
+    `restore in progress: ${closed.length} partitions closed to clients${imported}`,
+    '  If it was interrupted, run "flotilla restore" again, or "flotilla restore --abort".',
+  ];
+}
+
+export function replicationLine({ target, achieved, pending }: ReplicationStatus): string {
+  const rest = pending === 0 ? '' : `, ${pending} ${pending === 1 ? 'partition' : 'partitions'} to go`;
+  return `replication factor: target ${target}, achieved ${achieved}${rest}`;
+}
+
+/** Adding nodes does not add copies, which is easy to overlook. */
+export function singleCopyWarning({ nodes, replication }: StoreStatus): string[] {
+  const up = nodes.filter(({ state }) => state === 'up').length;
+  if (replication?.target !== 1 || up < 2) return [];
+  const advice = up === 2 ? 'Add a third node, then run' : 'To keep three copies, run';
+  return [`warning: data has one copy, although ${up} nodes are up. ${advice}: flotilla replicas 3`];
+}

@@ -1,0 +1,95 @@
+/** Nodes, partitions, plans and moves as a person reads them. */
+import type { ClusterEvent, NodeStatus, Operation, PartitionStatus, Plan, PlannedMove } from '../../client/connect.ts';
+import { table } from '../terminal/table.ts';
+
+/** More than fit on a screen tell nobody more than their number does. */
+const shownMovesMax = 40;
+
+export function nodeLines(nodes: readonly NodeStatus[]): string[] {
+  const rows = nodes.map(({ nodeId, state, http, peer, leads, replicas, labels }) => {
+    const told = Object.entries(labels).map(([name, value]) => `${name}=${value}`);
+    return [nodeId, state, http, peer, String(leads), String(replicas), told.join(' ')];
+  });
+  return table([['node', 'state', 'API', 'peer', 'leads', 'replicas', 'labels'], ...rows]);
+}
+
+export function partitionLines(partitions: readonly PartitionStatus[]): string[] {
+  const rows = partitions.map(({ id, leader, term, keys, bytes, replicas }) => [
+    String(id),
+    leader ?? 'none',
+    String(term),
+    keys === undefined ? '?' : String(keys),
+    bytes === undefined ? '?' : shownBytes(bytes),
+    replicas.map(replicaWords).join(', '),
+  ]);
+  return table([['partition', 'leader', 'term', 'keys', 'bytes', 'replicas'], ...rows]);
+}
+
+function replicaWords({ nodeId, role, state, lag }: PartitionStatus['replicas'][number]): string {
+  const standing = [
+    ...(role === 'learner' ? ['learner'] : []),
+    ...(state === 'ok' ? [] : [state.replace('_', ' ')]),
+    ...(state === 'ok' && lag > 0 ? [`${lag} behind`] : []),
+  ];
+  return standing.length === 0 ? nodeId : `${nodeId} (${standing.join(', ')})`;
+}
+
+export function planLines({ moves, replicas, bytes, fraction, ideal, risks }: Plan): string[] {
+  const shown = moves.slice(0, shownMovesMax).map(moveLine);
+  const more = moves.length - shown.length;
+  const sum = `${replicas === 1 ? '1 replica moves' : `${replicas} replicas move`}, ${shownBytes(bytes)}`;
+  return [
+    ...shown,
+    ...(more === 0 ? [] : [`and ${more} more`]),
+    replicas === 0
+      ? withoutCopies(moves.length)
+      : `${sum}: ${percent(fraction)} of all replicas; the minimum is ${percent(ideal)}.`,
+    ...risks.map((risk) => `risk: ${risk}`),
+  ];
+}
+
+function withoutCopies(removals: number): string {
+  if (removals === 0) return 'No replica moves.';
+  return removals === 1 ? '1 replica is removed.' : `${removals} replicas are removed.`;
+}
+
+function moveLine({ partition, from, to, bytes }: PlannedMove): string {
+  const size = shownBytes(bytes);
+  if (from === null) return `partition ${partition}: add a replica on ${to ?? 'no node'}, ${size}`;
+  if (to === null) return `partition ${partition}: remove the replica on ${from}`;
+  return `partition ${partition}: ${from} -> ${to}, ${size}`;
+}
+
+export function operationLines(operations: readonly Operation[]): string[] {
+  if (operations.length === 0) return ['nothing moves'];
+  const rows = operations.map(({ partition, reason, from, to, step, progress, lag, since, blockedBy = '' }) => [
+    String(partition),
+    reason,
+    from.join(', '),
+    to.join(', '),
+    step.replace('_', ' '),
+    `${Math.floor(progress * 100)}%`,
+    String(lag),
+    since.toISOString(),
+    blockedBy,
+  ]);
+  return table([['partition', 'reason', 'from', 'to', 'step', 'done', 'lag', 'since', 'blocked by'], ...rows]);
+}
+
+export function eventLines(events: readonly ClusterEvent[]): string[] {
+  if (events.length === 0) return ['no recent events'];
+  return table([['time', 'type', 'detail'], ...events.map(({ at, type, detail }) => [at.toISOString(), type, detail])]);
+}
+
+function percent(share: number): string {
+  return `${(share * 100).toFixed(1)}%`;
+}
+
+/** 0 to 999 as they are, then with one digit behind the point. */
+export function shownBytes(bytes: number): string {
+  const units = ['B', 'kB', 'MB', 'GB', 'TB'];
+  // 999,950 is 1.0 MB, not 1000.0 kB.
+  const unit = units.findIndex((_, power) => bytes / 1000 ** power < (power === 0 ? 1000 : 999.95));
+  const power = unit === -1 ? units.length - 1 : unit;
+  return `${power === 0 ? bytes : (bytes / 1000 ** power).toFixed(1)} ${units[power] ?? ''}`;
+}

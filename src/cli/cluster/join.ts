@@ -1,0 +1,111 @@
+/** A new or wiped node asks the cluster to add it, as an operator could with `flotilla node add`. */
+import { setTimeout as sleep } from 'node:timers/promises';
+import { isLoopback, parseServers, usesTls, withTls } from '../../client/routing/addresses.ts';
+import type { NewNode } from '../../client/admin/cluster-options.ts';
+import { FlotillaError } from '../../client/flotilla-error.ts';
+import { clientLimits } from '../../client/limits.ts';
+import { Store } from '../../client/store.ts';
+import type { Config } from '../../config/config.ts';
+import { createHttpAgent, createHttpsAgent } from '../../network/sockets/dial.ts';
+import { readCaFile, readTokenFile } from '../session/credential-files.ts';
+
+type JoinConfig = Pick<Config, 'nodeId' | 'http' | 'peer' | 'labels' | 'placement' | 'tls' | 'auth' | 'insecure'>;
+
+export interface JoinOptions {
+  readonly config: JoinConfig;
+  /** The URLs of any members. */
+  readonly addresses: readonly string[];
+  /** Reports what the node is waiting for. */
+  readonly onWaiting: (reason: string) => void;
+}
+
+/** The pause between attempts while the cluster is unreachable or has no leader. */
+const retryMs = 1000;
+
+/** Resolves once the cluster has accepted the node. Rejects with the reason if it never will. */
+export async function askToJoin({ config, addresses, onWaiting }: JoinOptions): Promise<void> {
+  const { nodeId, http, peer, labels, placement } = config;
+  const node = { nodeId, http: http.advertise, peer: peer.advertise, labels, weight: placement.weight };
+  if (addresses.length === 0) return onWaiting(`waiting to join; add this node with: ${curlCommand(node, config)}`);
+  const groups = addressGroups(addresses, config.tls.http);
+  const reported = groups.map(() => '');
+  for (;;) {
+    for (const [at, servers] of groups.entries()) {
+      try {
+        return await addNode(node, servers, config);
+      } catch (error) {
+        if (!(error instanceof FlotillaError) || isFinal(error)) throw error;
+        if (error.code === 'unauthenticated' || error.code === 'forbidden') throw tokenRefused(error, config);
+        const reason = error.message.replace('tls.ca or --ca', 'tls.caFile');
+        if (reason !== reported[at]) onWaiting(`waiting to join: ${reason}`);
+        reported[at] = reason;
+      }
+    }
+    await sleep(retryMs, undefined, { ref: false });
+  }
+}
+
+/** Runs at startup: a member needs the file only after it has lost its data, which is too late to find a mistake. */
+export async function warnOfBadJoinToken({ auth }: JoinConfig, warn: (problem: string) => void): Promise<void> {
+  try {
+    await joinToken(auth);
+  } catch (error) {
+    warn(`${(error as Error).message} This node needs that token to join, or to rejoin after losing its data.`);
+  }
+}
+
+/**
+ * The addresses to try with TLS, then those to try without. During a migration an address that was recorded as http://
+ * may serve either or both. An https:// address is never tried without TLS, nor is any once this node requires TLS.
+ */
+export function addressGroups(addresses: readonly string[], mode: Config['tls']['http']): string[][] {
+  const urls = addresses.flatMap((address) => parseServers(address));
+  const secure = urls.filter((url) => usesTls(url) || mode !== 'off').flatMap((url) => withTls(url, true) ?? []);
+  const plain = urls.filter((url) => !usesTls(url) && mode !== 'required');
+  return [secure, plain].filter((group) => group.length > 0).map((group) => [...new Set(group)]);
+}
+
+/** Reads the token and the CA for each attempt, so that a node that waits for long follows their rotation. */
+async function addNode(node: NewNode, servers: readonly string[], { tls, auth, insecure }: JoinConfig): Promise<void> {
+  const isTls = servers.some(usesTls);
+  const ca = isTls && tls.caFile !== undefined ? await readCaFile(tls.caFile, 'tls.caFile') : undefined;
+  const store = new Store({
+    servers,
+    token: isTls || insecure || servers.every(isLoopback) ? await joinToken(auth) : undefined,
+    allowTokenOverHttp: insecure,
+    agent: isTls ? createHttpsAgent(ca) : createHttpAgent(),
+    connectionsPerNode: clientLimits.connectionsPerNodeDefault,
+    timeoutMs: clientLimits.timeoutMsDefault,
+    failFast: false,
+  });
+  try {
+    await store.cluster.addNode(node);
+  } finally {
+    await store.close();
+  }
+}
+
+async function joinToken({ joinTokenFile }: Config['auth']): Promise<string | undefined> {
+  return joinTokenFile === undefined ? undefined : readTokenFile(joinTokenFile, 'auth.joinTokenFile');
+}
+
+/** A member marks the refusals that may pass with time. Every other failure may pass too. */
+function isFinal({ code, retryable }: FlotillaError): boolean {
+  return code === 'invalid_argument' || (code === 'change_refused' && !retryable);
+}
+
+function tokenRefused(cause: FlotillaError, { auth }: JoinConfig): Error {
+  const problem =
+    auth.joinTokenFile === undefined
+      ? 'the cluster requires a token'
+      : `the cluster refused the token in ${auth.joinTokenFile} (${cause.code})`;
+  const advice = 'Set auth.joinTokenFile to a file with the output of: flotilla token create join --role join';
+  return new Error(`Cannot join: ${problem}. ${advice}`, { cause });
+}
+
+function curlCommand(node: NewNode, { auth }: JoinConfig): string {
+  // A label may contain a quote, which would end the shell's.
+  const body = JSON.stringify(node).replaceAll("'", '\\u0027');
+  const token = auth.required ? ' -H "Authorization: Bearer $FLOTILLA_TOKEN"' : '';
+  return `curl -X POST <any member>/v1/cluster/nodes${token} -H 'Content-Type: application/json' -d '${body}'`;
+}

@@ -1,0 +1,61 @@
+/** Runs `flotilla replicas`. */
+import { setTimeout as sleep } from 'node:timers/promises';
+import type { ReplicationStatus, Store } from '../../client/connect.ts';
+import { exitCodes, printLines, printNotice, withStore } from '../session/client-session.ts';
+import { replicationLine, singleCopyWarning } from './client-status.ts';
+import { adviseOfOldNode, oldNodeAdvice, printPlan, type ChangeWords } from './cluster-run.ts';
+import { usageExitCode } from '../terminal/report.ts';
+
+export interface ReplicasWords extends ChangeWords {
+  readonly wait?: boolean;
+}
+
+const pollMs = 250;
+
+export async function runReplicas(factor: number | undefined, words: ReplicasWords): Promise<void> {
+  if (factor === undefined && words.dryRun === true) {
+    return fail('--dry-run needs a factor, as in: flotilla replicas 3 --dry-run', usageExitCode);
+  }
+  await withStore(words, (store) => (factor === undefined ? show(store, words) : change(store, factor, words)));
+}
+
+async function show(store: Store, words: ReplicasWords): Promise<void> {
+  if (words.wait === true) await awaitFactor(store, undefined, () => undefined);
+  const status = await store.status();
+  const { replication } = status;
+  if (replication === undefined) return fail(oldNodeAdvice, exitCodes.other);
+  await printLines(words, replication, [replicationLine(replication), ...singleCopyWarning(status)]);
+}
+
+async function change(store: Store, factor: number, words: ReplicasWords): Promise<void> {
+  const plan = await store.cluster.setReplicas(factor, { dryRun: words.dryRun === true }).catch(adviseOfOldNode);
+  await printPlan(plan, words, `The target is replication factor ${factor}.`);
+  if (words.wait !== true) return;
+  const last = await awaitFactor(store, factor, (replication) => {
+    if (words.json !== true) void printLines(words, replication, [replicationLine(replication)]);
+  });
+  if (last?.target !== factor) fail('The replication factor was changed again while waiting.', exitCodes.conflict);
+}
+
+/** Polls until no partition is pending, and reports each change. Undefined if the node is too old to report it. */
+async function awaitFactor(
+  store: Store,
+  factor: number | undefined,
+  onProgress: (replication: ReplicationStatus) => void,
+): Promise<ReplicationStatus | undefined> {
+  let previous: ReplicationStatus | undefined;
+  for (; ; await sleep(pollMs)) {
+    const { replication } = await store.status();
+    if (replication === undefined) return undefined;
+    // The responding node may not have learned of the change yet.
+    if (factor !== undefined && previous === undefined && replication.target !== factor) continue;
+    if (replication.pending !== previous?.pending) onProgress(replication);
+    if (replication.pending === 0) return replication;
+    previous = replication;
+  }
+}
+
+function fail(message: string, exitCode: number): void {
+  printNotice(message);
+  process.exitCode = exitCode;
+}

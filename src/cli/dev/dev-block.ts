@@ -1,0 +1,106 @@
+/** The block that `flotilla dev` prints once its cluster serves. */
+import { shortPath } from '../terminal/report.ts';
+import { version } from '../version.ts';
+import type { HttpClient } from '../../testing/http.ts';
+import type { DevNode } from './dev.ts';
+
+export interface ReadyBlockOptions {
+  readonly nodes: readonly DevNode[];
+  readonly client: HttpClient;
+  readonly leaders: Leaders;
+  /** From starting the processes to the last partition's read. */
+  readonly tookMs: number;
+}
+
+/** Who leads each partition; null where it is not known. */
+export type Leaders = ReadonlyMap<number, string | null>;
+
+export async function readyBlock({ nodes, client, leaders, tookMs }: ReadyBlockOptions): Promise<string> {
+  const [first] = nodes;
+  const bootstrap = first?.config.bootstrap;
+  if (first === undefined || bootstrap === undefined) return '';
+  const leads = new Map<string | null, number>();
+  for (const leader of leaders.values()) leads.set(leader, (leads.get(leader) ?? 0) + 1);
+  const others = (await otherNodes({ client, nodes, asked: first })) ?? [];
+  const rows = nodes.map(({ config, logFile, process: { pid } }) => [
+    config.nodeId,
+    String(pid),
+    config.http.advertise,
+    shortPath(config.dataDir),
+    shortPath(logFile),
+    String(leads.get(config.nodeId) ?? 0),
+  ]);
+  const [most] = nodes.toSorted((a, b) => (leads.get(b.config.nodeId) ?? 0) - (leads.get(a.config.nodeId) ?? 0));
+  const count = (number: number, word: string): string => `${number} ${word}${number === 1 ? '' : 's'}`;
+  const shape = `${count(nodes.length, 'node')}, ${count(bootstrap.partitions, 'partition')}, ${count(bootstrap.replicationFactor, 'replica')} each`;
+  return [
+    '',
+    `Flotilla ${version()}: ${shape}. All partitions ready in ${(tookMs / 1000).toFixed(1)} s.`,
+    '',
+    ...table([['node', 'process', 'page and API', 'data', 'log', 'leads'], ...rows]).map((row) => `  ${row}`),
+    ...others
+      .filter(({ state }) => state !== 'removed')
+      .map(
+        ({ nodeId, http, state }) => `  ${nodeId} joined later and is ${state}; it must be started separately: ${http}`,
+      ),
+    '',
+    `  page    ${first.config.http.advertise}/`,
+    `  API     ${first.config.http.advertise}/v1/kv/{key}, from any node`,
+    `  write   curl -L -X PUT ${address(nodes[1] ?? first)}/v1/kv/hello -d world`,
+    `  read    curl -L ${address(nodes[2] ?? first)}/v1/kv/hello`,
+    ...(most === undefined || nodes.length === 1
+      ? []
+      : [
+          `  kill    kill -9 ${String(most.process.pid)}   (${most.config.nodeId} leads ${count(leads.get(most.config.nodeId) ?? 0, 'partition')})`,
+        ]),
+    '  stop    Ctrl-C',
+    '',
+    '',
+  ].join('\n');
+}
+
+/** As a person would type it. */
+function address(node: DevNode): string {
+  return `localhost:${node.config.http.port}`;
+}
+
+function table(rows: readonly (readonly string[])[]): string[] {
+  const widths = (rows[0] ?? []).map((_, column) => Math.max(...rows.map((row) => (row[column] ?? '').length)));
+  return rows.map((row) =>
+    row
+      .map((cell, column) => cell.padEnd(widths[column] ?? 0))
+      .join('   ')
+      .trimEnd(),
+  );
+}
+
+/** As the node at `url` knows them; undefined when it does not answer. */
+export async function leadersAt(client: HttpClient, url: string): Promise<Leaders | undefined> {
+  const response = await client.request('GET', `${url}/v1/cluster/partitions`).catch(() => undefined);
+  if (response?.status !== 200) return undefined;
+  const partitions = response.json() as readonly { readonly id: number; readonly leader: string | null }[];
+  return new Map(partitions.map(({ id, leader }) => [id, leader]));
+}
+
+export interface OtherNode {
+  readonly nodeId: string;
+  readonly http: string;
+  readonly state: string;
+}
+
+/** Members that came in beside those that this command runs, the removed ones too; undefined when `asked` does not answer. */
+export async function otherNodes({
+  client,
+  nodes,
+  asked,
+}: {
+  readonly client: HttpClient;
+  readonly nodes: readonly DevNode[];
+  readonly asked: DevNode;
+}): Promise<readonly OtherNode[] | undefined> {
+  const response = await client.request('GET', `${asked.config.http.advertise}/v1/cluster`).catch(() => undefined);
+  if (response?.status !== 200) return undefined;
+  const members = (response.json() as { readonly nodes: readonly OtherNode[] }).nodes;
+  const own = new Set<string>(nodes.map(({ config }) => config.nodeId));
+  return members.filter(({ nodeId }) => !own.has(nodeId));
+}

@@ -1,0 +1,74 @@
+/** `flotilla export`. After a failure the last line is missing, by which import detects it. */
+import { getSystemErrorMap } from 'node:util';
+import type { Store } from '../../client/connect.ts';
+import { ExportWriter } from '../../client/import-export/export-format.ts';
+import { exportRecords } from '../../client/import-export/exporter.ts';
+import { exitCodes, print, printLines, printNotice, withStore, type ClientWords } from '../session/client-session.ts';
+import { isStream, writeAtomically, writeStream, type Write } from '../terminal/output-file.ts';
+import { Progress } from '../terminal/progress.ts';
+import { countOf } from '../terminal/report.ts';
+
+export interface ExportWords extends ClientWords {
+  readonly output?: string;
+}
+
+interface Counts {
+  readonly keys: number;
+  readonly leasedKeys: number;
+}
+
+/** Lines are collected up to this length before they are written. */
+const writeCharacters = 64 * 1024;
+
+export async function runExport(prefix: string, words: ExportWords): Promise<void> {
+  const { output = '-' } = words;
+  await withStore(words, async (store) => {
+    if (output === '-' || output === '/dev/stdout') {
+      process.stdout.prependListener('error', (error: NodeJS.ErrnoException) => {
+        if (error.code === 'EPIPE') return;
+        reportWriteError(error, 'to standard output');
+        process.exit();
+      });
+      return exportTo(print, store, prefix);
+    }
+    const fill = (write: Write): Promise<Counts> =>
+      exportTo((text) => write(Buffer.from(text)).then(() => true), store, prefix);
+    try {
+      const counts = await ((await isStream(output)) ? writeStream : writeAtomically)(output, fill);
+      return await printLines(words, counts, [`exported ${countOf(counts.keys, 'key')}`]);
+    } catch (error) {
+      return reportWriteError(error, output);
+    }
+  });
+}
+
+/** Throws any error that is not the file system's. */
+function reportWriteError(error: unknown, target: string): void {
+  const reason = getSystemErrorMap().get((error as NodeJS.ErrnoException).errno ?? 0)?.[1];
+  if (reason === undefined) throw error;
+  printNotice(`cannot write ${target}: ${reason}`);
+  process.exitCode = exitCodes.other;
+}
+
+/** `write` resolves to false once the reader has gone. */
+async function exportTo(write: (text: string) => Promise<boolean>, store: Store, prefix: string): Promise<Counts> {
+  const writer = new ExportWriter();
+  // On a terminal, the bar would mix with the export. At a pipe, it could mix with the next command's output.
+  const progress = write === print ? undefined : new Progress({ label: 'Exporting', unit: 'keys' });
+  let text = writer.header();
+  let leasedKeys = 0;
+  try {
+    for await (const record of exportRecords(store, prefix, () => (leasedKeys += 1))) {
+      text += writer.record(record);
+      progress?.add(1);
+      if (text.length < writeCharacters) continue;
+      if (!(await write(text))) return { keys: writer.keys, leasedKeys };
+      text = '';
+    }
+    await write(text + writer.trailer());
+  } finally {
+    progress?.clear();
+  }
+  if (leasedKeys > 0) printNotice(`Leases are not carried over: omitted ${countOf(leasedKeys, 'leased key')}.`);
+  return { keys: writer.keys, leasedKeys };
+}

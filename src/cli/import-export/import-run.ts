@@ -1,0 +1,102 @@
+/** `flotilla import`. */
+import { FlotillaError, type Store } from '../../client/connect.ts';
+import { ClusterCheck } from '../../client/import-export/cluster-check.ts';
+import {
+  checkDump,
+  writeDump,
+  type CheckedDump,
+  type ImportCounts,
+  type ImportOptions,
+} from '../../client/import-export/importer.ts';
+import { InputError } from '../../client/import-export/input-error.ts';
+import { InputFile } from '../../client/import-export/input-file.ts';
+import { printLines, printNotice, withStore, type ClientWords } from '../session/client-session.ts';
+import { formatCount, Progress } from '../terminal/progress.ts';
+import { countOf, usageExitCode } from '../terminal/report.ts';
+
+export type ImportWords = ClientWords & ImportOptions;
+
+export async function runImport(path: string, words: ImportWords): Promise<void> {
+  await withStore(words, async (store) => {
+    // First, so that a wrong address or token shows before a long pipe is read.
+    const cluster = await ClusterCheck.create(store, words.ifAbsent === true || words.dryRun === true);
+    let file: InputFile | undefined;
+    try {
+      file = await InputFile.open(path);
+      const dump = await check(file, cluster, words);
+      if (dump.problems.length > 0) return refuse(path, dump);
+      for (const warning of dump.warnings) printNotice(`Warning: ${warning}`);
+      const counts = await write(file, store, dump, words);
+      for (const note of notes(dump)) printNotice(note);
+      const summary = { format: dump.format, dryRun: words.dryRun === true, ...counts, dropped: dump.dropped };
+      await printLines(words, summary, [summaryLine(counts, words)]);
+    } catch (error) {
+      if (!(error instanceof InputError)) throw error;
+      printProblem(path, error);
+    } finally {
+      await file?.close();
+    }
+  });
+}
+
+async function check(file: InputFile, cluster: ClusterCheck, words: ImportWords): Promise<CheckedDump> {
+  const progress = new Progress({ label: 'Checking', unit: 'bytes', total: file.bytes });
+  let passes = 0;
+  // A backup is read once more, for its checksum.
+  const read = (): AsyncIterable<Buffer> => file.read(passes++ === 0 ? (bytes) => progress.add(bytes) : undefined);
+  return checkDump(read, cluster, words).finally(() => progress.clear());
+}
+
+async function write(file: InputFile, store: Store, dump: CheckedDump, words: ImportWords): Promise<ImportCounts> {
+  const label = words.dryRun === true ? 'Comparing' : 'Importing';
+  const progress = new Progress({ label, unit: 'keys', total: dump.records });
+  const counts: ImportCounts = { created: 0, replaced: 0, existing: 0, expired: 0, leased: 0 };
+  const onDone = (outcome: keyof ImportCounts): void => {
+    counts[outcome] += 1;
+    progress.add(1);
+  };
+  try {
+    await writeDump(() => file.read(), store, words, onDone).finally(() => progress.clear());
+    return counts;
+  } catch (error) {
+    if (words.dryRun !== true && (error instanceof FlotillaError || error instanceof InputError)) {
+      const written = `at least ${formatCount(counts.created + counts.replaced)} of ${countOf(dump.records, 'key')}`;
+      printNotice(`The import stopped after writing ${written}. It is safe to run it again.`);
+    }
+    throw error;
+  }
+}
+
+function refuse(path: string, { problems, moreProblems }: CheckedDump): void {
+  for (const problem of problems) printProblem(path, problem);
+  const more = moreProblems === 0 ? '' : `${countOf(moreProblems, 'more problem')} not shown. `;
+  printNotice(`${more}Nothing was imported.`);
+}
+
+function printProblem(path: string, { message, place }: InputError): void {
+  const parts = [path === '-' ? 'standard input' : path];
+  if (place !== undefined) parts.push(`line ${place.line}`);
+  if (place?.column !== undefined) parts.push(`column ${place.column}`);
+  printNotice(`${parts.join(', ')}: ${message}`);
+  process.exitCode = usageExitCode;
+}
+
+function notes({ format, dropped: { lease, flags } }: CheckedDump): string[] {
+  return [
+    lease > 0 &&
+      `Leases are not carried over: ${countOf(lease, 'key')} that had one in etcd will never expire. ` +
+        'Use --skip-leased to omit such keys.',
+    flags > 0 && `Flags are not carried over: ${countOf(flags, 'key')} had them in Consul.`,
+    format === 'backup' &&
+      'Import takes only the keys of a backup. To replace a cluster and keep fencing tokens rising, use "flotilla restore".',
+  ].filter((note) => note !== false);
+}
+
+function summaryLine({ created, replaced, existing, expired, leased }: ImportCounts, { dryRun }: ImportWords): string {
+  const skipped = Object.entries({ existing, expired, leased }).filter(([, count]) => count > 0);
+  const [imported, skip] = dryRun === true ? ['would import', 'would skip'] : ['imported', 'skipped'];
+  return [
+    `${imported} ${countOf(created + replaced, 'key')}: ${formatCount(created)} new, ${formatCount(replaced)} replaced`,
+    ...skipped.map(([reason, count]) => `${skip} ${formatCount(count)} ${reason}`),
+  ].join('; ');
+}

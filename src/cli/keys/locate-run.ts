@@ -1,0 +1,17 @@
+/** `flotilla locate`. */
+import { line, print, withStore, type ClientWords } from '../session/client-session.ts';
+import { table } from '../terminal/table.ts';
+
+export async function runLocate(keys: readonly string[], words: ClientWords): Promise<void> {
+  await withStore(words, async (store) => {
+    const located = await Promise.all(keys.map(async (key) => ({ key, ...(await store.cluster.locate(key)) })));
+    if (words.json === true) return print(located.map(line).join(''));
+    const rows = located.map(({ key, partition, leader, replicas }) => [
+      key,
+      String(partition),
+      leader ?? 'none',
+      replicas.join(','),
+    ]);
+    return print(`${table([['key', 'partition', 'leader', 'replicas'], ...rows]).join('\n')}\n`);
+  });
+}

@@ -1,0 +1,102 @@
+/** `flotilla txn`. A transaction is the JSON body of `POST /v1/txn`. */
+import { createReadStream } from 'node:fs';
+import { getSystemErrorMap } from 'node:util';
+import { decodeStream } from '../../base/text-encoding.ts';
+import type { Key, Transaction, TxnResult } from '../../client/connect.ts';
+import { invalidArgument } from '../../client/flotilla-error.ts';
+import { isRecord } from '../../client/arguments/option-checker.ts';
+import { bytesInJson, keyInJson } from './client-run.ts';
+import { exitCodes, printLines, withStore, type ClientWords } from '../session/client-session.ts';
+import { escapeField } from '../terminal/terminal-text.ts';
+
+type Result = TxnResult['results'][number];
+
+/** The largest JSON body that a cluster can be configured for. */
+const charactersMax = 256 * 1024 * 1024;
+
+/** `source` is the JSON itself, a file, or `-` for standard input. */
+export async function runTxn(source: string, words: ClientWords): Promise<void> {
+  await withStore(words, async (store) => {
+    const transaction = parseTransaction(source.trimStart().startsWith('{') ? source : await readText(source));
+    const { succeeded, results } = await store.txn(transaction);
+    const operations = (succeeded ? transaction.then : transaction.else) ?? [];
+    const keyed = results.map((result, at) => [operations[at]?.key ?? '', result] as const);
+    if (!succeeded) process.exitCode = exitCodes.conflict;
+    await printLines(words, { succeeded, results: keyed.map(resultInJson) }, [
+      succeeded ? 'succeeded' : 'comparison failed',
+      ...keyed.map(([key, result]) => `${result.type} ${escapeField(key)}${describe(result)}`),
+    ]);
+  });
+}
+
+async function readText(path: string): Promise<string> {
+  if (path === '-' && process.stdin.isTTY) throw invalidArgument('Pass a transaction. See: flotilla txn --help');
+  let text = '';
+  try {
+    for await (const part of decodeStream(path === '-' ? process.stdin : createReadStream(path))) {
+      text += part;
+      if (text.length > charactersMax) throw invalidArgument('The transaction is larger than any cluster accepts.');
+    }
+    return text;
+  } catch (error) {
+    const { code, errno = 0 } = error as NodeJS.ErrnoException;
+    const reason = code === 'ERR_ENCODING_INVALID_ENCODED_DATA' ? 'not UTF-8' : getSystemErrorMap().get(errno)?.[1];
+    throw reason === undefined ? error : invalidArgument(`Cannot read the transaction from ${path}: ${reason}.`);
+  }
+}
+
+/** Only converts what the client takes in another form. The client checks the rest. */
+function parseTransaction(text: string): Transaction {
+  let json: unknown;
+  try {
+    json = JSON.parse(text);
+  } catch (error) {
+    throw invalidArgument(`The transaction is not valid JSON: ${(error as Error).message}. See: flotilla txn --help`);
+  }
+  if (!isRecord(json)) throw invalidArgument('The transaction must be an object with compare, then and else.');
+  // The client ignores some unknown properties. Here a misspelled "compare" would make the writes unconditional.
+  const unknown = Object.keys(json).find((name) => !['compare', 'then', 'else'].includes(name));
+  if (unknown !== undefined) throw invalidArgument(`Unknown field "${unknown}". Use compare, then and else.`);
+  const lists = Object.entries(json).map(([name, list]) => [name, Array.isArray(list) ? list.map(convert) : list]);
+  return Object.fromEntries(lists) as Transaction;
+}
+
+const itemFields = ['op', 'key', 'value', 'ttl', 'keepTtl', 'contentType', 'lease', 'by', 'exists', 'etag', 'revision'];
+
+function convert(item: unknown): unknown {
+  if (!isRecord(item)) return item;
+  const fields = Object.entries(item).map(([name, value]): [string, unknown] => {
+    if (name === 'by' && typeof value === 'string' && /^[+-]?\d+$/.test(value)) return [name, BigInt(value)];
+    if (itemFields.includes(name)) return [name, value];
+    const plain = /^(key|value)Base64$/.exec(name)?.[1];
+    if (plain === undefined) throw invalidArgument(`Unknown field "${name}". Expected ${itemFields.join(', ')}.`);
+    if (plain in item) throw invalidArgument(`Use either ${plain} or ${name}, not both.`);
+    const bytes = Buffer.from(String(value), 'base64');
+    if (bytes.toString('base64') !== value) throw invalidArgument(`${name} must be standard base64 with padding.`);
+    return [plain, bytes];
+  });
+  return Object.fromEntries(fields);
+}
+
+function resultInJson([key, result]: readonly [Key, Result]): object {
+  const head = { op: result.type, ...keyInJson(key) };
+  if (result.type !== 'get') return { ...head, ...result, type: undefined };
+  if (result.entry === undefined) return { ...head, found: false };
+  const { value, revision, etag, contentType, expiresAt } = result.entry;
+  return { ...head, found: true, ...bytesInJson('value', value), revision, etag, contentType, expiresAt };
+}
+
+function describe(result: Result): string {
+  switch (result.type) {
+    case 'get':
+      return result.entry === undefined ? ': not found' : ` = ${escapeField(result.entry.value)}`;
+    case 'put':
+      return `: ${result.created ? 'created' : 'replaced'}, ETag ${result.etag}`;
+    case 'delete':
+      return result.deleted ? ': deleted' : ': not found';
+    case 'increment':
+      return ` = ${result.value}`;
+    case 'touch':
+      return result.expiresAt === undefined ? ': not found' : `: expires ${result.expiresAt.toISOString()}`;
+  }
+}

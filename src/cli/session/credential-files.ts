@@ -1,0 +1,59 @@
+/** Reads token and CA files as editors, shells and secret stores write them. No error quotes their contents. */
+import { createReadStream } from 'node:fs';
+import { redactTokens } from '../../base/tokens.ts';
+import { invalidArgument } from '../../client/flotilla-error.ts';
+import { certificatesIn } from '../../client/http/tls.ts';
+
+/** Several times a system's whole CA bundle. */
+const fileBytesMax = 4 * 1024 * 1024;
+
+const reasons: Readonly<Record<string, string>> = {
+  ENOENT: 'it does not exist',
+  EACCES: 'permission denied',
+  EISDIR: 'it is a directory',
+};
+
+/** `source` names the flag, variable or setting that gave the path. Throws a FlotillaError (`invalid_argument`). */
+export async function readTokenFile(path: string, source: string): Promise<string> {
+  const token = decodeText(await readSmallFile(path, source)).trim();
+  if (token === '') throw unusable(path, source, 'it is empty');
+  if (!/^[\x21-\x7e]+$/.test(token)) throw unusable(path, source, 'it must contain one token and nothing else');
+  return token;
+}
+
+/** The certificates in a PEM or DER file, each as PEM. Throws like `readTokenFile`. */
+export async function readCaFile(path: string, source: string): Promise<string[]> {
+  const bytes = await readSmallFile(path, source);
+  const text = decodeText(bytes);
+  const certificates = certificatesIn(text.includes('-----BEGIN') ? text : bytes);
+  if (certificates.length > 0) return certificates;
+  throw unusable(path, source, "it is not a valid certificate file, such as the cluster's ca.pem");
+}
+
+/** Streams the file, because it may be a pipe or a device without a size. */
+async function readSmallFile(path: string, source: string): Promise<Buffer> {
+  let bytes: Buffer;
+  try {
+    bytes = Buffer.concat((await createReadStream(path, { end: fileBytesMax }).toArray()) as Buffer[]);
+  } catch (error) {
+    const { code = '' } = error as NodeJS.ErrnoException;
+    const isToken = redactTokens(path) !== path;
+    throw unusable(path, source, isToken ? 'it takes a path, not the token itself' : (reasons[code] ?? code));
+  }
+  if (bytes.length > fileBytesMax) throw unusable(path, source, `it is larger than ${fileBytesMax} bytes`);
+  return bytes;
+}
+
+/** Windows PowerShell writes UTF-16. Without a byte order mark, it shows in the zero bytes of ASCII text. */
+function decodeText(bytes: Buffer): string {
+  const [first, second] = bytes;
+  if (bytes.length % 2 === 0) {
+    if ((first === 0xff && second === 0xfe) || second === 0) return bytes.toString('utf16le');
+    if ((first === 0xfe && second === 0xff) || first === 0) return Buffer.from(bytes).swap16().toString('utf16le');
+  }
+  return bytes.toString();
+}
+
+function unusable(path: string, source: string, reason: string): Error {
+  return invalidArgument(`Cannot use ${source} ${JSON.stringify(redactTokens(path))}: ${reason}.`);
+}

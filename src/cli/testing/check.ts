@@ -1,0 +1,84 @@
+/** `flotilla check`: whether a recorded history is linearizable. */
+import { createReadStream } from 'node:fs';
+import { performance } from 'node:perf_hooks';
+import { checkHistory, type CheckResult } from '../../testing/history/check.ts';
+import { describeViolation } from '../../testing/history/describe.ts';
+import { readHistory } from '../../testing/history/jsonl.ts';
+import { shortPath, usageExitCode } from '../terminal/report.ts';
+import { decodeStream } from '../../base/text-encoding.ts';
+import { escapeField } from '../terminal/terminal-text.ts';
+
+export interface CheckOptions {
+  /** `-` for standard input. */
+  readonly file: string;
+  readonly seconds: number;
+}
+
+/** For the memory, some hundred MB: it grows with them. */
+const stepsMax = 10_000_000;
+
+/** Not linearizable, or not shown to be in the time given. */
+const refusedExitCode = 1;
+
+export async function runCheck({ file, seconds }: CheckOptions): Promise<void> {
+  const name = file === '-' ? 'standard input' : shortPath(file);
+  const operations = await operationsOf(file, name);
+  if (operations === undefined) return;
+  const startedAtMs = performance.now();
+  const result = checkHistory(operations, {
+    stepsMax,
+    time: { nowMs: () => performance.now(), msMax: seconds * 1000 },
+  });
+  process.stdout.write(
+    `${summary(name, result, performance.now() - startedAtMs)
+      .map(escapeField)
+      .join('\n')}\n`,
+  );
+  if (result.type !== 'linearizable') process.exitCode = refusedExitCode;
+}
+
+async function operationsOf(file: string, name: string): ReturnType<typeof readOperations> {
+  try {
+    return await readOperations(file, name);
+  } catch (error) {
+    const { code, message } = error as NodeJS.ErrnoException;
+    if (code === undefined) throw error;
+    // Replacing invalid bytes would make different values equal, and could hide a violation.
+    if (code === 'ERR_ENCODING_INVALID_ENCODED_DATA') return refuse(`${name}: invalid text encoding; save it as UTF-8`);
+    return refuse(code === 'ENOENT' ? `${name}: no such file` : `${name}: ${message}`);
+  }
+}
+
+async function readOperations(file: string, name: string): Promise<Parameters<typeof checkHistory>[0] | undefined> {
+  const read = await readHistory(decodeStream(file === '-' ? process.stdin : createReadStream(file)));
+  if (read.type === 'malformed') return refuse(`${name}, line ${read.line}: ${read.problem}`);
+  // Taken for a pass, a recorder that recorded nothing would never be noticed.
+  if (read.operations.length === 0) return refuse(`${name}: the history contains no operations`);
+  return read.operations;
+}
+
+function refuse(problem: string): undefined {
+  process.stderr.write(`flotilla: ${escapeField(problem)}\n`);
+  process.exitCode = usageExitCode;
+}
+
+function summary(name: string, result: CheckResult, tookMs: number): string[] {
+  switch (result.type) {
+    case 'linearizable': {
+      const [operations, keys] = [count(result.operations, 'operation'), count(result.keys, 'key')];
+      return [`${name}: linearizable: ${operations} on ${keys}, checked in ${Math.ceil(tookMs)} ms`];
+    }
+    case 'violation':
+      return [`${name}: not linearizable`, ...describeViolation(result)];
+    case 'undecided': {
+      const keys = result.keys.map((key) => JSON.stringify(key)).join(', ');
+      return [
+        `${name}: undecided after ${count(result.steps, 'step')}: the time limit (--seconds) or step limit was reached for keys ${keys}`,
+      ];
+    }
+  }
+}
+
+function count(many: number, what: string): string {
+  return `${many.toLocaleString('en')} ${what}${many === 1 ? '' : 's'}`;
+}

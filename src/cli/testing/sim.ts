@@ -1,0 +1,283 @@
+/** `flotilla sim` and `flotilla mutants`: the simulated world from a terminal. */
+import { createHash } from 'node:crypto';
+import { availableParallelism } from 'node:os';
+import {
+  pairsInAll,
+  runCampaign,
+  type Campaign,
+  type CampaignOptions,
+  type Failure,
+} from '../../testing/sim/campaign.ts';
+import { faultKinds, type FaultKind } from '../../testing/sim/faults/faults.ts';
+import { minimize } from '../../testing/sim/minimize.ts';
+import { loadSimulate } from '../../testing/sim/mutants/load.ts';
+import { seededBugs, simulatedBugs, type SeededBug } from '../../testing/sim/mutants/mutants.ts';
+import { BrokenMutantError, isCrash } from '../../testing/sim/mutants/patch.ts';
+import { suitsBug } from '../../testing/sim/mutants/seed-filters.ts';
+import { counterLabels, counters, type Happened, type SimulationReport } from '../../testing/sim/report.ts';
+import type { Swarm } from '../../testing/sim/swarm.ts';
+import { checkoutCommit, commandName } from '../installation.ts';
+import { version } from '../version.ts';
+
+export interface SimWords {
+  readonly seed?: number;
+  readonly seeds?: number;
+  readonly from?: number;
+  readonly minutes?: number;
+  readonly trace?: boolean;
+  readonly minimize?: boolean;
+  readonly bug?: SeededBug;
+  readonly seconds?: number;
+  readonly clients?: number;
+  readonly nodes?: number;
+  readonly partitions?: number;
+  readonly faults?: readonly FaultKind[];
+  readonly transactions?: boolean;
+  readonly workers?: number;
+}
+
+/** As typed: names of bugs and faults are not checked yet. */
+export type SimText = Omit<SimWords, 'bug' | 'faults'> & { readonly bug?: string; readonly faults?: string };
+
+/** Checks the names. */
+export function simWords({
+  bug,
+  faults,
+  ...others
+}: SimText): { type: 'ok'; words: SimWords } | { type: 'bad'; problem: string } {
+  const knownBug = seededBugs.find((name) => name === bug);
+  if (bug !== undefined && knownBug === undefined) {
+    return { type: 'bad', problem: `unknown bug ${JSON.stringify(bug)}; choose from ${seededBugs.join(', ')}` };
+  }
+  const names = faults?.split(',').map((name) => name.trim());
+  const knownFaults = names?.flatMap((name) => faultKinds.find((kind) => kind === name) ?? []);
+  if (names !== undefined && knownFaults?.length !== names.length) {
+    return { type: 'bad', problem: `unknown fault in --faults; choose from ${faultKinds.join(', ')}` };
+  }
+  return {
+    type: 'ok',
+    words: {
+      ...others,
+      ...(knownBug === undefined ? {} : { bug: knownBug }),
+      ...(knownFaults === undefined ? {} : { faults: knownFaults }),
+    },
+  };
+}
+
+const seedsByDefault = 200;
+const progressEveryMs = 5000;
+const seedsPerCommit = 100_000;
+/** There is no time limit, so that the result does not depend on the machine. */
+const mutantSeedsMax = 200;
+/** Differs from 1, which a script that passes `--bug` takes for a caught bug. */
+const brokenMutantExitCode = 70;
+
+/** Exits with code 1 on a violation. */
+export async function runSim(words: SimWords): Promise<void> {
+  try {
+    await (words.seed === undefined ? runSeeds(words) : runSeed(words.seed, words));
+  } catch (error) {
+    if (!isBrokenMutant(error)) throw error;
+    process.stderr.write(`flotilla: the patch of ${words.bug} is broken: ${error.message}\n`);
+    process.exitCode = brokenMutantExitCode;
+  }
+}
+
+async function runSeed(seed: number, words: SimWords): Promise<void> {
+  const simulate = await loadSimulate(words.bug);
+  const swarm = swarmOf(words);
+  const startedAt = performance.now();
+  const report = await simulate({ seed, swarm, ...(words.trace === true ? { print: say } : {}) });
+  printReport(report, performance.now() - startedAt);
+  if (report.violation === undefined) return;
+  if (words.bug !== undefined) rejectCrash({ seed, violation: report.violation });
+  process.exitCode = 1;
+  printViolation(report.violation, commandFor(seed, words));
+  if (words.minimize !== true) return;
+  say('searching for a shorter run with the same failure...');
+  const shorter = await minimize(simulate, { seed, swarm }, report, (description) => say(`  ${description}`));
+  say(`replay: ${commandFor(seed, { ...words, ...shorter, minimize: false })}`);
+}
+
+async function runSeeds(words: SimWords): Promise<void> {
+  const firstSeed = words.from ?? defaultFirstSeed();
+  say(`starting at seed ${firstSeed}, ${buildName()}`);
+  let saidAt = performance.now();
+  const campaign = await runCampaign({
+    firstSeed,
+    seedsMax: words.seeds ?? (words.minutes === undefined ? seedsByDefault : Infinity),
+    realMsMax: words.minutes === undefined ? Infinity : words.minutes * 60_000,
+    swarm: swarmOf(words),
+    ...(words.bug === undefined ? {} : { bug: words.bug }),
+    ...(words.workers === undefined ? {} : { workers: words.workers }),
+    onFinished: (soFar) => {
+      if (performance.now() - saidAt < progressEveryMs) return;
+      saidAt = performance.now();
+      say(progress(soFar));
+    },
+  });
+  printSummary(campaign);
+  const { failure } = campaign;
+  if (failure === undefined) return;
+  if (words.bug !== undefined) rejectCrash(failure);
+  process.exitCode = 1;
+  printViolation(failure.violation, commandFor(failure.seed, words));
+}
+
+/** Each seeded bug, on the seeds of this commit, until it is caught. Exit code 1 when one is not. */
+export async function runMutants(words: {
+  readonly only?: SeededBug | undefined;
+  readonly from?: number;
+  readonly workers?: number;
+}): Promise<void> {
+  const bugs = words.only === undefined ? simulatedBugs : [words.only];
+  const firstSeed = words.from ?? defaultFirstSeed();
+  say(`starting at seed ${firstSeed}, ${buildName()}, at most ${mutantSeedsMax} runs per bug`);
+  // Most bugs are caught in their first run, so the workers take different bugs rather than different seeds.
+  const threads = words.workers ?? availableParallelism();
+  const lanes = Math.min(threads, bugs.length);
+  const remaining = bugs.values();
+  let caught = 0;
+  const work = async (): Promise<void> => {
+    for (const bug of remaining) {
+      if (await catchMutant(bug, { firstSeed, workers: Math.floor(threads / lanes) })) caught += 1;
+    }
+  };
+  await Promise.all(Array.from({ length: lanes }, work));
+  say(`${caught} of ${bugs.length} caught`);
+  if (caught < bugs.length) process.exitCode = 1;
+}
+
+/** Prints one line about the bug, and returns whether it was caught. */
+async function catchMutant(bug: SeededBug, options: Pick<CampaignOptions, 'firstSeed' | 'workers'>): Promise<boolean> {
+  const name = bug.padEnd(34);
+  try {
+    const limits = { seedsMax: mutantSeedsMax, realMsMax: Infinity, selects: (swarm: Swarm) => suitsBug(bug, swarm) };
+    const { failure, runs, idle, realMs } = await runCampaign({ ...options, ...limits, bug });
+    const time = `${(realMs / 1000).toFixed(1)} s`;
+    if (failure === undefined) {
+      say(`MISSED  ${name} ${runs + idle} runs, ${time}`);
+      return false;
+    }
+    rejectCrash(failure);
+    const { judge, message } = failure.violation;
+    const seed = `seed ${failure.seed} (attempt ${runs + idle})`;
+    say(`caught  ${name} ${judge.padEnd(20)} ${seed}, ${time}: ${message.split('\n', 1)[0]}`);
+    return true;
+  } catch (error) {
+    if (!isBrokenMutant(error)) throw error;
+    say(`BROKEN  ${name} ${error.message}`);
+    return false;
+  }
+}
+
+function rejectCrash({ seed, violation: { judge, message } }: Failure): void {
+  if (isCrash(judge)) throw new BrokenMutantError(`seed ${seed} crashed with ${judge}: ${message}`);
+}
+
+/** An error from a worker thread keeps its name but loses its class. */
+function isBrokenMutant(error: unknown): error is Error {
+  return error instanceof Error && error.name === BrokenMutantError.name;
+}
+
+function swarmOf(words: SimWords): Partial<Swarm> {
+  return {
+    ...(words.seconds === undefined ? {} : { seconds: words.seconds }),
+    ...(words.clients === undefined ? {} : { clients: words.clients }),
+    ...(words.nodes === undefined ? {} : { nodes: words.nodes, replicationFactor: Math.min(3, words.nodes) }),
+    ...(words.partitions === undefined ? {} : { partitions: words.partitions }),
+    ...(words.faults === undefined ? {} : { faults: words.faults }),
+    ...(words.transactions === true ? { transactional: true } : {}),
+  };
+}
+
+function commandFor(seed: number, words: SimWords): string {
+  const options = Object.entries({
+    bug: words.bug,
+    seconds: words.seconds,
+    clients: words.clients,
+    nodes: words.nodes,
+    partitions: words.partitions,
+    faults: words.faults?.map((kind) => `"${kind}"`).join(','),
+  }).flatMap(([name, value]) => (value === undefined ? [] : [`--${name} ${value}`]));
+  if (words.transactions === true) options.push('--transactions');
+  return [commandName(), 'sim', `--seed ${seed}`, ...options].join(' ');
+}
+
+function printReport(report: SimulationReport, realMs: number): void {
+  const { swarm, simulatedMs, calm } = report;
+  say(
+    `${swarm.nodes} nodes, replication factor ${swarm.replicationFactor}, ${swarm.partitions} partitions, ${swarm.clients} clients, ` +
+      `${swarm.hotKeys} hot keys`,
+  );
+  say(
+    `${(simulatedMs / 1000).toFixed(1)} simulated s in ${(realMs / 1000).toFixed(2)} s (${Math.round(simulatedMs / realMs)}x real time), ` +
+      `${report.events} events, ${report.messages} messages`,
+  );
+  say(
+    `${report.operations} operations, ${report.failed} failed, ${report.unknown} unknown (${calm.unknown} of ${calm.operations} in fault-free periods); ` +
+      `${report.entries} entries committed, ${report.elections} elections, ${report.starts} starts, ${report.inDoubt} nodes quarantined`,
+  );
+  say(happenedList(report.happened));
+  say(`faults: ${faultList(report.faults)}`);
+  say(`trace ${report.traceHash}`);
+}
+
+function progress(campaign: Campaign): string {
+  const { runs, simulatedMs, operations, realMs } = campaign;
+  return `${runs} runs, ${hours(simulatedMs)} simulated, ${operations} operations, ${(realMs / 1000).toFixed(0)} s`;
+}
+
+function printSummary(campaign: Campaign): void {
+  const { runs, idle, simulatedMs, workedMs, operations, unknown, elections, starts, inDoubt } = campaign;
+  say(
+    `${runs} runs (and ${idle} with too little activity to count), ${hours(simulatedMs)} simulated in ${(campaign.realMs / 1000).toFixed(0)} s`,
+  );
+  say(`${Math.round(simulatedMs / workedMs)} simulated seconds per second per core`);
+  say(
+    `${operations} operations (${((100 * unknown) / Math.max(1, operations)).toFixed(1)}% unknown), ${elections} elections, ${starts} starts, ${inDoubt} nodes quarantined`,
+  );
+  say(happenedList(campaign.happened));
+  say(`faults: ${faultList(campaign.faults)}`);
+  say(`fault pairs covered: ${campaign.pairs.size} of ${pairsInAll}`);
+  if (campaign.failure === undefined) say('no violations found');
+}
+
+function printViolation(
+  violation: { readonly judge: string; readonly message: string; readonly stack?: string },
+  replay: string,
+): void {
+  say(`\nVIOLATION (${violation.judge}): ${violation.message}`);
+  if (violation.stack !== undefined && violation.judge !== 'linearizability') say(violation.stack);
+  say(buildName());
+  say(`replay: ${replay}`);
+}
+
+function happenedList(happened: Happened): string {
+  return `groups: ${counters.map((counter) => `${happened[counter]} ${counterLabels[counter]}`).join(', ')}`;
+}
+
+function faultList(faults: ReadonlyMap<FaultKind, number>): string {
+  const happened = faultKinds.filter((kind) => faults.has(kind));
+  return happened.map((kind) => `${kind} ${faults.get(kind)}`).join(', ') || 'none';
+}
+
+function hours(ms: number): string {
+  return ms < 3_600_000 ? `${(ms / 60_000).toFixed(1)} min` : `${(ms / 3_600_000).toFixed(1)} h`;
+}
+
+/** Each commit or release explores different seeds, and the same ones on every machine. */
+function defaultFirstSeed(): number {
+  const hash = checkoutCommit() ?? createHash('sha256').update(version()).digest('hex');
+  return (Number.parseInt(hash.slice(0, 8), 16) || 1) * seedsPerCommit;
+}
+
+/** A seed replays only on the code that ran it. */
+function buildName(): string {
+  const commit = checkoutCommit();
+  return commit === undefined ? `version ${version()}` : `commit ${commit}`;
+}
+
+function say(line: string): void {
+  process.stdout.write(`${line}\n`);
+}

@@ -1,0 +1,226 @@
+/** Calls that manage roles, tokens and authentication. */
+import { isUtf8 } from 'node:buffer';
+import type { CreatedTokenBody, GrantsBody, RoleBody, SelfBody, TokenBody } from '../../api/auth-schemas.ts';
+import { idOfSecret, isToken } from '../../base/tokens.ts';
+import { jsonOf } from '../calls/answers.ts';
+import { optionCheckers, partCheckers } from '../arguments/arguments.ts';
+import type {
+  AuthStatus,
+  CreatedToken,
+  EnableAuthOptions,
+  Grants,
+  NewToken,
+  Principal,
+  RevokeOptions,
+  Role,
+  RotateOptions,
+  TokenInfo,
+} from './auth-options.ts';
+import type { Call, Caller, CallLimits } from '../calls/caller.ts';
+import { FlotillaError, invalidArgument } from '../flotilla-error.ts';
+import type { CallOptions, Key } from '../options.ts';
+import { bytesOf, ttlText } from '../calls/request-parts.ts';
+
+type Request = Pick<Call, 'method' | 'path' | 'once' | 'repeatable' | 'advice'> & { readonly json?: object };
+
+/** Roles and tokens, available as `store.auth`. Once tokens are required, administration needs the admin role. */
+export class AuthCalls {
+  readonly #caller: Caller;
+  readonly #limitsOf: (options: CallOptions) => CallLimits;
+
+  /** Use `connect`. */
+  constructor(caller: Caller, limitsOf: (options: CallOptions) => CallLimits) {
+    this.#caller = caller;
+    this.#limitsOf = limitsOf;
+  }
+
+  /** Creates a role, or replaces all its grants and its rate. Safe to retry. */
+  async putRole(name: string, grants: Partial<Grants>, options: CallOptions = {}): Promise<Role> {
+    optionCheckers.putRole.check(options);
+    partCheckers.grants.check(grants);
+    const json = { ...grantsInJson(grants), rate: grants.rate };
+    const request = { method: 'PUT', path: rolePath(name), json, repeatable: true } as const;
+    return roleOf(await this.#send<RoleBody>(request, options));
+  }
+
+  /** Returns undefined if the role does not exist. */
+  async getRole(name: string, options: CallOptions = {}): Promise<Role | undefined> {
+    optionCheckers.getRole.check(options);
+    const body = await this.#find<RoleBody>(rolePath(name), options);
+    return body && roleOf(body);
+  }
+
+  /** Includes the built-in roles. */
+  async listRoles(options: CallOptions = {}): Promise<Role[]> {
+    optionCheckers.listRoles.check(options);
+    const { roles } = await this.#send<{ roles: RoleBody[] }>({ method: 'GET', path: '/v1/auth/roles' }, options);
+    return roles.map(roleOf);
+  }
+
+  /** `deleted` is false if the role did not exist. */
+  async deleteRole(name: string, options: CallOptions = {}): Promise<{ readonly deleted: boolean }> {
+    optionCheckers.deleteRole.check(options);
+    return { deleted: await this.#delete(rolePath(name), options) };
+  }
+
+  /** If the response is lost, the call is not retried: look for the token with `listTokens`, and revoke it. */
+  async createToken(token: NewToken, options: CallOptions = {}): Promise<CreatedToken> {
+    optionCheckers.createToken.check(options);
+    partCheckers.token.check(token);
+    const json = {
+      name: token.name,
+      roles: token.roles,
+      ttl: token.ttl === undefined ? undefined : ttlText(token.ttl),
+    };
+    const request = { method: 'POST', path: '/v1/auth/tokens', json, once: true } as const;
+    const body = await this.#send<CreatedTokenBody>(request, options);
+    return { ...tokenOf(body), token: body.token };
+  }
+
+  /**
+   * Gives a token a new secret. It keeps its id, roles, leases and idempotency records. Takes the token's id, or one of
+   * its secrets. If the response is lost, the call is not retried: rotate again.
+   */
+  async rotateToken(token: string, options: RotateOptions = {}): Promise<CreatedToken> {
+    optionCheckers.rotateToken.check(options);
+    const json = { ttl: options.ttl === undefined ? undefined : ttlText(options.ttl), overlap: options.overlap };
+    const advice = (): string => 'The token may have been rotated. Rotate it again before the overlap ends.';
+    const request = { method: 'POST', path: `${tokenPath(idOf(token))}/rotate`, json, once: true, advice } as const;
+    const body = await this.#send<CreatedTokenBody>(request, options);
+    return { ...tokenOf(body), token: body.token };
+  }
+
+  /**
+   * Makes this store and its namespaces send another secret from now on. If it comes from `rotateToken`, their leases,
+   * locks, watches and retries carry on.
+   */
+  useToken(token: string): void {
+    this.#caller.guard.replace(token);
+  }
+
+  /** Takes a token's id, or the token itself. Returns undefined if it does not exist. */
+  async getToken(id: string, options: CallOptions = {}): Promise<TokenInfo | undefined> {
+    optionCheckers.getToken.check(options);
+    const body = await this.#find<TokenBody>(tokenPath(idOf(id)), options);
+    return body && tokenOf(body);
+  }
+
+  async listTokens(options: CallOptions = {}): Promise<TokenInfo[]> {
+    optionCheckers.listTokens.check(options);
+    const { tokens } = await this.#send<{ tokens: TokenBody[] }>({ method: 'GET', path: '/v1/auth/tokens' }, options);
+    return tokens.map(tokenOf);
+  }
+
+  /** Takes a token's id, or the token itself. `deleted` is false if it did not exist. */
+  async revokeToken(
+    token: string,
+    options: RevokeOptions = {},
+  ): Promise<{ readonly id: string; readonly deleted: boolean }> {
+    optionCheckers.revokeToken.check(options);
+    const id = idOf(token);
+    return { id, deleted: await this.#delete(tokenPath(id) + (options.force === true ? '?force=true' : ''), options) };
+  }
+
+  /** Describes this store's token. Any valid token may ask. */
+  async whoami(options: CallOptions = {}): Promise<Principal> {
+    optionCheckers.whoami.check(options);
+    const body = await this.#send<SelfBody>({ method: 'GET', path: '/v1/auth/self' }, options);
+    const { id, name, roles, required } = body;
+    return { id: id ?? undefined, name, roles, ...grantsOf(body), expiresAt: dateOf(body.expiresAt), required };
+  }
+
+  /** Reports which nodes require tokens, and what blocks `enable`. */
+  async status(options: CallOptions = {}): Promise<AuthStatus> {
+    optionCheckers.status.check(options);
+    return this.#send({ method: 'GET', path: '/v1/auth' }, options);
+  }
+
+  /** Makes every node require tokens, permanently. The store must use an admin token. Safe to retry. */
+  async enable(options: EnableAuthOptions = {}): Promise<AuthStatus> {
+    optionCheckers.enable.check(options);
+    const json = { insecure: options.insecure === true };
+    return this.#send({ method: 'POST', path: '/v1/auth/enable', json, repeatable: true }, options);
+  }
+
+  async #find<Body>(path: string, options: CallOptions): Promise<Body | undefined> {
+    try {
+      return await this.#send<Body>({ method: 'GET', path }, options);
+    } catch (error) {
+      if (isNotFound(error)) return undefined;
+      throw error;
+    }
+  }
+
+  async #delete(path: string, options: CallOptions): Promise<boolean> {
+    try {
+      await this.#send({ method: 'DELETE', path, repeatable: true }, options);
+      return true;
+    } catch (error) {
+      // After a lost response, a retry misses what the first attempt deleted.
+      if (isNotFound(error)) return error.outcome === 'unknown';
+      throw error;
+    }
+  }
+
+  async #send<Body>({ json, ...request }: Request, options: CallOptions): Promise<Body> {
+    const body = json && { headers: { 'Content-Type': 'application/json' }, body: Buffer.from(JSON.stringify(json)) };
+    const limits = this.#limitsOf(options);
+    const response = await this.#caller.call({ ...request, ...body, ...limits, newRoute: true });
+    return jsonOf(response, request.method === 'GET' ? 'not_applied' : 'unknown') as Body;
+  }
+}
+
+/** As in the HTTP API: prefixes that are not UTF-8 go into `readBase64` and `writeBase64`. */
+export function grantsInJson(grants: Partial<Grants>): Record<string, string[]> {
+  const json: Record<string, string[]> = { read: [], write: [] };
+  for (const access of ['read', 'write'] as const) {
+    for (const prefix of grants[access] ?? []) {
+      const bytes = bytesOf(prefix, 'prefix');
+      if (isUtf8(bytes)) json[access]?.push(bytes.toString());
+      else (json[`${access}Base64`] ??= []).push(bytes.toString('base64'));
+    }
+  }
+  return json;
+}
+
+function grantsOf({ read, write, readBase64 = [], writeBase64 = [] }: GrantsBody): Grants {
+  const decode = (base64: string): Key => Buffer.from(base64, 'base64');
+  return { read: [...read, ...readBase64.map(decode)], write: [...write, ...writeBase64.map(decode)] };
+}
+
+function roleOf(body: RoleBody): Role {
+  return { name: body.name, builtIn: body.builtIn, ...grantsOf(body), ...(body.rate && { rate: body.rate }) };
+}
+
+function tokenOf({ id, name, roles, createdAt, expiresAt, rotatedAt, overlapEndsAt }: TokenBody): TokenInfo {
+  const token = { id, name, roles, createdAt: new Date(createdAt), expiresAt: dateOf(expiresAt) };
+  if (rotatedAt === undefined || overlapEndsAt === undefined) return token;
+  return { ...token, rotatedAt: new Date(rotatedAt), overlapEndsAt: new Date(overlapEndsAt) };
+}
+
+function dateOf(text: string | undefined): Date | undefined {
+  return text === undefined ? undefined : new Date(text);
+}
+
+/** Lets an operator revoke a leaked token by its text, which never goes into a URL. */
+function idOf(token: string): string {
+  const text = nonEmpty(token, 'token id').trim();
+  return isToken(text) ? idOfSecret(text) : text;
+}
+
+function rolePath(name: string): string {
+  return `/v1/auth/roles/${encodeURIComponent(nonEmpty(name, 'role name'))}`;
+}
+
+function tokenPath(id: string): string {
+  return `/v1/auth/tokens/${encodeURIComponent(id)}`;
+}
+
+function nonEmpty(text: unknown, what: string): string {
+  if (typeof text !== 'string' || text.trim() === '') throw invalidArgument(`The ${what} must be a non-empty string.`);
+  return bytesOf(text, what).toString();
+}
+
+function isNotFound(error: unknown): error is FlotillaError {
+  return error instanceof FlotillaError && error.code === 'not_found';
+}

@@ -1,0 +1,110 @@
+/** Downloads a backup. Until it has begun, it tries one node after the other. After that, it cannot resume. */
+import { performance } from 'node:perf_hooks';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { abortedRefusal, onAbort } from '../calls/abort.ts';
+import { closedRefusal, gaveUp, judge, tlsRefusal, type Refusal } from '../calls/answers.ts';
+import type { CallLimits } from '../calls/caller.ts';
+import { FlotillaError } from '../flotilla-error.ts';
+import { clientLimits } from '../limits.ts';
+import type { BackupOptions } from '../options.ts';
+import type { LineStream } from '../http/stream-exchange.ts';
+import type { WatchParts } from '../watch/watch-lines.ts';
+
+/** All backups of a store. */
+export class Backups {
+  readonly #parts: WatchParts;
+  readonly #open = new Set<AbortController>();
+  #closed = false;
+
+  constructor(parts: WatchParts) {
+    this.#parts = parts;
+  }
+
+  async *download(options: BackupOptions, { timeoutMs, signal }: CallLimits): AsyncGenerator<Uint8Array, void> {
+    const stop = new AbortController();
+    if (this.#closed || signal?.aborted === true) stop.abort();
+    const stopListening = signal && onAbort(signal, () => stop.abort());
+    this.#open.add(stop);
+    try {
+      const { node, stream } = await this.#begin(pathOf(options), timeoutMs, stop.signal);
+      yield* stream.chunks(clientLimits.backupSilenceMs);
+      const reason = stream.broken();
+      if (reason === undefined) return;
+      const detail = `The backup from ${node} is incomplete (${reason}). That node's log may say why. Take it again.`;
+      throw new FlotillaError({ code: 'backup_failed', detail, outcome: 'not_applied', retryable: true });
+    } catch (error) {
+      if (!stop.signal.aborted) throw error;
+      throw new FlotillaError(signal?.aborted === true ? abortedRefusal(signal) : closedRefusal);
+    } finally {
+      stop.abort();
+      this.#open.delete(stop);
+      stopListening?.();
+    }
+  }
+
+  close(): void {
+    this.#closed = true;
+    for (const stop of this.#open) stop.abort();
+  }
+
+  async #begin(path: string, timeoutMs: number, signal: AbortSignal): Promise<{ node: string; stream: LineStream }> {
+    const { nodes, pin, failFast, learnNodes } = this.#parts;
+    const { attemptShare, answerReturnShare, connectTimeoutMs, backOffMsMax } = clientLimits;
+    const deadlineAtMs = performance.now() + timeoutMs;
+    const tried = new Set<string>();
+    let last: Refusal | undefined;
+    for (;;) {
+      signal.throwIfAborted();
+      const node = nodes.next(tried);
+      const leftMs = Math.max(1, deadlineAtMs - performance.now());
+      const attemptMs = nodes.count === 1 ? leftMs : Math.min(leftMs, timeoutMs * attemptShare);
+      const headers = { 'Flotilla-Timeout-Ms': String(Math.max(1, Math.floor(attemptMs * answerReturnShare))) };
+      const request = { method: 'GET', node, path, headers, body: undefined, timeoutMs: attemptMs, connectTimeoutMs };
+      const answer = await pin.openLines(request, signal);
+      signal.throwIfAborted();
+      if (answer.type === 'failure') {
+        const { reason, tlsFailed, timedOut, neverSent, cause } = answer;
+        nodes.failed(node, reason, tlsFailed);
+        if (nodes.blockedByTls()) throw new FlotillaError(tlsRefusal(nodes.describe(), cause));
+        const code = timedOut && !neverSent ? 'deadline_exceeded' : 'unreachable';
+        // A node's refusal says more than another node's silence.
+        if (last?.status === undefined) last = { code, detail: '', outcome: 'not_applied', retryable: true, cause };
+      } else {
+        const verdict = judge({ body: Buffer.alloc(0), ...answer, type: 'answer' }, node);
+        if (answer.headers['flotilla-node'] !== undefined) nodes.answered(node);
+        if (verdict.type === 'result') {
+          if (answer.type !== 'stream') throw new FlotillaError(noBackup(node));
+          learnNodes(node);
+          return { node, stream: answer };
+        }
+        if (answer.type === 'stream') answer.close();
+        last = verdict.refusal.code === 'route_not_found' ? tooOld(node) : verdict.refusal;
+        if (verdict.type === 'refused' && !verdict.again) throw new FlotillaError(last);
+      }
+      tried.add(node);
+      const waitMs = nodes.hasRested(tried) ? 0 : (last.retryAfterMs ?? backOffMsMax);
+      if (waitMs > 0) tried.clear();
+      if (performance.now() + waitMs >= deadlineAtMs || (failFast && nodes.allFailed())) {
+        throw new FlotillaError(gaveUp(last, { tried: nodes.describe(), timeoutMs }));
+      }
+      await sleep(waitMs, undefined, { signal });
+    }
+  }
+}
+
+function pathOf({ credentials, maxPauseMs }: BackupOptions): string {
+  const query = new URLSearchParams();
+  if (credentials === true) query.set('credentials', 'true');
+  if (maxPauseMs !== undefined) query.set('max_pause', `${Math.round(maxPauseMs)}ms`);
+  return query.size === 0 ? '/v1/backup' : `/v1/backup?${query.toString()}`;
+}
+
+function tooOld(node: string): Refusal {
+  const detail = `${node} runs an older version without backups. Upgrade every node first.`;
+  return { code: 'feature_not_enabled', detail, outcome: 'not_applied', retryable: false, status: 404 };
+}
+
+function noBackup(node: string): Refusal {
+  const detail = `${node} did not return a backup. Check whether a proxy is modifying responses.`;
+  return { code: 'unexpected_answer', detail, outcome: 'not_applied', retryable: false };
+}

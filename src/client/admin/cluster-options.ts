@@ -1,0 +1,149 @@
+/** Option and result types of `store.cluster`. */
+import type { CallOptions } from '../options.ts';
+
+export interface ChangeOptions extends CallOptions {
+  /** Returns the plan without changing anything. Default false. */
+  readonly dryRun?: boolean;
+}
+
+export interface NewNode {
+  readonly nodeId: string;
+  /** The client URL: `http://host:port`. */
+  readonly http: string;
+  /** The peer address: `host:port`. */
+  readonly peer: string;
+  readonly labels?: Readonly<Record<string, string>>;
+  /** The share of replicas relative to other nodes: above 0, at most 1,000. Default 1. */
+  readonly weight?: number;
+}
+
+export interface PlannedMove {
+  readonly partition: number;
+  /** Null if the move only adds a replica. */
+  readonly from: string | null;
+  /** Null if the move only removes a replica. */
+  readonly to: string | null;
+  /** The last known size of the partition's keys and values. */
+  readonly bytes: number;
+}
+
+export interface Plan {
+  readonly moves: readonly PlannedMove[];
+  /** The number of replicas to move. */
+  readonly replicas: number;
+  readonly bytes: number;
+  /** The fraction of all replicas that this plan moves, 0 to 1. `ideal` is the minimum for any plan. */
+  readonly fraction: number;
+  readonly ideal: number;
+  /** Human-readable warnings about reduced fault tolerance during or after the change. */
+  readonly risks: readonly string[];
+}
+
+/** A running or queued replica move. */
+export interface Operation {
+  readonly partition: number;
+  readonly reason: 'join' | 'drain' | 'replace' | 'repair' | 'balance' | 'purge';
+  readonly from: readonly string[];
+  readonly to: readonly string[];
+  readonly step: 'waiting' | 'learner' | 'catch_up' | 'voters' | 'leave' | 'record';
+  /** The catch-up progress of the new replicas, 0 to 1. */
+  readonly progress: number;
+  /** The number of log entries by which the new replicas lag. */
+  readonly lag: number;
+  readonly since: Date;
+  /** A human-readable reason, if the move is blocked. */
+  readonly blockedBy: string | undefined;
+}
+
+export interface LeaderMoved {
+  readonly leader: string;
+  readonly term: number;
+}
+
+/** The feature levels of the cluster, as the responding node sees them. */
+export interface UpgradeStatus {
+  /** `pending`: not finalized. `raising`: finalizing has begun, and waits for the members in `blockers`. */
+  readonly state: 'finalized' | 'raising' | 'pending';
+  readonly activeLevel: number;
+  /** The highest level of the responding node's version, which finalizing activates. */
+  readonly supportedLevel: number;
+  readonly features: readonly { readonly name: string; readonly level: number; readonly enabled: boolean }[];
+  readonly nodes: readonly NodeUpgradeStatus[];
+  /** Human-readable reasons why the upgrade cannot be finalized now. */
+  readonly blockers: readonly string[];
+}
+
+/** The levels are null if the node is unreachable. */
+export interface NodeUpgradeStatus {
+  readonly nodeId: string;
+  readonly reachable: boolean;
+  readonly supportedLevel: number | null;
+  /** A version that does not support this level refuses the node's data directory. */
+  readonly promisedLevel: number | null;
+  readonly activeLevel: number | null;
+}
+
+export interface KeyLocation {
+  /** The hash of the key, or of its `{tag}`. */
+  readonly hash: number;
+  readonly partition: number;
+  /** Null if the responding node knows of no leader. */
+  readonly leader: string | null;
+  readonly replicas: readonly string[];
+}
+
+/** `counts[i]` values were above `bounds[i - 1]` and at most `bounds[i]`. One more count holds those above all bounds. */
+export interface Histogram {
+  readonly bounds: readonly number[];
+  readonly counts: readonly number[];
+}
+
+/** A node that is unreachable or runs an earlier release has only `id` and `reachable`. Counters restart with a node. */
+export interface NodeStats {
+  readonly id: string;
+  readonly reachable: boolean;
+  readonly version?: string;
+  readonly uptimeMs?: number;
+  /** The node's clock, in milliseconds since the Unix epoch. */
+  readonly timeMs?: number;
+  readonly memoryBytes?: number;
+  /** The node's LevelDB tables, and the numbers of keys and tables beyond which requests slow down. */
+  readonly storage?: { readonly cachedKeysMax: number; readonly tables: number; readonly openTablesMax: number };
+  readonly disk?: { readonly freeBytes: number; readonly totalBytes: number };
+  readonly descriptors?: { readonly open: number; readonly limit: number };
+  /** When the node's certificate or one of its issuers expires, whichever is first. Absent without TLS. */
+  readonly certificate?: { readonly expiresAt: Date };
+  /** Whether the TLS files on disk are unusable, and key hashes of the certificate's CAs and of the trusted ones. */
+  readonly tls?: {
+    readonly reloadFailed: boolean;
+    readonly issuers: readonly string[];
+    readonly authorities: readonly string[];
+  };
+  /** The unexpired tokens that the node last knew. `expiring` lists up to 50: admin tokens, then the next to expire. */
+  readonly auth?: {
+    readonly required: boolean;
+    readonly adminTokens: number;
+    readonly expiring: readonly { readonly id: string; readonly admin: boolean; readonly expiresAt: Date }[];
+  };
+  /** Requests for data. Watches, monitoring and administration do not count. */
+  readonly requests?: { readonly total: number; readonly errors: number; readonly seconds: Histogram };
+  /** Synced writes of the Raft log. */
+  readonly fsync?: { readonly seconds: Histogram };
+  /** Requests that waited for a locked key, and the unfinished transactions of the partitions that the node leads. */
+  readonly transactions?: { readonly conflicts: number; readonly unresolved: number; readonly oldestMs: number };
+}
+
+export interface EventsOptions extends CallOptions {
+  /** The maximum number of events, from 1 to 1,000. Default 100. */
+  readonly limit?: number;
+}
+
+export interface ClusterEvent {
+  readonly at: Date;
+  /** Later releases may add types. */
+  readonly type: 'election' | 'move' | 'member' | 'node_down' | 'node_up';
+  readonly partition?: number;
+  readonly node?: string;
+  /** A human-readable description of the whole event. */
+  readonly detail: string;
+}

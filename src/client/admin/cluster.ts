@@ -1,0 +1,216 @@
+/** Cluster administration calls. */
+import { isReplicationFactor } from '../../base/replication.ts';
+import { jsonOf } from '../calls/answers.ts';
+import { optionCheckers, partCheckers } from '../arguments/arguments.ts';
+import type { Call, Caller, CallLimits } from '../calls/caller.ts';
+import type { CertificateStatus, RevokeCertificateOptions } from './certificate-options.ts';
+import type {
+  ChangeOptions,
+  ClusterEvent,
+  EventsOptions,
+  KeyLocation,
+  LeaderMoved,
+  NewNode,
+  NodeStats,
+  Operation,
+  Plan,
+  UpgradeStatus,
+} from './cluster-options.ts';
+import { invalidArgument } from '../flotilla-error.ts';
+import type { CallOptions, PartitionStatus, StoreStatus } from '../options.ts';
+import { keyBytes } from '../calls/request-parts.ts';
+
+/**
+ * Cluster administration, available as `store.cluster`. A call returns once the change is committed. Replicas then move
+ * in the background, and `operations` reports the progress. A rejected change fails with `change_refused` and the
+ * reason. If the response is lost, the change is not retried and the error's outcome is `unknown`.
+ */
+export class ClusterCalls {
+  readonly #caller: Caller;
+  readonly #limitsOf: (options: CallOptions) => CallLimits;
+
+  /** Use `connect`. */
+  constructor(caller: Caller, limitsOf: (options: CallOptions) => CallLimits) {
+    this.#caller = caller;
+    this.#limitsOf = limitsOf;
+  }
+
+  /** Adds a node and moves its share of replicas to it. */
+  async addNode(node: NewNode, options: ChangeOptions = {}): Promise<Plan> {
+    optionCheckers.addNode.check(options);
+    partCheckers.node.check(node);
+    const { nodeId, http, peer, labels, weight } = node;
+    const body = jsonBody({ nodeId, http, peer, labels, weight });
+    return this.#change({ method: 'POST', path: '/v1/cluster/nodes', ...body }, options);
+  }
+
+  /** Moves a node's replicas to other nodes, then removes it from the cluster. */
+  async removeNode(nodeId: string, options: ChangeOptions = {}): Promise<Plan> {
+    optionCheckers.removeNode.check(options);
+    checkNodeId(nodeId);
+    return this.#change({ method: 'DELETE', path: `/v1/cluster/nodes/${encodeURIComponent(nodeId)}` }, options);
+  }
+
+  /** Lets a removed node id join again, with an empty data directory. Members refuse it until then. */
+  async readmitNode(nodeId: string, options: ChangeOptions = {}): Promise<Plan> {
+    optionCheckers.readmitNode.check(options);
+    checkNodeId(nodeId);
+    const path = `/v1/cluster/nodes/${encodeURIComponent(nodeId)}/readmit`;
+    return this.#change({ method: 'POST', path, newRoute: true }, options);
+  }
+
+  /** Makes members close and refuse peer connections with a certificate. The plan's `risks` name the nodes cut off. */
+  async revokeCertificate(serial: string, options: RevokeCertificateOptions = {}): Promise<Plan> {
+    optionCheckers.revokeCertificate.check(options);
+    if (typeof serial !== 'string') throw invalidArgument('The serial number must be a string of hexadecimal digits.');
+    const body = jsonBody({ serial, force: options.force });
+    return this.#change({ method: 'POST', path: '/v1/cluster/certificates/revoke', ...body, newRoute: true }, options);
+  }
+
+  /** Lists the serial numbers of the certificates that the members use, and of the revoked ones. */
+  async certificates(options: CallOptions = {}): Promise<CertificateStatus> {
+    optionCheckers.certificates.check(options);
+    const call = {
+      method: 'GET',
+      path: '/v1/cluster/certificates',
+      newRoute: true,
+      ...this.#limitsOf(options),
+    } as const;
+    const { nodes, revoked } = jsonOf(await this.#caller.call(call), 'not_applied') as CertificateStatus;
+    return { nodes, revoked: revoked.map((one) => ({ ...one, revokedAt: new Date(one.revokedAt) })) };
+  }
+
+  /** Balances replicas across the nodes. */
+  async rebalance(options: ChangeOptions = {}): Promise<Plan> {
+    optionCheckers.rebalance.check(options);
+    return this.#change({ method: 'POST', path: '/v1/cluster/rebalance' }, options);
+  }
+
+  /** Sets the replication factor to 1, 3, 5 or 7. `replication` in `store.status()` reports the progress. */
+  async setReplicas(factor: number, options: ChangeOptions = {}): Promise<Plan> {
+    optionCheckers.setReplicas.check(options);
+    if (!isReplicationFactor(factor)) throw invalidArgument('The replication factor must be 1, 3, 5 or 7.');
+    return this.#change(
+      { method: 'PUT', path: '/v1/cluster/replicas', ...jsonBody({ factor }), newRoute: true },
+      options,
+    );
+  }
+
+  /** Transfers a partition's leadership. Fails with `leader_not_moved` if the node cannot take over. Safe to retry. */
+  async moveLeader(partition: number, nodeId: string, options: CallOptions = {}): Promise<LeaderMoved> {
+    optionCheckers.moveLeader.check(options);
+    if (!Number.isSafeInteger(partition) || partition < 0) {
+      throw invalidArgument('The partition must be a whole number, as in moveLeader(3, "n2").');
+    }
+    checkNodeId(nodeId);
+    const path = `/v1/cluster/partitions/${partition}/leader`;
+    const call = { method: 'POST', path, ...jsonBody({ nodeId }), ...this.#limitsOf(options) } as const;
+    const { leader, term } = jsonOf(await this.#caller.call({ ...call, repeatable: true }), 'unknown') as LeaderMoved;
+    return { leader, term };
+  }
+
+  /** Reports which partition and nodes a key belongs to, whether or not it exists. The key must be text. */
+  async locate(key: string, options: CallOptions = {}): Promise<KeyLocation> {
+    optionCheckers.locate.check(options);
+    const path = `/v1/locate/${keyBytes(key).toString('hex').replaceAll(/../g, '%$&')}`;
+    const answer = await this.#caller.call({ method: 'GET', path, ...this.#limitsOf(options) });
+    const { hash, partition, leader, replicas } = jsonOf(answer, 'not_applied') as KeyLocation;
+    return { hash, partition, leader, replicas };
+  }
+
+  /** Lists running and queued replica moves. */
+  async operations(options: CallOptions = {}): Promise<Operation[]> {
+    optionCheckers.operations.check(options);
+    const limits = this.#limitsOf(options);
+    const answer = await this.#caller.call({ method: 'GET', path: '/v1/cluster/operations', ...limits });
+    const { operations } = jsonOf(answer, 'not_applied') as { readonly operations: readonly OperationInJson[] };
+    return operations.map((one) => ({ ...one, since: new Date(one.since), blockedBy: one.blockedBy }));
+  }
+
+  /** Reports the resource use and counters of every node. Fails with `route_not_found` if no node is upgraded. */
+  async stats(options: CallOptions = {}): Promise<NodeStats[]> {
+    optionCheckers.stats.check(options);
+    const call = { method: 'GET', path: '/v1/cluster/stats', newRoute: true, ...this.#limitsOf(options) } as const;
+    const { nodes } = jsonOf(await this.#caller.call(call), 'not_applied') as { readonly nodes: StatsInJson[] };
+    const dated = <Item extends Expiring>(item: Item) => ({ ...item, expiresAt: new Date(item.expiresAt) });
+    return nodes.map(({ certificate, auth, ...node }) => ({
+      ...node,
+      ...(certificate && { certificate: dated(certificate) }),
+      ...(auth && { auth: { ...auth, expiring: auth.expiring.map(dated) } }),
+    }));
+  }
+
+  /** Lists recent elections, replica moves and node changes, newest first. Fails like `stats`. */
+  async events(options: EventsOptions = {}): Promise<ClusterEvent[]> {
+    optionCheckers.events.check(options);
+    const path = `/v1/cluster/events${options.limit === undefined ? '' : `?limit=${options.limit}`}`;
+    const call = { method: 'GET', path, newRoute: true, ...this.#limitsOf(options) } as const;
+    const { events } = jsonOf(await this.#caller.call(call), 'not_applied') as { readonly events: EventInJson[] };
+    return events.map((event) => ({ ...event, at: new Date(event.at) }));
+  }
+
+  /** Reports the feature levels of the cluster and its nodes. Fails with `route_not_found` if no node is upgraded. */
+  async upgradeStatus(options: CallOptions = {}): Promise<UpgradeStatus> {
+    optionCheckers.upgradeStatus.check(options);
+    const call = { method: 'GET', path: '/v1/cluster/upgrade', ...this.#limitsOf(options) } as const;
+    return jsonOf(await this.#caller.call({ ...call, newRoute: true }), 'not_applied') as UpgradeStatus;
+  }
+
+  /**
+   * Enables the features of the new version, after which nodes cannot be rolled back. Fails with `change_refused` while
+   * a member is unreachable or runs an older version. Safe to retry.
+   */
+  async finalizeUpgrade(options: CallOptions = {}): Promise<UpgradeStatus> {
+    optionCheckers.finalizeUpgrade.check(options);
+    const call = { method: 'POST', path: '/v1/cluster/upgrade/finalize', ...this.#limitsOf(options) } as const;
+    return jsonOf(await this.#caller.call({ ...call, repeatable: true, newRoute: true }), 'unknown') as UpgradeStatus;
+  }
+
+  async #change(call: Omit<Call, 'timeoutMs'>, options: ChangeOptions): Promise<Plan> {
+    const limits = this.#limitsOf(options);
+    // A dry run changes nothing, so it is retried like a read.
+    const asked: Call =
+      options.dryRun === true
+        ? { ...call, ...limits, path: `${call.path}?dry_run=true` }
+        : { ...call, ...limits, once: true };
+    const answer = await this.#caller.call(asked);
+    return (jsonOf(answer, asked.once === true ? 'unknown' : 'not_applied') as { readonly plan: Plan }).plan;
+  }
+}
+
+export async function clusterStatus(caller: Caller, limits: CallLimits): Promise<StoreStatus> {
+  const read = async (path: string): Promise<unknown> =>
+    jsonOf(await caller.call({ method: 'GET', path, ...limits }), 'not_applied');
+  const [cluster, partitions] = await Promise.all([read('/v1/cluster'), read('/v1/cluster/partitions')]);
+  const { clusterId, name, nodes, replication } = cluster as StoreStatus;
+  return {
+    clusterId,
+    name,
+    nodes,
+    partitions: partitions as readonly PartitionStatus[],
+    ...(replication && { replication }),
+  };
+}
+
+function checkNodeId(nodeId: unknown): void {
+  if (typeof nodeId === 'string' && nodeId !== '') return;
+  throw invalidArgument('The node id must be a non-empty string, such as "n3".');
+}
+
+type OperationInJson = Omit<Operation, 'since' | 'blockedBy'> & {
+  readonly since: string;
+  readonly blockedBy?: string;
+};
+
+type Expiring = { readonly expiresAt: string };
+type StatsInJson = Omit<NodeStats, 'certificate' | 'auth'> & {
+  readonly certificate?: Expiring;
+  readonly auth?: Omit<NonNullable<NodeStats['auth']>, 'expiring'> & {
+    readonly expiring: readonly (Expiring & { readonly id: string; readonly admin: boolean })[];
+  };
+};
+type EventInJson = Omit<ClusterEvent, 'at'> & { readonly at: string };
+
+function jsonBody(value: object): Pick<Call, 'headers' | 'body'> {
+  return { headers: { 'Content-Type': 'application/json' }, body: Buffer.from(JSON.stringify(value)) };
+}

@@ -1,0 +1,403 @@
+/**
+ * What each call accepts. To add an option, add it to its type and add one line to its table here. An alias must mean
+ * the same as its option, given the option's `usage`. Any other name belongs among the lookalikes in `option-hints.ts`.
+ */
+import type { EnableAuthOptions, NewToken, RevokeOptions, Role, RotateOptions } from '../admin/auth-options.ts';
+import type { RevokeCertificateOptions } from '../admin/certificate-options.ts';
+import type { ChangeOptions, EventsOptions, NewNode } from '../admin/cluster-options.ts';
+import { invalidArgument } from '../flotilla-error.ts';
+import type * as Leases from '../leases/options.ts';
+import { clientLimits } from '../limits.ts';
+import { OptionChecker, isRecord, type Hints, type Rule, type Rules } from './option-checker.ts';
+import { hints } from './option-hints.ts';
+import type * as Options from '../options.ts';
+import type { InitialWatchOptions, MirrorOptions, WatchCursorOptions } from '../watch/watch-options.ts';
+
+function rule(expected: string, accepts: Rule['accepts'], ...aliases: string[]): Rule {
+  return { accepts, problem: `must be ${expected}`, aliases };
+}
+
+const text = (...aliases: string[]) => rule('a string', (value) => typeof value === 'string', ...aliases);
+const number = (...aliases: string[]) => rule('a number', (value) => typeof value === 'number', ...aliases);
+const flag = (...aliases: string[]) => rule('true or false', (value) => typeof value === 'boolean', ...aliases);
+const list = (...aliases: string[]) => rule('an array', Array.isArray, ...aliases);
+const bytes = (...aliases: string[]) => rule('a string or a Uint8Array', isBytes, ...aliases);
+const oneOf = (values: readonly unknown[], ...aliases: string[]) =>
+  rule(`"${values.join('" or "')}"`, (value) => values.includes(value), ...aliases);
+const matching = (pattern: RegExp, expected: string, ...aliases: string[]) =>
+  rule(expected, (value) => typeof value === 'string' && pattern.test(value), ...aliases);
+const required = (base: Rule): Rule => ({ ...base, required: true });
+const hinted = (base: Rule, own: Hints): Rule => ({ ...base, ...own });
+
+/** Rejects an option under any of its names. `false` asks for nothing, so it passes. */
+function unsupported({ aliases = [], lookalikes = [] }: Rule, advice: string): Rule {
+  const names = [...aliases, ...lookalikes.flatMap((lookalike) => lookalike.names)];
+  return {
+    ...rule('', (value) => value === false, ...names),
+    problem: `is not supported: ${advice}`,
+    unsupported: true,
+  };
+}
+
+/** Rejects an option that belongs in another argument, and keeps its hints. */
+function misplaced(base: Rule, advice: string): Rule {
+  return { ...base, accepts: (value) => value === false, problem: `is not supported: ${advice}`, unsupported: true };
+}
+
+export function isBytes(value: unknown): value is string | Uint8Array {
+  return typeof value === 'string' || value instanceof Uint8Array;
+}
+
+const timeoutMs = hinted(
+  rule(
+    `a number from 1 to ${clientLimits.timeoutMsMax}`,
+    (value) => typeof value === 'number' && value >= 1 && value <= clientLimits.timeoutMsMax,
+    ...['timeout', 'deadline', 'requestTimeout', 'commandTimeout', 'maxTimeMS'],
+  ),
+  hints.milliseconds,
+);
+/** Null passes, as in `fetch`. Tested by shape, because test runners and polyfills have their own class. */
+const signal = rule(
+  'an AbortSignal',
+  (value) => value === null || (typeof value === 'object' && 'aborted' in value && 'addEventListener' in value),
+  'abortSignal',
+);
+const ttl = hinted(
+  rule(
+    'a number of seconds or a duration such as "60s"',
+    (value) => typeof value === 'number' || typeof value === 'string',
+    ...['EX', 'expire', 'expiresIn', 'expireIn', 'expirationTtl', 'ttlSeconds', 'timeToLive', 'maxAge', 'lifetime'],
+  ),
+  hints.ttl,
+);
+export function isLeaseId(value: unknown): value is string {
+  return typeof value === 'string' && /^[!-~]+$/.test(value);
+}
+const lease = hinted(
+  rule(
+    'a lease from store.lease(), or its id',
+    (value) => isLeaseId(isRecord(value) ? value.id : value),
+    ...['leaseId', 'session', 'ephemeral'],
+  ),
+  hints.lease,
+);
+const noLease = unsupported(lease, 'only a put can attach a key to a lease');
+const etag = (...aliases: string[]) =>
+  rule('an ETag, or null for an absent key', (value) => value === null || typeof value === 'string', ...aliases);
+const ifMatch = hinted(etag('etag', 'cas', 'revision', 'version', 'prevIndex'), hints.ifMatch);
+const ifNoneMatch = hinted(text('NX', 'ifNotExists', 'ifAbsent', 'onlyIfNew', 'createOnly'), hints.ifNoneMatch);
+const idempotencyKey = matching(
+  /^[\x21-\x7e]{1,128}$/,
+  '1 to 128 visible ASCII characters, without spaces',
+  'idempotencyToken',
+);
+const dryRun = flag('dry', 'preview', 'simulate', 'whatIf', 'validateOnly', 'noop');
+const by = hinted(
+  rule(
+    'a number or a bigint',
+    (value) => typeof value === 'number' || typeof value === 'bigint',
+    ...['amount', 'delta', 'step', 'increment', 'incrBy', 'value'],
+  ),
+  hints.by,
+);
+const prefix = hinted(bytes('match', 'pattern', 'startsWith', 'keyPrefix', 'withPrefix'), hints.prefix);
+const key = required(bytes());
+
+const call = { timeoutMs, signal } satisfies Rules<Options.CallOptions>;
+const change = { ...call, dryRun: unsupported(dryRun, 'this call always takes effect') };
+const write = { ...change, idempotencyKey };
+const conditions = { ifMatch, ifNoneMatch } satisfies Rules<Options.Conditions>;
+const stored = {
+  ttl,
+  keepTtl: hinted(flag('preserveTtl', 'preserveExpiry'), hints.keepTtl),
+  lease,
+  contentType: text('mimeType'),
+};
+const read = {
+  ...call,
+  consistency: hinted(oneOf(['linearizable', 'stale']), hints.consistency),
+  maxStalenessMs: hinted(number('maxStale', 'maxStalenessSeconds'), hints.staleness),
+  fallback: oneOf(['stale']),
+} satisfies Rules<Options.GetOptions>;
+const watched = { ...call, prefix, key: bytes() } satisfies Rules<WatchCursorOptions>;
+
+const waiting = {
+  timeoutMs: hinted(
+    rule(
+      'a number of milliseconds, 0 or more',
+      (value) => typeof value === 'number' && value >= 0,
+      ...['timeout', 'wait', 'waitMs', 'maxWait', 'acquireTimeout', 'deadline'],
+    ),
+    hints.wait,
+  ),
+  signal,
+} satisfies Rules<Leases.WaitOptions>;
+const lockTtl = { ttl, lease: unsupported(lease, 'each lock has a lease of its own, so pass ttl') };
+const held = { ...lockTtl, value: text(), shared: unsupported(flag('mode', 'readOnly'), 'locks are exclusive') };
+
+function noConditions(advice: string): Rules<Options.Conditions> {
+  return { ifMatch: unsupported(ifMatch, advice), ifNoneMatch: unsupported(ifNoneMatch, advice) };
+}
+
+/** The compiler checks that `rules` covers `Type`. Further rules are for unsupported options. */
+function optionsOf<Type>(method: string, rules: Rules<Type> & Readonly<Record<string, Rule>>): OptionChecker {
+  return new OptionChecker(`the options of ${method}`, rules);
+}
+
+export const optionCheckers = {
+  connect: optionsOf<Options.ConnectOptions>('connect', {
+    timeoutMs,
+    connectionsPerNode: hinted(
+      rule(
+        'a positive integer',
+        (value) => Number.isInteger(value) && (value as number) >= 1,
+        ...['maxSockets', 'maxConnections', 'poolSize'],
+      ),
+      hints.connections,
+    ),
+    failFast: flag(),
+    autoBatch: flag(),
+    tls: hinted(
+      rule('an object: { ca } for a private CA, or {}', isRecord, 'ssl', 'https', 'secure', 'credentials'),
+      hints.tls,
+    ),
+    token: hinted(text('auth', 'authToken', 'accessToken', 'bearerToken', 'apiKey', 'password'), hints.token),
+    allowTokenOverHttp: flag(),
+    clusterId: matching(/^[0-9a-f]{32}$/, '32 hexadecimal digits, as returned by status()'),
+    namespace: unsupported(text('keyPrefix'), 'call namespace(prefix) on the store'),
+  }),
+  get: optionsOf<Options.GetOptions>('get', read),
+  getMany: optionsOf<Options.GetManyOptions>('getMany', { ...read, atomic: flag('snapshot') }),
+  transaction: optionsOf<Options.CallOptions>('transaction', {
+    ...change,
+    idempotencyKey: unsupported(idempotencyKey, 'each attempt is a different write'),
+  }),
+  txSet: optionsOf<Options.TxSetOptions>('tx.set', { ...stored, ...noConditions('read the key with tx.get') }),
+  set: optionsOf<Options.SetOptions>('set', { ...stored, ...conditions, ...write }),
+  setJson: optionsOf<Options.SetOptions>('setJson', { ...stored, ...conditions, ...write }),
+  delete: optionsOf<Options.WriteOptions>('delete', {
+    ...conditions,
+    ...write,
+    // Any other value comes from an options object that is shared with a scan.
+    prefix: { ...unsupported(text('recursive', 'recurse'), 'call deletePrefix'), accepts: (value) => value !== true },
+  }),
+  increment: optionsOf<Options.IncrementOptions>('increment', { by, ttl, lease: noLease, ...conditions, ...write }),
+  touch: optionsOf<Options.WriteOptions>('touch', { ...conditions, ...write }),
+  update: optionsOf<Options.UpdateOptions>('update', {
+    ...stored,
+    ...change,
+    ...noConditions('test the entry in the function'),
+    idempotencyKey: unsupported(idempotencyKey, 'each attempt is a different write'),
+  }),
+  deletePrefix: optionsOf<Options.CallOptions>('deletePrefix', {
+    ...change,
+    ...noConditions('every key with the prefix is deleted'),
+    limit: unsupported(number('start', 'end'), 'every key with the prefix is deleted'),
+  }),
+  batch: optionsOf<Options.BatchOptions>('batch', {
+    ...write,
+    ...noConditions('set it on an operation'),
+    lease: unsupported(lease, 'set it on each put'),
+    atomic: unsupported(flag('transaction'), 'call txn'),
+  }),
+  txn: optionsOf<Options.BatchOptions>('txn', {
+    ...write,
+    ...noConditions('use compare'),
+    lease: unsupported(lease, 'set it on each put'),
+  }),
+  scan: optionsOf<Options.FolderScanOptions & { keysOnly: boolean }>('scan', {
+    prefix,
+    delimiter: bytes('separator'),
+    start: hinted(bytes('gte', 'startKey', 'min'), hints.start),
+    end: hinted(bytes('lt', 'before', 'rangeEnd'), hints.end),
+    limit: hinted(number('count', 'take', 'maxKeys'), hints.limit),
+    reverse: hinted(flag('reversed', 'desc', 'descending', 'order', 'sortOrder'), hints.reverse),
+    keysOnly: hinted(flag('onlyKeys'), hints.keysOnly),
+    metadata: flag(),
+    pageSize: number('batchSize'),
+    ...call,
+  }),
+  watch: optionsOf<InitialWatchOptions>('watch', {
+    ...watched,
+    from: hinted(
+      text('cursor', 'since', 'after', 'resumeAfter', 'revision', 'startRevision', 'fromRevision'),
+      hints.from,
+    ),
+    initial: flag('sendInitialEvents', 'includeInitial', 'initialState', 'snapshot', 'existing'),
+    bookmarks: flag('progressNotify'),
+  }),
+  mirror: optionsOf<MirrorOptions>('mirror', {
+    ...call,
+    onChange: unsupported(flag('onError'), 'call on("change", listener) or on("error", listener) on the mirror'),
+  }),
+  watchCursor: optionsOf<WatchCursorOptions>('watchCursor', watched),
+  lease: optionsOf<Leases.LeaseOptions>('lease', { ttl, near: bytes(), ...change }),
+  keepAlive: optionsOf<Options.CallOptions>('keepAlive', change),
+  resume: optionsOf<Options.CallOptions>('resume', change),
+  getLease: optionsOf<Leases.GetLeaseOptions>('leases.get', { keys: flag('withKeys'), ...call }),
+  listLeases: optionsOf<Options.CallOptions>('leases.list', call),
+  revokeLease: optionsOf<Options.CallOptions>('revoke', change),
+  revokeAllLeases: optionsOf<Options.CallOptions>('leases.revokeAll', change),
+  lock: optionsOf<Leases.LockOptions>('lock', { ...held, ...waiting }),
+  tryLock: optionsOf<Leases.TryLockOptions>('tryLock', { ...held, ...call }),
+  release: optionsOf<Options.CallOptions>('release', change),
+  fencedSet: optionsOf<Leases.FencedSetOptions>('lock.set', { ...stored, ...write, ...noConditions('call lock.txn') }),
+  getLock: optionsOf<Options.CallOptions>('locks.get', call),
+  listLocks: optionsOf<Leases.ListLocksOptions>('locks.list', { prefix: text(), ...call }),
+  election: optionsOf<Leases.ElectionOptions>('election', lockTtl),
+  campaign: optionsOf<Leases.WaitOptions>('campaign', { ...waiting, ttl: misplaced(ttl, 'pass it to election()') }),
+  resign: optionsOf<Options.CallOptions>('resign', change),
+  observe: optionsOf<Options.CallOptions>('observe', call),
+  status: optionsOf<Options.CallOptions>('status', call),
+  backup: optionsOf<Options.BackupOptions>('backup', {
+    credentials: flag('includeCredentials', 'auth'),
+    maxPauseMs: hinted(number('maxPause', 'pause'), hints.milliseconds),
+    prefix: unsupported(prefix, 'a backup has all keys'),
+    ...call,
+  }),
+  addNode: optionsOf<ChangeOptions>('addNode', { dryRun, ...call }),
+  removeNode: optionsOf<ChangeOptions>('removeNode', { dryRun, ...call }),
+  readmitNode: optionsOf<ChangeOptions>('readmitNode', { dryRun, ...call }),
+  revokeCertificate: optionsOf<RevokeCertificateOptions>('revokeCertificate', { force: flag(), dryRun, ...call }),
+  certificates: optionsOf<Options.CallOptions>('certificates', call),
+  rebalance: optionsOf<ChangeOptions>('rebalance', { dryRun, ...call }),
+  setReplicas: optionsOf<ChangeOptions>('setReplicas', { dryRun, ...call }),
+  moveLeader: optionsOf<Options.CallOptions>('moveLeader', change),
+  locate: optionsOf<Options.CallOptions>('locate', call),
+  operations: optionsOf<Options.CallOptions>('operations', call),
+  stats: optionsOf<Options.CallOptions>('stats', call),
+  events: optionsOf<EventsOptions>('events', { limit: number('count', 'take'), ...call }),
+  restore: optionsOf<Options.RestoreOptions>('restore', {
+    generation: number('incarnation'),
+    credentials: flag('includeCredentials', 'auth'),
+    credentialsOnly: flag(),
+    ...change,
+  }),
+  abortRestore: optionsOf<Options.CallOptions>('abortRestore', change),
+  upgradeStatus: optionsOf<Options.CallOptions>('upgradeStatus', call),
+  finalizeUpgrade: optionsOf<Options.CallOptions>('finalizeUpgrade', change),
+  putRole: optionsOf<Options.CallOptions>('putRole', change),
+  getRole: optionsOf<Options.CallOptions>('getRole', call),
+  listRoles: optionsOf<Options.CallOptions>('listRoles', call),
+  deleteRole: optionsOf<Options.CallOptions>('deleteRole', change),
+  createToken: optionsOf<Options.CallOptions>('createToken', {
+    ...change,
+    ttl: misplaced(ttl, 'pass it in the first argument'),
+  }),
+  getToken: optionsOf<Options.CallOptions>('getToken', call),
+  listTokens: optionsOf<Options.CallOptions>('listTokens', call),
+  revokeToken: optionsOf<RevokeOptions>('revokeToken', { force: flag(), ...change }),
+  rotateToken: optionsOf<RotateOptions>('rotateToken', {
+    ttl,
+    overlap: rule(
+      'a number of seconds or a duration such as "10m"',
+      (value) => typeof value === 'number' || typeof value === 'string',
+      'grace',
+      'gracePeriod',
+    ),
+    ...change,
+  }),
+  whoami: optionsOf<Options.CallOptions>('whoami', call),
+  enable: optionsOf<EnableAuthOptions>('enable', { insecure: flag(), ...change }),
+};
+
+function operationsOf(method: string, conditionRules: Rules<Options.Conditions>): ReadonlyMap<unknown, OptionChecker> {
+  const op = text();
+  const tables: Record<Options.BatchOperation['op'], Record<string, Rule>> = {
+    get: { op, key },
+    put: { op, key, value: required(bytes()), ...stored, ...conditionRules },
+    delete: { op, key, ...conditionRules },
+    increment: { op, key, by, ttl, lease: noLease, ...conditionRules },
+    touch: { op, key, ttl: required(ttl), lease: noLease, ...conditionRules },
+  };
+  return new Map(
+    Object.entries(tables).map(([name, rules]) => [name, new OptionChecker(`a ${method} operation "${name}"`, rules)]),
+  );
+}
+
+const operationCheckers = {
+  batch: operationsOf('batch', conditions),
+  txn: operationsOf('txn', noConditions('use compare')),
+};
+
+export function checkOperation(method: keyof typeof operationCheckers, operation: unknown): void {
+  const checkers = operationCheckers[method];
+  const op = isRecord(operation) ? operation.op : undefined;
+  const checker = checkers.get(op);
+  if (checker !== undefined) return checker.check(operation);
+  const given = typeof op === 'string' ? `, not ${JSON.stringify(op)}` : '';
+  throw invalidArgument(`Each ${method} operation needs an op: one of ${[...checkers.keys()].join(', ')}${given}.`);
+}
+
+const secondArgument = (base: Rule) => misplaced(base, 'pass it in the second argument');
+
+export const partCheckers = {
+  transaction: new OptionChecker('the transaction', {
+    compare: list('if', 'when', 'check', 'checks', 'condition', 'conditions', 'comparisons'),
+    then: list('success', 'ops', 'operations'),
+    else: list('failure', 'otherwise'),
+    timeoutMs: secondArgument(timeoutMs),
+    signal: secondArgument(signal),
+    idempotencyKey: secondArgument(idempotencyKey),
+    dryRun: change.dryRun,
+    ...noConditions('use compare'),
+  } satisfies Rules<Options.Transaction> & Record<string, Rule>),
+  comparison: new OptionChecker('a comparison', {
+    key,
+    exists: hinted(flag(), hints.exists),
+    etag: hinted(etag('ifMatch', 'version', 'versionstamp'), hints.etag),
+    revision: number('modRevision', 'rev'),
+    value: bytes('equals'),
+    op: unsupported(text('operator', 'result', 'target', 'not'), 'a comparison tests only for equality'),
+  } satisfies Rules<Options.Comparison> & Record<string, Rule>),
+  node: new OptionChecker('the node to add', {
+    nodeId: required(text('id', 'name')),
+    http: required(text('url')),
+    peer: required(text()),
+    labels: rule('an object', isRecord),
+    weight: number(),
+    dryRun: secondArgument(dryRun),
+  } satisfies Rules<NewNode> & Record<string, Rule>),
+  grants: new OptionChecker('the grants', {
+    read: hinted(list('readOnly', 'prefix', 'prefixes'), hints.read),
+    write: hinted(list(), hints.write),
+    rate: number('rateLimit', 'rps', 'qps'),
+    // Ignored, so that a role from `getRole` can be passed back.
+    name: text(),
+    builtIn: flag(),
+  } satisfies Rules<Role>),
+  token: new OptionChecker('the token to create', {
+    name: required(text()),
+    roles: required(hinted(list('scopes', 'policies'), hints.roles)),
+    ttl,
+    dryRun: change.dryRun,
+  } satisfies Rules<NewToken> & Record<string, Rule>),
+};
+
+/** Merges the forms `call(options)` and `call(prefix, options)`, and returns a checked copy. */
+export function withPrefix<Type extends object>(
+  checker: OptionChecker,
+  first: Options.Key | Type,
+  second?: Type,
+): Type {
+  return merged(checker, isBytes(first) ? 'prefix' : undefined, first, second) as Type;
+}
+
+/** The same for `increment(key, options)` and `increment(key, by, options)`. */
+export function withAmount(first: unknown, second: unknown): Options.IncrementOptions {
+  return merged(optionCheckers.increment, typeof first === 'object' ? undefined : 'by', first, second);
+}
+
+/** `name` is the option that `first` stands for, or undefined if `first` holds the options. */
+function merged(checker: OptionChecker, name: string | undefined, first: unknown, second: unknown): object {
+  if (name === undefined) {
+    const options = checker.copyOf(first as object);
+    if (second === undefined) return options;
+    throw invalidArgument('Pass all options in one object.');
+  }
+  if (second !== undefined) checker.check(second);
+  if (isRecord(second) && second[name] !== undefined) {
+    throw invalidArgument(`Pass ${name} either as an argument or as an option, not both.`);
+  }
+  return checker.copyOf({ ...(second as object | undefined), [name]: first });
+}

@@ -1,0 +1,94 @@
+/** What `Caller` is asked to do, and its state while it does it. */
+import { performance } from 'node:perf_hooks';
+import type { Problem } from '../../api/errors.ts';
+import type { Refusal } from './answers.ts';
+import type { HttpAnswer } from '../http/http-exchange.ts';
+import type { RetryPolicy } from './outcome.ts';
+import type { Target } from '../routing/routing.ts';
+
+export interface CallLimits {
+  readonly timeoutMs: number;
+  /**
+   * The application set no timeout. The time that it takes to make a burst of calls then does not count, nor does time
+   * spent queued behind the store's own calls as long as those succeed. A burst of any size therefore completes.
+   */
+  readonly defaultTimeout?: boolean | undefined;
+  readonly signal?: AbortSignal | undefined;
+  /** Set for a call that has already spent some of its time, on the clock of `performance.now`. */
+  readonly deadlineAtMs?: number | undefined;
+  /** Why a shared request did not settle the call, or why the calls ahead of it have failed. */
+  readonly earlier?: Refusal | undefined;
+  /** Called when a node reports that the partition has no leader. */
+  readonly onNoLeader?: ((refusal: Refusal) => void) | undefined;
+  /** Called when the call starts to wait for a stalled transaction's lock. */
+  readonly onStall?: (() => void) | undefined;
+}
+
+export interface CallPolicy extends CallLimits, RetryPolicy {
+  /** The partitions of a transaction. Each costs it commits of its own. */
+  readonly partitions?: number;
+}
+
+export interface Call extends CallPolicy {
+  readonly method: 'GET' | 'PUT' | 'DELETE' | 'POST';
+  readonly path: string;
+  readonly headers?: Readonly<Record<string, string>>;
+  readonly body?: Uint8Array;
+  /** A streamed body, for a call with `once`. The timeout applies until the node asks for it. */
+  readonly upload?: AsyncIterable<Uint8Array>;
+  /** Leads to its partition's leader. Without it any node will do. */
+  readonly key?: Uint8Array;
+  /** Older nodes lack the route, so `route_not_found` is final only when no other node is left to try. */
+  readonly newRoute?: true;
+  /** Finds an error inside a successful response, to be retried like an error response. */
+  readonly problemIn?: (answer: HttpAnswer) => Problem | undefined;
+  /** How long a node may hold the request on purpose. It is added to the timeout of the call and of each attempt. */
+  readonly waitMs?: number;
+  /** Bypasses flow control, and uses none of the `connectionsPerNode`. */
+  readonly unqueued?: true;
+  /** A node to try last. */
+  readonly avoid?: string | undefined;
+  /** Called before each attempt is sent. */
+  readonly onAttempt?: (node: string) => void;
+}
+
+export interface CallResult extends HttpAnswer {
+  /** An attempt before the successful one may also have taken effect. */
+  readonly resent?: true;
+}
+
+/** A request that is sent once, to a given node. */
+export interface SingleAttempt {
+  readonly path: string;
+  /** JSON. */
+  readonly body: Uint8Array;
+  /** The timeout of the calls that it carries, of which it gets its share. */
+  readonly timeoutMs: number;
+  /** The node must respond by then, on the clock of `performance.now`, even if its share is not used up. */
+  readonly deadlineAtMs: number;
+  readonly onLine: (line: string) => void;
+}
+
+/** The state of a call in progress. */
+export interface Journey {
+  readonly call: Call;
+  deadlineAtMs: number;
+  target: Target;
+  redirects: number;
+  attempts: number;
+  /** It was sent once on a connection that was just being closed. */
+  metOldConnection: boolean;
+  mayApply: boolean;
+  /** An attempt awaits its response. */
+  sending: boolean;
+  /** Nodes that refused since the last wait. */
+  readonly refusedBy: Set<string>;
+  /** The most informative failure so far. */
+  last: Refusal | undefined;
+  /** Its last attempt met a stalled transaction's lock. */
+  isStalled: boolean;
+}
+
+export function leftMsOf({ deadlineAtMs }: Journey): number {
+  return deadlineAtMs - performance.now();
+}

@@ -1,0 +1,79 @@
+/** Sends a call in a request of its own, and gives a write its idempotency key. */
+import { randomUUID } from 'node:crypto';
+import { runBatch } from '../keys/batch.ts';
+import type { Caller, CallLimits, CallPolicy } from './caller.ts';
+import { FlotillaError } from '../flotilla-error.ts';
+import type { KeyOperation } from '../keys/key-operation.ts';
+import type { BatchResult, TxnResult } from '../options.ts';
+import type { Sessions } from './sessions.ts';
+import { sendSingle, type Success } from '../keys/single.ts';
+import { sendTransaction, type PreparedTransaction } from '../transactions/txn.ts';
+
+export interface WriteSettings extends CallLimits {
+  /** Set only if the application supplied it. */
+  readonly idempotencyKey?: string | undefined;
+  /** The key of an attempt in a shared request that may have taken effect. */
+  readonly sentAs?: string | undefined;
+}
+
+export class Sender {
+  readonly #caller: Caller;
+  readonly #sessions: Sessions;
+
+  constructor(caller: Caller, sessions: Sessions) {
+    this.#caller = caller;
+    this.#sessions = sessions;
+  }
+
+  single(operation: KeyOperation, settings: WriteSettings): Promise<Success> {
+    if (operation.op === 'get') return sendSingle(this.#caller, operation, limitsOf(settings));
+    return this.once(settings, (policy) => sendSingle(this.#caller, operation, policy));
+  }
+
+  transaction(prepared: PreparedTransaction, settings: WriteSettings): Promise<TxnResult> {
+    const partitions = this.#caller.routing.leaders.spreadOf(prepared.keys);
+    const send = (policy: CallPolicy): Promise<TxnResult> =>
+      sendTransaction(this.#caller, prepared, { ...policy, partitions });
+    // One that only reads needs no idempotency record.
+    return prepared.writes ? this.once(settings, send) : send(limitsOf(settings));
+  }
+
+  async batch(operations: readonly KeyOperation[], settings: WriteSettings): Promise<BatchResult[]> {
+    const send = (policy: CallPolicy): Promise<BatchResult[]> => runBatch(this.#caller, operations, policy);
+    const results = await this.once(settings, send, (all) => all.every(({ type }) => type !== 'failed'));
+    if (results.some((result) => result.type === 'failed' && isRefusedSession(result.error))) this.#sessions.suspend();
+    return results;
+  }
+
+  /** Runs a write at most once. `isFinal` is false for a result that hands the idempotency key to the application. */
+  async once<Result>(
+    settings: WriteSettings,
+    send: (policy: CallPolicy) => Promise<Result>,
+    isFinal: (result: Result) => boolean = () => true,
+  ): Promise<Result> {
+    const { idempotencyKey, sentAs } = settings;
+    const limits = limitsOf(settings);
+    if (idempotencyKey !== undefined) return send({ ...limits, idempotencyKey, keySupplied: true });
+    if (sentAs !== undefined) return send({ ...limits, idempotencyKey: sentAs, sentBefore: true });
+    const ticket = this.#sessions.take();
+    try {
+      const result = await send({ ...limits, idempotencyKey: ticket.key });
+      if (isFinal(result)) ticket.release();
+      return result;
+    } catch (error) {
+      if (!isRefusedSession(error)) throw error;
+      this.#sessions.suspend();
+      return send({ ...limits, idempotencyKey: randomUUID() });
+    }
+  }
+}
+
+function limitsOf(settings: WriteSettings): CallLimits {
+  const { timeoutMs, defaultTimeout, signal, deadlineAtMs, earlier, onNoLeader, onStall } = settings;
+  return { timeoutMs, defaultTimeout, signal, deadlineAtMs, earlier, onNoLeader, onStall };
+}
+
+/** The session was refused before any attempt could take effect, so the write may go under another key. */
+function isRefusedSession(error: unknown): boolean {
+  return error instanceof FlotillaError && error.code === 'session_expired' && error.outcome === 'not_applied';
+}

@@ -1,0 +1,28 @@
+/** How long recent requests of one kind took, in order not to send one that would outlast its deadline. */
+import { clientLimits } from '../limits.ts';
+
+/** A single slow response, such as the first after an election, says little about the next. */
+const samplesMin = 4;
+/** Room for a request that is slower than the average. */
+const margin = 3;
+
+export class Latency {
+  #averageMs = 0;
+  #samples = 0;
+
+  add(ms: number): void {
+    this.#samples += 1;
+    this.#averageMs += (ms - this.#averageMs) / Math.min(this.#samples, 8);
+  }
+
+  /** The time that a write should have left when it leaves a queue. One that has not waited always has that much. */
+  neededMs(timeoutMs: number): number {
+    const expectedMs = this.#samples < samplesMin ? 0 : margin * this.#averageMs;
+    return Math.min(timeoutMs / 2, Math.max(attemptMsMin(timeoutMs), expectedMs));
+  }
+}
+
+/** The time that a write should have left for any attempt. */
+export function attemptMsMin(timeoutMs: number): number {
+  return Math.min(timeoutMs, clientLimits.timeoutMsDefault) * clientLimits.attemptShareMin;
+}

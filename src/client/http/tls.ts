@@ -1,0 +1,103 @@
+/** TLS for the client: the trusted CAs, the agents that use them, and readable handshake failures. */
+import { X509Certificate } from 'node:crypto';
+import { Agent, type AgentOptions } from 'node:http';
+import { hostNames } from '../../base/host-names.ts';
+import { invalidArgument } from '../flotilla-error.ts';
+import { clientLimits } from '../limits.ts';
+
+export interface TlsOptions {
+  /**
+   * The contents (not the path) of the CA certificates to trust, such as the `ca.pem` that `flotilla init` wrote. They
+   * replace the default, which is the CAs that Node.js trusts.
+   */
+  readonly ca?: string | Uint8Array | readonly (string | Uint8Array)[] | undefined;
+}
+
+export interface Agents {
+  /** Keeps connections open between calls. */
+  readonly calls: Agent;
+  /** The same for single-key requests. A node serves them faster on a connection that has carried nothing else. */
+  readonly keys: Agent;
+  /** Opens a connection for each stream. */
+  readonly streams: Agent;
+}
+
+/** `ca`: PEM certificates. */
+export function createAgents(tls: boolean, ca: readonly string[] | undefined): Agents {
+  const resolving = hostNames.socketOptions(clientLimits.connectTimeoutMs / 2);
+  // The most recently used connection is reused first, so that the others become idle and the nodes close them.
+  const pooled: AgentOptions = { ...resolving, keepAlive: true, scheduling: 'lifo' };
+  if (!tls) return { calls: new Agent(pooled), keys: new Agent(pooled), streams: new Agent(resolving) };
+  // Loaded on demand, so that a plaintext command starts faster.
+  const https = process.getBuiltinModule('node:https');
+  // A cluster's CA may be an intermediate.
+  const trust = ca && { ca: [...ca], allowPartialTrustChain: true };
+  const secureContext = process.getBuiltinModule('node:tls').createSecureContext(trust);
+  // Explicit, because NODE_TLS_REJECT_UNAUTHORIZED=0 would otherwise hand the token to any server.
+  const verified = { secureContext, rejectUnauthorized: true };
+  return {
+    calls: new https.Agent({ ...pooled, ...verified }),
+    keys: new https.Agent({ ...pooled, ...verified }),
+    streams: new https.Agent({ ...resolving, ...verified }),
+  };
+}
+
+/** Validates the `tls` option and returns its CAs as PEM. Throws a FlotillaError (`invalid_argument`). */
+export function trustedCas(tls: unknown): string[] | undefined {
+  if (typeof tls !== 'object' || tls === null || tls instanceof Uint8Array) {
+    throw invalidArgument('tls must be an object: { ca } for a private CA, or {} for the CAs that Node.js trusts.');
+  }
+  const unknown = Object.keys(tls).find((name) => name !== 'ca');
+  if (unknown !== undefined) throw invalidArgument(`tls has no option ${JSON.stringify(unknown)}. It takes only ca.`);
+  const { ca } = tls as TlsOptions;
+  if (ca === undefined) return undefined;
+  const sources = [ca].flat().map(certificatesIn);
+  if (sources.length === 0 || sources.some((certificates) => certificates.length === 0)) {
+    throw invalidArgument("tls.ca must be the contents of a certificate file, as in readFileSync('ca.pem').");
+  }
+  return sources.flat();
+}
+
+/**
+ * The certificates of a PEM bundle or a DER file, each as PEM. Empty if there is none or one is malformed, which OpenSSL
+ * would ignore silently.
+ */
+export function certificatesIn(source: unknown): string[] {
+  if (typeof source !== 'string' && !(source instanceof Uint8Array)) return [];
+  const bytes = Buffer.from(source);
+  const blocks = [...bytes.toString().matchAll(/-----BEGIN CERTIFICATE-----([^-]*)-----END CERTIFICATE-----/g)];
+  const encoded = blocks.length === 0 ? [bytes] : blocks.map(([, base64 = '']) => Buffer.from(base64, 'base64'));
+  try {
+    return encoded.map((der) => new X509Certificate(der).toString());
+  } catch {
+    return [];
+  }
+}
+
+const untrusted = "its certificate is not signed by a trusted CA; pass the cluster's ca.pem as tls.ca or --ca";
+
+const handshakeFailures: Readonly<Record<string, string>> = {
+  UNABLE_TO_VERIFY_LEAF_SIGNATURE: untrusted,
+  UNABLE_TO_GET_ISSUER_CERT: untrusted,
+  UNABLE_TO_GET_ISSUER_CERT_LOCALLY: untrusted,
+  SELF_SIGNED_CERT_IN_CHAIN: untrusted,
+  DEPTH_ZERO_SELF_SIGNED_CERT: untrusted,
+  CERT_SIGNATURE_FAILURE: untrusted,
+  CERT_HAS_EXPIRED: "its certificate or the CA's has expired; renew it, or correct this machine's clock",
+  CERT_NOT_YET_VALID: "its certificate is not valid yet; check this machine's clock",
+  INVALID_PURPOSE: 'its certificate does not allow serverAuth; issue one that does',
+};
+
+/** Says what went wrong in a handshake and what to do. Undefined if the connection merely broke. */
+export function handshakeFailure(error: Error, certificateRejected: boolean): string | undefined {
+  const { code = '', message, cert } = error as NodeJS.ErrnoException & { cert?: { subjectaltname?: string } };
+  if (code === 'ERR_TLS_CERT_ALTNAME_INVALID') {
+    const names = cert?.subjectaltname ?? 'no host';
+    return `its certificate is for ${names}; connect by a name that it lists, or issue one for this address`;
+  }
+  if (certificateRejected) return handshakeFailures[code] ?? `its certificate was rejected: ${message}`;
+  if (code !== 'EPROTO' && !code.startsWith('ERR_SSL_')) return undefined;
+  return /wrong version number|packet length too long/.test(message)
+    ? 'it does not speak TLS; check the port, or use http:// without a CA'
+    : `the handshake failed: ${/SSL routines:[^:]*:([^:]+)/.exec(message)?.[1] ?? code}`;
+}

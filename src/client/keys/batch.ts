@@ -1,0 +1,160 @@
+/** Operations sent as JSON: a batch of them, or a single one that has no route of its own. */
+import type { Problem } from '../../api/errors.ts';
+import { parseSessionKey } from '../../api/session-keys.ts';
+import { abortedRefusal } from '../calls/abort.ts';
+import { closedRefusal, jsonOf, parseJson, refusalOf } from '../calls/answers.ts';
+import type { Caller, CallPolicy } from '../calls/caller.ts';
+import { FlotillaError, invalidArgument } from '../flotilla-error.ts';
+import type { HttpAnswer } from '../http/http-exchange.ts';
+import type { KeyOperation } from './key-operation.ts';
+import type { BatchResult } from '../options.ts';
+import { isDecided, labelledError, type RetryPolicy } from '../calls/outcome.ts';
+import { emptyKey, keyBytes, textOrBytes, ttlText } from '../calls/request-parts.ts';
+import { valueOf } from './values.ts';
+
+export interface JsonResult {
+  readonly status: number;
+  readonly revision?: number;
+  readonly etag?: string;
+  readonly created?: boolean;
+  readonly value?: string;
+  readonly valueBase64?: string;
+  readonly contentType?: string;
+  readonly expiresAt?: string;
+  readonly error?: Problem;
+}
+
+const headers = { 'Content-Type': 'application/json' };
+
+/**
+ * The server derives each operation's idempotency record from the batch's key and the operation's position. If a stalled
+ * transaction holds one of its keys, the batch is sent again until the deadline, and the other writes are replayed.
+ */
+export async function runBatch(
+  caller: Caller,
+  operations: readonly KeyOperation[],
+  writing: CallPolicy,
+): Promise<BatchResult[]> {
+  const body = Buffer.from(JSON.stringify({ ops: operations.map(operationInJson) }));
+  let results: readonly JsonResult[] = [];
+  const problemIn = (answer: HttpAnswer): Problem | undefined => {
+    if (answer.headers['flotilla-node'] === undefined) return undefined;
+    const latest = (parseJson(answer.body) as { readonly results?: readonly JsonResult[] } | undefined)?.results;
+    results = latest?.map((result, i) => combined(results[i], result)) ?? results;
+    return latest?.find(({ error }) => error?.stalled === true)?.error;
+  };
+  let resent: boolean;
+  try {
+    const answer = await caller.call({ method: 'POST', path: '/v1/batch', headers, body, problemIn, ...writing });
+    if (results.length === 0) jsonOf(answer, 'unknown');
+    resent = answer.resent === true;
+  } catch (error) {
+    if (results.length === 0 || !(error instanceof FlotillaError)) throw error;
+    // Safety: an earlier response has applied writes, so the batch must not fail as `not_applied`.
+    if (error.code === 'aborted') throw labelledError(abortedRefusal(writing.signal as AbortSignal), writing, true);
+    if (error.code === 'closed') throw labelledError(closedRefusal, writing, true);
+    resent = error.outcome === 'unknown' && !error.retryable;
+  }
+  return operations.map((operation, i) => resultOf(operation, results[i] as JsonResult, writing, resent));
+}
+
+/** Safety: a later attempt that fails does not undo what an earlier one did, or may have done. */
+function combined(earlier: JsonResult | undefined, later: JsonResult): JsonResult {
+  const isOpen = ({ error }: JsonResult): boolean => error !== undefined && !isDecided(error.code);
+  if (earlier === undefined || !isOpen(later)) return later;
+  return isOpen(earlier) && earlier.error?.outcome === 'not_applied' ? later : earlier;
+}
+
+/**
+ * Sends one operation as JSON, and retries it like `set`. A transaction goes straight to the key's leader and fails as
+ * a whole. The retry of an operation from a shared request must be a batch again, to have the same digest.
+ */
+export async function runOperation(
+  caller: Caller,
+  operation: KeyOperation,
+  writing: CallPolicy,
+): Promise<Exclude<BatchResult, { type: 'failed' }>> {
+  const ops = [operationInJson(operation)];
+  const route = isFromBatch(writing)
+    ? { path: '/v1/batch', body: Buffer.from(JSON.stringify({ ops })), problemIn: undecidedProblem }
+    : { path: '/v1/txn', body: Buffer.from(JSON.stringify({ then: ops })) };
+  const answer = await caller.call({ method: 'POST', key: keyBytes(operation.key), headers, ...route, ...writing });
+  const { results } = jsonOf(answer, 'unknown') as { readonly results: readonly [JsonResult] };
+  const result = resultOf(operation, results[0], writing, answer.resent === true);
+  if (result.type === 'failed') throw result.error;
+  return result;
+}
+
+export function isFromBatch({ idempotencyKey }: RetryPolicy): boolean {
+  return idempotencyKey !== undefined && parseSessionKey(idempotencyKey)?.position !== undefined;
+}
+
+function undecidedProblem(answer: HttpAnswer): Problem | undefined {
+  const error = (jsonOf(answer, 'unknown') as { readonly results?: readonly JsonResult[] }).results?.[0]?.error;
+  return error === undefined || isDecided(error.code) ? undefined : error;
+}
+
+/** `JSON.stringify` omits the undefined fields. They are listed because a spread costs more than everything else here. */
+export function operationInJson(operation: KeyOperation): object {
+  const { op } = operation;
+  const key = textOrBytes(operation.key, 'key');
+  if (key.length === 0) throw emptyKey();
+  const write = op === 'get' ? undefined : operation;
+  const put = op === 'put' ? operation : undefined;
+  const value = put && textOrBytes(put.value, 'value');
+  const ttl = write?.op === 'delete' ? undefined : write?.ttl;
+  return {
+    op,
+    key: typeof key === 'string' ? key : undefined,
+    keyBase64: typeof key === 'string' ? undefined : key.toString('base64'),
+    ifMatch: write?.ifMatch,
+    ifNoneMatch: write?.ifNoneMatch,
+    ttl: ttl === undefined ? undefined : ttlText(ttl),
+    by: op === 'increment' ? amountText(operation.by) : undefined,
+    value: typeof value === 'string' ? value : undefined,
+    valueBase64: typeof value === 'string' ? undefined : value?.toString('base64'),
+    // Older nodes reject the field, even if it is false.
+    keepTtl: put?.keepTtl === true ? true : undefined,
+    lease: put?.lease,
+    contentType: put?.contentType,
+  };
+}
+
+function amountText(by: number | bigint = 1): string {
+  if (typeof by === 'bigint' ? BigInt.asIntN(64, by) === by : Number.isSafeInteger(by)) return String(by);
+  throw invalidArgument('by must be a safe integer, or a bigint from -(2^63) to 2^63 - 1.');
+}
+
+export function resultOf({ op }: KeyOperation, result: JsonResult, policy: RetryPolicy, resent: boolean): BatchResult {
+  const { error, revision = 0, etag = '' } = result;
+  if (error !== undefined) {
+    if (op === 'get' && error.code === 'key_not_found') return { type: 'get', entry: undefined };
+    if (op === 'delete' && error.code === 'key_not_found') {
+      return { type: 'delete', deleted: false, revision: undefined };
+    }
+    if (op === 'touch' && error.code === 'key_not_found') {
+      return { type: 'touch', touched: false, revision: undefined, etag: undefined, expiresAt: undefined };
+    }
+    const refusal = { ...refusalOf(error), etag: result.etag };
+    return { type: 'failed', error: labelledError(refusal, op === 'get' ? {} : policy, resent) };
+  }
+  const expiresAt = result.expiresAt === undefined ? undefined : new Date(result.expiresAt);
+  switch (op) {
+    case 'put':
+      return { type: 'put', revision, etag, created: result.created === true, expiresAt };
+    case 'delete':
+      return { type: 'delete', deleted: true, revision };
+    case 'increment':
+      return { type: 'increment', value: valueOf(result).text(), revision, etag, expiresAt };
+    case 'touch':
+      return { type: 'touch', touched: true, revision, etag, expiresAt };
+    case 'get': {
+      const { contentType = 'application/octet-stream' } = result;
+      const { value, text, json } = valueOf(result);
+      return {
+        type: 'get',
+        entry: { value, text, json, revision, etag, contentType, expiresAt, stalenessMs: undefined },
+      };
+    }
+  }
+}

@@ -1,0 +1,61 @@
+/** Completes a prefix delete of any size as a series of requests, each within the timeout. */
+import { performance } from 'node:perf_hooks';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { jsonOf } from '../calls/answers.ts';
+import type { Caller, CallLimits } from '../calls/caller.ts';
+import { FlotillaError, invalidArgument } from '../flotilla-error.ts';
+import type { DeletePrefixResult, Key } from '../options.ts';
+import { bytesOf, jsonBytes } from '../calls/request-parts.ts';
+
+const retryDelayMs = 100;
+
+interface Progress {
+  readonly deleted: number;
+  /** Absent once the delete is complete. */
+  readonly cursor?: string;
+}
+
+/**
+ * Safety: a request whose response is lost is not resent (`once`). A frozen node could still run it after this call had
+ * reported success, and delete keys written since.
+ */
+export async function deletePrefix(caller: Caller, prefix: Key, limits: CallLimits): Promise<DeletePrefixResult> {
+  const bytes = bytesOf(prefix, 'prefix');
+  if (bytes.length === 0) throw invalidArgument('The prefix is empty. Pass a prefix of at least one byte.');
+  const query = new URLSearchParams({ ...jsonBytes('prefix', bytes), ...jsonBytes('confirm', bytes), cursor: '0' });
+  let deleted = 0;
+  let mayHaveDeleted = false;
+  let progressAtMs = performance.now();
+  for (;;) {
+    try {
+      const answer = await caller.call({ method: 'DELETE', path: `/v1/kv?${query.toString()}`, ...limits, once: true });
+      const progress = jsonOf(answer, 'unknown') as Progress;
+      deleted += progress.deleted;
+      if (progress.cursor === undefined) return { deleted };
+      query.set('cursor', progress.cursor);
+      progressAtMs = performance.now();
+    } catch (error) {
+      if (!(error instanceof FlotillaError)) throw error;
+      // Older nodes refuse the cursor. They work until the timeout and report their progress in the error's detail.
+      if (error.code === 'invalid_request' && query.has('cursor')) {
+        query.delete('cursor');
+        continue;
+      }
+      const reported = Number(/(\d+) keys were removed/.exec(error.detail)?.[1] ?? 0);
+      deleted += reported;
+      if (reported > 0) progressAtMs = performance.now();
+      mayHaveDeleted ||= deleted > 0 || error.outcome === 'unknown';
+      if (error.code !== 'outcome_unknown' || performance.now() - progressAtMs >= limits.timeoutMs) {
+        throw mayHaveDeleted ? incomplete(error, deleted) : error;
+      }
+      await sleep(retryDelayMs);
+    }
+  }
+}
+
+function incomplete(cause: FlotillaError, deleted: number): FlotillaError {
+  const { code, status, requestId } = cause;
+  const reason = code === 'txn_conflict' || cause.outcome === 'not_applied' ? ` ${cause.detail}` : '';
+  const detail = `The prefix delete failed (${code}) after at least ${deleted} keys. Run it again to delete the rest.${reason}`;
+  return new FlotillaError({ code, status, requestId, detail, outcome: 'unknown', retryable: false, cause });
+}

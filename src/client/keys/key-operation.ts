@@ -1,0 +1,113 @@
+/** An operation as the client sends it: with its stored key, and without shorthands or extra properties. */
+import { checkOperation } from '../arguments/arguments.ts';
+import { invalidArgument } from '../flotilla-error.ts';
+import type { KeySpace } from './key-space.ts';
+import type { BatchOperation, Conditions, IncrementOptions, Key, LeaseRef, SetOptions, Value } from '../options.ts';
+import { ownBytes } from '../calls/request-parts.ts';
+
+interface Write {
+  readonly key: Key;
+  readonly ifMatch?: string | undefined;
+  readonly ifNoneMatch?: string | undefined;
+}
+
+type Ttl = number | string;
+
+interface Put extends Write {
+  readonly op: 'put';
+  readonly value: Value;
+  readonly ttl?: Ttl | undefined;
+  readonly keepTtl?: boolean | undefined;
+  readonly lease?: string | undefined;
+  readonly contentType?: string | undefined;
+}
+
+interface Delete extends Write {
+  readonly op: 'delete';
+}
+
+interface Increment extends Write {
+  readonly op: 'increment';
+  readonly by?: number | bigint | undefined;
+  readonly ttl?: Ttl | undefined;
+}
+
+interface Touch extends Write {
+  readonly op: 'touch';
+  readonly ttl: Ttl;
+}
+
+export type KeyOperation = { readonly op: 'get'; readonly key: Key } | Put | Delete | Increment | Touch;
+
+/** Checks the operations of a batch or of a transaction's branch. Throws a FlotillaError (`invalid_argument`). */
+export function checkedOperations(
+  method: 'batch' | 'txn',
+  operations: readonly BatchOperation[],
+  keys: KeySpace,
+): KeyOperation[] {
+  const given: unknown = operations;
+  if (!Array.isArray(given)) throw invalidArgument(`${method} takes an array of operations.`);
+  return Array.from(operations, (operation) => {
+    checkOperation(method, operation);
+    return keyOperationOf(operation, keys);
+  });
+}
+
+function keyOperationOf(operation: BatchOperation, keys: KeySpace): KeyOperation {
+  const key = keys.key(operation.key);
+  switch (operation.op) {
+    case 'get':
+      return { op: 'get', key };
+    case 'put':
+      return putOf(key, operation.value, operation);
+    case 'delete':
+      return deleteOf(key, operation);
+    case 'increment':
+      return incrementOf(key, operation);
+    case 'touch':
+      return touchOf(key, operation.ttl, operation);
+  }
+}
+
+export function putOf(key: Key, value: Value, options: SetOptions, contentType = options.contentType): Put {
+  const { ttl, keepTtl } = options;
+  if (keepTtl === true && ttl !== undefined) throw invalidArgument('Pass either ttl or keepTtl, not both.');
+  const lease = leaseIdOf(options.lease);
+  return {
+    op: 'put',
+    key,
+    value: ownBytes(value),
+    ttl,
+    keepTtl,
+    lease,
+    contentType,
+    ifMatch: match(options),
+    ifNoneMatch: noneMatch(options),
+  };
+}
+
+export function deleteOf(key: Key, options: Conditions): Delete {
+  return { op: 'delete', key, ifMatch: match(options), ifNoneMatch: noneMatch(options) };
+}
+
+export function incrementOf(key: Key, options: IncrementOptions): Increment {
+  const { by = 1, ttl } = options;
+  return { op: 'increment', key, by, ttl, ifMatch: match(options), ifNoneMatch: noneMatch(options) };
+}
+
+export function touchOf(key: Key, ttl: Ttl, options: Conditions): Touch {
+  return { op: 'touch', key, ttl, ifMatch: match(options), ifNoneMatch: noneMatch(options) };
+}
+
+export function leaseIdOf(lease: LeaseRef | undefined): string | undefined {
+  return typeof lease === 'object' ? lease.id : lease;
+}
+
+function match({ ifMatch }: Conditions): string | undefined {
+  return ifMatch ?? undefined;
+}
+
+/** `ifMatch: null` requires an absent key, for which any other `ifNoneMatch` holds too. */
+function noneMatch({ ifMatch, ifNoneMatch }: Conditions): string | undefined {
+  return ifMatch === null ? '*' : ifNoneMatch;
+}

@@ -1,0 +1,83 @@
+/** Translates between the keys of a namespace and the stored keys, which begin with its prefix. */
+import { isUtf8 } from 'node:buffer';
+import { invalidArgument } from '../flotilla-error.ts';
+import type { Key, ScanOptions } from '../options.ts';
+import { bytesOf, ownBytes } from '../calls/request-parts.ts';
+
+export class KeySpace {
+  static readonly root = new KeySpace(Buffer.alloc(0));
+  readonly #prefix: Buffer;
+  /** Undefined if the prefix is not UTF-8. */
+  readonly #text: string | undefined;
+
+  private constructor(prefix: Buffer) {
+    this.#prefix = prefix;
+    this.#text = isUtf8(prefix) ? prefix.toString() : undefined;
+  }
+
+  child(prefix: Key): KeySpace {
+    const bytes = bytesOf(prefix, 'prefix');
+    if (bytes.length === 0) throw invalidArgument('The prefix is empty. Pass a prefix of at least one byte.');
+    return new KeySpace(Buffer.concat([this.#prefix, bytes]));
+  }
+
+  /** The stored key, as a copy. An empty key stays empty, so that it is rejected as it is outside a namespace. */
+  key(key: Key, what = 'key'): Key {
+    if (this === KeySpace.root) return ownBytes(key);
+    const stored = this.#join(key, what);
+    return key.length === 0 ? key : stored;
+  }
+
+  /** The inverse of `key`. Undefined for a stored key outside the namespace. */
+  nameOf(stored: Key): Key | undefined {
+    const bytes = bytesOf(stored, 'key');
+    const name = bytes.subarray(this.#prefix.length);
+    if (name.length === 0 || !this.#prefix.equals(bytes.subarray(0, this.#prefix.length))) return undefined;
+    return isUtf8(name) ? name.toString() : name;
+  }
+
+  /** The stored range. It excludes the key that equals the prefix, whose name here would be empty. */
+  range<Options extends ScanOptions>(options: Options): Options {
+    if (this === KeySpace.root) return options;
+    const { prefix = '', start = '', end } = options;
+    const from = this.#join(start.length === 0 ? '\0' : start, 'start');
+    const to = end === undefined ? {} : { end: this.#join(end, 'end') };
+    return { ...options, prefix: this.#join(prefix, 'prefix'), start: from, ...to };
+  }
+
+  /** What a watch follows. */
+  target<Options extends { readonly key?: Key; readonly prefix?: Key }>(options: Options): Options {
+    if (this === KeySpace.root) return options;
+    const { key, prefix = '' } = options;
+    return key === undefined
+      ? { ...options, prefix: this.#join(prefix, 'prefix') }
+      : { ...options, key: this.key(key) };
+  }
+
+  /** Removes the prefix from the keys of scan entries or watch events. */
+  strip<Item extends object>(items: AsyncIterable<Item>): AsyncIterable<Item> {
+    if (this === KeySpace.root) return items;
+    const source = items[Symbol.asyncIterator]();
+    // Not a generator, whose `return` would wait for a pending `next`. On a quiet watch that never ends.
+    const stripped: AsyncIterableIterator<Item> = {
+      [Symbol.asyncIterator]: () => stripped,
+      next: async () => {
+        for (;;) {
+          const step = await source.next();
+          if (step.done === true || !('key' in step.value)) return step;
+          const name = bytesOf(step.value.key as Key, 'key').subarray(this.#prefix.length);
+          if (name.length === 0) continue;
+          const keyText = name.toString();
+          return { done: false, value: { ...step.value, key: isUtf8(name) ? keyText : name, keyText } };
+        }
+      },
+      return: async () => (await source.return?.()) ?? { done: true, value: undefined },
+    };
+    return stripped;
+  }
+
+  #join(key: Key, what: string): Key {
+    if (typeof key === 'string' && this.#text !== undefined) return this.#text + key;
+    return Buffer.concat([this.#prefix, bytesOf(key, what)]);
+  }
+}

@@ -1,0 +1,103 @@
+/** Runs operations on keys for `Store`, which has checked their arguments. Decides which of them may share a request. */
+import { Batcher } from '../batching/batcher.ts';
+import type { Caller, CallLimits, CallPolicy } from '../calls/caller.ts';
+import { clientLimits } from '../limits.ts';
+import type { KeyOperation } from './key-operation.ts';
+import type { BatchResult, Entry, GetOptions, Key, TxnResult } from '../options.ts';
+import { keyBytes } from '../calls/request-parts.ts';
+import { Sender, type WriteSettings } from '../calls/sender.ts';
+import { Sessions } from '../calls/sessions.ts';
+import { readKey, type Success } from './single.ts';
+import { TransactionGates } from '../flow-control/transaction-gates.ts';
+import { homeKey, type PreparedTransaction } from '../transactions/txn.ts';
+
+export type { WriteSettings };
+
+type Write = Exclude<KeyOperation, { op: 'get' }>;
+
+/** The result of a write, without its `type`. */
+type ResultOf<Operation extends Write> = Omit<Extract<Success, { type: Operation['op'] }>, 'type'>;
+
+export class Operations {
+  readonly #caller: Caller;
+  readonly #sessions: Sessions;
+  readonly #sender: Sender;
+  readonly #gates: TransactionGates;
+  readonly #batcher: Batcher | undefined;
+
+  constructor(caller: Caller, autoBatch: boolean) {
+    this.#caller = caller;
+    this.#sessions = new Sessions(caller);
+    this.#sender = new Sender(caller, this.#sessions);
+    this.#gates = new TransactionGates((key) => caller.routing.leaders.partitionOf(key));
+    this.#batcher = autoBatch ? new Batcher(caller, this.#sessions, this.#sender) : undefined;
+  }
+
+  async get(key: Key, options: GetOptions, limits: CallLimits): Promise<Entry | undefined> {
+    const bytes = keyBytes(key);
+    const isPlain = options.consistency !== 'stale' && (options.maxStalenessMs ?? options.fallback) === undefined;
+    const batcher = isPlain && this.#batcher?.sharesReads === true ? this.#batcher : undefined;
+    const entry =
+      batcher === undefined
+        ? await readKey(this.#caller, bytes, options, limits)
+        : ((await batcher.run({ op: 'get', key }, bytes, limits)) as Extract<Success, { type: 'get' }>).entry;
+    this.#batcher?.countRead(entry?.value.length ?? 0);
+    return entry;
+  }
+
+  async write<Operation extends Write>(operation: Operation, settings: WriteSettings): Promise<ResultOf<Operation>> {
+    const { type: _type, ...fields } = await this.#write(operation, settings);
+    return fields as unknown as ResultOf<Operation>;
+  }
+
+  batch(operations: readonly KeyOperation[], settings: WriteSettings): Promise<BatchResult[]> {
+    if (settings.idempotencyKey === undefined) void this.#sessions.use(operations.length);
+    return this.#sender.batch(operations, settings);
+  }
+
+  transaction(prepared: PreparedTransaction, settings: WriteSettings): Promise<TxnResult> {
+    return this.#gates.run(prepared, settings, (later) => this.#transaction(prepared, later));
+  }
+
+  #transaction(prepared: PreparedTransaction, settings: WriteSettings): Promise<TxnResult> {
+    if (settings.idempotencyKey !== undefined || !prepared.writes) return this.#sender.transaction(prepared, settings);
+    if (this.#batcher !== undefined && canShareTransaction(prepared)) {
+      return this.#batcher.run(prepared, homeKey(this.#caller, prepared) as Buffer, settings) as Promise<TxnResult>;
+    }
+    void this.#sessions.use(1);
+    return this.#sender.transaction(prepared, settings);
+  }
+
+  /** Runs any other write at most once. `send` passes the policy to `Caller.call`. */
+  once<Result>(settings: WriteSettings, send: (policy: CallPolicy) => Promise<Result>): Promise<Result> {
+    if (settings.idempotencyKey === undefined) void this.#sessions.use(1);
+    return this.#sender.once(settings, send);
+  }
+
+  /** Call it after closing `Caller`. */
+  close(): void {
+    this.#batcher?.close();
+  }
+
+  #write(operation: Write, settings: WriteSettings): Promise<Success> {
+    if (settings.idempotencyKey !== undefined) return this.#sender.single(operation, settings);
+    if (this.#batcher !== undefined && canShare(operation)) {
+      return this.#batcher.run(operation, keyBytes(operation.key), settings) as Promise<Success>;
+    }
+    void this.#sessions.use(1);
+    return this.#sender.single(operation, settings);
+  }
+}
+
+/** A large value travels better as a raw body than as JSON. A header would trim or reject some text that JSON keeps. */
+function canShare(operation: Write): boolean {
+  if (operation.op !== 'put') return true;
+  const { value, contentType } = operation;
+  return value.length <= clientLimits.sharedValueBytesMax && (contentType === undefined || plainText.test(contentType));
+}
+
+function canShareTransaction({ reads, keys, body }: PreparedTransaction): boolean {
+  return !reads && keys.length <= clientLimits.sharedCallsMax && body.length <= clientLimits.sharedValueBytesMax;
+}
+
+const plainText = /^[!-~](?:[ -~]*[!-~])?$/;

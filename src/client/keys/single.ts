@@ -1,0 +1,90 @@
+/** Sends one operation in a request of its own, with redirects and retries. */
+import { dateHeader, jsonOf, numberHeader } from '../calls/answers.ts';
+import { isFromBatch, runOperation } from './batch.ts';
+import type { Call, Caller, CallPolicy } from '../calls/caller.ts';
+import { FlotillaError, invalidArgument } from '../flotilla-error.ts';
+import type { HttpAnswer } from '../http/http-exchange.ts';
+import type { KeyOperation } from './key-operation.ts';
+import type { BatchResult, Entry, GetOptions } from '../options.ts';
+import { bytesOf, keyBytes, keyPath, readQuery, ttlText } from '../calls/request-parts.ts';
+import { contentOf } from './values.ts';
+
+export type Success = Exclude<BatchResult, { type: 'failed' }>;
+
+export async function sendSingle(caller: Caller, operation: KeyOperation, policy: CallPolicy): Promise<Success> {
+  const key = keyBytes(operation.key);
+  if (operation.op === 'get') return { type: 'get', entry: await readKey(caller, key, {}, policy) };
+  if (operation.op === 'increment' || operation.op === 'touch' || isFromBatch(policy))
+    return runOperation(caller, operation, policy);
+  const conditions = { 'If-Match': operation.ifMatch, 'If-None-Match': operation.ifNoneMatch };
+  const path = keyPath(key);
+  if (operation.op === 'delete') {
+    const headers = headersOf(conditions);
+    const answer = await unlessAbsent(caller, { method: 'DELETE', path, key, headers, ...policy });
+    if (answer === undefined) return { type: 'delete', deleted: false, revision: undefined };
+    const { revision } = jsonOf(answer, 'unknown') as { readonly revision: number };
+    return { type: 'delete', deleted: true, revision };
+  }
+  const headers = headersOf({ ...conditions, 'Content-Type': operation.contentType });
+  const ttlQuery = operation.ttl === undefined ? '' : `?ttl=${encodeURIComponent(ttlText(operation.ttl))}`;
+  let query = operation.keepTtl === true ? '?keep_ttl=true' : ttlQuery;
+  if (operation.lease !== undefined) query += `${query === '' ? '?' : '&'}lease=${encodeURIComponent(operation.lease)}`;
+  const body = bytesOf(operation.value, 'value');
+  const answer = await caller.call({ method: 'PUT', path: path + query, key, headers, body, ...policy });
+  const { revision, created, expiresAt } = jsonOf(answer, 'unknown') as PutResponse;
+  const expiry = expiresAt === undefined ? undefined : new Date(expiresAt);
+  return { type: 'put', revision, etag: answer.headers.etag ?? '', created, expiresAt: expiry };
+}
+
+export async function readKey(
+  caller: Caller,
+  key: Buffer,
+  options: GetOptions,
+  policy: CallPolicy,
+): Promise<Entry | undefined> {
+  const call: Call = { method: 'GET', path: keyPath(key) + readQuery(options), ...policy };
+  // A stale read needs no leader: any node serves it, or asks a node that has a replica.
+  const answer = await unlessAbsent(caller, options.consistency === 'stale' ? call : { ...call, key });
+  return answer === undefined ? undefined : entryOf(answer);
+}
+
+interface PutResponse {
+  readonly revision: number;
+  readonly created: boolean;
+  readonly expiresAt?: string;
+}
+
+async function unlessAbsent(caller: Caller, call: Call): Promise<HttpAnswer | undefined> {
+  try {
+    return await caller.call(call);
+  } catch (error) {
+    if (error instanceof FlotillaError && error.code === 'key_not_found') return undefined;
+    throw error;
+  }
+}
+
+/** Omits undefined values. Throws a FlotillaError for a value that no header can carry. */
+function headersOf(given: Readonly<Record<string, string | undefined>>): Record<string, string> {
+  const headers: Record<string, string> = {};
+  for (const [name, value] of Object.entries(given)) {
+    if (value === undefined) continue;
+    if (!/^[\t\x20-\x7e\x80-\xff]*$/.test(value)) {
+      throw invalidArgument(
+        `Invalid ${name} ${JSON.stringify(value)}: it contains characters not allowed in an HTTP header.`,
+      );
+    }
+    headers[name] = value;
+  }
+  return headers;
+}
+
+function entryOf({ headers, body }: HttpAnswer): Entry {
+  return {
+    ...contentOf(body),
+    revision: numberHeader(headers, 'flotilla-revision') ?? 0,
+    etag: headers.etag ?? '',
+    contentType: headers['content-type'] ?? 'application/octet-stream',
+    expiresAt: dateHeader(headers, 'flotilla-expires-at'),
+    stalenessMs: numberHeader(headers, 'flotilla-staleness-ms'),
+  };
+}

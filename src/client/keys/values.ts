@@ -1,0 +1,47 @@
+/** Values and keys as the application sees them: bytes, text or JSON. */
+import { FlotillaError, invalidArgument } from '../flotilla-error.ts';
+import type { Content, Key } from '../options.ts';
+
+export function contentOf(bytes: Buffer): Content {
+  return { value: bytes, text: () => bytes.toString('utf8'), json: () => parseJson(bytes) as never };
+}
+
+/** The value of a result, scan item or event in a JSON response. */
+export function valueOf({ value, valueBase64 }: { readonly value?: string; readonly valueBase64?: string }): Content {
+  return contentOf(value === undefined ? Buffer.from(valueBase64 ?? '', 'base64') : Buffer.from(value));
+}
+
+/** The key of a scan item or event in a JSON response. */
+export function keyOf({ key, keyBase64 }: { readonly key?: string; readonly keyBase64?: string }): {
+  readonly key: Key;
+  readonly keyText: string;
+} {
+  if (key !== undefined) return { key, keyText: key };
+  const bytes = Buffer.from(keyBase64 ?? '', 'base64');
+  return { key: bytes, keyText: bytes.toString('utf8') };
+}
+
+export function jsonText(value: unknown): string {
+  // A promise would be stored as `{}`, and is always a missing `await`.
+  if (value instanceof Promise) throw invalidArgument('The value is a promise. Await it first.');
+  let text: unknown;
+  try {
+    text = JSON.stringify(value);
+  } catch (error) {
+    throw invalidArgument(`The value cannot be written as JSON: ${String(error)}`);
+  }
+  if (typeof text === 'string') return text;
+  throw invalidArgument(`A value of type ${typeof value} cannot be written as JSON. Pass null, or delete the key.`);
+}
+
+/** Drops a byte order mark, and rejects bytes that are not UTF-8. */
+const decoder = new TextDecoder('utf-8', { fatal: true });
+
+function parseJson(bytes: Buffer): unknown {
+  try {
+    return JSON.parse(decoder.decode(bytes));
+  } catch (cause) {
+    const detail = 'The value is not valid JSON. Read it with text() or value.';
+    throw new FlotillaError({ code: 'invalid_json', detail, outcome: 'not_applied', retryable: false, cause });
+  }
+}

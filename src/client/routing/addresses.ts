@@ -1,0 +1,85 @@
+/** Parses the addresses that a user gives (`localhost:7001`, `https://proxy/flotilla`) and those that a cluster advertises. */
+import { redactTokens } from '../../base/tokens.ts';
+import { invalidArgument } from '../flotilla-error.ts';
+
+const portDefault = 7001;
+
+/**
+ * Returns distinct URLs without a trailing slash, all with the same scheme: `https:` if `tls` is set or any address asks
+ * for it. Throws a FlotillaError (`invalid_argument`) that names the bad address.
+ */
+export function parseServers(servers: string | readonly string[], { tls = false } = {}): string[] {
+  const given: unknown[] = [servers].flat();
+  if (!given.every((text) => typeof text === 'string')) {
+    throw invalidArgument('The servers must be a string or an array of strings, as in connect("localhost:7001").');
+  }
+  const named = given.flatMap((text) => text.split(','));
+  const words = named.map((word) => word.trim()).filter((word) => word !== '');
+  if (words.length === 0)
+    throw invalidArgument('No server address was given. Pass at least one, such as localhost:7001.');
+  const protocol = tls || words.some((word) => /^https:\/\//i.test(word)) ? 'https:' : 'http:';
+  return [...new Set(words.map((word) => parseServer(word, protocol)))];
+}
+
+export function usesTls(node: string): boolean {
+  return node.startsWith('https:');
+}
+
+/** The same host and port as `address`, reached with or without TLS. Undefined unless it is an HTTP or HTTPS URL. */
+export function withTls(address: string, tls: boolean): string | undefined {
+  const url = parseUrl(address);
+  if (url?.protocol !== 'http:' && url?.protocol !== 'https:') return undefined;
+  return new URL(`${tls ? 'https' : 'http'}://${url.hostname}:${portOf(url)}`).origin;
+}
+
+/** The path under which a proxy serves the API, without a trailing slash. Empty for a node's own address. */
+export function prefixOf({ pathname }: URL): string {
+  return pathname.replace(/\/+$/, '');
+}
+
+/** The name or IP address, without brackets. */
+export function hostOf(node: string): string {
+  return new URL(node).hostname.replace(/^\[|\]$/g, '');
+}
+
+export function portOf({ port, protocol }: URL): number {
+  if (port !== '') return Number(port);
+  return protocol === 'https:' ? 443 : 80;
+}
+
+export function isLoopback(node: string): boolean {
+  return /^(localhost|127(\.\d+){3}|\[::1\])$/.test(new URL(node).hostname);
+}
+
+function parseServer(word: string, protocol: 'http:' | 'https:'): string {
+  const hasScheme = /^[a-z][a-z0-9+.-]*:\/\//i.test(word);
+  const url = parseUrl(hasScheme ? word : `${protocol}//${word}`);
+  if (url === undefined || url.hostname === '') throw bad(word, 'is not a valid address');
+  if (url.username !== '' || url.password !== '') throw bad(word, 'must not contain credentials');
+  if (url.protocol !== 'http:' && url.protocol !== 'https:') throw bad(word, 'must use HTTP or HTTPS');
+  if (url.search !== '' || url.hash !== '') throw bad(word, 'must not have a query or fragment');
+  if (/^\/v1(\/kv(\/|$)|$)/.test(prefixOf(url))) throw bad(word, 'must not include /v1, which the client adds');
+  if (url.protocol !== protocol) {
+    throw invalidArgument(
+      `The server ${quoted(word)} uses plain HTTP, but a CA or another address asks for TLS. Write it with https://.`,
+    );
+  }
+  // A URL means its scheme's port, a bare host a node's.
+  if (!hasScheme && !/^[^/]*:\d+(\/|$)/.test(word)) url.port = String(portDefault);
+  return url.origin + prefixOf(url);
+}
+
+function parseUrl(text: string): URL | undefined {
+  return URL.canParse(text) ? new URL(text) : undefined;
+}
+
+function bad(word: string, problem: string): Error {
+  return invalidArgument(
+    `The server ${quoted(word)} ${problem}. Use the form localhost:7001 or http://localhost:7001.`,
+  );
+}
+
+/** Hides a token that was written into an address by mistake. */
+function quoted(word: string): string {
+  return JSON.stringify(redactTokens(word));
+}

@@ -1,0 +1,81 @@
+/** Asks addresses which cluster they belong to. */
+import { errorTable } from '../../api/errors.ts';
+import { prefixOf } from './addresses.ts';
+import { failureOf, type HttpAnswer, type HttpExchanger, type HttpFailure } from '../http/http-exchange.ts';
+import { clientLimits } from '../limits.ts';
+
+export type Identity =
+  /** `clusterId` is empty until the node has bootstrapped or joined a cluster. */
+  | { readonly type: 'node'; readonly clusterId: string }
+  /** Another kind of server, or a proxy that does not pass these routes on. */
+  | { readonly type: 'unidentified'; readonly status: number }
+  /** A node that is overloaded or shutting down. */
+  | HttpAnswer
+  | HttpFailure;
+
+/** Never rejects. */
+export async function identify(exchanger: HttpExchanger, node: string, timeoutMs: number): Promise<Identity> {
+  const { connectTimeoutMs, pooledSilenceMsMin: silenceMs } = clientLimits;
+  const request = { method: 'GET', node, headers: {}, body: undefined, timeoutMs, connectTimeoutMs };
+  const health = await exchanger.probe({ ...request, path: '/livez', silenceMs });
+  if (health.type === 'failure') {
+    // Such a failure discards the idle connections, so the retries end.
+    const leftMs = health.wasSilent === true ? timeoutMs - silenceMs : health.onOldConnection ? timeoutMs : 0;
+    return leftMs > 0 ? identify(exchanger, node, leftMs) : health;
+  }
+  const refused = plaintextRefused(health);
+  if (refused !== undefined) return refused;
+  const prefix = prefixOf(new URL(node));
+  if (prefix !== '' && 'flotilla-node' in health.headers && [401, 404].includes(health.status)) {
+    return failureOf(`the node does not know the path ${prefix}; omit it, or have the proxy remove it`);
+  }
+  const header = health.headers['flotilla-cluster'];
+  if (typeof header === 'string') return { type: 'node', clusterId: header };
+
+  // Older nodes send no such header. This route costs more, because the node queries all its peers.
+  const response = await exchanger.probe({ ...request, path: '/v1/cluster' });
+  if (response.type === 'failure') return response;
+  const { status, headers, body } = response;
+  if (headers['flotilla-node'] === undefined) return { type: 'unidentified', status };
+  if (status === 429 || status === 503) return response;
+  // A node that knows tokens also sends the header, as soon as it has a cluster.
+  const clusterId = status === 401 ? '' : clusterIdIn(body);
+  return clusterId === undefined ? { type: 'unidentified', status } : { type: 'node', clusterId };
+}
+
+/** A node that requires TLS counts as failed, so that a plaintext client moves on to those that still accept it. */
+export function plaintextRefused({ status, body }: HttpAnswer): HttpFailure | undefined {
+  if (status !== errorTable.tls_required.status || !body.includes('"code":"tls_required"')) return undefined;
+  const reason = "it requires TLS; use https:// and pass the cluster's ca.pem as tls.ca or --ca";
+  return { ...failureOf(reason), noEffect: true, tlsFailed: true };
+}
+
+/**
+ * The cluster that most addresses belong to, given the id that one reported and a way to ask each of the others. A tie
+ * goes to `first`. Resolves as soon as `first` cannot lose, so one unresponsive address in three costs no time.
+ */
+export function mostCommonCluster(first: string, others: readonly (() => Promise<Identity>)[]): Promise<string> {
+  const votes = [first];
+  const votesFor = (id: string): number => votes.filter((vote) => vote === id).length;
+  const firstWins = (): boolean => 2 * votesFor(first) > others.length;
+  if (firstWins()) return Promise.resolve(first);
+  return new Promise((resolve) => {
+    const counted = others.map(async (ask) => {
+      const identity = await ask();
+      if (identity.type === 'node' && identity.clusterId !== '') votes.push(identity.clusterId);
+      if (firstWins()) resolve(first);
+    });
+    void Promise.all(counted).then(() => {
+      resolve(votes.reduce((best, id) => (votesFor(id) > votesFor(best) ? id : best)));
+    });
+  });
+}
+
+function clusterIdIn(body: Buffer): string | undefined {
+  try {
+    const { clusterId } = JSON.parse(body.toString()) as { readonly clusterId?: unknown };
+    return typeof clusterId === 'string' && /^[\w-]*$/.test(clusterId) ? clusterId : undefined;
+  } catch {
+    return undefined;
+  }
+}

@@ -1,0 +1,205 @@
+/**
+ * Keeps a store in one cluster when addresses are reused. Every request of the store passes through here, and an
+ * address outside the cluster is reported as a connection failure, so callers move on as they do from a dead node.
+ *
+ * Safety rests on three checks:
+ * 1. Each request names the pinned id in `Flotilla-Cluster`. A node of another cluster refuses it before routing.
+ * 2. Older nodes and other servers ignore that header, so an address must identify itself before its first request and
+ *    again after its connections were lost. A process cannot be replaced without losing its connections.
+ * 3. A response that names another cluster is discarded.
+ *
+ * The token is added only here, after check 2 and only for addresses that `TokenGuard` trusts. Probes never carry it.
+ */
+import { performance } from 'node:perf_hooks';
+import { errorTable } from '../../api/errors.ts';
+import { hostNames } from '../../base/host-names.ts';
+import { hostOf } from './addresses.ts';
+import { identify, mostCommonCluster, plaintextRefused } from './cluster-identity.ts';
+import { exceedsProxyLimit, foreignReason } from '../calls/foreign-response.ts';
+import {
+  failureOf,
+  type HttpAnswer,
+  type HttpExchanger,
+  type HttpFailure,
+  type HttpRequest,
+} from '../http/http-exchange.ts';
+import { waitForAddress } from './name-wait.ts';
+import type { Nodes } from './nodes.ts';
+import { openLines, type LineStream } from '../http/stream-exchange.ts';
+import type { TokenGuard } from '../http/token-guard.ts';
+
+/** Calls share one identity check per address, so it has a timeout of its own. */
+const identifyTimeoutMs = 5000;
+/** How long the first call waits for each response of the other configured addresses. */
+const voteTimeoutMs = 500;
+
+/** Takes the place of the response to a request that was not sent. */
+type Rejection = HttpAnswer | HttpFailure;
+
+export class ClusterPin {
+  readonly #exchanger: HttpExchanger;
+  readonly #nodes: Nodes;
+  readonly #guard: TokenGuard;
+  #clusterId: string | undefined;
+  #vote: Promise<string> | undefined;
+  readonly #checks = new Map<string, Promise<Rejection | undefined>>();
+  /** Configured addresses that have never identified themselves: they may be proxies that expose only some routes. */
+  readonly #possibleProxies: Set<string>;
+
+  /** Without `clusterId`, the first call pins the cluster that most configured addresses belong to. */
+  constructor(exchanger: HttpExchanger, nodes: Nodes, guard: TokenGuard, clusterId: string | undefined) {
+    this.#exchanger = exchanger;
+    this.#nodes = nodes;
+    this.#guard = guard;
+    this.#clusterId = clusterId;
+    // A token goes only to an address that has identified itself.
+    this.#possibleProxies = new Set(guard.hasToken ? [] : nodes.named);
+  }
+
+  get tokenVersion(): number {
+    return this.#guard.version;
+  }
+
+  /** Like `HttpExchanger.send`: returns the connection that the caller took, and never rejects. */
+  async send(request: HttpRequest): Promise<HttpAnswer | HttpFailure> {
+    const { node } = request;
+    const isVerified = this.#exchanger.pooled.sessionWith(node)?.verified === true && this.#guard.allows(node);
+    const admitted = isVerified ? request : await this.#admit(request);
+    if ('type' in admitted) {
+      // Deferred, so that the caller records the failure before a queued call chooses its node.
+      if (request.unqueued !== true) setImmediate(() => this.#exchanger.connections.giveBack(node));
+      return admitted;
+    }
+    const response = await this.#exchanger.send(this.#pinned(admitted));
+    return this.#checkResponse(request, response) ?? response;
+  }
+
+  /** Like `openLines`. Always checks: a stream has its own connection, so it would not notice dead pooled ones. */
+  async openLines(request: HttpRequest, signal: AbortSignal): Promise<LineStream | HttpAnswer | HttpFailure> {
+    const admitted = await this.#admit(request, signal);
+    if ('type' in admitted) return admitted;
+    const response = await openLines(this.#pinned(admitted), this.#exchanger.streamAgent, signal);
+    const failure = this.#checkResponse(request, response);
+    if (failure !== undefined && response.type === 'stream') response.close();
+    return failure ?? response;
+  }
+
+  #pinned(request: HttpRequest): HttpRequest {
+    if (this.#clusterId === undefined) return request;
+    const headers = { ...request.headers, 'Flotilla-Cluster': this.#clusterId };
+    this.#guard.authorize(request.node, headers);
+    return { ...request, headers };
+  }
+
+  /** Waits for the identity check of the address, and returns the request with the time that it has left. */
+  async #admit(request: HttpRequest, signal?: AbortSignal): Promise<HttpRequest | Rejection> {
+    const { node } = request;
+    let { timeoutMs } = request;
+    if (!this.#guard.allows(node)) return { ...failureOf('is not a member of the cluster'), noEffect: true };
+    if (!hostNames.hasAddress(hostOf(node))) {
+      // Nothing is sent until the application yields; that time does not count against DNS either.
+      await Promise.resolve();
+      const startedAtMs = performance.now();
+      const isCanceled = (): boolean => this.#exchanger.isClosed || signal?.aborted === true;
+      const failure = await waitForAddress(node, this.#nodes, { timeoutMs, isCanceled });
+      if (failure !== undefined) return failure;
+      timeoutMs = Math.max(1, timeoutMs - (performance.now() - startedAtMs));
+    }
+    const check = this.#checks.get(node) ?? this.#checkAddress(request).finally(() => this.#checks.delete(node));
+    this.#checks.set(node, check);
+    // Nothing is sent until the application yields; that time does not count against the node.
+    await Promise.resolve();
+    const deadlineAtMs = performance.now() + timeoutMs;
+    const rejection = await within(check, timeoutMs, signal);
+    if (rejection?.type === 'failure') return this.#failed(node, { ...rejection, noEffect: true });
+    if (rejection !== undefined) return rejection;
+    return { ...request, timeoutMs: Math.max(1, deadlineAtMs - performance.now()) };
+  }
+
+  async #checkAddress({ node, timeoutMs }: HttpRequest): Promise<Rejection | undefined> {
+    const identity = await identify(this.#exchanger, node, identifyTimeoutMs);
+    if (identity.type === 'failure' || identity.type === 'answer') return identity;
+    const session = this.#exchanger.pooled.sessionWith(node);
+    if (identity.type === 'unidentified') {
+      if (!this.#possibleProxies.has(node)) return notANode(identity.status);
+    } else if (identity.clusterId === '') {
+      const isUsable = this.#clusterId === undefined && !this.#guard.hasToken;
+      return isUsable ? undefined : failureOf('has not joined a cluster yet');
+    } else {
+      this.#possibleProxies.delete(node);
+      if (this.#clusterId === undefined) await this.#pinByVote({ node, clusterId: identity.clusterId, timeoutMs });
+      if (identity.clusterId !== this.#clusterId) return this.#wrongCluster(identity.clusterId);
+    }
+    if (session !== undefined) session.verified = true;
+    return undefined;
+  }
+
+  async #pinByVote(first: { node: string; clusterId: string; timeoutMs: number }): Promise<void> {
+    const timeoutMs = Math.min(voteTimeoutMs, first.timeoutMs / 2);
+    const others = this.#nodes.named.filter((node) => node !== first.node);
+    const queries = others.map((node) => () => identify(this.#exchanger, node, timeoutMs));
+    const winner = await (this.#vote ??= mostCommonCluster(first.clusterId, queries));
+    this.#clusterId ??= winner;
+  }
+
+  /** The failure to report instead of `response`, if any. */
+  #checkResponse(request: HttpRequest, response: LineStream | HttpAnswer | HttpFailure): HttpFailure | undefined {
+    const failure = response.type === 'failure' ? response : this.#checkSender(request, response);
+    return failure === undefined ? undefined : this.#failed(request.node, failure);
+  }
+
+  /** After any failure but a slow response, the address must identify itself again. */
+  #failed(node: string, failure: HttpFailure): HttpFailure {
+    if (failure.timedOut && !failure.neverSent) return failure;
+    const session = this.#exchanger.pooled.sessionWith(node);
+    if (session !== undefined) session.verified = false;
+    return failure;
+  }
+
+  #checkSender({ node, upload }: HttpRequest, response: LineStream | HttpAnswer): HttpFailure | undefined {
+    const refused = response.type === 'answer' ? plaintextRefused(response) : undefined;
+    if (refused !== undefined) return refused;
+    const { status, headers } = response;
+    if (headers['flotilla-node'] === undefined) {
+      // A node that is known to work may take a request that is too large for this proxy. An upload cannot be resent.
+      if (exceedsProxyLimit(status)) {
+        return upload === undefined && this.#nodes.hasUsable(node)
+          ? { ...notANode(status), noEffect: true }
+          : undefined;
+      }
+      // With no other address left to try, the caller reports the response itself.
+      return this.#nodes.hasRested(new Set([node])) ? notANode(status) : undefined;
+    }
+    const clusterId = headers['flotilla-cluster'];
+    if (typeof clusterId !== 'string') return undefined;
+    this.#clusterId ??= clusterId;
+    if (clusterId === this.#clusterId) return undefined;
+    return { ...this.#wrongCluster(clusterId), noEffect: status === errorTable.wrong_cluster.status };
+  }
+
+  #wrongCluster(found: string): HttpFailure {
+    return failureOf(`belongs to cluster ${found}, but this client is pinned to cluster ${this.#clusterId ?? ''}`);
+  }
+}
+
+/** Stops waiting for `check` after `timeoutMs` or on abort. The check continues for other calls. */
+function within(check: Promise<Rejection | undefined>, timeoutMs: number, signal?: AbortSignal): typeof check {
+  return new Promise((resolve) => {
+    const finish = (result: Rejection | undefined): void => {
+      clearTimeout(timer);
+      signal?.removeEventListener('abort', giveUp);
+      resolve(result);
+    };
+    const giveUp = (): void =>
+      finish({ ...failureOf(`no response within ${Math.round(timeoutMs)} ms`), timedOut: true });
+    // Pending input is read first: this process may be the one that was slow.
+    const timer = setTimeout(() => setImmediate(giveUp), timeoutMs);
+    signal?.addEventListener('abort', giveUp);
+    if (signal?.aborted === true) giveUp();
+    void check.then(finish);
+  });
+}
+
+function notANode(status: number): HttpFailure {
+  return failureOf(foreignReason(status));
+}

@@ -1,0 +1,76 @@
+/** Fetches who is in the cluster and who leads what, beside the calls: nobody waits for it, and a failure costs redirects only. */
+import type { ClusterPin } from './cluster-pin.ts';
+import type { HttpAnswer, HttpExchanger } from '../http/http-exchange.ts';
+import type { Leaders } from './leaders.ts';
+import { clientLimits } from '../limits.ts';
+import type { Nodes } from './nodes.ts';
+import type { NodeStatus, PartitionStatus } from '../options.ts';
+import type { TokenGuard } from '../http/token-guard.ts';
+import { patienceOf } from '../flow-control/wait-queue.ts';
+
+interface Parts {
+  readonly exchanger: HttpExchanger;
+  readonly pin: ClusterPin;
+  readonly guard: TokenGuard;
+  readonly nodes: Nodes;
+  readonly leaders: Leaders;
+  readonly nowMs: () => number;
+}
+
+export class MapLoader {
+  readonly #parts: Parts;
+  #beganAtMs = -Infinity;
+  #loading: Promise<void> | undefined;
+
+  constructor(parts: Parts) {
+    this.#parts = parts;
+  }
+
+  /** Asks `node`, unless the map was requested very recently. Returns the request in flight, if any. Never rejects. */
+  maybeLoad(node: string): Promise<void> | undefined {
+    const nowMs = this.#parts.nowMs();
+    if (this.#loading !== undefined || nowMs - this.#beganAtMs < clientLimits.mapIntervalMs) return this.#loading;
+    this.#beganAtMs = nowMs;
+    return (this.#loading = this.#load(node).finally(() => (this.#loading = undefined)));
+  }
+
+  async #load(node: string): Promise<void> {
+    const [cluster, partitions] = await Promise.all([
+      this.#fetch(node, '/v1/cluster'),
+      this.#fetch(node, '/v1/cluster/partitions'),
+    ]);
+    const members = (cluster as { readonly nodes?: readonly NodeStatus[] } | undefined)?.nodes;
+    if (members === undefined || !Array.isArray(partitions)) return;
+    const urls = this.#usableUrls(members);
+    this.#parts.nodes.replaceLearned([...urls.values()]);
+    this.#parts.leaders.takeMap(partitions as readonly PartitionStatus[], urls);
+  }
+
+  /** By node id. A joining node is not trusted with the token until the cluster has admitted it. */
+  #usableUrls(members: readonly NodeStatus[]): Map<string, string> {
+    const { nodes, guard } = this.#parts;
+    const present = members.flatMap(({ nodeId, http, state }) => {
+      const url = nodes.urlOf(http);
+      return url === undefined || state === 'removed' ? [] : [{ nodeId, url, state }];
+    });
+    guard.setMembers(present.filter(({ state }) => state !== 'joining').map(({ url }) => url));
+    return new Map(present.filter(({ url }) => guard.allows(url)).map(({ nodeId, url }) => [nodeId, url]));
+  }
+
+  async #fetch(node: string, path: string): Promise<unknown> {
+    const { mapTimeoutMs: timeoutMs, connectTimeoutMs } = clientLimits;
+    const request = { method: 'GET', node, path, headers: {}, body: undefined, timeoutMs, connectTimeoutMs };
+    const { exchanger, pin } = this.#parts;
+    if (!(await exchanger.connections.take(node, patienceOf(timeoutMs)))) return undefined;
+    const answer = await pin.send(request);
+    return answer.type === 'answer' && answer.status === 200 ? parse(answer) : undefined;
+  }
+}
+
+function parse({ body }: HttpAnswer): unknown {
+  try {
+    return JSON.parse(body.toString()) as unknown;
+  } catch {
+    return undefined;
+  }
+}

@@ -1,0 +1,185 @@
+/** The nodes that are known, named by the user or learned, and which of them failed lately. */
+import { hostNames } from '../../base/host-names.ts';
+import { hostOf, usesTls, withTls } from './addresses.ts';
+import { clientLimits } from '../limits.ts';
+
+interface Health {
+  readonly host: string;
+  failuresInARow: number;
+  /** Not asked before, unless no other is left; on the clock of `nowMs`. */
+  coolUntilMs: number;
+  reason: string;
+  /** It has responded since its last failure, or the application named it and it has never failed. */
+  works: boolean;
+  /** The last failure was a TLS handshake that a retry does not fix. */
+  tlsFailed?: boolean;
+  /** The last attempt ended because the host name had no address. */
+  unresolved?: boolean;
+}
+
+export class Nodes {
+  /** The addresses given to `connect`. */
+  readonly named: readonly string[];
+  readonly #nowMs: () => number;
+  /** By URL, those named first. */
+  readonly #health = new Map<string, Health>();
+  #turn = -1;
+  #anyAnswered = false;
+
+  constructor(named: readonly string[], nowMs: () => number) {
+    this.named = named;
+    this.#nowMs = nowMs;
+    for (const url of named) this.add(url);
+  }
+
+  /**
+   * The URL at which this client reaches an advertised address. The client keeps its own scheme: during a migration the
+   * members advertise either one and accept both, and a client that uses TLS must never be talked out of it.
+   */
+  urlOf(advertised: string): string | undefined {
+    return withTls(advertised, this.named.some(usesTls));
+  }
+
+  add(url: string): void {
+    if (this.#health.has(url)) return;
+    const works = this.named.includes(url);
+    this.#health.set(url, { host: hostOf(url), failuresInARow: 0, coolUntilMs: 0, reason: '', works });
+  }
+
+  /** The members as the cluster has them now. Those that the user named stay: they may be other names of the same. */
+  replaceLearned(urls: readonly string[]): void {
+    const wanted = new Set([...this.named, ...urls]);
+    for (const url of this.#health.keys()) if (!wanted.has(url)) this.#health.delete(url);
+    for (const url of wanted) this.add(url);
+  }
+
+  get count(): number {
+    return this.#health.size;
+  }
+
+  /** Where to ask when nobody is known to lead: the same one until it fails, so that its connections are used. */
+  any(except: ReadonlySet<string>): string {
+    return this.#preferred(except)[0] ?? this.#soonest();
+  }
+
+  /** Another one each time, for what any node can coordinate. */
+  next(except: ReadonlySet<string>): string {
+    const preferred = this.#preferred(except);
+    this.#turn += 1;
+    return preferred[this.#turn % Math.max(1, preferred.length)] ?? this.#soonest();
+  }
+
+  /** Whether one is left that has not failed lately and is none of `except`. */
+  hasRested(except: ReadonlySet<string>): boolean {
+    return this.#rested(except).length > 0;
+  }
+
+  /** Whether a call can go to this address without the risk of waiting for one that does not work. */
+  isUsable(url: string): boolean {
+    return this.#health.get(url)?.works === true && !this.isCooling(url);
+  }
+
+  hasUsable(except: string): boolean {
+    return [...this.#health.keys()].some((url) => url !== except && this.isUsable(url));
+  }
+
+  /** The addresses that are not known to work. */
+  toProbe(): string[] {
+    return [...this.#health].flatMap(([url, { works }]) => (works ? [] : url));
+  }
+
+  isCooling(url: string): boolean {
+    const health = this.#health.get(url);
+    if (health === undefined || (health.unresolved === true && hostNames.hasAddress(health.host))) return false;
+    return health.coolUntilMs > this.#nowMs();
+  }
+
+  /** Every node has failed at its last attempt. A slow or temporarily failing DNS lookup does not count. */
+  allFailed(): boolean {
+    return [...this.#health.values()].every(
+      ({ failuresInARow, unresolved, host }) =>
+        failuresInARow > 0 && (unresolved !== true || hostNames.isUnknown(host)),
+    );
+  }
+
+  /** Starts a lookup of each name that has no address. */
+  resolveNames(): void {
+    for (const { host } of this.#health.values()) if (!hostNames.hasAddress(host)) hostNames.refresh(host);
+  }
+
+  /** Whether a node has an address and has not failed lately. */
+  hasResolved(): boolean {
+    return [...this.#health].some(([url, { host }]) => hostNames.hasAddress(host) && !this.isCooling(url));
+  }
+
+  /**
+   * Whether retrying is pointless because of TLS. Once a node has responded, the client's CA is known to be right, so
+   * one bad certificate does not end the wait for the other nodes.
+   */
+  blockedByTls(): boolean {
+    const failed = [...this.#health.values()].map(({ tlsFailed }) => tlsFailed === true);
+    return this.allFailed() && (this.#anyAnswered ? !failed.includes(false) : failed.includes(true));
+  }
+
+  answered(url: string): void {
+    this.#anyAnswered = true;
+    const health = this.#health.get(url);
+    if (health === undefined || health.works) return;
+    health.works = true;
+    health.failuresInARow = 0;
+    health.coolUntilMs = 0;
+    health.unresolved = false;
+  }
+
+  failed(url: string, reason: string, tlsFailed = false): void {
+    this.add(url);
+    const health = this.#health.get(url) as Health;
+    const coolMs = Math.min(clientLimits.coolDownMsMax, clientLimits.coolDownMsMin * 2 ** health.failuresInARow);
+    // Several requests on one broken connection are one failure.
+    if (!this.isCooling(url) || health.failuresInARow === 0) health.failuresInARow += 1;
+    health.coolUntilMs = Math.max(health.coolUntilMs, this.#nowMs() + coolMs);
+    health.works = false;
+    health.reason = reason;
+    health.tlsFailed = tlsFailed;
+    health.unresolved = !hostNames.hasAddress(health.host);
+  }
+
+  /** It asked to be left alone for so long; it has not failed. */
+  restFor(url: string, ms: number): void {
+    const health = this.#health.get(url);
+    if (health !== undefined) health.coolUntilMs = Math.max(health.coolUntilMs, this.#nowMs() + ms);
+  }
+
+  /** `127.0.0.1:7001: connection refused, …`, for an error. */
+  describe(): string {
+    const failed = [...this.#health].filter(([, { failuresInARow }]) => failuresInARow > 0);
+    return failed.map(([url, { reason }]) => `${url.replace(/^https?:\/\//, '')}: ${reason}`).join(', ');
+  }
+
+  #preferred(except: ReadonlySet<string>): string[] {
+    const rested = narrow(this.#rested(except), (url) => !this.#lacksAddress(url));
+    return narrow(rested, (url) => this.#health.get(url)?.works === true);
+  }
+
+  /** Its name has been looked up, so far without a result. */
+  #lacksAddress(url: string): boolean {
+    const { host } = this.#health.get(url) as Health;
+    return hostNames.problem(host) !== undefined && !hostNames.hasAddress(host);
+  }
+
+  #rested(except: ReadonlySet<string>): string[] {
+    return [...this.#health.keys()].filter((url) => !this.isCooling(url) && !except.has(url));
+  }
+
+  #soonest(): string {
+    const [first, ...others] = [...this.#health];
+    if (first === undefined) throw new Error('the client has no known nodes');
+    return others.reduce((best, one) => (one[1].coolUntilMs < best[1].coolUntilMs ? one : best), first)[0];
+  }
+}
+
+/** The URLs that pass the test, or all if none does. */
+function narrow(urls: string[], test: (url: string) => boolean): string[] {
+  const passed = urls.filter(test);
+  return passed.length > 0 ? passed : urls;
+}

@@ -1,0 +1,118 @@
+/**
+ * Chooses the node for a request, and learns from responses. Everything here is a hint: a wrong choice costs a redirect
+ * or a forwarded request.
+ *
+ * An advertised address may not work from the client's network. Calls therefore use an address only after it has
+ * responded to a probe in the background. Until then, a node that is known to work forwards them.
+ */
+import type { IncomingHttpHeaders } from 'node:http';
+import { performance } from 'node:perf_hooks';
+import { numberHeader } from '../calls/answers.ts';
+import type { ClusterPin } from './cluster-pin.ts';
+import { foreignReason } from '../calls/foreign-response.ts';
+import type { HttpExchanger } from '../http/http-exchange.ts';
+import { Leaders } from './leaders.ts';
+import { clientLimits } from '../limits.ts';
+import { MapLoader } from './map-loader.ts';
+import type { Nodes } from './nodes.ts';
+import type { TokenGuard } from '../http/token-guard.ts';
+
+export interface Target {
+  readonly node: string;
+  /** The node is not the leader, and is asked to forward the request. */
+  readonly forward: boolean;
+  /** The partition is known, but it has no leader that could be asked. */
+  readonly leaderless?: true;
+}
+
+interface Parts {
+  readonly exchanger: HttpExchanger;
+  readonly pin: ClusterPin;
+  readonly guard: TokenGuard;
+  readonly nodes: Nodes;
+}
+
+const none: ReadonlySet<string> = new Set();
+
+export class Routing {
+  readonly leaders = new Leaders();
+  readonly loader: MapLoader;
+  readonly #parts: Parts;
+  readonly #probing = new Set<string>();
+
+  constructor(parts: Parts) {
+    this.#parts = parts;
+    this.loader = new MapLoader({ ...parts, leaders: this.leaders, nowMs: () => performance.now() });
+  }
+
+  /** For a request that any node can serve. */
+  anyNode(except: ReadonlySet<string>): Target {
+    const { nodes } = this.#parts;
+    const node = nodes.next(except);
+    if (nodes.isUsable(node)) for (const other of nodes.toProbe()) this.#probe(other);
+    return { node, forward: false };
+  }
+
+  /** The partition's leader, if it is known and usable. */
+  choose(partition: number | undefined, except = none): Target {
+    const { nodes } = this.#parts;
+    const leader = partition === undefined ? undefined : this.leaders.leaderOf(partition);
+    if (partition === undefined) return { node: nodes.any(except), forward: false };
+    if (leader === undefined || except.has(leader))
+      return { node: nodes.any(except), forward: false, leaderless: true };
+    if (nodes.isUsable(leader)) return { node: leader, forward: false };
+    const node = nodes.any(except);
+    if (node !== leader) this.#probe(leader);
+    return { node, forward: node !== leader };
+  }
+
+  /** Where to go after `asked` has redirected to `location`. */
+  redirected(asked: string, location: string, headers: IncomingHttpHeaders): Target {
+    const { nodes, guard } = this.#parts;
+    const partition = numberHeader(headers, 'flotilla-partition');
+    const leader = nodes.urlOf(location) ?? asked;
+    // A redirect does not prove membership. Until the member list does, the node that was asked forwards the request.
+    const isAllowed = guard.allows(leader);
+    if (!this.leaders.hasMap || !isAllowed) void this.loader.maybeLoad(asked);
+    if (partition !== undefined) this.leaders.drop(partition, asked);
+    if (!isAllowed || leader === asked) return { node: asked, forward: true };
+    nodes.add(leader);
+    const term = numberHeader(headers, 'flotilla-term') ?? 0;
+    if (partition !== undefined) this.leaders.learn(partition, { node: leader, term });
+    if (nodes.isUsable(leader)) return { node: leader, forward: false };
+    this.#probe(leader);
+    return { node: asked, forward: true };
+  }
+
+  /** `node` has served a request for `key`. It is the leader, unless the response names another. */
+  learn(node: string, key: Uint8Array, headers: IncomingHttpHeaders): void {
+    const partition = numberHeader(headers, 'flotilla-partition');
+    const term = numberHeader(headers, 'flotilla-term');
+    if (partition === undefined || term === undefined) return;
+    const leader = headers['flotilla-leader'];
+    if (typeof leader === 'string') this.servedBy(partition, leader, node);
+    else this.leaders.learn(partition, { node, term });
+    // Ranges have moved since the map was fetched.
+    const expected = this.leaders.partitionOf(key);
+    if (expected !== undefined && expected !== partition) void this.loader.maybeLoad(node);
+  }
+
+  /** The node `nodeId` has just served the partition, according to `via`. */
+  servedBy(partition: number, nodeId: string, via: string): void {
+    if (!this.leaders.learnById(partition, nodeId)) void this.loader.maybeLoad(via);
+  }
+
+  #probe(node: string): void {
+    const { nodes, pin, exchanger } = this.#parts;
+    if (this.#probing.has(node) || nodes.isCooling(node) || !exchanger.connections.maybeTake(node)) return;
+    this.#probing.add(node);
+    const { probeTimeoutMs: timeoutMs, connectTimeoutMs } = clientLimits;
+    const request = { method: 'GET', node, path: '/livez', headers: {}, body: undefined, timeoutMs, connectTimeoutMs };
+    void pin.send(request).then((response) => {
+      this.#probing.delete(node);
+      if (response.type === 'failure') nodes.failed(node, response.reason, response.tlsFailed);
+      else if (response.headers['flotilla-node'] !== undefined) nodes.answered(node);
+      else nodes.failed(node, foreignReason(response.status));
+    });
+  }
+}

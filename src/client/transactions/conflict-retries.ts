@@ -1,0 +1,234 @@
+/** The deadline, the turns and the backoff of a call that starts over after a conflict: `update` and `transaction`. */
+import { performance } from 'node:perf_hooks';
+import { quoteKey } from '../../base/quote-key.ts';
+import { onAbort } from '../calls/abort.ts';
+import type { CallLimits } from '../calls/caller.ts';
+import { FlotillaError } from '../flotilla-error.ts';
+import type { KeyTurns, Ticket } from './key-turns.ts';
+import { clientLimits } from '../limits.ts';
+
+export interface ConflictRetriesOptions {
+  readonly call: 'update' | 'transaction';
+  /** As the application gave it. */
+  readonly timeoutMs: number | undefined;
+  readonly limits: CallLimits;
+  readonly turns: KeyTurns;
+}
+
+/** Keys are named as in `KeyTurns`. */
+export interface Conflict {
+  /** The keys that the attempt read. */
+  readonly read: readonly string[];
+  /** Those that are known to have changed, or else all of them. */
+  readonly suspects: readonly string[];
+  /** The cluster's error, if it gave one for a locked key. */
+  readonly cause?: FlotillaError | undefined;
+}
+
+const backOffMsMax = 1000;
+/** A request that is cut short by the deadline would end `unknown`, or blame a healthy node. */
+const requestMsMin = 1000;
+const slackMsMax = 250;
+const keysShownMax = 5;
+
+export class ConflictRetries {
+  readonly #options: ConflictRetriesOptions;
+  /** A conflict means that another writer succeeded, so by default conflicts are retried for longer than a request. */
+  readonly #totalMs: number;
+  #deadlineAtMs: number;
+  #conflicts = 0;
+  #hadTurn = false;
+  /** What the error at the deadline names. Undefined until the call has met another writer. */
+  #obstacle: Omit<Conflict, 'read'> | undefined;
+  #shortestAttemptMs = Infinity;
+
+  // The current attempt.
+  #attemptAtMs = performance.now();
+  #ticket: Ticket | undefined;
+  #waiting: Promise<void> | undefined;
+  #isRunning = false;
+  #reading = 0;
+  #written: readonly string[] = [];
+  #writeAtMs: number | undefined;
+
+  constructor(options: ConflictRetriesOptions) {
+    this.#options = options;
+    this.#totalMs = options.timeoutMs ?? clientLimits.timeoutMsMax;
+    this.#deadlineAtMs = this.#attemptAtMs + this.#totalMs;
+  }
+
+  /** Queues for those of the keys that have a queue. An attempt queues only once, so it never waits with a turn. */
+  willRead(names: readonly string[]): void {
+    if (this.#ticket !== undefined) return;
+    const busy = [...new Set(names)].filter((name) => this.#options.turns.isBusy(name));
+    if (busy.length === 0) return;
+    this.#obstacle ??= { suspects: busy };
+    this.#waiting = this.#waitForTurn(busy, false);
+    // The reads report its failure, if the function gets as far as making one.
+    this.#waiting.catch(() => undefined);
+  }
+
+  async read<Result>(name: string, send: (limits: CallLimits) => Promise<Result>): Promise<Result> {
+    this.willRead([name]);
+    this.#reading += 1;
+    try {
+      if (this.#waiting !== undefined) await this.#waiting;
+      return await send(this.#limits(this.#obstacle === undefined ? 0 : requestMsMin));
+    } finally {
+      this.#reading -= 1;
+    }
+  }
+
+  /** Runs the application's function. */
+  async run<Result>(run: () => Result | PromiseLike<Result>): Promise<Result> {
+    this.#isRunning = true;
+    try {
+      return await run();
+    } finally {
+      this.#isRunning = false;
+    }
+  }
+
+  /**
+   * The limits of the attempt's write. `names` are the keys that it has read and now writes. Undefined if another call of
+   * this store has the turn on one of them: the attempt has then lost, without a request. Throws after the deadline.
+   */
+  maybeWrite(names: readonly string[], timeoutMsMax?: number): CallLimits | undefined {
+    const { turns } = this.#options;
+    const limits = this.#limits(requestMsMin, timeoutMsMax);
+    this.#written = names;
+    if (this.#ticket?.state !== 'holding' && names.length > 0) {
+      if (names.some((name) => turns.isBusy(name))) return undefined;
+      if (!names.some((name) => turns.hasQueue(name))) this.#ticket = this.#join(names, true, () => undefined);
+    }
+    this.#writeAtMs = performance.now();
+    return limits;
+  }
+
+  /** Resolves when the next attempt may start. Throws if that attempt could not finish in time. */
+  async retry(conflict: Conflict): Promise<void> {
+    const { turns } = this.#options;
+    const tookMs = performance.now() - this.#attemptAtMs;
+    this.#conflicts += 1;
+    this.#obstacle = conflict;
+    this.#shortestAttemptMs = Math.min(this.#shortestAttemptMs, tookMs);
+    if (this.#writeAtMs !== undefined) await this.#backOff(this.#writeAtMs);
+
+    const [lost, written] = [this.#ticket, this.#written];
+    // A key that calls only read needs no queue.
+    const names = [...new Set([...written, ...conflict.read.filter((name) => turns.hasQueue(name))])];
+    this.#ticket = this.#waiting = this.#writeAtMs = undefined;
+    this.#written = [];
+    // Joining before leaving keeps a queue, and its count of losses, alive.
+    const waiting = this.#waitForTurn(names, true);
+    if (lost !== undefined) turns.finish(lost, { tookMs, written, succeeded: false });
+    await waiting;
+  }
+
+  /** Call it once, however the call ends. */
+  end(succeeded: boolean): void {
+    const attempt = { tookMs: performance.now() - this.#attemptAtMs, written: this.#written, succeeded };
+    if (this.#ticket !== undefined) this.#options.turns.finish(this.#ticket, attempt);
+  }
+
+  /** The error to throw for a failed write. After conflicts, they are why it had too little time. */
+  explained(error: FlotillaError): FlotillaError {
+    return this.#conflicts > 0 && error.code === 'deadline_exceeded' ? this.#outOfTime(error) : error;
+  }
+
+  /** For a write with an unknown outcome. Its own advice, to repeat it with its idempotency key, does not apply here. */
+  undecided(cause: FlotillaError): FlotillaError {
+    const { code, status, requestId } = cause;
+    const detail = `The ${this.#options.call} failed (${code}), but its write may have been applied, or may still be. It was not rerun.`;
+    return new FlotillaError({ code, status, requestId, detail, outcome: 'unknown', retryable: false, cause });
+  }
+
+  /** Throws once the deadline has passed. Until then a request gets `timeoutMsMin`, even if that ends later. */
+  #limits(timeoutMsMin: number, timeoutMsMax = this.#options.limits.timeoutMs): CallLimits {
+    const leftMs = Math.round(this.#deadlineAtMs - performance.now());
+    if (leftMs < 1) throw this.#outOfTime();
+    const timeoutMs = Math.min(Math.max(leftMs, Math.min(timeoutMsMin, this.#totalMs)), timeoutMsMax);
+    return { ...this.#options.limits, timeoutMs };
+  }
+
+  /** Full jitter. The unit is what the loss cost: the write for a store that takes turns, and otherwise the attempt. */
+  #backOff(writeAtMs: number): Promise<void> {
+    const nowMs = performance.now();
+    const spanMs =
+      this.#ticket?.state === 'holding'
+        ? 2 * (nowMs - writeAtMs) * 2 ** this.#options.turns.lose(this.#ticket)
+        : (nowMs - this.#attemptAtMs) * 2 ** this.#conflicts;
+    const waitMs = Math.random() * Math.min(backOffMsMax, spanMs, this.#spareMs());
+    return pause(waitMs, this.#options.limits.signal);
+  }
+
+  /** Ends early on an abort, which the next request then reports. */
+  async #waitForTurn(names: readonly string[], isRetry: boolean): Promise<void> {
+    const { turns, limits } = this.#options;
+    let wake = (): void => undefined;
+    const ticket = names.length === 0 ? undefined : this.#join(names, isRetry, () => wake());
+    this.#ticket = ticket;
+    // A new call always waits a little, so that a loop of refused calls cannot starve the event loop.
+    while (ticket?.state === 'waiting' && limits.signal?.aborted !== true) {
+      await pause(this.#spareMs(), limits.signal, (end) => (wake = end));
+      if (this.#spareMs() <= 0) break;
+    }
+    const isLate = this.#spareMs() <= 0 && limits.signal?.aborted !== true;
+    if (ticket !== undefined && (isLate || ticket.state === 'waiting')) turns.leave(ticket);
+    if (isLate) throw this.#outOfTime();
+    this.#hadTurn ||= ticket?.state !== 'ended';
+    this.#attemptAtMs = performance.now();
+  }
+
+  #join(names: readonly string[], isRetry: boolean, wake: () => void): Ticket {
+    return this.#options.turns.join({
+      names,
+      isRetry,
+      isInFunction: () => this.#isRunning && this.#reading === 0,
+      wake,
+    });
+  }
+
+  /**
+   * How long the call can wait and still finish an attempt. Without a `timeoutMs`, the wait for its first turn does not
+   * count while the calls ahead of it succeed, so a burst of any size completes.
+   */
+  #spareMs(): number {
+    let attemptMs = this.#conflicts === 0 ? 0 : this.#shortestAttemptMs;
+    for (const queue of this.#ticket?.queues ?? []) {
+      attemptMs = Math.max(attemptMs, queue.attemptMs);
+      if (this.#options.timeoutMs !== undefined || this.#hadTurn) continue;
+      this.#deadlineAtMs = Math.max(this.#deadlineAtMs, queue.succeededAtMs + this.#totalMs);
+    }
+    const neededMs = Math.min(this.#totalMs / 2, 1.5 * attemptMs + Math.min(this.#totalMs / 10, slackMsMax));
+    return this.#deadlineAtMs - neededMs - performance.now();
+  }
+
+  #outOfTime(cause = this.#obstacle?.cause): FlotillaError {
+    const suspects = this.#obstacle?.suspects ?? [];
+    const keys = suspects.slice(0, keysShownMax).map((name) => quoteKey(Buffer.from(name, 'latin1')));
+    const more = suspects.length > keysShownMax ? ` or ${suspects.length - keysShownMax} more` : '';
+    const place = keys.length === 0 || cause?.code === 'txn_conflict' ? '' : `, on the key ${keys.join(' or ')}${more}`;
+    const reason =
+      this.#conflicts === 0 && this.#obstacle !== undefined
+        ? `It was queued after conflicting calls of this store${place}.`
+        : `Conflicts with other writers: ${this.#conflicts}${place}. ${cause?.detail ?? ''}`;
+    const detail = `The ${this.#options.call} could not finish within ${this.#totalMs} ms. ${reason}`.trimEnd();
+    return new FlotillaError({ code: 'deadline_exceeded', detail, outcome: 'not_applied', retryable: true, cause });
+  }
+}
+
+/** Ends early on an abort, or when the function given to `onStart` is called. */
+function pause(ms: number, signal: AbortSignal | undefined, onStart?: (end: () => void) => void): Promise<void> {
+  if (signal?.aborted === true) return Promise.resolve();
+  return new Promise((resolve) => {
+    const wake = (): void => {
+      clearTimeout(timer);
+      stopListening?.();
+      resolve();
+    };
+    const timer = setTimeout(wake, Math.max(0, ms));
+    const stopListening = signal && onAbort(signal, wake);
+    onStart?.(wake);
+  });
+}

@@ -1,0 +1,105 @@
+/**
+ * Read, modify, write: the write is conditional on the version that was read, and a conflict starts over.
+ *
+ * Safety: the function runs again only if its write was not sent, or after `precondition_failed`. The log decides that
+ * result for every attempt of the write (`outcome.ts`), so it was not applied and never will be. Any other error ends the
+ * update.
+ */
+import { isBytes } from '../arguments/arguments.ts';
+import type { CallLimits } from '../calls/caller.ts';
+import { ConflictRetries } from './conflict-retries.ts';
+import { FlotillaError, invalidArgument } from '../flotilla-error.ts';
+import { leaseIdOf } from '../keys/key-operation.ts';
+import { KeyTurns } from './key-turns.ts';
+import type { Operations } from '../keys/operations.ts';
+import type { Entry, Key, UpdateOptions, Updater, Value } from '../options.ts';
+import { bytesOf, keyBytes } from '../calls/request-parts.ts';
+import { contentOf } from '../keys/values.ts';
+
+export class Update {
+  readonly #operations: Operations;
+  readonly #key: Key;
+  readonly #options: UpdateOptions;
+  readonly #retries: ConflictRetries;
+
+  constructor(operations: Operations, key: Key, options: UpdateOptions, limits: CallLimits) {
+    this.#operations = operations;
+    this.#key = key;
+    this.#options = options;
+    const turns = KeyTurns.of(operations);
+    this.#retries = new ConflictRetries({ call: 'update', timeoutMs: options.timeoutMs, limits, turns });
+  }
+
+  async run(updater: Updater): Promise<Entry | undefined> {
+    if (typeof updater !== 'function')
+      throw invalidArgument('update takes a function, as in update(key, (entry) => value).');
+    let succeeded = false;
+    try {
+      const entry = await this.#attemptUntilDone(updater);
+      succeeded = true;
+      return entry;
+    } finally {
+      this.#retries.end(succeeded);
+    }
+  }
+
+  async #attemptUntilDone(updater: Updater): Promise<Entry | undefined> {
+    const retries = this.#retries;
+    const name = keyBytes(this.#key).toString('latin1');
+    for (;;) {
+      const entry = await retries.read(name, (limits) => this.#operations.get(this.#key, {}, limits));
+      const value = await retries.run(() => updater(entry));
+      if (value === undefined) return entry;
+      if (value !== null && !isBytes(value)) {
+        throw invalidArgument(
+          'The function must return a string, a Uint8Array, null to delete, or undefined to do nothing.',
+        );
+      }
+      const limits = retries.maybeWrite([name]);
+      try {
+        if (limits !== undefined)
+          return await (value === null ? this.#delete(entry, limits) : this.#put(entry, value, limits));
+      } catch (error) {
+        if (!(error instanceof FlotillaError)) throw error;
+        if (error.outcome === 'unknown') throw retries.undecided(error);
+        if (error.code !== 'precondition_failed') throw retries.explained(error);
+      }
+      await retries.retry({ read: [name], suspects: [name] });
+    }
+  }
+
+  async #delete(entry: Entry | undefined, limits: CallLimits): Promise<undefined> {
+    if (entry !== undefined)
+      await this.#operations.write({ op: 'delete', key: this.#key, ifMatch: entry.etag }, limits);
+    return undefined;
+  }
+
+  async #put(entry: Entry | undefined, value: Value, limits: CallLimits): Promise<Entry> {
+    const { ttl, keepTtl = ttl === undefined, contentType = entry?.contentType ?? defaultType } = this.#options;
+    // A copy, because the function may reuse its buffer while the write is queued.
+    const bytes = Buffer.from(bytesOf(value, 'value'));
+    const condition = entry === undefined ? { ifNoneMatch: '*' } : { ifMatch: entry.etag };
+    const lease = leaseIdOf(this.#options.lease);
+    const put = { op: 'put', key: this.#key, value: bytes, contentType, lease, ...condition } as const;
+    // Also for an entry without a TTL: a touch since the read may have set one, without changing the ETag.
+    const keeps = keepTtl && entry !== undefined;
+    const written = this.#operations.write(keeps ? { ...put, keepTtl } : { ...put, ttl }, limits);
+    const { revision, etag, expiresAt } = await written.catch((error: unknown) => {
+      if (!keeps || !lacksKeepTtl(error)) throw error;
+      // Such a cluster has no touch either, so the entry shows whether there is a TTL to keep.
+      if (entry.expiresAt === undefined) return this.#operations.write(put, limits);
+      const detail = 'Keeping the TTL needs feature level 2. Pass ttl, or upgrade every node and finalize the upgrade.';
+      const code = 'feature_not_enabled';
+      throw new FlotillaError({ code, detail, outcome: 'not_applied', retryable: false, cause: error });
+    });
+    return { ...contentOf(bytes), revision, etag, contentType, expiresAt, stalenessMs: undefined };
+  }
+}
+
+const defaultType = 'application/octet-stream';
+
+/** The cluster has not finalized its upgrade, or the node is too old to know the option. */
+function lacksKeepTtl(error: unknown): boolean {
+  if (!(error instanceof FlotillaError) || error.outcome !== 'not_applied') return false;
+  return error.code === 'feature_not_enabled' || (error.code === 'invalid_request' && /keep_?ttl/i.test(error.detail));
+}

@@ -1,0 +1,264 @@
+/** A local, read-only copy of the keys under a prefix, kept current by a watch. */
+import { EventEmitter } from 'node:events';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { inspect } from 'node:util';
+import { abortedRefusal, onAbort } from '../calls/abort.ts';
+import { closedRefusal } from '../calls/answers.ts';
+import { FlotillaError, invalidArgument } from '../flotilla-error.ts';
+import { clientLimits } from '../limits.ts';
+import type { Key } from '../options.ts';
+import { bytesOf } from '../calls/request-parts.ts';
+import type { MirrorChange, MirrorEntry, MirrorEvents, WatchChange, WatchEvent } from './watch-options.ts';
+
+export interface MirrorSource {
+  /** Starts a watch with `initial` and `bookmarks`. */
+  readonly watch: (signal: AbortSignal) => AsyncIterable<WatchEvent>;
+  /** The first listing fails if it makes no progress for this long. */
+  readonly timeoutMs: number;
+  readonly signal: AbortSignal | undefined;
+}
+
+type MirrorKey = MirrorEntry['key'];
+
+/** By the key's bytes in Latin-1, so that a string and its UTF-8 find the same entry. */
+type Entries = Map<string, MirrorEntry>;
+
+/**
+ * Created by `store.mirror`. Reads are local and may lag the cluster. The mirror outlasts node failures and
+ * `cursor_expired`, and keeps the process alive until it is closed.
+ */
+export class Mirror implements ReadonlyMap<MirrorKey, MirrorEntry>, AsyncDisposable {
+  readonly #source: MirrorSource;
+  readonly #events = new EventEmitter();
+  readonly #stop = new AbortController();
+  readonly #finished: Promise<void>;
+  #entries: Entries = new Map();
+  #confirmedAtMs = 0;
+  #error: Error | undefined;
+  /** Settles `open`. Undefined once the first listing is complete. */
+  #opening: Opening | undefined;
+
+  /** Resolves when the first listing is complete. */
+  static open(source: MirrorSource): Promise<Mirror> {
+    return new Promise((resolve, reject) => new Mirror(source, { resolve, reject }));
+  }
+
+  private constructor(source: MirrorSource, opening: Opening) {
+    this.#source = source;
+    this.#opening = opening;
+    this.#finished = this.#run();
+  }
+
+  get size(): number {
+    return this.#entries.size;
+  }
+
+  /** When a node last confirmed that no change is missing. It advances every few seconds, except during an outage. */
+  get confirmedAt(): Date {
+    return new Date(this.#confirmedAtMs);
+  }
+
+  /** True once the mirror has stopped updating. Its last entries stay readable. */
+  get closed(): boolean {
+    return this.#stop.signal.aborted;
+  }
+
+  /** Resolves once the mirror has stopped updating, for whatever reason. */
+  get finished(): Promise<void> {
+    return this.#finished;
+  }
+
+  /** The error that stopped the mirror, if any. */
+  get error(): Error | undefined {
+    return this.#error;
+  }
+
+  /** `key` is what the store's `get` takes, so it includes the mirror's prefix. */
+  get(key: Key): MirrorEntry | undefined {
+    return this.#entries.get(nameOf(key));
+  }
+
+  has(key: Key): boolean {
+    return this.#entries.has(nameOf(key));
+  }
+
+  /** The order is unspecified. */
+  *entries(): MapIterator<[MirrorKey, MirrorEntry]> {
+    for (const entry of this.#entries.values()) yield [entry.key, entry];
+  }
+
+  *keys(): MapIterator<MirrorKey> {
+    for (const { key } of this.#entries.values()) yield key;
+  }
+
+  values(): MapIterator<MirrorEntry> {
+    return this.#entries.values();
+  }
+
+  [Symbol.iterator](): MapIterator<[MirrorKey, MirrorEntry]> {
+    return this.entries();
+  }
+
+  forEach(callback: (entry: MirrorEntry, key: MirrorKey, mirror: this) => void, thisArg?: unknown): void {
+    for (const entry of this.#entries.values()) callback.call(thisArg, entry, entry.key, this);
+  }
+
+  /** Adds a listener. Without one for `error`, a failure is reported as a process warning. */
+  on<Name extends keyof MirrorEvents>(event: Name, listener: (value: MirrorEvents[Name]) => void): this {
+    if (!['change', 'error'].includes(event) || typeof listener !== 'function') {
+      throw invalidArgument('Call mirror.on("change", listener) or mirror.on("error", listener).');
+    }
+    this.#events.on(event, listener);
+    return this;
+  }
+
+  off<Name extends keyof MirrorEvents>(event: Name, listener: (value: MirrorEvents[Name]) => void): this {
+    this.#events.off(event, listener);
+    return this;
+  }
+
+  /** Stops updating and closes the watch. The store stays open. */
+  close(): Promise<void> {
+    this.#stop.abort();
+    return this.#finished;
+  }
+
+  [Symbol.asyncDispose](): Promise<void> {
+    return this.close();
+  }
+
+  /** Makes `console.log` show the entries. */
+  [inspect.custom](): ReadonlyMap<MirrorKey, MirrorEntry> {
+    return new Map(this);
+  }
+
+  async #run(): Promise<void> {
+    const { signal } = this.#source;
+    if (signal?.aborted === true) return this.#fail(new FlotillaError(abortedRefusal(signal)));
+    const stopListening = signal && onAbort(signal, () => this.#fail(new FlotillaError(abortedRefusal(signal))));
+    for (let attempt = 0; !this.closed; attempt += 1) {
+      const confirmedAtMs = this.#confirmedAtMs;
+      try {
+        await this.#follow();
+        this.#fail(new FlotillaError(closedRefusal));
+      } catch (error) {
+        if (this.#confirmedAtMs !== confirmedAtMs) attempt = 0;
+        if (this.#canRecoverFrom(error)) await this.#pause(attempt);
+        else this.#fail(error as Error);
+      }
+    }
+    stopListening?.();
+  }
+
+  /** Safety: the listing fills a separate map, so readers never see a partial one. */
+  async #follow(): Promise<void> {
+    let listed: Entries | undefined = new Map();
+    let stall: NodeJS.Timeout | undefined;
+    try {
+      for await (const event of this.#source.watch(this.#stop.signal)) {
+        if (event.type === 'synced') {
+          clearTimeout(stall);
+          this.#confirmedAtMs = Date.now();
+          if (listed !== undefined) this.#replace(listed);
+          listed = undefined;
+        } else if (event.type === 'bookmark') {
+          if (listed === undefined) this.#confirmedAtMs = Date.now();
+          // Until this first bookmark, the watch has its own deadline and a more specific error.
+          else if (this.#opening !== undefined) stall ??= setTimeout(() => this.#failStalled(), this.#source.timeoutMs);
+        } else if (listed === undefined) {
+          this.#emitChange(apply(this.#entries, event));
+        } else {
+          apply(listed, event);
+          stall?.refresh();
+        }
+      }
+    } finally {
+      clearTimeout(stall);
+    }
+  }
+
+  /** Switches to a complete listing, then reports how it differs from the previous entries. */
+  #replace(entries: Entries): void {
+    const old = this.#entries;
+    this.#entries = entries;
+    if (this.#opening !== undefined) {
+      this.#opening.resolve(this);
+      this.#opening = undefined;
+      return;
+    }
+    for (const [name, previous] of old) {
+      if (!entries.has(name)) this.#emitChange({ type: 'delete', key: previous.key, entry: undefined, previous });
+    }
+    for (const [name, entry] of entries) {
+      const previous = old.get(name);
+      if (previous?.etag !== entry.etag) this.#emitChange({ type: 'put', key: entry.key, entry, previous });
+    }
+  }
+
+  /** Once open, a mirror waits for a new listing as long as it takes, even if only older nodes respond. */
+  #canRecoverFrom(error: unknown): boolean {
+    if (!(error instanceof FlotillaError)) return false;
+    if (error.code === 'cursor_expired') return true;
+    return this.#opening === undefined && (error.retryable || error.code === 'feature_not_enabled');
+  }
+
+  async #pause(attempt: number): Promise<void> {
+    const longestMs = Math.min(clientLimits.watchBackOffMsMax, clientLimits.backOffMsMin * 2 ** attempt);
+    // The only rejection is the abort, which the caller checks.
+    await sleep(longestMs * (0.5 + Math.random() / 2), undefined, { signal: this.#stop.signal }).catch(() => undefined);
+  }
+
+  #failStalled(): void {
+    const detail = `The listing made no progress for ${this.#source.timeoutMs} ms. Check the cluster, or raise timeoutMs.`;
+    this.#fail(new FlotillaError({ code: 'deadline_exceeded', detail, outcome: 'not_applied', retryable: true }));
+  }
+
+  #fail(error: Error): void {
+    if (this.closed) return;
+    this.#stop.abort();
+    if (this.#opening !== undefined) return this.#opening.reject(error);
+    // The application asked for these.
+    if (error instanceof FlotillaError && (error.code === 'closed' || error.code === 'aborted')) return;
+    this.#error = error;
+    // Deferred, so that a listener added right after `await store.mirror()` is in time.
+    setImmediate(() => {
+      if (this.#events.listenerCount('error') > 0) this.#events.emit('error', error);
+      else process.emitWarning(`A mirror stopped updating: ${error.message}`, 'FlotillaWarning');
+    });
+  }
+
+  /** A listener's exception is uncaught, as with any emitter, but does not stop the mirror. */
+  #emitChange(change: MirrorChange | undefined): void {
+    if (change === undefined || this.closed) return;
+    try {
+      this.#events.emit('change', change);
+    } catch (error) {
+      process.nextTick(() => {
+        throw error;
+      });
+    }
+  }
+}
+
+interface Opening {
+  readonly resolve: (mirror: Mirror) => void;
+  readonly reject: (error: Error) => void;
+}
+
+function apply(entries: Entries, event: WatchChange): MirrorChange | undefined {
+  const { key } = event;
+  const name = nameOf(key);
+  const previous = entries.get(name);
+  if (event.type !== 'put') {
+    entries.delete(name);
+    return previous && { type: event.type, key, entry: undefined, previous };
+  }
+  const { keyText, value, text, json, contentType, revision, etag } = event;
+  const entry = { key, keyText, value, text, json, contentType, revision, etag };
+  entries.set(name, entry);
+  return { type: 'put', key, entry, previous };
+}
+
+function nameOf(key: Key): string {
+  return bytesOf(key, 'key').toString('latin1');
+}

@@ -1,0 +1,131 @@
+/** Changes of keys as they happen: what a loop takes is what it is told next. */
+import { isListingCursor } from '../../base/watch-cursor.ts';
+import { abortedRefusal, onAbort } from '../calls/abort.ts';
+import { closedRefusal } from '../calls/answers.ts';
+import type { CallLimits } from '../calls/caller.ts';
+import { FlotillaError, invalidArgument } from '../flotilla-error.ts';
+import { bytesOf, jsonBytes, keyBytes } from '../calls/request-parts.ts';
+import { keyOf, valueOf } from '../keys/values.ts';
+import { WatchLines, type WatchLine, type WatchParts, type WatchRequest } from './watch-lines.ts';
+import type { InitialWatchOptions, WatchCursorOptions, WatchEvent } from './watch-options.ts';
+import { WatchStarts } from './watch-starts.ts';
+
+type Options = Partial<InitialWatchOptions>;
+type Limits = CallLimits & Pick<WatchRequest, 'onBegun'>;
+
+/** As nodes write it. */
+interface JsonChange {
+  readonly key?: string;
+  readonly keyBase64?: string;
+  readonly value?: string;
+  readonly valueBase64?: string;
+  readonly contentType?: string;
+  readonly revision: number;
+  readonly etag: string;
+  readonly partition: number;
+}
+
+/** All watches of a store. */
+export class Watches {
+  readonly #parts: WatchParts;
+  readonly #open = new Set<AbortController>();
+  readonly #starts = new WatchStarts();
+  #closed = false;
+
+  constructor(parts: WatchParts) {
+    this.#parts = parts;
+  }
+
+  /** It begins when the first event is asked for. */
+  begin(options: Options, limits: Limits): AsyncIterableIterator<WatchEvent> {
+    const stop = new AbortController();
+    const events = this.#events(options, limits, stop);
+    return {
+      [Symbol.asyncIterator]() {
+        return this;
+      },
+      next: () => events.next(),
+      return: () => {
+        // By itself it would wait for the event that is asked for now.
+        stop.abort();
+        return events.return(undefined);
+      },
+    };
+  }
+
+  /** The first event of a watch is a bookmark. Unlike `/v1/watch/cursor`, this also works on older nodes. */
+  async cursor(options: WatchCursorOptions, limits: CallLimits): Promise<string> {
+    const { signal } = options;
+    let timer: NodeJS.Timeout | undefined;
+    // The watch's own deadline does not cover a node that accepts it and then sends nothing.
+    const onBegun = (leftMs: number): void => {
+      timer = setTimeout(() => void events.return?.(), Math.max(1, leftMs));
+    };
+    const events = this.begin({ ...options, initial: false, bookmarks: true }, { ...limits, onBegun });
+    try {
+      for await (const { cursor } of events) return cursor;
+    } finally {
+      clearTimeout(timer);
+    }
+    if (signal?.aborted === true) throw new FlotillaError(abortedRefusal(signal));
+    const detail = `No node returned a cursor within ${limits.timeoutMs} ms.`;
+    throw new FlotillaError({ code: 'deadline_exceeded', detail, outcome: 'not_applied', retryable: true });
+  }
+
+  /** All end with an error. */
+  close(): void {
+    this.#closed = true;
+    for (const stop of this.#open) stop.abort();
+  }
+
+  async *#events(options: Options, limits: Limits, stop: AbortController): AsyncGenerator<WatchEvent, void, undefined> {
+    const { signal, bookmarks = false, initial = false } = options;
+    const skipped = [bookmarks ? '' : 'bookmark', initial ? '' : 'synced'];
+    const request = requestOf(options, limits);
+    const abort = (): void => stop.abort();
+    if (this.#closed || signal?.aborted === true) abort();
+    const stopListening = signal && onAbort(signal, abort);
+    this.#open.add(stop);
+    try {
+      for await (const line of new WatchLines(this.#parts, this.#starts, request, stop.signal).all()) {
+        const event = eventOf(line);
+        if (event !== undefined && !skipped.includes(event.type)) yield event;
+        if (stop.signal.aborted) break;
+      }
+    } finally {
+      stop.abort();
+      this.#open.delete(stop);
+      stopListening?.();
+    }
+    if (this.#closed && signal?.aborted !== true) throw new FlotillaError(closedRefusal);
+  }
+}
+
+function requestOf({ prefix, key, from, initial = false }: Options, limits: Limits): WatchRequest {
+  if (prefix !== undefined && key !== undefined) {
+    throw invalidArgument('Pass either key or prefix, not both. Omit both to watch all keys.');
+  }
+  if (from !== undefined && !/^[\x21-\x7e]+$/.test(from)) {
+    throw invalidArgument('from must be an unmodified cursor from watchCursor, an event or a bookmark.');
+  }
+  if (initial && from !== undefined && !isListingCursor(from)) {
+    throw invalidArgument(
+      'This cursor resumes changes only, so it cannot be combined with initial. ' +
+        'Omit from to list the current entries, or omit initial to resume.',
+    );
+  }
+  const what =
+    key !== undefined ? jsonBytes('key', keyBytes(key)) : jsonBytes('prefix', bytesOf(prefix ?? '', 'prefix'));
+  const { timeoutMs, defaultTimeout = false, onBegun } = limits;
+  const path = `/v1/watch?${new URLSearchParams(what).toString()}`;
+  return { path, from, initial, timeoutMs, defaultTimeout, onBegun };
+}
+
+/** Undefined for a kind that this version does not know. */
+function eventOf({ event: type, cursor = '', data }: WatchLine): WatchEvent | undefined {
+  if (type === 'bookmark' || type === 'synced') return { type, cursor };
+  if (type !== 'put' && type !== 'delete' && type !== 'expire') return undefined;
+  const { revision, etag, partition, contentType = 'application/octet-stream', ...change } = data as JsonChange;
+  const told = { ...keyOf(change), revision, etag, partition, cursor };
+  return type === 'put' ? { type, ...told, ...valueOf(change), contentType } : { type, ...told };
+}
