@@ -3,6 +3,7 @@ import { createHash } from 'node:crypto';
 import { mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { createRequire } from 'node:module';
 import { dirname } from 'node:path';
+import { fileURLToPath } from 'node:url';
 import { gzipSync } from 'node:zlib';
 import { build } from 'rolldown';
 
@@ -20,14 +21,11 @@ export function writeAssets(directory, files) {
 
 export const swaggerUiRoot = dirname(createRequire(import.meta.url).resolve('swagger-ui-dist/package.json'));
 
-/**
- * The files of the API reference at `/docs`.
- * @param {string} directory the compiled program
- */
-export async function docsAssets(directory) {
+/** The files of the API reference at `/docs`. */
+export async function docsAssets() {
   const copied = ['swagger-ui-bundle.js', 'swagger-ui-bundle.js.LICENSE.txt', 'swagger-ui.css'];
   const { output } = await build({
-    input: `${directory}/api-viewer/main.js`,
+    input: fileURLToPath(new URL('../src/console/api-viewer/main.ts', import.meta.url)),
     output: { format: 'iife' },
     write: false,
   });

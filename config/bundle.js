@@ -15,7 +15,7 @@ if (directory === undefined) throw new Error('usage: node config/bundle.js <dire
 const externalPackages = ['classic-level', '@node-rs/crc32', 'pino'];
 /** Only the commands that issue certificates load these, and `flotilla/testing` needs the installed copy anyway. */
 const certificatePackages = ['@peculiar/x509', 'reflect-metadata'];
-const externalCommands = /\/cli\/(?:sim|dev|check)\.js$/;
+const externalCommands = /\/cli\/(?:dev\/dev|testing\/(?:sim|check))\.js$/;
 /** Node defines these globals as getters, which cost 20 ns per use. Imports cost nothing. */
 const imported = {
   Buffer: ['node:buffer', 'Buffer'],
@@ -35,7 +35,7 @@ const { output } = await build({
   logLevel: 'warn',
 });
 const webConsole = await buildConsole();
-writeAssets(directory, { ...(await docsAssets(directory)), ...webConsole.files });
+writeAssets(directory, { ...(await docsAssets()), ...webConsole.files });
 const modules = [...output.flatMap((chunk) => chunk.moduleIds ?? []), ...webConsole.modules, swaggerUiRoot];
 writeFileSync(`${directory}/bundle/LICENSES.txt`, licenses(modules));
 

@@ -49,12 +49,12 @@ it('mutants needs neither sources nor a compiler', async () => {
 });
 
 it.each([
-  ['does not apply', { find: 'noSuchCall()', replace: '' }, 'expected `noSuchCall()` once in raft/election'],
+  ['does not apply', { find: 'noSuchCall()', replace: '' }, 'expected `noSuchCall()` once in core/raft/election'],
   ['does not parse', { replace: '{{' }, 'the patched modules do not load: SyntaxError'],
   ['crashes', { replace: 'noSuchCall(); $&' }, 'seed 2 crashed with ReferenceError'],
 ])('a patch that %s is reported as broken, not as caught', async (_, edit, reason) => {
   const bug = 'vote-before-durable';
-  const path = join(installed, 'dist', 'sim', 'mutants', 'raft.js');
+  const path = join(installed, 'dist', 'testing', 'sim', 'mutants', 'raft.js');
   const original = readFileSync(path, 'utf8');
   onTestFinished(() => writeFileSync(path, original));
   writeFileSync(path, `${original}\nObject.assign(raftMutants['${bug}'].edits[0], ${JSON.stringify(edit)});`);

@@ -1,11 +1,7 @@
 /** Starts Swagger UI on `/docs`. It runs in the browser; `config/assets.js` bundles it. */
 import { canTry, deepLink, forViewer, type ViewedDocument } from './document.ts';
 
-// The server is compiled without the DOM's types.
 declare const SwaggerUIBundle: (options: object) => unknown;
-declare const document: { readonly documentElement: { readonly classList: { add(name: string): void } } };
-declare const location: { readonly hash: string; readonly origin: string; readonly pathname: string };
-declare const matchMedia: (query: string) => { readonly matches: boolean };
 
 interface SwaggerSystem {
   readonly layoutActions: { parseDeepLinkHash(fragment: string): void };

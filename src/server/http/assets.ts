@@ -10,7 +10,8 @@ import { failure } from './failure.ts';
 import type { Exchange } from './server/exchange.ts';
 
 /** This module runs from `dist/bundle/` or `dist/server/http/`, and in tests from `src/server/http/`. */
-const directory = new URL(import.meta.url.endsWith('.ts') ? '../../dist/assets/' : '../assets/', import.meta.url);
+const isBundled = !/\/server\/http\/assets\.[jt]s$/.test(import.meta.url);
+const directory = new URL(isBundled ? '../assets/' : '../../../dist/assets/', import.meta.url);
 
 /** Has no HTML: a page is served only by its own route, with its own policy. */
 const contentTypes: Readonly<Record<string, string>> = {

@@ -13,7 +13,7 @@ import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 
 /** The same place seen from `src/testing/chaos` and from `dist/testing/chaos`. */
-const source = fileURLToPath(new URL('./disk.c', import.meta.url));
+const source = fileURLToPath(new URL('../../../src/testing/chaos/disk.c', import.meta.url));
 const compileMsMax = 60_000;
 
 export interface DiskConditions {

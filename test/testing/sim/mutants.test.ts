@@ -34,7 +34,7 @@ describe('an edit', () => {
 
   test('adds imports relative to its module', () => {
     expect(patch('f();', { find: 'f', replace: 'g', imports: { g: 'core/kv/types' } })).toBe(
-      "g();\nimport { g } from '../../core/kv/types.ts';",
+      "g();\nimport { g } from './../kv/types.ts';",
     );
   });
 
@@ -42,7 +42,9 @@ describe('an edit', () => {
     ['g();', 0],
     ['f(); f();', 2],
   ])('is refused unless it matches exactly once: %s', (text, count) => {
-    expect(() => patch(text, { find: 'f()', replace: '' })).toThrow(`once in raft/log, but found it ${count} times`);
+    expect(() => patch(text, { find: 'f()', replace: '' })).toThrow(
+      `once in core/raft/log, but found it ${count} times`,
+    );
   });
 
   test('is refused if its module is missing', () => {
