@@ -1,11 +1,13 @@
-/** Time as a port, so that the simulator can supply it. */
-
-/** Milliseconds. */
+/** The source of time. The simulator and tests supply their own. */
 export interface Clock {
-  /** Only differences mean anything. */
+  /** Only differences between readings are meaningful. */
   monotonicMs(): number;
-  /** Wall time since 1970. For showing to people and for the first log time of a new partition; safety never rests on it. */
+  /** Milliseconds since 1970. It can jump, so consensus never depends on it. */
   wallMs(): number;
-  /** Calls back once, not before `delayMs`; returns how to cancel. */
+  /** Calls back once, no earlier than `delayMs` from now. Returns a function that cancels the timer. */
   after(delayMs: number, callback: () => void): () => void;
+}
+
+export function sleep(clock: Pick<Clock, 'after'>, delayMs: number): Promise<void> {
+  return new Promise((resolve) => void clock.after(delayMs, resolve));
 }
