@@ -6,7 +6,6 @@ import { readFileSync, statSync } from 'node:fs';
 import { dirname, relative, resolve } from 'node:path';
 import ts from 'typescript';
 
-/** @type {import('eslint').Rule.RuleModule} */
 export const importCyclesRule = {
   meta: { type: 'problem', schema: [], messages: { cycle: 'Import cycle: {{cycle}}.' } },
   create(context) {

@@ -3,7 +3,7 @@ import { spawnSync } from 'node:child_process';
 import { existsSync } from 'node:fs';
 
 // `npm pack` in a fresh clone installs nothing first, and a global install from a git URL skips the build tools.
-if (!existsSync('dist') && !existsSync('node_modules/typescript')) {
+if (!existsSync('dist') && !existsSync('node_modules/@typescript/native')) {
   run(process.env.npm_execpath, 'ci', '--include=dev', '--ignore-scripts', '--no-global', '--no-dry-run', '--prefix=.');
 }
 // The launcher builds when needed, and then shows that the result starts.

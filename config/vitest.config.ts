@@ -16,11 +16,11 @@ const files = readdirSync(`${root}/test`, { recursive: true, encoding: 'utf8' })
 const long = [
   /^process\/(?!(smoke|takeover|minority)$)/,
   /^release\/(install|rolling-upgrade.*)$/,
-  /^(rooms$|seeded-)/,
+  /^(lint$|seeded-)/,
   /^cli\/(installed|launcher)$/,
-  /^sim\/(simulation|checkers\/raft-judge-walk|world\/disk)$/,
+  /^testing\/sim\/(simulation|checkers\/raft-judge-walk|world\/disk)$/,
   /^storage\/(damage|damage-campaign|leveldb-log-damage|power-cut)$/,
-  /^(node\/move-kills|raft\/random-faults|recovery\/unquarantine|cluster\/placement\/planner-scale)$/,
+  /^(server\/node\/move-kills|core\/raft\/random-faults|server\/recovery\/unquarantine|cluster\/placement\/planner-scale)$/,
 ];
 
 /** These starve next to another file, so they run last and one at a time. */
@@ -32,7 +32,7 @@ const serial =
  * others share workers, which saves half a second of module loading per file.
  */
 const isolated =
-  /^([^/]+|(base|cli|config|process|release)\/[^/]+|history\/cli|sim\/(simulation|short-run)|storage\/install)$/;
+  /^([^/]+|(base|cli|config|process|release)\/[^/]+|testing\/(history\/cli|sim\/(simulation|short-run))|storage\/install)$/;
 
 /** In a shared worker, a repeating timer that an earlier file left running would move onto the fake clock. */
 function usesFakeTimers(file: string): boolean {
@@ -40,7 +40,7 @@ function usesFakeTimers(file: string): boolean {
 }
 
 const modes = {
-  isolated: { expect: { poll: { timeout: 10_000 } } },
+  isolated: {},
   shared: { isolate: false },
   // Vitest starts a project with one worker after all others.
   serial: { maxWorkers: 1 },
@@ -85,6 +85,7 @@ export default defineConfig({
     // These catch hangs. They do not judge speed, which varies threefold between machines.
     testTimeout: 120_000,
     hookTimeout: 120_000,
+    expect: { poll: { timeout: 30_000 } },
     pool: 'forks',
     maxWorkers: 2,
     sequence: { sequencer: Sequencer },

@@ -92,7 +92,7 @@ function takeThePlaceOf(current, fresh) {
 
 function compiler() {
   try {
-    return createRequire(import.meta.url).resolve('typescript/lib/tsc.js');
+    return join(createRequire(import.meta.url).resolve('@typescript/native/package.json'), '../lib/tsc.js');
   } catch {
     return undefined;
   }

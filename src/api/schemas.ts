@@ -215,7 +215,8 @@ export interface JsonTransaction {
 }
 
 export type JsonBatch = { readonly idempotencyKey?: string } & (
-  { readonly ops: readonly JsonOperation[] } | { readonly txn: JsonTransaction }
+  | { readonly ops: readonly JsonOperation[] }
+  | { readonly txn: JsonTransaction }
 );
 
 /** What a request body holds once its schema has passed it. */

@@ -8,7 +8,7 @@ type Unreserved = { readonly [Name in (typeof reservedFields)[number]]?: never }
 
 interface Log {
   (message: string): void;
-  // eslint-disable-next-line @typescript-eslint/no-unnecessary-type-parameters -- Allows all other fields.
+  // oxlint-disable-next-line typescript/no-unnecessary-type-parameters -- Allows all other fields.
   <Fields extends object>(fields: Fields & Unreserved, message: string): void;
 }
 

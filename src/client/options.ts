@@ -126,7 +126,7 @@ export interface Content {
   /** The value as UTF-8. */
   readonly text: () => string;
   /** Parses the value as JSON, or throws `invalid_json`. The result is not checked against `Type`. */
-  // eslint-disable-next-line @typescript-eslint/no-unnecessary-type-parameters -- a cast, as in other clients
+  // oxlint-disable-next-line typescript/no-unnecessary-type-parameters -- a cast, as in other clients
   readonly json: <Type = unknown>() => Type;
 }
 

@@ -31,7 +31,7 @@ export interface Config extends Omit<Declared, 'bootstrap' | 'join' | 'peer'> {
   readonly metrics: MetricsConfig;
 }
 
-/* eslint-disable @typescript-eslint/no-empty-object-type -- Unlike aliases, interfaces keep their published names. */
+/* oxlint-disable typescript/no-empty-object-type -- Unlike aliases, interfaces keep their published names. */
 export interface BootstrapConfig extends Values<'bootstrap'> {}
 export interface HttpConfig extends Values<'http'> {}
 export interface PeerConfig extends Omit<Values<'peer'>, 'addresses'> {
@@ -49,7 +49,7 @@ export interface TransportConfig extends Values<'transport'> {}
 export interface LimitsConfig extends Values<'limits'> {}
 export interface WatchConfig extends Values<'watch'> {}
 export interface MetricsConfig extends Values<'metrics'> {}
-/* eslint-enable @typescript-eslint/no-empty-object-type */
+/* oxlint-enable typescript/no-empty-object-type */
 
 /**
  * How each `advertise` setting was given. `overridden`: by the file, with the listener set elsewhere, as by `--port`.

@@ -61,7 +61,8 @@ export async function keyReads(options: WaitOptions & { readonly key: string }):
 }
 
 type ReadAnswer =
-  { readonly type: 'answered'; readonly partition: number } | { readonly type: 'refused'; readonly detail: string };
+  | { readonly type: 'answered'; readonly partition: number }
+  | { readonly type: 'refused'; readonly detail: string };
 
 async function readLinearizably(client: HttpClient, url: string, key: string): Promise<ReadAnswer> {
   try {

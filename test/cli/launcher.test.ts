@@ -32,8 +32,9 @@ beforeEach(() => {
   const libraries = { lib: ['es2023'], types: [], skipLibCheck: true };
   const compilerOptions = { outDir: 'dist', rootDir: 'src', module: 'nodenext', target: 'es2023', ...libraries };
   writeFileSync(join(project, 'tsconfig.json'), JSON.stringify({ compilerOptions, include: ['src/**/*.ts'] }));
-  mkdirSync(join(project, 'node_modules', 'typescript', 'lib'), { recursive: true });
-  writeFileSync(join(project, 'node_modules', 'typescript', 'lib', 'tsc.js'), compilerStandIn);
+  mkdirSync(join(project, 'node_modules', '@typescript/native', 'lib'), { recursive: true });
+  writeFileSync(join(project, 'node_modules', '@typescript/native', 'package.json'), '{}');
+  writeFileSync(join(project, 'node_modules', '@typescript/native', 'lib', 'tsc.js'), compilerStandIn);
   source('main.ts', program('one'));
 });
 afterEach(() => {

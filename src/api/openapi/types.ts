@@ -29,7 +29,8 @@ export interface OperationDescription {
 
 /** Bytes of any type, or JSON by the schema that checks it. */
 export type BodyDescription =
-  { readonly type: 'bytes' } | { readonly type: 'json'; readonly schema: keyof RequestBodies };
+  | { readonly type: 'bytes' }
+  | { readonly type: 'json'; readonly schema: keyof RequestBodies };
 
 export interface AnswerDescription {
   readonly status: number;

@@ -75,7 +75,7 @@ export class KeyvFlotilla extends EventEmitter {
   }
 
   /** Resolves to `true` for each entry. Keyv returns that array, although its adapter type declares `void`. */
-  // eslint-disable-next-line @typescript-eslint/no-explicit-any
+  // oxlint-disable-next-line typescript/no-explicit-any
   async setMany(entries: readonly KeyvFlotillaEntry[]): Promise<any> {
     // Concurrent writes have no order, so only the last entry of a key is sent.
     const last = new Map(

@@ -268,7 +268,7 @@ export async function composeNode(parts: NodeParts): Promise<ComposedNode> {
   const isMember = (): boolean => (hasFormed ||= identity.identity().formation.phase === 'formed');
   const reachable: Pick<Transport, 'request' | 'connected'> = {
     request: (to, kind, payload, timeoutMs, lane) =>
-      // eslint-disable-next-line @typescript-eslint/prefer-promise-reject-errors -- The transport's contract.
+      // oxlint-disable-next-line typescript/prefer-promise-reject-errors -- The transport's contract.
       isMember() ? transport.request(to, kind, payload, timeoutMs, lane) : Promise.reject(notAMember),
     connected: (peer) => isMember() && transport.connected(peer) && !hosted.peers.leaving.has(peer),
   };

@@ -2,7 +2,12 @@ import fs from 'node:fs';
 import path from 'node:path';
 
 export type DataDirectoryProblem =
-  'locked' | 'not_writable' | 'wrong_node' | 'wrong_cluster' | 'unsupported_format' | 'restore_interrupted';
+  | 'locked'
+  | 'not_writable'
+  | 'wrong_node'
+  | 'wrong_cluster'
+  | 'unsupported_format'
+  | 'restore_interrupted';
 
 /** Why a node can't use its data directory. The message is one line for whoever started it; nothing in the directory was changed. */
 export class DataDirectoryError extends Error {

@@ -43,7 +43,8 @@ export function uncompressSnappy(input: Buffer): Buffer {
     if (distance === 0 || distance > written || written + bytes > length)
       throw new RangeError('a copy is out of range');
     // Byte by byte: a copy may reach into what it writes.
-    for (let end = written + bytes; written < end; written += 1) output[written] = output[written - distance] as number;
+    for (const end = written + bytes; written < end; written += 1)
+      output[written] = output[written - distance] as number;
   }
   if (written !== length) throw new RangeError('a compressed block ends early');
   return output;

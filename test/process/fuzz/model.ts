@@ -17,7 +17,13 @@ export interface Conditions {
 
 /** What a condition is drawn as; which ETag that is, is known when it is sent. */
 export type ConditionChoice =
-  'none' | 'create' | 'match any' | 'match current' | 'match another' | 'match several' | 'none match current';
+  | 'none'
+  | 'create'
+  | 'match any'
+  | 'match current'
+  | 'match another'
+  | 'match several'
+  | 'none match current';
 
 export class Model {
   readonly #stored = new Map<string, Stored>();

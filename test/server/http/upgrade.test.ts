@@ -8,7 +8,7 @@ import { send } from './http-client.ts';
 import { startFront, type Front } from './start-front.ts';
 
 const finalize = { method: 'POST', path: '/v1/cluster/upgrade/finalize' };
-const later = Object.entries(featureLevels).filter(([, level]) => level > 2);
+const later = Object.entries<number>(featureLevels).filter(([, level]) => level > 2);
 const own = { supported: 2, promised: 1, active: 1 };
 const status = upgradeStatus(
   own,

@@ -1,0 +1,208 @@
+/**
+ * What each part of `src/` may import, and the lint rule that enforces it. `docs/contributing.md` gives the reasons.
+ * An import must pass both tables: the layers, and the finer rules of the modules.
+ */
+
+/** From the bottom up. A folder imports only itself and the folders of lower layers. */
+const layers = [
+  ['base'],
+  ['core'],
+  ['api'],
+  ['client', 'console', 'config'],
+  ['storage', 'network'],
+  ['cluster'],
+  ['server'],
+  ['testing'],
+  ['cli'],
+  ['main', 'flotilla'],
+];
+
+/**
+ * A module is a folder without the modules nested in it. Its lists name other modules, or folders and files in them.
+ * @typedef {object} Module
+ * @property {string[]} values What it may import, besides its own files.
+ * @property {string[]} [types] What it may import types from.
+ * @property {string[]} [packages] `node:` stands for all of Node's built-in modules.
+ */
+
+const pure = ['base/assert', 'base/bytes', 'base/lists'];
+const shared = ['base', 'core/ports', 'config/config'];
+const consensus = ['core/raft', 'core/kv', 'cluster/replica', 'network/rpc', ...shared];
+const nodeParts = ['storage', 'network/transport', 'cluster', 'cluster/snapshot', 'cluster/scrub', 'server/service'];
+
+/** @type {Record<string, Module>} */
+const modules = {
+  base: { values: [], packages: ['node:', 'pino'] },
+
+  'core/raft': { values: pure },
+  'core/kv': { values: pure },
+  'core/ports': { values: [], types: ['base', 'core/raft/types', 'core/kv/types'] },
+
+  api: { values: shared, types: ['core/kv/types'], packages: ['node:', 'ajv'] },
+  'api/backup': { values: shared, packages: ['node:'] },
+
+  client: { values: ['api', ...shared], packages: ['node:'] },
+  /** Uses the client's public calls. `keyv` is not a dependency, so its adapter may not import it. */
+  'client/adapters': {
+    values: ['client/connect', 'client/flotilla-error', 'api/limits', 'api/ttl'],
+    packages: ['node:', 'abstract-level'],
+  },
+  'client/import-export': { values: ['api/backup', 'client/connect', 'api/ttl', ...shared], packages: ['node:'] },
+  /** Runs in the browser, and reaches the node only through the public API. */
+  console: { values: ['base/key-hash'], types: ['api'], packages: ['preact', 'uplot'] },
+  'console/api-viewer': { values: [] },
+  config: { values: ['base', 'api/member-fields'], packages: ['node:', 'ajv', 'jsonc-parser'] },
+
+  storage: {
+    values: ['core/raft/types', 'core/kv', ...shared],
+    packages: ['node:', 'classic-level', '@node-rs/crc32'],
+  },
+  'network/sockets': { values: shared, packages: ['node:'] },
+  'network/transport': {
+    values: ['core/raft/types', 'core/kv/types', 'network/sockets', ...shared],
+    packages: ['node:', '@msgpack/msgpack'],
+  },
+  'network/rpc': { values: ['core/raft/types', 'core/kv/types', ...shared] },
+  /** Issues certificates. A running node never loads it. */
+  'network/pki': {
+    values: ['base', 'api/member-fields', 'config/file'],
+    packages: ['node:', '@peculiar/x509', 'reflect-metadata'],
+  },
+
+  cluster: { values: ['api/limits', 'api/member-fields', ...consensus], packages: ['node:'] },
+  'cluster/replica': { values: consensus, packages: ['node:'] },
+  'cluster/snapshot': { values: consensus, types: ['cluster/map'], packages: ['node:'] },
+  'cluster/scrub': { values: consensus, types: ['cluster'], packages: ['node:'] },
+
+  'server/service': {
+    values: ['api/limits', 'api/session-keys', 'api/ttl', 'cluster', ...consensus],
+    types: ['api/errors', 'api/backup'],
+    packages: ['node:'],
+  },
+  'server/node': {
+    values: ['api/limits', 'network/sockets', ...nodeParts, ...consensus],
+    types: ['server/metrics/ports'],
+    packages: ['node:'],
+  },
+  /** Works on the directory of a stopped node, and runs no replica. */
+  'server/recovery': { values: ['storage', 'cluster', ...consensus], packages: ['node:'] },
+  /** Only parses and renders. It may use the types of operations, but no codec and no routing. */
+  'server/http': {
+    values: [
+      'api',
+      'api/backup',
+      'server/service',
+      'core/kv/types',
+      'core/kv/conditions',
+      'network/sockets',
+      ...shared,
+    ],
+    types: [
+      'server/metrics/ports',
+      'cluster/admin',
+      'cluster/features',
+      'cluster/routing/requests',
+      'core/kv/changes',
+      'core/kv/commands',
+    ],
+    packages: ['node:', 'express', 'ajv'],
+  },
+  /** Other modules count through ports. Only this one knows the exposition format. */
+  'server/metrics': {
+    values: ['api/errors', ...shared],
+    types: ['cluster', 'cluster/replica/options', 'network/sockets/certificates'],
+    packages: ['node:', 'prom-client'],
+  },
+
+  testing: { values: ['client', 'api', 'testing/history', 'network/pki', ...shared], packages: ['node:'] },
+  'testing/history': { values: shared },
+  'testing/sim': {
+    values: ['api/session-keys', 'server/node', 'testing/history', ...nodeParts, ...consensus],
+    types: ['api/backup/format'],
+    packages: ['node:'],
+  },
+  /** Uses the simulator's random numbers, and reads the peer handshake to identify the dialing node. */
+  'testing/chaos': {
+    values: ['testing', 'testing/history', 'testing/sim/random', 'network/transport', ...shared],
+    packages: ['node:'],
+  },
+
+  cli: {
+    values: [
+      ...['api', 'api/backup', 'client', 'client/import-export', 'config', 'network/sockets/dial', 'network/pki'],
+      ...['server/recovery', 'testing', 'testing/history', 'testing/sim', 'testing/chaos', ...shared],
+    ],
+    packages: ['node:', 'commander'],
+  },
+  /** Passes the code that runs a node to the command line, which does not import it. */
+  main: {
+    values: ['cli', 'server/node', 'server/http', 'server/metrics', 'network/sockets/certificates', ...shared],
+    packages: ['node:'],
+  },
+  /** The launcher runs before anything is built. */
+  flotilla: { values: [], packages: ['node:'] },
+};
+
+export const importsRule = {
+  create(context) {
+    const from = sourcePath(context.filename);
+    if (from === undefined) return {};
+    const check = (node, source, typesOnly) => {
+      if (source?.type !== 'Literal' || typeof source.value !== 'string') return;
+      const problem = importProblem(from, source.value, typesOnly);
+      if (problem !== undefined) context.report({ node, message: `${problem} (config/import-rules.js).` });
+    };
+    return {
+      ImportDeclaration: (node) => check(node, node.source, importsOnlyTypes(node)),
+      ExportNamedDeclaration: (node) => check(node, node.source, importsOnlyTypes(node)),
+      ExportAllDeclaration: (node) => check(node, node.source, node.exportKind === 'type'),
+      ImportExpression: (node) => check(node, node.source, false),
+      TSImportType: (node) => check(node, node.source, true),
+    };
+  },
+};
+
+export function importsOnlyTypes(node) {
+  const isType = ({ importKind, exportKind }) => (importKind ?? exportKind) === 'type';
+  return isType(node) || (node.specifiers?.length > 0 && node.specifiers.every(isType));
+}
+
+function importProblem(from, source, typesOnly) {
+  const name = moduleOf(from);
+  if (name === undefined) return `"${from}" belongs to no module`;
+  const { values, types = [], packages = [] } = modules[name];
+  if (!source.startsWith('.')) {
+    const packageName = source.startsWith('node:') ? 'node:' : source.replace(/^(@[^/]+\/[^/]+|[^/]+).*$/, '$1');
+    return packages.includes(packageName) ? undefined : `"${name}" may not use the package "${source}"`;
+  }
+  const to = sourcePath(new URL(source, `file:///src/${from}`).pathname);
+  if (to === undefined) return `"${name}" may not import "${source}"`;
+  if (folderOf(to) !== folderOf(from) && layerOf(to) >= layerOf(from)) {
+    return `"${folderOf(from)}" may not import "${folderOf(to)}", which is not in a lower layer`;
+  }
+  const covers = (entry) => isWithin(to, entry) && moduleOf(entry) === moduleOf(to);
+  if (moduleOf(to) === name || values.some(covers)) return undefined;
+  if (!types.some(covers)) return `"${name}" may not import "${to}"`;
+  return typesOnly ? undefined : `"${name}" may import only types from "${to}": write "import type"`;
+}
+
+/** The path below `src/` without the extension. */
+export function sourcePath(filename) {
+  return /.*\/src\/(.+)\.(?:tsx?|js)$/.exec(filename)?.[1];
+}
+
+function isWithin(path, folder) {
+  return `${path}/`.startsWith(`${folder}/`);
+}
+
+function moduleOf(path) {
+  return [path.split('/').slice(0, 2).join('/'), folderOf(path)].find((name) => Object.hasOwn(modules, name));
+}
+
+function folderOf(path) {
+  return path.split('/')[0];
+}
+
+function layerOf(path) {
+  return layers.findIndex((folders) => folders.includes(folderOf(path)));
+}
