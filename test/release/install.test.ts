@@ -118,20 +118,10 @@ describe('installed globally', () => {
 
   test('the client and the Keyv store load without server code and without any dependency', async () => {
     const alone = join(root, 'client-only');
-    const shared = [
-      'dist/api',
-      'dist/base/bytes.js',
-      'dist/base/host-names.js',
-      'dist/base/quote-key.js',
-      'dist/base/replication.js',
-      'dist/base/system-lookup.js',
-      'dist/base/tokens.js',
-      'dist/base/watch-cursor.js',
-      'dist/base/key-hash.js',
-    ];
-    for (const path of ['package.json', 'dist/client/adapters', 'dist/client', ...shared]) {
+    for (const path of ['package.json', 'dist/client', 'dist/api', 'dist/base']) {
       cpSync(join(prefix, 'lib/node_modules/flotilla', path), join(alone, 'node_modules/flotilla', path), {
         recursive: true,
+        filter: (source) => !source.endsWith(join('dist', 'base', 'logger.js')),
       });
     }
     expect(await run(alone, 'node', '-p', "typeof require('flotilla').connect")).toBe('function');
