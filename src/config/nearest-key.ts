@@ -1,3 +1,4 @@
+import { editDistance } from '../base/edit-distance.ts';
 import { configKeys, configSchema, environmentName } from './schema.ts';
 
 /** A "did you mean" clause naming the closest setting or variable. Empty if none is similar. */
@@ -13,18 +14,4 @@ export function suggestion(name: string): string {
   const paths = [...configKeys.keys(), ...Object.keys(configSchema.properties)];
   const nearest = paths.reduce((best, path) => (distance(path) < distance(best) ? path : best));
   return distance(nearest) <= name.length / 2 ? `, did you mean ${spell(nearest)}?` : '';
-}
-
-/** Levenshtein's distance: how many characters to insert, delete or replace (Wagner and Fischer 1974). */
-function editDistance(from: string, to: string): number {
-  let row = Array.from({ length: to.length + 1 }, (_, column) => column);
-  for (let line = 1; line <= from.length; line += 1) {
-    const next = [line];
-    for (let column = 1; column <= to.length; column += 1) {
-      const replaced = (row[column - 1] ?? 0) + (from[line - 1] === to[column - 1] ? 0 : 1);
-      next.push(Math.min(replaced, (row[column] ?? 0) + 1, (next[column - 1] ?? 0) + 1));
-    }
-    row = next;
-  }
-  return row[to.length] ?? 0;
 }
