@@ -1,4 +1,4 @@
-/** What a store shares with its namespaces: the connections, the watches, the leases and the default timeout. */
+/** The state that a store shares with its namespaces: connections, watches, leases and the default timeout. */
 import { AuthCalls } from './admin/auth.ts';
 import { Backups } from './admin/backup.ts';
 import { Caller, type CallerOptions, type CallLimits } from './calls/caller.ts';

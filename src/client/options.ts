@@ -357,7 +357,7 @@ export interface RestoreOptions extends CallOptions {
   readonly generation?: number;
   /** Also restores the backup's roles and tokens, as they were when it was taken. Default: false. */
   readonly credentials?: boolean;
-  /** Restores only those, also into a cluster that holds keys. The result's counts and `generation` are then 0. */
+  /** Restores only the roles and tokens, even if the cluster has keys. The result's counts and `generation` are 0. */
   readonly credentialsOnly?: boolean;
 }
 
@@ -373,6 +373,6 @@ export interface Restored {
   readonly leasedKeys: number;
   readonly generation: number;
   readonly credentials: 'restored' | 'skipped' | 'absent';
-  /** What the operator should know about roles and tokens. Absent if there is nothing. */
+  /** Warnings about roles and tokens for the operator. Absent if there are none. */
   readonly warnings?: readonly string[];
 }

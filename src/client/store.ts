@@ -103,8 +103,8 @@ export class Store {
   }
 
   /**
-   * Reads any number of keys and returns their entries in order, with undefined for a missing key. Without `atomic` it is
-   * not a snapshot, and `timeoutMs` applies to each read. Fails if any read fails.
+   * Reads any number of keys and returns their entries in order, with undefined for a missing key. Without `atomic` it
+   * is not a snapshot, and `timeoutMs` applies to each read. Fails if any read fails.
    */
   async getMany(keys: Iterable<Key> & object, given: GetManyOptions = {}): Promise<(Entry | undefined)[]> {
     const options = optionCheckers.getMany.copyOf(given);
@@ -135,7 +135,7 @@ export class Store {
   }
 
   /**
-   * Atomically replaces a value with what `updater` makes of it, and returns the resulting entry. If another writer
+   * Atomically replaces a value with the result of `updater`, and returns the resulting entry. If another writer
    * changes the key first, waits briefly and calls `updater` again. Keeps the TTL and content type by default. After an
    * error with outcome `unknown`, the last result of `updater` may have been stored.
    */
@@ -205,8 +205,8 @@ export class Store {
   }
 
   /**
-   * Atomically runs `then` if every comparison holds, and `else` otherwise. It may name any keys, and is fastest if they
-   * share a `{tag}`. Automatic retries apply at most once.
+   * Atomically runs `then` if every comparison holds, and `else` otherwise. It may name any keys, and is fastest if
+   * they share a `{tag}`. Automatic retries apply at most once.
    */
   async txn(transaction: Transaction, options: BatchOptions = {}): Promise<TxnResult> {
     optionCheckers.txn.check(options);
@@ -215,9 +215,9 @@ export class Store {
   }
 
   /**
-   * Runs `run`, then atomically applies its writes if nothing that it read has changed, and returns its result. Otherwise
-   * it waits briefly and runs it again, by default for up to 60 s. If `run` throws, nothing is written. After an error with
-   * outcome `unknown`, the writes of the last run may have been applied.
+   * Runs `run`, then atomically applies its writes if nothing that it read has changed, and returns its result.
+   * Otherwise it waits briefly and runs it again, by default for up to 60 s. If `run` throws, nothing is written. After
+   * an error with outcome `unknown`, the writes of the last run may have been applied.
    */
   async transaction<Result>(run: TransactionFunction<Result>, options: CallOptions = {}): Promise<Result> {
     return runOptimistic({ connection: this.#connection, keys: this.#keys, commit: this.txn.bind(this) }, run, options);
@@ -313,7 +313,7 @@ export class Store {
     return takeLock(this.#connection, this.#keys, name, optionCheckers.tryLock.copyOf(options), 0);
   }
 
-  /** Runs `work` while holding a lock, and returns its result. Fails with `lock_lost` if the lock was lost meanwhile. */
+  /** Runs `work` under a lock, and returns its result. Fails with `lock_lost` if the lock was lost meanwhile. */
   withLock<Result>(name: string, work: LockWork<Result>, options?: LockOptions): Promise<Result>;
   withLock<Result>(name: string, options: LockOptions, work: LockWork<Result>): Promise<Result>;
   async withLock<Result>(name: string, first: unknown, second: unknown = {}): Promise<Result> {
@@ -335,8 +335,8 @@ export class Store {
   }
 
   /**
-   * Returns a view of the keys that begin with `prefix`. Its calls add the prefix to keys and remove it from results. It
-   * shares this store's connections, so closing either closes both. `cluster`, `auth` and `status` ignore the prefix.
+   * Returns a view of the keys that begin with `prefix`. Its calls add the prefix to keys and remove it from results.
+   * It shares this store's connections, so closing either closes both. `cluster`, `auth` and `status` are unprefixed.
    */
   namespace(prefix: Key): Store {
     return new Store(this.#connection, this.#keys.child(prefix));
@@ -349,8 +349,8 @@ export class Store {
   }
 
   /**
-   * Yields the bytes of a backup file with all keys of the cluster, whatever the namespace, as of one instant. It starts
-   * on the first iteration, and `timeoutMs` applies until the first byte. If it throws, discard what it has yielded.
+   * Yields the bytes of a backup file with all keys of the cluster, whatever the namespace, as of one instant. It
+   * starts on the first iteration, and `timeoutMs` applies until the first byte. If it throws, discard the bytes.
    */
   backup(given: BackupOptions = {}): AsyncIterable<Uint8Array> {
     const options = optionCheckers.backup.copyOf(given);
@@ -368,8 +368,8 @@ export class Store {
   }
 
   /**
-   * Deletes what an unfinished restore has imported, and opens the cluster. Returns false if there was none. The default
-   * timeout is 30 minutes.
+   * Deletes the keys that an unfinished restore has imported, and reopens the cluster. Returns false if no restore was
+   * unfinished. The default timeout is 30 minutes.
    */
   async abortRestore(options: CallOptions = {}): Promise<boolean> {
     optionCheckers.abortRestore.check(options);
@@ -378,8 +378,8 @@ export class Store {
   }
 
   /**
-   * Revokes the leases that the store renews, which releases its locks, and closes all connections. In-flight calls fail
-   * with `closed`; writes already sent have outcome `unknown`. Never rejects: a lease that cannot be revoked expires.
+   * Revokes the leases that the store renews, which releases its locks, and closes all connections. In-flight calls
+   * fail with `closed`; writes already sent have outcome `unknown`. Never rejects: a lease that is not revoked expires.
    */
   close(): Promise<void> {
     return this.#connection.close();

@@ -1,7 +1,7 @@
 /** A burst of calls against a scripted node that takes time in proportion to the bytes in flight, on a controlled clock. */
 import { expect, it, onTestFinished, vi } from 'vitest';
 import { connect, type ConnectOptions, type FlotillaError, type Store } from '../../src/client/connect.ts';
-import { ok, refusal, startStub, written, type StubAnswer, type StubRequest } from './stub-node.ts';
+import { ok, refusal, startStub, written, type StubResponse, type StubRequest } from './stub-node.ts';
 
 const large = 'v'.repeat(200_000);
 const stored = { status: 201, revision: 7, etag: '"1-7"', created: true };
@@ -11,12 +11,12 @@ const put = { op: 'put', key: 'k', value: large } as const;
  * The node serves one request at a time, and each takes `serviceMs`. A request that it cannot finish within its timeout
  * gets `outcome_unknown`.
  */
-async function started(answer: StubAnswer, serviceMs: number, options: ConnectOptions = {}) {
+async function started(answer: StubResponse, serviceMs: number, options: ConnectOptions = {}) {
   const realNow = performance.now.bind(performance);
   let skippedMs = 0;
   const clock = vi.spyOn(performance, 'now').mockImplementation(() => realNow() + skippedMs);
   const seen = { inFlightMax: 0, late: 0 };
-  const queue: [StubRequest, (answer: StubAnswer) => void][] = [];
+  const queue: [StubRequest, (answer: StubResponse) => void][] = [];
   const timer = setInterval(() => {
     const [request, respond] = queue.shift() ?? [];
     if (request === undefined) return;
@@ -44,7 +44,7 @@ async function started(answer: StubAnswer, serviceMs: number, options: ConnectOp
 
 const firstOf = (items: AsyncIterable<unknown>) => items[Symbol.asyncIterator]().next();
 
-it.each<[string, StubAnswer, (store: Store) => Promise<unknown>]>([
+it.each<[string, StubResponse, (store: Store) => Promise<unknown>]>([
   ['large sets', written, (store) => store.set('k', large)],
   ['large gets', ok(large), (store) => store.get('k')],
   ['batches', ok({ results: [stored] }), (store) => store.batch([put])],

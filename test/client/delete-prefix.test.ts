@@ -11,7 +11,7 @@ import { expectJson, expectProblem } from '../server/http/expect-answer.ts';
 import { send } from '../server/http/http-client.ts';
 import { localOrigin, onePartition } from '../server/http/fake-node.ts';
 import { startFront } from '../server/http/start-front.ts';
-import { ok, refusal, startStub, type StubAnswer } from './stub-node.ts';
+import { ok, refusal, startStub, type StubResponse } from './stub-node.ts';
 
 const toClose: { close(): Promise<void> }[] = [];
 afterEach(async () => {
@@ -110,7 +110,7 @@ describe('store.deletePrefix', () => {
     expect(await storeAt(node.url).deletePrefix('p/')).toEqual({ deleted: 100 });
   });
 
-  const timedOut = (deleted: number): StubAnswer => {
+  const timedOut = (deleted: number): StubResponse => {
     const detail = `Timed out. ${deleted} keys were removed; send it again to remove the rest.`;
     const body = JSON.stringify(problem({ code: 'outcome_unknown', detail, requestId: 'r1' }));
     return { ...refusal('outcome_unknown'), body };
@@ -126,7 +126,7 @@ describe('store.deletePrefix', () => {
     expect(stub.requests.at(-1)?.url.search).toBe('?prefixBase64=%2Fw%3D%3D&confirmBase64=%2Fw%3D%3D');
   });
 
-  it.each<[string, (StubAnswer | undefined)[], string]>([
+  it.each<[string, (StubResponse | undefined)[], string]>([
     ['a refusal', [refusal('cross_site_refused')], 'not_applied'],
     ['a refusal after progress', [ok({ deleted: 5, cursor: '0' }), refusal('cross_site_refused')], 'unknown'],
     ['a refusal after a timeout', [timedOut(0), refusal('cross_site_refused')], 'unknown'],

@@ -3,11 +3,11 @@ import { once } from 'node:events';
 import type { ServerResponse } from 'node:http';
 import { performance } from 'node:perf_hooks';
 import { afterEach, beforeEach, expect, it, vi } from 'vitest';
-import { ok, refusal, startStub, type Script, type StubAnswer, type StubRequest } from './stub-node.ts';
+import { ok, refusal, startStub, type Script, type StubResponse, type StubRequest } from './stub-node.ts';
 import { closeAll, storeOf, toClose } from './watch-stub.ts';
 
 const ttlMs = 1000;
-const patience = { timeout: 20_000, interval: 5 };
+const waitLimits = { timeout: 20_000, interval: 5 };
 let nowMs: number;
 beforeEach(() => {
   nowMs = 0;
@@ -19,7 +19,7 @@ afterEach(closeAll);
 const idsOf = ({ body }: StubRequest) => (JSON.parse(body) as { ids: string[] }).ids;
 const renewed = (request: StubRequest) => ok({ results: idsOf(request).map((id) => ({ id, status: 200, ttlMs })) });
 const granted = ok({ token: 7, key: 'locks/{a}/L1' });
-const send = (response: ServerResponse, { status, headers, body }: StubAnswer) =>
+const send = (response: ServerResponse, { status, headers, body }: StubResponse) =>
   response.writeHead(status, headers).end(body);
 
 /** Scripts are by method and path. `log` has the requests to lease and lock routes. */
@@ -69,9 +69,9 @@ it('a renewal counts from when it was sent', async () => {
   });
   const { signal } = await store.lease();
   nowMs = 400;
-  await vi.waitUntil(() => nowMs === 420, patience);
+  await vi.waitUntil(() => nowMs === 420, waitLimits);
   nowMs = 800;
-  await vi.waitUntil(() => of('POST /v1/leases/keepalive').length > 1, patience);
+  await vi.waitUntil(() => of('POST /v1/leases/keepalive').length > 1, waitLimits);
   nowMs = 1299;
   expect(signal.aborted).toBe(false);
   nowMs = 1300;
@@ -103,9 +103,9 @@ it('a keepalive without a response is repeated on another node after a tenth of 
   const { store, of } = await cluster({ 'POST /v1/leases/keepalive': () => 'never' }, 2);
   await store.lease();
   nowMs = 400;
-  await vi.waitUntil(() => of('POST /v1/leases/keepalive').length >= 1, patience);
+  await vi.waitUntil(() => of('POST /v1/leases/keepalive').length >= 1, waitLimits);
   nowMs = 500;
-  await vi.waitUntil(() => of('POST /v1/leases/keepalive').length >= 2, patience);
+  await vi.waitUntil(() => of('POST /v1/leases/keepalive').length >= 2, waitLimits);
   const [first, second] = of('POST /v1/leases/keepalive');
   expect(second!.node).not.toBe(first!.node);
 });
@@ -118,9 +118,9 @@ it('an unavailable partition does not hold up the renewals of the others', async
   await store.lease();
   await store.lease();
   nowMs = 400;
-  await vi.waitUntil(() => of('POST /v1/leases/keepalive').length >= 1, patience);
+  await vi.waitUntil(() => of('POST /v1/leases/keepalive').length >= 1, waitLimits);
   nowMs = 500;
-  await vi.waitUntil(() => of('POST /v1/leases/keepalive').length >= 3, patience);
+  await vi.waitUntil(() => of('POST /v1/leases/keepalive').length >= 3, waitLimits);
   expect(of('POST /v1/leases/keepalive').map(idsOf).toSorted()).toEqual([['1-1'], ['1-1', '2-1'], ['2-1']]);
 });
 
@@ -129,7 +129,7 @@ it('a waiter whose lease ran out is not given the lock, even if a node says so',
   const waiting = store.lock('a');
   await expect(waiting).rejects.toMatchObject({ code: 'lease_lost' });
   await expect(waiting).rejects.toThrow('Lock "a"');
-  await vi.waitUntil(() => of('DELETE /v1/leases/L1').length === 1, patience);
+  await vi.waitUntil(() => of('DELETE /v1/leases/L1').length === 1, waitLimits);
 });
 
 it('a waiter keeps its lease and place through bounded requests and failures', async () => {
@@ -162,7 +162,7 @@ it('a lock that could not be released is no longer renewed', async () => {
   await store.lease();
   await expect(lock.release()).rejects.toMatchObject({ code: 'internal_error' });
   nowMs = 400;
-  await vi.waitUntil(() => of('POST /v1/leases/keepalive').length > 0, patience);
+  await vi.waitUntil(() => of('POST /v1/leases/keepalive').length > 0, waitLimits);
   expect(of('POST /v1/leases/keepalive').map(idsOf)).toEqual([['L2']]);
 });
 
@@ -175,7 +175,7 @@ it('close revokes the leases, even if a listener closes the store again', async 
   signal.addEventListener('abort', () => void store.close());
   const closed = store.close();
   expect(signal.reason).toMatchObject({ code: 'closed' });
-  await vi.waitUntil(() => of('DELETE /v1/leases/L1').length === 1, patience);
+  await vi.waitUntil(() => of('DELETE /v1/leases/L1').length === 1, waitLimits);
   respond();
   await closed;
   await expect(store.lease()).rejects.toMatchObject({ code: 'closed' });

@@ -5,7 +5,7 @@ import { connect, type Store } from '../../src/client/connect.ts';
 import { startCluster, type TestCluster } from '../../src/testing/cluster.ts';
 import { closeAll, storeOf } from './watch-stub.ts';
 
-const patience = { timeout: 30_000, interval: 20 };
+const waitLimits = { timeout: 30_000, interval: 20 };
 const ttl = '1m';
 let cluster: TestCluster;
 let store: Store;
@@ -19,7 +19,7 @@ beforeEach(() => {
 afterEach(closeAll);
 
 const waiters = (name: string, count: number) =>
-  vi.waitUntil(async () => (await store.locks.get(name)).waiters === count, patience);
+  vi.waitUntil(async () => (await store.locks.get(name)).waiters === count, waitLimits);
 const breakLock = async (name: string) => store.leases.revoke((await store.locks.get(name)).holder!.lease);
 
 describe('a lease', () => {

@@ -4,7 +4,7 @@ import { inspect } from 'node:util';
 import { afterEach, describe, expect, it, vi } from 'vitest';
 import { listingCursorVersion } from '../../src/base/watch-cursor.ts';
 import type { Mirror, MirrorChange } from '../../src/client/connect.ts';
-import { bookmark, ended, put, refusal, watched, type StubAnswer } from './stub-node.ts';
+import { bookmark, ended, put, refusal, watched, type StubResponse } from './stub-node.ts';
 import { breaks, closeAll, errorOf, storeOf, take, watchStub } from './watch-stub.ts';
 
 afterEach(async () => {
@@ -26,7 +26,7 @@ const send = (response: ServerResponse | undefined, ...lines: object[]): void =>
 const contentOf = (mirror: Mirror): string[] => [...mirror].map(([key, { text }]) => `${String(key)}=${text()}`);
 
 /** The response of the released version. */
-function unknownParameter(): StubAnswer {
+function unknownParameter(): StubResponse {
   const answer = refusal('invalid_request');
   const detail =
     'A watch takes no query parameter "initial"; it takes prefix, prefixBase64, key, keyBase64, from, route.';

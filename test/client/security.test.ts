@@ -16,7 +16,7 @@ import {
   watched,
   written,
   type Script,
-  type StubAnswer,
+  type StubResponse,
   type StubNode,
   type StubOptions,
 } from './stub-node.ts';
@@ -163,7 +163,7 @@ describe('the token', () => {
     },
   );
 
-  it.each<[string, StubAnswer]>([
+  it.each<[string, StubResponse]>([
     ['a node of another cluster', ok({}, { 'Flotilla-Cluster': 'other' })],
     ['another kind of server', { status: 404 }],
   ])('is not sent to a configured address that is %s', async (_, identity) => {

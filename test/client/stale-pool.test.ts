@@ -3,7 +3,7 @@ import { connect as dial, createServer, type AddressInfo, type Socket } from 'no
 import { expect, it, onTestFinished } from 'vitest';
 import { connect } from '../../src/client/connect.ts';
 import { createCa, issueNodeCertificate } from '../../src/network/pki/certificates.ts';
-import { bookmark, ok, startStub, watched, written, type StubAnswer } from './stub-node.ts';
+import { bookmark, ok, startStub, watched, written, type StubResponse } from './stub-node.ts';
 
 const ca = await createCa();
 const certificate = await issueNodeCertificate(ca, { nodeId: 'n1', hosts: ['127.0.0.1'] });
@@ -15,7 +15,7 @@ async function started(scheme: 'http' | 'https') {
   const node = await startStub(
     ({ url }) => {
       if (url.pathname === '/v1/watch') return watched([bookmark('c')]);
-      const { status, headers, body }: StubAnswer =
+      const { status, headers, body }: StubResponse =
         url.pathname === '/v1/cluster/operations' ? ok({ operations: [] }) : written;
       return (response) => {
         const respond = (): void => void response.writeHead(status, headers).end(body);

@@ -13,7 +13,7 @@ export interface StubRequest {
   readonly atMs: number;
 }
 
-export interface StubAnswer {
+export interface StubResponse {
   readonly status: number;
   readonly headers?: Record<string, string>;
   readonly body?: string;
@@ -23,7 +23,7 @@ export interface StubAnswer {
 export type StubStream = (response: ServerResponse) => void;
 
 /** Undefined: the connection is broken. `torn`: in the middle of the answer. `never`: nothing is answered. */
-export type Script = (request: StubRequest, count: number) => StubAnswer | StubStream | 'never' | 'torn' | undefined;
+export type Script = (request: StubRequest, count: number) => StubResponse | StubStream | 'never' | 'torn' | undefined;
 
 export interface StubNode {
   readonly url: string;
@@ -36,7 +36,7 @@ export interface StubNode {
 export interface StubOptions {
   readonly tls?: { readonly cert: string; readonly key: string };
   /** The response to the identity check. */
-  readonly identity?: StubAnswer;
+  readonly identity?: StubResponse;
 }
 
 export async function startStub(script: Script, { tls, identity }: StubOptions = {}): Promise<StubNode> {
@@ -89,7 +89,7 @@ function give(response: ServerResponse, answer: ReturnType<Script>): void {
 
 const node = { 'Flotilla-Node': 'stub', 'Flotilla-Partition': '1', 'Flotilla-Term': '3' };
 
-export function ok(body: unknown, headers: Record<string, string> = {}): StubAnswer {
+export function ok(body: unknown, headers: Record<string, string> = {}): StubResponse {
   return { status: 200, headers: { ...node, ETag: '"1-7"', ...headers }, body: JSON.stringify(body) };
 }
 
@@ -121,7 +121,7 @@ export function refusal(
   code: ErrorCode,
   headers: Record<string, string> = {},
   more: { readonly retryable?: boolean } = {},
-): StubAnswer {
+): StubResponse {
   const body = problem({ code, detail: `The stub says ${code}.`, requestId: 'r1', ...more });
   const type = { 'Content-Type': 'application/problem+json' };
   return { status: body.status, headers: { ...node, ...type, ...headers }, body: JSON.stringify(body) };

@@ -2,11 +2,11 @@
 import type { ServerResponse } from 'node:http';
 import { afterEach, expect, it, vi } from 'vitest';
 import { leaseLimits } from '../../src/client/leases/limits.ts';
-import { ok, refusal, startStub, type StubAnswer } from './stub-node.ts';
+import { ok, refusal, startStub, type StubResponse } from './stub-node.ts';
 import { closeAll, storeOf, toClose } from './watch-stub.ts';
 
-const { activeWaiters, joinsAtOnce, openRequestsMax } = leaseLimits;
-const patience = { timeout: 30_000, interval: 5 };
+const { activeWaiters, concurrentJoinsMax, openRequestsMax } = leaseLimits;
+const waitLimits = { timeout: 30_000, interval: 5 };
 afterEach(closeAll);
 
 /** The lease `N` gets the revision N when it joins. */
@@ -32,12 +32,12 @@ async function start({ isStuck = false } = {}) {
   const store = storeOf(stub.url, { autoBatch: false, timeoutMs: 60_000 });
   // The store closes first, while the node still responds.
   toClose.push(stub);
-  const respond = (lease: number, { status, headers, body }: StubAnswer): void => {
+  const respond = (lease: number, { status, headers, body }: StubResponse): void => {
     open.get(lease)?.writeHead(status, headers).end(body);
     open.delete(lease);
   };
   const untilOpen = (leases: readonly number[]) =>
-    expect.poll(() => [...open.keys()].toSorted((one, other) => one - other), patience).toEqual(leases);
+    expect.poll(() => [...open.keys()].toSorted((one, other) => one - other), waitLimits).toEqual(leases);
   return { store, revisions, counts, respond, untilOpen };
 }
 
@@ -48,7 +48,7 @@ it('a burst of waiters opens a bounded number of connections', async () => {
   const { store, revisions, counts } = await start();
   const count = openRequestsMax + 100;
   for (let n = 0; n < count; n += 1) store.lock('a').catch(ignore);
-  await vi.waitUntil(() => revisions.size === count, patience);
+  await vi.waitUntil(() => revisions.size === count, waitLimits);
   expect(counts.openMax).toBeLessThanOrEqual(2 * openRequestsMax);
 });
 
@@ -56,9 +56,9 @@ it('the waiters of a stuck lock leave connections for other calls, and can be ab
   const { store, counts } = await start({ isStuck: true });
   const stop = new AbortController();
   const waiting = Promise.allSettled(Array.from({ length: 200 }, () => store.lock('a', { signal: stop.signal })));
-  await vi.waitUntil(() => counts.grants === 200 && counts.openMax >= openRequestsMax + joinsAtOnce, patience);
+  await vi.waitUntil(() => counts.grants === 200 && counts.openMax >= openRequestsMax + concurrentJoinsMax, waitLimits);
   await store.leases.grant();
-  expect(counts.openMax).toBe(openRequestsMax + joinsAtOnce);
+  expect(counts.openMax).toBe(openRequestsMax + concurrentJoinsMax);
   stop.abort();
   expect(await waiting).toMatchObject(Array(200).fill({ reason: { code: 'aborted' } }));
 });
@@ -75,7 +75,7 @@ async function lineWith(last: Parameters<ReturnType<typeof storeOf>['lock']>[1])
     await untilOpen(range(1, activeWaiters + 1));
     respond(lease, refusal('lock_held'));
   }
-  await vi.waitUntil(() => counts.reads > activeWaiters, patience);
+  await vi.waitUntil(() => counts.reads > activeWaiters, waitLimits);
   await untilOpen(range(1, activeWaiters));
   return { ...world, resting };
 }

@@ -1,4 +1,4 @@
-/** The client of one adapter. Unlike `Store.close`, closing it lets calls in flight finish, as Level and Keyv expect. */
+/** The client of one adapter. Unlike `Store.close`, `close` lets calls in flight finish, as Level and Keyv expect. */
 import { connect, type ConnectOptions, type Store } from '../connect.ts';
 
 export class Connection {

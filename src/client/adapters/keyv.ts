@@ -20,7 +20,7 @@ export interface KeyvFlotillaEntry {
   readonly ttl?: number | undefined;
 }
 
-/** Of one `setMany` or `deleteMany`. Started all at once, the writes of a long list would time out in the queue. */
+/** The limit for one `setMany` or `deleteMany`. Without it, the writes of a long list would time out in the queue. */
 const writesInFlightMax = 256;
 
 /**
@@ -138,8 +138,8 @@ export class KeyvFlotilla extends EventEmitter {
 export default KeyvFlotilla;
 
 /**
- * Keyv's own `namespace:` does not separate namespaces: it is optional, and `a:` is a prefix of `a:b:`. The escaped name
- * has no slash, so no prefix starts with another, and no brace, so the keys spread over all partitions.
+ * Keyv's own `namespace:` does not separate namespaces: it is optional, and `a:` is a prefix of `a:b:`. The escaped
+ * name has no slash, so no prefix starts with another, and no brace, so the keys spread over all partitions.
  */
 function prefixOf(namespace = ''): string {
   return `keyv/${namespace.replaceAll(/[%/{}]/g, encodeURIComponent)}/`;
@@ -150,7 +150,7 @@ function serialized(value: unknown): string {
   throw invalidArgument("The value must be a string. Use Keyv's default serializer, or one that returns a string.");
 }
 
-/** After a failure, waits for the rest of its slice, so that none of those writes can overtake the caller's next one. */
+/** After a failure, waits for the rest of the slice, so that none of its writes can overtake the caller's next one. */
 async function inSlices<Item, Result>(
   items: readonly Item[],
   write: (item: Item) => Promise<Result>,

@@ -36,7 +36,7 @@ export interface RangeEntry {
   readonly value: Buffer | undefined;
 }
 
-/** Safety: both bounds lie within `prefix`, so a range never reaches another namespace. `gte` and `lte` take precedence. */
+/** Safety: both bounds are within `prefix`, so a range stays in its namespace. `gte` and `lte` take precedence. */
 export function rangeOf(prefix: Buffer, { gt, gte, lt, lte, reverse }: RangeOptions): Range {
   const bound = (key: Buffer, inclusive: boolean): Bound => ({ key: Buffer.concat([prefix, key]), inclusive });
   const [low, high] = [gte ?? gt, lte ?? lt];
@@ -98,7 +98,7 @@ export function bufferOf(bytes: Uint8Array): Buffer {
   return Buffer.from(bytes.buffer, bytes.byteOffset, bytes.byteLength);
 }
 
-/** The first key after all that start with `prefix`. A stored key starts with text, so not all of its bytes are 0xff. */
+/** The first key after all keys with `prefix`. A stored key starts with text, so not all of its bytes are 0xff. */
 function prefixEnd(prefix: Buffer): Buffer {
   const last = prefix.findLastIndex((byte) => byte !== 0xff);
   return Buffer.concat([prefix.subarray(0, last), Buffer.of(prefix.readUInt8(last) + 1)]);

@@ -54,7 +54,7 @@ const clusterOptions = Object.keys({
 } satisfies Record<keyof ConnectOptions | 'namespace', true>);
 
 const namespaceBytesMax = 255;
-/** The keys in one transaction of `clear`. It leaves room for their JSON escapes within the default request size. */
+/** The key bytes in one transaction of `clear`. It leaves space for JSON escapes within the default request size. */
 const clearBytesMax = 1024 * 1024;
 
 export class FlotillaLevel<Key = string, Value = string> extends AbstractLevel<Buffer, Key, Value> {

@@ -29,7 +29,7 @@ const matching = (pattern: RegExp, expected: string, ...aliases: string[]) =>
 const required = (base: Rule): Rule => ({ ...base, required: true });
 const hinted = (base: Rule, own: Hints): Rule => ({ ...base, ...own });
 
-/** Rejects an option under any of its names. `false` asks for nothing, so it passes. */
+/** Rejects an option under any of its names. `false` requests nothing, so it is accepted. */
 function unsupported({ aliases = [], lookalikes = [] }: Rule, advice: string): Rule {
   const names = [...aliases, ...lookalikes.flatMap((lookalike) => lookalike.names)];
   return {

@@ -136,7 +136,6 @@ function typosAllowed({ length }: string): number {
   return length < 3 ? 0 : length < 9 ? 1 : 2;
 }
 
-/** An edit inserts, deletes or replaces a character, or swaps two neighbors. */
 function isWithinEdits(one: string, other: string, edits: number): boolean {
   if (one === other) return true;
   if (edits === 0 || Math.abs(one.length - other.length) > edits) return false;

@@ -1,6 +1,6 @@
 /**
  * Lets concurrent calls to one leader share a request. Calls wait in a lane per partition until the end of the current
- * event loop turn. A call that finds no company is sent by itself.
+ * event loop turn. A call with no others to share with is sent by itself.
  *
  * Batches grow with the load, because calls are collected while a request to their node is in flight. A request stops
  * holding others back after a few milliseconds, so one that waits for a stalled partition delays only that lane.
@@ -143,7 +143,7 @@ export class Batcher {
     for (const lane of unfinished) this.#wake(lane);
   }
 
-  /** While the discovery runs, a few calls at a time go ahead by themselves. If it has failed, all do. */
+  /** During discovery, a few calls at a time are sent in requests of their own. If discovery has failed, all are. */
   #flushStarting(): void {
     const lane = this.#starting;
     const isDiscovering = this.#discovery !== undefined && !this.#closed;
@@ -198,7 +198,7 @@ export class Batcher {
     return room > 0 && lane.waiting.peek() !== undefined ? 'more' : 'done';
   }
 
-  /** Reads that were queued before their values turned out to be large. */
+  /** Detaches the reads that were queued before values turned out to be too large for shared requests. */
   #detachReads({ retries, waiting }: Lane): void {
     for (const queue of [retries, waiting]) {
       while (queue.peek()?.operation.op === 'get') this.#detach(queue.shift() as Pending);

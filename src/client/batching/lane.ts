@@ -1,4 +1,4 @@
-/** The queued reads, writes or transactions of one partition. Its limits keep a stalled partition from using up shared resources. */
+/** The queued reads, writes or transactions of one partition. Its limits isolate a stalled partition from others. */
 import { performance } from 'node:perf_hooks';
 import { moreInformative, type Refusal } from '../calls/answers.ts';
 import { FlotillaError } from '../flotilla-error.ts';
@@ -44,8 +44,8 @@ export class Lane implements QueueProgress {
   }
 
   /**
-   * Slow start, as in TCP. Calls that a node cannot serve soon wait here, where the default timeout is extended, and not
-   * at the node, where their request would time out.
+   * Slow start, as in TCP. Calls that a node cannot serve soon wait here, where the default timeout is extended, and
+   * not at the node, where their request would time out.
    */
   adaptWindow(calls: number, wasQuick: boolean): void {
     this.window = Math.max(clientLimits.laneWindowMin, this.window + (wasQuick ? calls : -Math.ceil(calls / 2)));

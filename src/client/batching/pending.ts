@@ -16,7 +16,7 @@ import type { PreparedTransaction } from '../transactions/txn.ts';
 export type SharedCall = KeyOperation | PreparedTransaction;
 export type SharedResult = Success | TxnResult;
 
-/** What a call needs to know of the queue that it waits in. */
+/** The state of a queue that determines the deadlines and errors of its calls. */
 export interface QueueProgress {
   /** When a call from this queue last succeeded. */
   readonly succeededAtMs: number;
@@ -34,14 +34,14 @@ export class Pending {
   readonly operation: SharedCall;
   readonly key: Buffer;
   readonly limits: CallLimits;
-  /** The operation as a batch has it. Encoded at once, so that a bad argument fails only its own call. */
+  /** The operation in batch format. Encoded at once, so that a bad argument fails only its own call. */
   readonly json: object;
   /**
-   * Safety: set before the write enters a shared request, and cleared only by a response that rules out any effect.
-   * While it is set, every error is `unknown` and every retry uses it.
+   * Safety: this idempotency key is set before the write enters a shared request, and cleared only by a response that
+   * rules out any effect. While it is set, every error is `unknown` and every retry uses it.
    */
   sentAs: string | undefined;
-  /** Why its shared request did not settle it. */
+  /** The failure of its attempt in a shared request. */
   earlier: Refusal | undefined;
   /** How much of its lane's window it uses while it is in a shared request. */
   weight = 1;
@@ -51,7 +51,7 @@ export class Pending {
   #queue: QueueProgress | undefined;
   #burst: Burst | undefined;
   #deadlineAtMs: number;
-  /** A call with the default timeout has none until it is sent: its lane watches the deadline. */
+  /** A call with the default timeout has no timer until it is sent, because its lane watches the deadline. */
   #timer: NodeJS.Timeout | undefined;
   #isOver = false;
 
@@ -94,7 +94,7 @@ export class Pending {
     this.#burst = burst;
   }
 
-  /** The time by which a node must respond. The default timeout sets none, because its share ends first. */
+  /** The time by which a node must respond. None with the default timeout, where the attempt's timeout ends first. */
   get respondByMs(): number {
     return this.limits.defaultTimeout === true ? Infinity : this.#deadlineAtMs;
   }

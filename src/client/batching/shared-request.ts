@@ -15,7 +15,7 @@ import { transactionResultOf, type PreparedTransaction, type TxnResponse } from 
 import type { Lane } from './lane.ts';
 import type { Pending } from './pending.ts';
 
-/** One transaction, or calls of one lane. Writes have distinct keys, so that the server commits them in one log entry. */
+/** One transaction, or calls of one lane. Writes have distinct keys, so the server commits them in one log entry. */
 interface Batch {
   readonly lane: Lane;
   readonly calls: Pending[];
@@ -33,7 +33,7 @@ interface Line {
 export interface SharedRequestParts {
   readonly caller: Caller;
   readonly sessions: Sessions;
-  /** The lane has room for more calls, or calls to retry. */
+  /** Called when the lane can send more calls, or has calls to retry. */
   readonly wake: (lane: Lane) => void;
   /** Continues a call in a request of its own that does not count against its lane. */
   readonly detach: (call: Pending) => void;
@@ -43,8 +43,8 @@ export class SharedRequest {
   readonly #parts: SharedRequestParts;
   readonly #node: string;
   readonly #batches: Batch[] = [];
-  readonly #unanswered = new Set<Batch>();
-  /** For each lane, how many of its batches are unanswered. */
+  readonly #outstanding = new Set<Batch>();
+  /** For each lane, how many of its batches await a response. */
   readonly #lanes = new Map<Lane, number>();
   #sentAtMs = 0;
   #quickMs = 0;
@@ -73,7 +73,7 @@ export class SharedRequest {
     const onLine = (text: string): void => this.#receive(text);
     const attempt = await caller.attempt(this.#node, { path: '/v1/batches', body, timeoutMs, deadlineAtMs, onLine });
     if (attempt.status === 404 || attempt.status === 405) sessions.suspend();
-    for (const batch of this.#unanswered) {
+    for (const batch of this.#outstanding) {
       for (const call of batch.calls) this.#retry(batch, call, attempt.mayApply);
       this.#finish(batch);
     }
@@ -81,7 +81,7 @@ export class SharedRequest {
 
   #begin(batch: Batch): object {
     const { lane, calls } = batch;
-    this.#unanswered.add(batch);
+    this.#outstanding.add(batch);
     const ticket = calls[0]?.operation.op === 'get' ? undefined : this.#parts.sessions.takeSlot(lane.partition);
     batch.ticket = ticket;
     const [first] = calls as [Pending];
@@ -100,7 +100,7 @@ export class SharedRequest {
   #receive(text: string): void {
     const line = parseLine(text);
     const batch = line && this.#batches[line.batch];
-    if (line === undefined || batch === undefined || !this.#unanswered.has(batch)) return;
+    if (line === undefined || batch === undefined || !this.#outstanding.has(batch)) return;
     const { results, servedBy: [leader] = [] } = line;
     const { lane, calls } = batch;
     if (line.error === undefined && results?.length !== resultCount(batch, line)) return;
@@ -126,7 +126,7 @@ export class SharedRequest {
       if (isExpired) this.#parts.sessions.suspend();
       // This is the first attempt, so an expired session cannot hide an earlier one.
       const mayApply = error.outcome === 'unknown' && !isExpired;
-      // Other errors may be the batch's, and not hold for the call by itself.
+      // A non-retryable error may apply only to the batch, and not to the call by itself.
       if (error.retryable) call.earlier = refusalOf(error);
       this.#retry(batch, call, mayApply);
       // A transaction leaves state under its key even if it is aborted.
@@ -150,7 +150,7 @@ export class SharedRequest {
   #finish(batch: Batch): void {
     const { lane, calls } = batch;
     const left = (this.#lanes.get(lane) ?? 0) - 1;
-    this.#unanswered.delete(batch);
+    this.#outstanding.delete(batch);
     this.#lanes.set(lane, left);
     const weight = weightOf(calls);
     lane.callsInFlight -= weight;

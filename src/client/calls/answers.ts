@@ -1,11 +1,11 @@
-/** What a node's answer means: a result, a way to the leader, or a refusal. */
+/** Classifies a node's response as a result, a redirect to the leader, or a refusal. */
 import type { IncomingHttpHeaders } from 'node:http';
 import { asSentence, type Outcome, type Problem } from '../../api/errors.ts';
 import { FlotillaError, type FlotillaErrorDetails } from '../flotilla-error.ts';
 import { exceedsProxyLimit, foreignReason, isProxyStatus } from './foreign-response.ts';
 import type { HttpAnswer } from '../http/http-exchange.ts';
 
-/** The error that a refusal becomes, unless something better comes of another attempt. */
+/** A failed attempt. It becomes the call's error, unless another attempt succeeds or fails more informatively. */
 export interface Refusal extends FlotillaErrorDetails {
   /** A stalled transaction holds a key of the request. */
   readonly stalled?: true | undefined;
@@ -15,16 +15,16 @@ export type Verdict =
   | { readonly type: 'result' }
   /** `node` is a URL without a trailing slash. */
   | { readonly type: 'redirect'; readonly node: string; readonly refusal: Refusal }
-  /** `again`: the same request may be sent again, here or elsewhere, and may then succeed. */
+  /** `again` is true if resending the request, to this node or another, is allowed and may succeed. */
   | { readonly type: 'refused'; readonly again: boolean; readonly refusal: Refusal };
 
-/** Every answer of a node says which node it is: what does not comes from someone else. */
-export function judge(answer: HttpAnswer, node: string): Verdict {
-  const { status, headers } = answer;
-  if (headers['flotilla-node'] === undefined) return foreign(answer, node);
+/** Every response of a node has the `Flotilla-Node` header. One without it comes from a proxy or another server. */
+export function judge(response: HttpAnswer, node: string): Verdict {
+  const { status, headers } = response;
+  if (headers['flotilla-node'] === undefined) return classifyForeign(response, node);
   if ((status >= 200 && status < 300) || status === 304) return { type: 'result' };
-  const problem = problemOf(answer);
-  if (problem === undefined) return unreadable(node, status);
+  const problem = problemOf(response);
+  if (problem === undefined) return unrecognizedError(node, status);
   const refusal = refusalOf(problem, headers);
   const location = status === 307 ? originOf(headers.location, node) : undefined;
   if (location !== undefined) return { type: 'redirect', node: location, refusal };
@@ -32,7 +32,7 @@ export function judge(answer: HttpAnswer, node: string): Verdict {
 }
 
 export function refusedWith(problem: Problem, refusal = refusalOf(problem)): Verdict {
-  // A repeat under the same idempotency key finds out what came of the first.
+  // A retry with the same idempotency key resolves an unknown outcome.
   return { type: 'refused', again: problem.retryable || problem.code === 'outcome_unknown', refusal };
 }
 
@@ -43,7 +43,7 @@ export const closedRefusal: Refusal = {
   retryable: false,
 };
 
-/** The time of a call was over before it had a connection to `node`. */
+/** The call timed out while waiting for a free connection to `node`. */
 export function noFreeConnection(
   node: string,
   limits: { readonly perNode: number; readonly timeoutMs: number },
@@ -66,14 +66,14 @@ export function queuedTooLong(node: string, timeoutMs: number): Refusal {
 /** These describe one node, or something that is not a node, and say nothing about the partition. */
 const localCodes: ReadonlySet<string> = new Set(['shutting_down', 'not_leader', 'unexpected_answer']);
 
-/** The failure that says more about why a call failed, or the later one of two equals. */
+/** Returns the failure that better explains why a call failed. A tie goes to the later one. */
 export function moreInformative(earlier: Refusal | undefined, later: Refusal): Refusal {
   const rank = ({ status, code }: Refusal): number =>
     status === undefined ? Number(code !== 'unreachable') : localCodes.has(code) ? 2 : 3;
   return earlier !== undefined && rank(earlier) > rank(later) ? earlier : later;
 }
 
-/** What is said when nobody is asked any more. `tried`: those that failed, and why. */
+/** The error of a call that has stopped retrying. `tried` lists the nodes that failed, with their reasons. */
 export function gaveUp(
   last: Refusal | undefined,
   { tried, timeoutMs }: { readonly tried: string; readonly timeoutMs: number },
@@ -91,13 +91,13 @@ export function gaveUp(
   return { retryable: true, ...last, outcome, detail, code: last?.code ?? 'deadline_exceeded' };
 }
 
-/** `tried`: the nodes that failed, each with its reason and remedy. */
+/** `tried` lists the nodes that failed, each with its reason and remedy. */
 export function tlsRefusal(tried: string, cause: unknown): Refusal {
   const detail = `No TLS connection could be established (${tried}).`;
   return { code: 'tls_failed', detail, outcome: 'not_applied', retryable: false, cause };
 }
 
-/** Undefined where there is none, or no number. */
+/** Returns undefined if the header is missing or not a non-negative integer. */
 export function numberHeader(headers: IncomingHttpHeaders, name: string): number | undefined {
   const text = headers[name];
   return typeof text === 'string' && /^\d{1,16}$/.test(text) ? Number(text) : undefined;
@@ -108,17 +108,17 @@ export function dateHeader(headers: IncomingHttpHeaders, name: string): Date | u
   return typeof text === 'string' ? new Date(text) : undefined;
 }
 
-/** Throws a FlotillaError when the body is none: a node does not send that. */
-export function jsonOf(answer: HttpAnswer, outcome: Outcome): unknown {
-  const value = parseJson(answer.body);
+/** Parses the body. Throws a FlotillaError if it is not JSON, which means that it is not what a node sent. */
+export function jsonOf(response: HttpAnswer, outcome: Outcome): unknown {
+  const value = parseJson(response.body);
   if (value !== undefined) return value;
   const detail = 'The response is not valid JSON. Check whether a proxy is modifying responses.';
   throw new FlotillaError({
-    ...{ code: 'unexpected_answer', detail, outcome, retryable: false, status: answer.status },
+    ...{ code: 'unexpected_answer', detail, outcome, retryable: false, status: response.status },
   });
 }
 
-/** A problem from within a batch, or from a body. */
+/** Converts the problem details of a response body, or of one operation in a batch. */
 export function refusalOf(problem: Problem, headers: IncomingHttpHeaders = {}): Refusal {
   const { code, detail, outcome, retryable, status, requestId, revision, stalled } = problem;
   const etag = headers.etag;
@@ -133,28 +133,28 @@ function problemOf({ headers, body }: HttpAnswer): Problem | undefined {
   return typeof value?.code === 'string' && typeof value.detail === 'string' ? (value as Problem) : undefined;
 }
 
-/** A proxy that reached no node may reach one later. Unless it refused the request's size, a node may have applied it. */
-function foreign({ status }: HttpAnswer, node: string): Verdict {
+/** A proxy that reached no node may do so later. Unless it refused the size, a node may have applied the request. */
+function classifyForeign({ status }: HttpAnswer, node: string): Verdict {
   const detail = `${node} ${foreignReason(status)}.${isProxyStatus(status) ? '' : ' Check the address.'}`;
   const outcome = exceedsProxyLimit(status) ? 'not_applied' : 'unknown';
   const refusal: Refusal = { code: 'unexpected_answer', detail, outcome, retryable: false, status };
   return { type: 'refused', again: status === 502 || status === 503 || status === 504, refusal };
 }
 
-function unreadable(node: string, status: number): Verdict {
+function unrecognizedError(node: string, status: number): Verdict {
   const detail = `${node} responded ${status} with an unrecognized error. Check the client and server versions.`;
   const refusal: Refusal = { code: 'unexpected_answer', detail, outcome: 'unknown', retryable: false, status };
   return { type: 'refused', again: false, refusal };
 }
 
 /**
- * The rest of a location is the request's own path, which a URL parser would normalise: `a/../b` is a key. A proxy may
- * have rewritten the location to its own address, which is then `asked` with its path prefix.
+ * Returns only the origin. The rest is the request's own path, which a URL parser would normalize, although `a/../b` is
+ * a valid key. If a proxy has rewritten the location to its own address, returns `requested`, which has the path prefix.
  */
-function originOf(location: string | undefined, asked: string): string | undefined {
-  if (location === undefined || !URL.canParse(location, asked)) return undefined;
-  const { protocol, origin } = new URL(location, asked);
-  if (origin === new URL(asked).origin) return asked;
+function originOf(location: string | undefined, requested: string): string | undefined {
+  if (location === undefined || !URL.canParse(location, requested)) return undefined;
+  const { protocol, origin } = new URL(location, requested);
+  if (origin === new URL(requested).origin) return requested;
   return protocol === 'http:' || protocol === 'https:' ? origin : undefined;
 }
 

@@ -5,7 +5,7 @@ import { clientLimits } from '../limits.ts';
 
 export interface AttemptTimes {
   readonly timeoutMs: number;
-  /** After this long without a response, a pooled connection counts as dead. The node must respond before. */
+  /** After this long without a response, a pooled connection counts as dead. The node must respond sooner. */
   readonly silenceMs: number;
 }
 
@@ -22,14 +22,14 @@ export function attemptMsOf({ timeoutMs, waitMs = 0 }: Timeouts): number {
   return timeoutMs * clientLimits.attemptShare + waitMs;
 }
 
-/** An only node gets all the time, but a first attempt still leaves enough to replace a dead connection. */
+/** If only one node is known, it gets all the time, but a first attempt leaves enough to replace a dead connection. */
 export function attemptTimes(call: Timeouts, { leftMs, isOnlyNode, isFirst }: Circumstances): AttemptTimes {
   const timeoutMs = isOnlyNode ? leftMs : Math.min(leftMs, attemptMsOf(call));
   const silenceMs = isFirst ? Math.max(attemptMsOf(call), clientLimits.pooledSilenceMsMin) : Infinity;
   return { timeoutMs, silenceMs: Math.min(timeoutMs, silenceMs) };
 }
 
-/** The call cannot be resent, or may need all its time: the operations of a batch that run out of it are not retried. */
+/** Whether the call cannot be resent or may need all its time. A batch's operations that time out are not retried. */
 export function hasOneAttempt(call: Call, isOnlyNode: boolean): boolean {
   const isLongBatch = call.path === '/v1/batch' && (call.body?.length ?? 0) > clientLimits.shortBatchBytesMax;
   return call.once === true || (isOnlyNode && (isLongBatch || hasLargeBody(call)));

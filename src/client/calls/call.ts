@@ -1,4 +1,4 @@
-/** What `Caller` is asked to do, and its state while it does it. */
+/** The description of a call for `Caller`, and its state across attempts. */
 import { performance } from 'node:perf_hooks';
 import type { Problem } from '../../api/errors.ts';
 import type { Refusal } from './answers.ts';
@@ -14,7 +14,7 @@ export interface CallLimits {
    */
   readonly defaultTimeout?: boolean | undefined;
   readonly signal?: AbortSignal | undefined;
-  /** Set for a call that has already spent some of its time, on the clock of `performance.now`. */
+  /** The deadline of a call that has already spent some of its time, on the clock of `performance.now`. */
   readonly deadlineAtMs?: number | undefined;
   /** Why a shared request did not settle the call, or why the calls ahead of it have failed. */
   readonly earlier?: Refusal | undefined;
@@ -25,7 +25,7 @@ export interface CallLimits {
 }
 
 export interface CallPolicy extends CallLimits, RetryPolicy {
-  /** The partitions of a transaction. Each costs it commits of its own. */
+  /** The number of partitions in a transaction. Each needs its own commits. */
   readonly partitions?: number;
 }
 
@@ -36,12 +36,12 @@ export interface Call extends CallPolicy {
   readonly body?: Uint8Array;
   /** A streamed body, for a call with `once`. The timeout applies until the node asks for it. */
   readonly upload?: AsyncIterable<Uint8Array>;
-  /** Leads to its partition's leader. Without it any node will do. */
+  /** Routes the call to the leader of this key's partition. Without it, the call may go to any node. */
   readonly key?: Uint8Array;
   /** Older nodes lack the route, so `route_not_found` is final only when no other node is left to try. */
   readonly newRoute?: true;
   /** Finds an error inside a successful response, to be retried like an error response. */
-  readonly problemIn?: (answer: HttpAnswer) => Problem | undefined;
+  readonly problemIn?: (response: HttpAnswer) => Problem | undefined;
   /** How long a node may hold the request on purpose. It is added to the timeout of the call and of each attempt. */
   readonly waitMs?: number;
   /** Bypasses flow control, and uses none of the `connectionsPerNode`. */
@@ -62,7 +62,7 @@ export interface SingleAttempt {
   readonly path: string;
   /** JSON. */
   readonly body: Uint8Array;
-  /** The timeout of the calls that it carries, of which it gets its share. */
+  /** The timeout of the calls that it carries. The attempt gets a share of it. */
   readonly timeoutMs: number;
   /** The node must respond by then, on the clock of `performance.now`, even if its share is not used up. */
   readonly deadlineAtMs: number;
@@ -70,14 +70,14 @@ export interface SingleAttempt {
 }
 
 /** The state of a call in progress. */
-export interface Journey {
+export interface CallState {
   readonly call: Call;
   deadlineAtMs: number;
   target: Target;
   redirects: number;
   attempts: number;
-  /** It was sent once on a connection that was just being closed. */
-  metOldConnection: boolean;
+  /** The one immediate retry after a broken pooled connection has been used. */
+  retriedReusedConnection: boolean;
   mayApply: boolean;
   /** An attempt awaits its response. */
   sending: boolean;
@@ -85,10 +85,10 @@ export interface Journey {
   readonly refusedBy: Set<string>;
   /** The most informative failure so far. */
   last: Refusal | undefined;
-  /** Its last attempt met a stalled transaction's lock. */
+  /** The last attempt was blocked by a stalled transaction's lock. */
   isStalled: boolean;
 }
 
-export function leftMsOf({ deadlineAtMs }: Journey): number {
+export function leftMsOf({ deadlineAtMs }: CallState): number {
   return deadlineAtMs - performance.now();
 }

@@ -25,7 +25,7 @@ import {
   type CallLimits,
   type CallPolicy,
   type CallResult,
-  type Journey,
+  type CallState,
   type SingleAttempt,
 } from './call.ts';
 import { attemptMsOf, attemptTimes, hasOneAttempt, waitHeaders } from './attempt-times.ts';
@@ -40,12 +40,12 @@ import { Routing, type Target } from '../routing/routing.ts';
 import { createAgents } from '../http/tls.ts';
 import { TokenGuard, type TokenOptions } from '../http/token-guard.ts';
 import { Turns } from '../flow-control/turns.ts';
-import { patienceOf } from '../flow-control/wait-queue.ts';
+import { waitLimitsOf } from '../flow-control/wait-queue.ts';
 
 export type { Call, CallLimits, CallPolicy, CallResult };
 
-/** What to do next: a wait of so many ms comes first, and `look` means to choose a node anew. */
-type Next = { readonly type: 'follow' } | { readonly type: 'look'; readonly waitMs: number };
+/** The next step: `follow` resends at once to the current target, and `reroute` waits and then chooses a node again. */
+type Next = { readonly type: 'follow' } | { readonly type: 'reroute'; readonly waitMs: number };
 
 /** Another node would only pass the request on to the same leader. */
 const refusedByLeader: ReadonlySet<string> = new Set([
@@ -73,7 +73,7 @@ export class Caller {
   readonly guard: TokenGuard;
   readonly #exchanger: HttpExchanger;
   readonly #nodes: Nodes;
-  readonly #turns: Turns;
+  readonly #admission: Turns;
   readonly #failFast: boolean;
   readonly #sleepers = new Set<() => void>();
   #closed = false;
@@ -84,7 +84,7 @@ export class Caller {
     const guard = new TokenGuard(servers, options);
     const agents = createAgents(servers.some(usesTls), ca);
     this.#exchanger = new HttpExchanger(connectionsPerNode, { ...agents, calls: agent ?? agents.calls });
-    this.#turns = new Turns(this.#exchanger.connections);
+    this.#admission = new Turns(this.#exchanger.connections);
     this.#nodes = new Nodes(servers, nowMs);
     this.pin = new ClusterPin(this.#exchanger, this.#nodes, guard, clusterId);
     this.routing = new Routing({ pin: this.pin, guard, exchanger: this.#exchanger, nodes: this.#nodes });
@@ -92,73 +92,72 @@ export class Caller {
     this.#failFast = failFast;
   }
 
-  /** Shared with what has an exchange of its own: whom to ask, and who failed lately. */
+  /** The known nodes and their health. Shared with watches and backups, which send their own requests. */
   get nodes(): Nodes {
     return this.#nodes;
   }
 
-  /** `node` has just answered: it may know others by now. */
+  /** Refreshes the member list in the background from `node`, which has just responded. */
   learnNodes(node: string): void {
     void this.routing.loader.maybeLoad(node);
   }
 
-  /** The answer with the result (2xx). Throws a FlotillaError for everything else. */
+  /** Resolves with the successful response (2xx or 304). Rejects with a FlotillaError otherwise. */
   call(call: Call): Promise<CallResult> {
-    const journey = this.#begin(call);
+    const state = this.#begin(call);
     const { signal } = call;
-    if (signal === undefined) return this.#run(journey);
+    if (signal === undefined) return this.#run(state);
     // An attempt in flight runs to its end, which keeps its connection usable. `#run` starts no further one.
     return new Promise((resolve, reject) => {
-      const abort = (): void =>
-        reject(labelledError(abortedRefusal(signal), call, journey.mayApply || journey.sending));
+      const abort = (): void => reject(labelledError(abortedRefusal(signal), call, state.mayApply || state.sending));
       const stopListening = onAbort(signal, abort);
-      this.#run(journey).finally(stopListening).then(resolve, reject);
+      this.#run(state).finally(stopListening).then(resolve, reject);
     });
   }
 
-  async #run(journey: Journey): Promise<CallResult> {
-    const { signal, defaultTimeout, deadlineAtMs, timeoutMs, waitMs = 0, unqueued } = journey.call;
+  async #run(state: CallState): Promise<CallResult> {
+    const { signal, defaultTimeout, deadlineAtMs, timeoutMs, waitMs = 0, unqueued } = state.call;
     if (defaultTimeout === true && deadlineAtMs === undefined) {
       // This may be the first call of a burst, and nothing is sent until the application has made the last one.
       await Promise.resolve();
-      journey.deadlineAtMs = performance.now() + timeoutMs + waitMs;
+      state.deadlineAtMs = performance.now() + timeoutMs + waitMs;
     }
     for (;;) {
-      const wasStalled = journey.isStalled;
-      if (wasStalled && !this.#closed && signal?.aborted !== true) await this.#waitForKey(journey);
-      if (this.#closed) throw this.#error(journey, closedRefusal);
-      if (signal?.aborted === true) throw this.#error(journey, abortedRefusal(signal));
-      if (leftMsOf(journey) <= 0) throw this.#giveUp(journey);
-      const flow = unqueued === true ? undefined : (this.#maybeTakeTurn(journey) ?? (await this.#takeTurn(journey)));
-      const { node } = journey.target;
-      const [sentAtMs, leftMs] = [performance.now(), leftMsOf(journey)];
+      const wasStalled = state.isStalled;
+      if (wasStalled && !this.#closed && signal?.aborted !== true) await this.#waitForKey(state);
+      if (this.#closed) throw this.#error(state, closedRefusal);
+      if (signal?.aborted === true) throw this.#error(state, abortedRefusal(signal));
+      if (leftMsOf(state) <= 0) throw this.#giveUp(state);
+      const flow = unqueued === true ? undefined : (this.#maybeTakeTurn(state) ?? (await this.#takeTurn(state)));
+      const { node } = state.target;
+      const [sentAtMs, leftMs] = [performance.now(), leftMsOf(state)];
       const tokenVersion = this.guard.version;
-      journey.sending = true;
-      const answer = await this.#send(journey, leftMs);
-      journey.sending = false;
-      const verdict = answer.type === 'failure' ? undefined : verdictOf(journey, answer);
+      state.sending = true;
+      const response = await this.#send(state, leftMs);
+      state.sending = false;
+      const verdict = response.type === 'failure' ? undefined : verdictOf(state, response);
       const isServed = verdict !== undefined && isFinal(verdict);
-      if (flow !== undefined) this.#turns.end(flow, journey, { answer, isServed, sentAtMs });
-      if (wasStalled && isServed) this.#turns.keyReleased(journey);
-      if (tokenVersion !== this.guard.version && needsOtherToken(journey.call, verdict)) continue;
+      if (flow !== undefined) this.#admission.end(flow, state, { response, isServed, sentAtMs });
+      if (wasStalled && isServed) this.#admission.keyReleased(state);
+      if (tokenVersion !== this.guard.version && needsOtherToken(state.call, verdict)) continue;
       const next =
-        answer.type === 'failure'
-          ? this.#failed(journey, answer, leftMs)
-          : this.#answered(journey, answer, verdict as Verdict);
+        response.type === 'failure'
+          ? this.#failed(state, response, leftMs)
+          : this.#responded(state, response, verdict as Verdict);
       if (next === 'result') {
-        const result = answer as HttpAnswer;
-        return journey.mayApply ? { ...result, resent: true } : result;
+        const result = response as HttpAnswer;
+        return state.mayApply ? { ...result, resent: true } : result;
       }
       if (next.type === 'follow') continue;
       if (verdict?.type === 'refused' && verdict.refusal.code === 'no_leader') {
         // The calls that are queued behind this one may expire without an attempt of their own.
         if (flow !== undefined) flow.obstacle = verdict.refusal;
-        journey.call.onNoLeader?.(verdict.refusal);
+        state.call.onNoLeader?.(verdict.refusal);
       }
-      journey.refusedBy.add(node);
-      if (this.#failFast && this.#nodes.allFailed()) throw this.#giveUp(journey);
-      await this.#pause(journey, next.waitMs);
-      journey.target = this.#choose(journey);
+      state.refusedBy.add(node);
+      if (this.#failFast && this.#nodes.allFailed()) throw this.#giveUp(state);
+      await this.#backOff(state, next.waitMs);
+      state.target = this.#choose(state);
     }
   }
 
@@ -176,12 +175,12 @@ export class Caller {
       isOnlyNode: this.#nodes.count === 1,
       isFirst: true,
     });
-    const isTaken = !this.#closed && (await this.#exchanger.connections.take(node, patienceOf(times.timeoutMs)));
+    const isTaken = !this.#closed && (await this.#exchanger.connections.take(node, waitLimitsOf(times.timeoutMs)));
     if (!isTaken) return { mayApply: false };
     const nodeMs = Math.min(times.silenceMs, deadlineAtMs - performance.now());
     const headers = { 'Content-Type': 'application/json', ...waitHeaders(nodeMs) };
     const { connectTimeoutMs } = clientLimits;
-    const answer = await this.pin.send({
+    const response = await this.pin.send({
       method: 'POST',
       node,
       path,
@@ -191,97 +190,97 @@ export class Caller {
       connectTimeoutMs,
       onLine,
     });
-    if (answer.type === 'failure') {
-      if (!answer.onOldConnection) {
-        this.#nodes.failed(node, answer.reason, answer.tlsFailed);
+    if (response.type === 'failure') {
+      if (!response.onReusedConnection) {
+        this.#nodes.failed(node, response.reason, response.tlsFailed);
         this.routing.leaders.dropNode(node);
       }
-      return { mayApply: !answer.neverSent && answer.noEffect !== true };
+      return { mayApply: !response.neverSent && response.noEffect !== true };
     }
-    if (answer.headers['flotilla-node'] !== undefined) this.#nodes.answered(node);
-    const verdict = judge(answer, node);
-    return { mayApply: verdict.type === 'result' || verdict.refusal.outcome === 'unknown', status: answer.status };
+    if (response.headers['flotilla-node'] !== undefined) this.#nodes.answered(node);
+    const verdict = judge(response, node);
+    return { mayApply: verdict.type === 'result' || verdict.refusal.outcome === 'unknown', status: response.status };
   }
 
-  /** Calls under way fail with `closed`. */
+  /** Calls in flight fail with `closed`. */
   close(): void {
     this.#closed = true;
-    this.#turns.close();
+    this.#admission.close();
     this.#exchanger.close();
     for (const wake of this.#sleepers) wake();
   }
 
-  #begin(call: Call): Journey {
-    const journey: Journey = {
+  #begin(call: Call): CallState {
+    const state: CallState = {
       call,
       deadlineAtMs: call.deadlineAtMs ?? performance.now() + call.timeoutMs + (call.waitMs ?? 0),
       target: { node: '', forward: false },
       redirects: 0,
       attempts: 0,
-      metOldConnection: false,
+      retriedReusedConnection: false,
       mayApply: call.sentBefore === true,
       sending: false,
       refusedBy: new Set(),
       last: call.earlier,
       isStalled: call.earlier?.stalled === true,
     };
-    if (call.avoid !== undefined) journey.refusedBy.add(call.avoid);
-    journey.target = this.#choose(journey);
-    return journey;
+    if (call.avoid !== undefined) state.refusedBy.add(call.avoid);
+    state.target = this.#choose(state);
+    return state;
   }
 
-  #choose({ call, refusedBy }: Journey): Target {
+  #choose({ call, refusedBy }: CallState): Target {
     const { routing } = this;
     return call.key === undefined
       ? routing.anyNode(refusedBy)
       : routing.choose(routing.leaders.partitionOf(call.key), refusedBy);
   }
 
-  async #waitForKey(journey: Journey): Promise<void> {
-    journey.isStalled = false;
+  async #waitForKey(state: CallState): Promise<void> {
+    state.isStalled = false;
     // A wait that ends without a turn has used up the call's time, which the timer may see a little early.
-    if (!(await this.#turns.waitForKey(journey))) journey.deadlineAtMs = -Infinity;
-    journey.refusedBy.clear();
-    journey.target = this.#choose(journey);
+    if (!(await this.#admission.waitForKey(state))) state.deadlineAtMs = -Infinity;
+    state.refusedBy.clear();
+    state.target = this.#choose(state);
   }
 
-  #maybeTakeTurn(journey: Journey): Flow | undefined {
-    const flow = this.#turns.flowOf(journey);
-    if (journey.last !== undefined && this.#turns.isTooLate(flow, journey)) throw this.#giveUp(journey);
-    return this.#turns.maybeTake(flow, journey) ? flow : undefined;
+  #maybeTakeTurn(state: CallState): Flow | undefined {
+    const flow = this.#admission.flowOf(state);
+    if (state.last !== undefined && this.#admission.isTooLate(flow, state)) throw this.#giveUp(state);
+    return this.#admission.maybeTake(flow, state) ? flow : undefined;
   }
 
-  /** Throws if the call cannot be sent in time. No node was asked, so that says nothing about the node. */
-  async #takeTurn(journey: Journey): Promise<Flow> {
-    const { signal } = journey.call;
+  /** Throws if the call cannot be sent in time. Nothing was sent, so the node is not marked as failed. */
+  async #takeTurn(state: CallState): Promise<Flow> {
+    const { signal } = state.call;
     for (;;) {
-      const flow = this.#turns.flowOf(journey);
-      const isTaken = await this.#turns.take(flow, journey);
-      const isWanted = isTaken && !this.#closed && signal?.aborted !== true && !this.#turns.isTooLate(flow, journey);
-      const better = isWanted ? this.#betterTarget(journey) : undefined;
+      const flow = this.#admission.flowOf(state);
+      const isTaken = await this.#admission.take(flow, state);
+      const isWanted = isTaken && !this.#closed && signal?.aborted !== true && !this.#admission.isTooLate(flow, state);
+      const better = isWanted ? this.#betterTarget(state) : undefined;
       if (isWanted && better === undefined) return flow;
-      const refusal = journey.last === undefined && !isWanted ? this.#turns.refusal(flow, journey) : undefined;
-      if (isTaken) this.#turns.giveBack(flow, journey);
-      if (signal?.aborted === true) throw this.#error(journey, abortedRefusal(signal));
-      if (better === undefined) throw refusal && !this.#closed ? this.#error(journey, refusal) : this.#giveUp(journey);
-      journey.target = better;
+      const refusal = state.last === undefined && !isWanted ? this.#admission.refusal(flow, state) : undefined;
+      if (isTaken) this.#admission.giveBack(flow, state);
+      if (signal?.aborted === true) throw this.#error(state, abortedRefusal(signal));
+      if (better === undefined) throw refusal && !this.#closed ? this.#error(state, refusal) : this.#giveUp(state);
+      state.target = better;
     }
   }
 
   /** The calls ahead of this one may have found that the node does not respond, or which node leads. */
-  #betterTarget(journey: Journey): Target | undefined {
-    const { target, call, redirects, refusedBy } = journey;
-    if (this.#nodes.isCooling(target.node) && this.#nodes.hasRested(refusedBy)) return this.#choose(journey);
+  #betterTarget(state: CallState): Target | undefined {
+    const { target, call, redirects, refusedBy } = state;
+    if (this.#nodes.isCooling(target.node) && this.#nodes.hasRested(refusedBy)) return this.#choose(state);
     if (call.key === undefined || redirects > 0) return undefined;
-    const now = this.#choose(journey);
+    const now = this.#choose(state);
     return now.node === target.node && now.leaderless === target.leaderless ? undefined : now;
   }
 
-  #send({ call, target, attempts }: Journey, leftMs: number): Promise<HttpAnswer | HttpFailure> {
+  #send({ call, target, attempts }: CallState, leftMs: number): Promise<HttpAnswer | HttpFailure> {
     const { connectTimeoutMs, trustedIdleMs } = clientLimits;
     const isOnlyNode = this.#nodes.count === 1;
     const isOnlyAttempt = hasOneAttempt(call, isOnlyNode);
-    // It could not recover from a dead connection, so it avoids those that have been idle.
+    // A single attempt cannot recover from a dead connection, so it avoids those that have been idle.
     if (isOnlyAttempt) this.#exchanger.pooled.discardIdle(performance.now() - trustedIdleMs, target.node);
     const { timeoutMs, silenceMs } = isOnlyAttempt
       ? { timeoutMs: leftMs, silenceMs: leftMs }
@@ -305,91 +304,90 @@ export class Caller {
     });
   }
 
-  /** `leftMs`: of the call's time, as the attempt began. */
-  #failed(journey: Journey, failure: HttpFailure, leftMs: number): Next {
-    const { node } = journey.target;
-    const { reason, neverSent, timedOut, onOldConnection, cause } = failure;
-    // Who had less time than others get has not failed.
-    const cutShort = timedOut && leftMs < attemptMsOf(journey.call);
-    if (changesState(journey.call) && !neverSent && failure.noEffect !== true) journey.mayApply = true;
-    if (journey.call.once === true && journey.mayApply) {
+  /** `leftMs` is the time that the call had left when the attempt began. */
+  #failed(state: CallState, failure: HttpFailure, leftMs: number): Next {
+    const { node } = state.target;
+    const { reason, neverSent, timedOut, onReusedConnection, cause } = failure;
+    // A timeout does not count against a node that had less than the usual time for an attempt.
+    const cutShort = timedOut && leftMs < attemptMsOf(state.call);
+    if (changesState(state.call) && !neverSent && failure.noEffect !== true) state.mayApply = true;
+    if (state.call.once === true && state.mayApply) {
       if (!cutShort) this.#nodes.failed(node, reason);
       const detail = `No response from ${node}: ${reason}.`;
       const code = timedOut ? 'deadline_exceeded' : 'unreachable';
-      throw this.#error(journey, { code, detail, outcome: 'unknown', retryable: false, cause });
+      throw this.#error(state, { code, detail, outcome: 'unknown', retryable: false, cause });
     }
-    if (onOldConnection && !journey.metOldConnection) {
-      journey.metOldConnection = true;
+    if (onReusedConnection && !state.retriedReusedConnection) {
+      state.retriedReusedConnection = true;
       return { type: 'follow' };
     }
-    // What had come of earlier attempts tells more; and a first one with so little time had waited for its turn. Only who was knocked at in vain for
-    // as long as ever has failed.
-    const notLetIn = neverSent && leftMs >= clientLimits.connectTimeoutMs;
-    if (cutShort && (journey.last !== undefined || !notLetIn)) return { type: 'look', waitMs: 0 };
+    // After a shortened attempt, an earlier failure is more informative. Without one, the call lost its time in a
+    // queue, so the node has failed only if it did not accept a connection within the full connect timeout.
+    const couldNotConnect = neverSent && leftMs >= clientLimits.connectTimeoutMs;
+    if (cutShort && (state.last !== undefined || !couldNotConnect)) return { type: 'reroute', waitMs: 0 };
     this.#nodes.failed(node, reason, failure.tlsFailed);
     this.routing.leaders.dropNode(node);
-    if (this.#nodes.blockedByTls()) throw this.#error(journey, tlsRefusal(this.#nodes.describe(), cause));
+    if (this.#nodes.blockedByTls()) throw this.#error(state, tlsRefusal(this.#nodes.describe(), cause));
     const code = timedOut && !neverSent ? 'deadline_exceeded' : 'unreachable';
     const refusal: Refusal = { code, detail: '', outcome: 'not_applied', retryable: true, cause };
-    journey.last = moreInformative(journey.last, refusal);
-    return { type: 'look', waitMs: 0 };
+    state.last = moreInformative(state.last, refusal);
+    return { type: 'reroute', waitMs: 0 };
   }
 
-  #answered(journey: Journey, answer: HttpAnswer, verdict: Verdict): Next | 'result' {
-    const { node } = journey.target;
-    const { key } = journey.call;
-    const { headers } = answer;
+  #responded(state: CallState, response: HttpAnswer, verdict: Verdict): Next | 'result' {
+    const { node } = state.target;
+    const { key } = state.call;
+    const { headers } = response;
     if (headers['flotilla-node'] !== undefined) this.#nodes.answered(node);
-    // A proxy may refuse an upload after it has passed a part of it on.
-    else if (journey.call.upload !== undefined) journey.mayApply = true;
-    if (verdict.type === 'redirect') return this.#redirected(journey, verdict, headers);
+    // A proxy may refuse an upload after it has forwarded a part of it.
+    else if (state.call.upload !== undefined) state.mayApply = true;
+    if (verdict.type === 'redirect') return this.#redirected(state, verdict, headers);
     if (isFinal(verdict) && key !== undefined) this.routing.learn(node, key, headers);
     if (verdict.type === 'result') return 'result';
     const { refusal, again } = verdict;
-    const isOldNode = journey.call.newRoute === true && refusal.code === 'route_not_found';
-    if (isOldNode && this.#nodes.hasRested(new Set([...journey.refusedBy, node]))) return { type: 'look', waitMs: 0 };
-    // What may pass after minutes, or never, is not waited for here.
-    if (!again || refusal.code === 'change_refused' || refusal.code === 'lock_held')
-      throw this.#error(journey, refusal);
-    if (changesState(journey.call) && refusal.outcome === 'unknown') journey.mayApply = true;
-    if (journey.call.once === true && journey.mayApply) throw this.#error(journey, refusal);
-    journey.last = moreInformative(journey.last, refusal);
-    journey.isStalled = refusal.stalled === true;
-    if (journey.isStalled) return { type: 'follow' };
+    const isOldNode = state.call.newRoute === true && refusal.code === 'route_not_found';
+    if (isOldNode && this.#nodes.hasRested(new Set([...state.refusedBy, node]))) return { type: 'reroute', waitMs: 0 };
+    // `change_refused` and `lock_held` can last for minutes or for ever, so they are not retried here.
+    if (!again || refusal.code === 'change_refused' || refusal.code === 'lock_held') throw this.#error(state, refusal);
+    if (changesState(state.call) && refusal.outcome === 'unknown') state.mayApply = true;
+    if (state.call.once === true && state.mayApply) throw this.#error(state, refusal);
+    state.last = moreInformative(state.last, refusal);
+    state.isStalled = refusal.stalled === true;
+    if (state.isStalled) return { type: 'follow' };
     const retryAfterMs = refusal.retryAfterMs ?? 0;
-    if (refusal.code === 'shutting_down') this.#nodes.restFor(node, retryAfterMs);
+    if (refusal.code === 'shutting_down') this.#nodes.coolDownFor(node, retryAfterMs);
     const elsewhere = !refusedByLeader.has(refusal.code);
     const partition = numberHeader(headers, 'flotilla-partition');
     if (elsewhere && partition !== undefined) this.routing.leaders.drop(partition, node);
-    const othersLeft = this.#nodes.hasRested(new Set([...journey.refusedBy, node]));
-    return { type: 'look', waitMs: elsewhere && othersLeft ? 0 : retryAfterMs };
+    const othersLeft = this.#nodes.hasRested(new Set([...state.refusedBy, node]));
+    return { type: 'reroute', waitMs: elsewhere && othersLeft ? 0 : retryAfterMs };
   }
 
   #redirected(
-    journey: Journey,
+    state: CallState,
     { node: location, refusal }: { readonly node: string; readonly refusal: Refusal },
     headers: HttpAnswer['headers'],
   ): Next {
-    const { node: asked } = journey.target;
-    journey.redirects += 1;
-    if (journey.redirects > clientLimits.redirectsMax) {
-      journey.redirects = 0;
+    const { node: asked } = state.target;
+    state.redirects += 1;
+    if (state.redirects > clientLimits.redirectsMax) {
+      state.redirects = 0;
       const detail = "Too many redirects: the nodes disagree about this key's leader. Retry shortly.";
-      journey.last = moreInformative(journey.last, { ...refusal, detail });
-      return { type: 'look', waitMs: refusal.retryAfterMs ?? 0 };
+      state.last = moreInformative(state.last, { ...refusal, detail });
+      return { type: 'reroute', waitMs: refusal.retryAfterMs ?? 0 };
     }
-    journey.target = this.routing.redirected(asked, location, headers);
+    state.target = this.routing.redirected(asked, location, headers);
     return { type: 'follow' };
   }
 
-  /** Waits as asked, or as long as its attempts call for when nobody fresh is left; throws when the deadline comes first. */
-  async #pause(journey: Journey, askedMs: number): Promise<void> {
-    journey.attempts += 1;
-    const fresh = this.#nodes.hasRested(journey.refusedBy);
-    const waitMs = Math.max(askedMs, fresh ? 0 : backOffMs(journey.attempts));
-    if (!fresh || askedMs > 0) journey.refusedBy.clear();
+  /** Waits `retryAfterMs`, and backs off if no untried node is left. Throws if the wait would pass the deadline. */
+  async #backOff(state: CallState, retryAfterMs: number): Promise<void> {
+    state.attempts += 1;
+    const hasUntried = this.#nodes.hasRested(state.refusedBy);
+    const waitMs = Math.max(retryAfterMs, hasUntried ? 0 : backOffMs(state.attempts));
+    if (!hasUntried || retryAfterMs > 0) state.refusedBy.clear();
     if (waitMs === 0) return;
-    if (performance.now() + waitMs >= journey.deadlineAtMs) throw this.#giveUp(journey);
+    if (performance.now() + waitMs >= state.deadlineAtMs) throw this.#giveUp(state);
     await this.#sleep(waitMs);
   }
 
@@ -405,23 +403,23 @@ export class Caller {
     });
   }
 
-  #giveUp(journey: Journey): FlotillaError {
-    if (this.#closed) return this.#error(journey, closedRefusal);
-    const { last, call } = journey;
-    return this.#error(journey, gaveUp(last, { tried: this.#nodes.describe(), timeoutMs: call.timeoutMs }));
+  #giveUp(state: CallState): FlotillaError {
+    if (this.#closed) return this.#error(state, closedRefusal);
+    const { last, call } = state;
+    return this.#error(state, gaveUp(last, { tried: this.#nodes.describe(), timeoutMs: call.timeoutMs }));
   }
 
-  #error(journey: Journey, refusal: Refusal): FlotillaError {
-    return labelledError(refusal, journey.call, journey.mayApply);
+  #error(state: CallState, refusal: Refusal): FlotillaError {
+    return labelledError(refusal, state.call, state.mayApply);
   }
 }
 
-function verdictOf({ call, target }: Journey, answer: HttpAnswer): Verdict {
-  const problem = answer.status === 200 ? call.problemIn?.(answer) : undefined;
-  return problem === undefined ? judge(answer, target.node) : refusedWith(problem);
+function verdictOf({ call, target }: CallState, response: HttpAnswer): Verdict {
+  const problem = response.status === 200 ? call.problemIn?.(response) : undefined;
+  return problem === undefined ? judge(response, target.node) : refusedWith(problem);
 }
 
-/** An upload cannot be sent again. */
+/** Whether the request was refused for its token and can be resent with a new one. An upload cannot be resent. */
 function needsOtherToken({ upload }: Call, verdict: Verdict | undefined): boolean {
   if (upload !== undefined || verdict?.type !== 'refused') return false;
   return verdict.refusal.code === 'unauthenticated' && verdict.refusal.outcome === 'not_applied';

@@ -1,9 +1,9 @@
-/** How keys, bytes and lifetimes are written in a request, so that they arrive as they were given. */
+/** Encodes keys, values and TTLs for a request, so that they reach the node unchanged. */
 import { isUtf8 } from 'node:buffer';
 import { invalidArgument } from '../flotilla-error.ts';
 import type { GetOptions, Key } from '../options.ts';
 
-/** Throws a FlotillaError for an empty key and for text that is not well formed, which would be stored as something else. */
+/** Throws a FlotillaError for an empty key, and for ill-formed text, which would be stored as a different key. */
 export function keyBytes(key: Key): Buffer {
   const bytes = bytesOf(key, 'key');
   if (bytes.length === 0) throw emptyKey();
@@ -17,7 +17,7 @@ export function emptyKey(): Error {
 /** A string's UTF-8, or a view of the bytes. `what` names it in the error. */
 export function bytesOf(text: string | Uint8Array, what: string): Buffer {
   if (typeof text !== 'string') {
-    // Callers without a compiler: a number, say, would end as something that nobody meant.
+    // JavaScript callers can pass any type. Converting a number, for example, would give unintended bytes.
     if (!((text as unknown) instanceof Uint8Array))
       throw invalidArgument(`The ${what} must be a string or a Uint8Array.`);
     return Buffer.from(text.buffer, text.byteOffset, text.byteLength);
@@ -30,8 +30,8 @@ let lastCopy: WeakRef<Buffer> | undefined;
 const sharedCopyBytesMin = 16 * 1024;
 
 /**
- * An argument as it is now: the application may reuse its buffer as soon as a call has returned its promise. Calls may
- * share the result, so it must be neither changed nor handed to the application.
+ * Copies an argument, because the application may reuse its buffer as soon as a call has returned its promise. Calls
+ * may share the copy, so it must be neither changed nor handed to the application.
  */
 export function ownBytes<Given extends string | Uint8Array>(given: Given): Given | Buffer {
   if (!(given instanceof Uint8Array)) return given;
@@ -55,17 +55,17 @@ function wellFormed(text: string, what: string): string {
   throw invalidArgument(`The ${what} contains an unpaired surrogate. Pass valid Unicode or a Uint8Array.`);
 }
 
-/** Under `/v1/kv/` where a path can carry the bytes unchanged, else under `/v1/kv64/`. */
+/** The key's URL path: under `/v1/kv/` if a path can carry the bytes unchanged, and otherwise under `/v1/kv64/`. */
 export function keyPath(bytes: Buffer): string {
   const text = isUtf8(bytes) ? bytes.toString() : undefined;
-  // Proxies take dots between slashes, and empty parts, for a way through directories.
+  // Proxies normalize empty, `.` and `..` path segments, which would change the key.
   if (text === undefined || text.split('/').some((part) => part === '' || part === '.' || part === '..')) {
     return `/v1/kv64/${bytes.toString('base64url')}`;
   }
   return `/v1/kv/${text.split('/').map(encodeURIComponent).join('/')}`;
 }
 
-/** What a read asks for besides its key: `?` and parameters, or nothing. */
+/** The query string of a read, including the `?`. Empty if there are no options. */
 export function readQuery({ consistency, maxStalenessMs, fallback }: GetOptions): string {
   const query = new URLSearchParams();
   if (consistency !== undefined) query.set('consistency', consistency);
@@ -74,12 +74,12 @@ export function readQuery({ consistency, maxStalenessMs, fallback }: GetOptions)
   return query.size === 0 ? '' : `?${query.toString()}`;
 }
 
-/** How bytes stand in JSON and in queries: as text, or as base64 under a name of their own where they are not UTF-8. */
+/** The JSON field or query parameter for `bytes`: `<name>` if they are UTF-8, and otherwise `<name>Base64`. */
 export function jsonBytes(name: string, bytes: Buffer): Record<string, string> {
   return isUtf8(bytes) ? { [name]: bytes.toString() } : { [`${name}Base64`]: bytes.toString('base64') };
 }
 
-/** How a lifetime is written: a number means seconds. */
+/** Formats a TTL for the API. A number means seconds. */
 export function ttlText(ttl: number | string): string {
   return typeof ttl === 'number' ? `${ttl}s` : ttl;
 }

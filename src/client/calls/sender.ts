@@ -34,7 +34,7 @@ export class Sender {
     const partitions = this.#caller.routing.leaders.spreadOf(prepared.keys);
     const send = (policy: CallPolicy): Promise<TxnResult> =>
       sendTransaction(this.#caller, prepared, { ...policy, partitions });
-    // One that only reads needs no idempotency record.
+    // A read-only transaction needs no idempotency record.
     return prepared.writes ? this.once(settings, send) : send(limitsOf(settings));
   }
 

@@ -28,7 +28,7 @@ interface Issued {
   readonly id: string;
   readonly renewAtMs: number;
   readonly endsAtMs: number;
-  /** A slot has a record in every partition that it writes to, so writes to a known partition use that one's pool. */
+  /** Free slots by partition. A slot has a record in every partition that it writes to, so it stays with one. */
   readonly pools: Map<number | undefined, Slot[]>;
   slots: number;
 }
@@ -72,7 +72,7 @@ export class Sessions {
     return { key: sessionKey(issued.id, slot.number, slot.sequence), release: () => void pool.push(slot) };
   }
 
-  /** The cluster does not accept the session, or a proxy does not pass shared requests on. Does without for a while. */
+  /** Stops using sessions for a while, because the cluster refused one or a proxy does not forward shared requests. */
   suspend(): void {
     this.#issued = undefined;
     this.#pausedUntilMs = performance.now() + clientLimits.sessionUnsupportedMs;
@@ -85,8 +85,8 @@ export class Sessions {
     const sentAtMs = performance.now();
     try {
       const limits = { timeoutMs: sessionTimeoutMs, defaultTimeout: true };
-      const answer = await this.#caller.call({ method: 'POST', path: '/v1/sessions', ...limits });
-      const { id, ttlMs } = jsonOf(answer, 'not_applied') as { readonly id?: unknown; readonly ttlMs?: unknown };
+      const response = await this.#caller.call({ method: 'POST', path: '/v1/sessions', ...limits });
+      const { id, ttlMs } = jsonOf(response, 'not_applied') as { readonly id?: unknown; readonly ttlMs?: unknown };
       if (typeof id !== 'string' || !/^[0-9a-f]{32}$/.test(id) || typeof ttlMs !== 'number') return this.suspend();
       this.#issued = { id, renewAtMs: sentAtMs + ttlMs / 2, endsAtMs: sentAtMs + ttlMs, pools: new Map(), slots: 0 };
     } catch (error) {

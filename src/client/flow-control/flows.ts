@@ -1,6 +1,6 @@
 /**
- * Flow control. Requests of one kind to one node form a flow, whose window limits their cost in flight. The excess waits
- * here, where it cannot take effect and the default timeout is extended, and not at the node, where it would time out.
+ * Flow control. Requests of one kind to one node form a flow, whose window limits their cost in flight. The excess
+ * waits here, where it has no effect and the default timeout is extended, rather than timing out at the node.
  *
  * As in TCP, a window starts small, grows while responses are quick and shrinks when they are slow. At its smallest,
  * large requests go one at a time. Kinds have separate flows, so that small calls do not wait behind large ones.
@@ -11,7 +11,7 @@ import type { Call } from '../calls/call.ts';
 import { Latency } from './latency.ts';
 import { clientLimits } from '../limits.ts';
 import type { Target } from '../routing/routing.ts';
-import { WaitQueue, type Patience } from './wait-queue.ts';
+import { WaitQueue, type WaitLimits } from './wait-queue.ts';
 
 /** The cost of a request is `fixedCost + costPerByte * (body + response)`, in bytes of a raw value. */
 interface Kind {
@@ -26,7 +26,7 @@ interface Kind {
 const rangeCost = 64 * 1024;
 /** A byte of operations in JSON costs a node several times as much as a byte of a raw value. */
 const jsonCost = 8;
-/** For each partition of a transaction beyond the first. */
+/** The cost of each partition of a transaction beyond the first. */
 const partitionCost = 16 * 1024;
 
 const kinds = {
@@ -108,8 +108,8 @@ export class Flow {
   }
 
   /** Waits until `maybeEnter` would succeed, and resolves to false if that takes too long. */
-  wait(call: Call, hasWaited: boolean, patience: Patience): Promise<boolean> {
-    return this.#queues[hasWaited ? 1 : 0].wait(call, patience);
+  wait(call: Call, hasWaited: boolean, waitLimits: WaitLimits): Promise<boolean> {
+    return this.#queues[hasWaited ? 1 : 0].wait(call, waitLimits);
   }
 
   leave(call: Call): void {

@@ -2,14 +2,14 @@
  * Limits the requests in flight to each node. Node's agent has such a queue too, but a request cannot leave that early,
  * and has its timeout and headers fixed before it waits.
  */
-import { WaitQueue, type Patience } from './wait-queue.ts';
+import { WaitQueue, type WaitLimits } from './wait-queue.ts';
 
 interface Pool {
   taken: number;
   readonly waiting: WaitQueue<true>;
 }
 
-export class FreeConnections {
+export class ConnectionLimiter {
   readonly perNode: number;
   readonly #pools = new Map<string, Pool>();
 
@@ -30,8 +30,8 @@ export class FreeConnections {
   }
 
   /** Resolves to false if none became free in time, or the store was closed. */
-  take(node: string, patience: Patience): Promise<boolean> {
-    return this.maybeTake(node) ? Promise.resolve(true) : this.#poolOf(node).waiting.wait(true, patience);
+  take(node: string, waitLimits: WaitLimits): Promise<boolean> {
+    return this.maybeTake(node) ? Promise.resolve(true) : this.#poolOf(node).waiting.wait(true, waitLimits);
   }
 
   giveBack(node: string): void {

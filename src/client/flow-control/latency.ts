@@ -1,9 +1,9 @@
-/** How long recent requests of one kind took, in order not to send one that would outlast its deadline. */
+/** Tracks the latency of one kind of request, to avoid sending a write that would outlast its deadline. */
 import { clientLimits } from '../limits.ts';
 
 /** A single slow response, such as the first after an election, says little about the next. */
 const samplesMin = 4;
-/** Room for a request that is slower than the average. */
+/** A factor that allows for requests slower than the average. */
 const margin = 3;
 
 export class Latency {

@@ -1,9 +1,9 @@
 /**
- * Holds the calls that need a key which a stalled transaction has locked. They wait here, and not at a node, so that they
- * occupy no connection. One call at a time tries again, and each that gets through wakes two more.
+ * Holds the calls that need a key which a stalled transaction has locked. They wait here, and not at a node, so that
+ * they occupy no connection. One call at a time tries again, and each that gets through wakes two more.
  */
 import { clientLimits } from '../limits.ts';
-import { WaitQueue, type Patience } from './wait-queue.ts';
+import { WaitQueue, type WaitLimits } from './wait-queue.ts';
 
 export class StalledKeys {
   /** By key, in the order in which they are polled. */
@@ -11,12 +11,12 @@ export class StalledKeys {
   #timer: NodeJS.Timeout | undefined;
 
   /** Resolves to true when the call should try again. */
-  wait(name: string, patience: Patience): Promise<boolean> {
+  wait(name: string, waitLimits: WaitLimits): Promise<boolean> {
     const queue = this.#queues.get(name) ?? new WaitQueue();
     this.#queues.set(name, queue);
     // The waiters' own timers keep the process alive.
     this.#timer ??= setInterval(() => this.#poll(), clientLimits.stallPollMs).unref();
-    return queue.wait(true, patience);
+    return queue.wait(true, waitLimits);
   }
 
   /** A call that had waited got through. Its transaction has probably released other keys too. */

@@ -1,9 +1,9 @@
 /**
- * Limits how many transactions across partitions a store has in flight on one key. They lock it one after another, so more
- * would only wait at the leader, until it refuses them and they come back. The others wait here, at no cost to the cluster.
+ * Limits how many transactions across partitions a store has in flight on one key. They lock it one after another, so
+ * more would only wait at the leader until it refuses them. The others wait here, at no cost to the cluster.
  *
  * A transaction waits at most once, for one of its keys, and holds nothing meanwhile. So there is no deadlock.
- * Transactions share a gate only if they involve the same partitions, so an unavailable partition delays only its own.
+ * Transactions share a gate only if they involve the same partitions, so an unavailable one delays no others.
  */
 import { randomUUID } from 'node:crypto';
 import { performance } from 'node:perf_hooks';
@@ -25,7 +25,7 @@ interface Gate {
   readonly name: string;
   inFlight: number;
   waiting: WaitQueue<true> | undefined;
-  /** Of the last transaction that succeeded. */
+  /** The end time and the duration of the last transaction that succeeded. */
   succeededAtMs: number;
   tookMs: number;
 }
@@ -53,7 +53,7 @@ export class TransactionGates {
     return this.#send(gates, settings, send);
   }
 
-  /** Undefined for keys of one partition. Until the partition map arrives, that is known only of equal hashes. */
+  /** Identifies the keys' set of partitions. Undefined for one partition, or without a map, for equal hashes. */
   #spanOf(keys: readonly Buffer[]): string | undefined {
     if (keys.length < 2) return undefined;
     const partitions = new Set(keys.map((key) => this.#partitionOf(key)));

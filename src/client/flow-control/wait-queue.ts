@@ -1,9 +1,9 @@
-/** Calls that wait for their turn, first come, first served. A call can leave at any time. */
+/** A first-in, first-out queue of waiting calls. A call can leave at any time. */
 import { performance } from 'node:perf_hooks';
 import { onAbort } from '../calls/abort.ts';
 
-export interface Patience {
-  /** Asked again when that time has passed, because a deadline may move. */
+export interface WaitLimits {
+  /** Called again when the returned time has passed, because a deadline may move. */
   readonly leftMs: () => number;
   readonly signal?: AbortSignal | undefined;
 }
@@ -23,7 +23,7 @@ export class WaitQueue<Item> {
   }
 
   /** Resolves to true when woken, and to false when its time is up, its signal aborts or the queue is cleared. */
-  wait(item: Item, { leftMs, signal }: Patience): Promise<boolean> {
+  wait(item: Item, { leftMs, signal }: WaitLimits): Promise<boolean> {
     return new Promise((resolve) => {
       const end = (isWoken: boolean): void => {
         clearTimeout(timer);
@@ -59,7 +59,7 @@ export class WaitQueue<Item> {
   }
 }
 
-export function patienceOf(ms: number): Patience {
+export function waitLimitsOf(ms: number): WaitLimits {
   const untilMs = performance.now() + ms;
   return { leftMs: () => untilMs - performance.now() };
 }

@@ -1,6 +1,6 @@
 /**
- * One request to one node and what came of it, over connections that are kept. On `node:http`: loading `undici` takes 220 ms
- * of one core, which every command would pay.
+ * Sends one request to one node over a pooled connection. It uses `node:http`, because loading `undici` takes 220 ms of
+ * CPU time, which every command would pay.
  */
 import {
   request as httpRequest,
@@ -13,7 +13,7 @@ import { performance } from 'node:perf_hooks';
 import type { TLSSocket } from 'node:tls';
 import { hostNames } from '../../base/host-names.ts';
 import { portOf, prefixOf } from '../routing/addresses.ts';
-import { FreeConnections } from '../flow-control/free-connections.ts';
+import { ConnectionLimiter } from '../flow-control/free-connections.ts';
 import { clientLimits } from '../limits.ts';
 import { PooledConnections } from './pooled-connections.ts';
 import { handshakeFailure, type Agents } from './tls.ts';
@@ -23,7 +23,7 @@ export interface HttpRequest {
   readonly method: string;
   /** A URL without a trailing slash. It may have a path prefix. */
   readonly node: string;
-  /** Path and query; sent as it is. */
+  /** The path and query, sent without normalization. */
   readonly path: string;
   readonly headers: Readonly<Record<string, string>>;
   readonly body: Uint8Array | undefined;
@@ -33,7 +33,7 @@ export interface HttpRequest {
   /** On a pooled connection, the response must begin within this time. The default is `timeoutMs`. */
   readonly silenceMs?: number | undefined;
   readonly connectTimeoutMs: number;
-  /** The sender has taken no connection from `FreeConnections`, so none is given back. */
+  /** The sender has taken no connection from `ConnectionLimiter`, so none is given back. */
   readonly unqueued?: true | undefined;
   /** Receives each line of a successful response as it arrives, instead of the response's body. */
   readonly onLine?: ((line: string) => void) | undefined;
@@ -49,26 +49,26 @@ export interface HttpAnswer {
 
 export interface HttpFailure {
   readonly type: 'failure';
-  /** For a person: `connection refused`. */
+  /** A human-readable reason, such as `connection refused`. */
   readonly reason: string;
-  /** Nothing of the request has left: it certainly has no effect. */
+  /** No part of the request was sent, so it certainly had no effect. */
   readonly neverSent: boolean;
   /** The cluster check stopped the request, or its upload had not started, so it had no effect. */
   readonly noEffect?: boolean;
   readonly timedOut: boolean;
   /** The TLS handshake failed in a way that a retry does not fix, such as an untrusted certificate. */
   readonly tlsFailed?: boolean;
-  /** On a connection from an earlier request, which the node may have closed just then: it says little about the node. */
-  readonly onOldConnection: boolean;
-  /** It timed out on such a connection, before any response. */
+  /** A reused connection broke. The node may have just closed it as idle, so this says little about the node. */
+  readonly onReusedConnection: boolean;
+  /** The request timed out on a reused connection, before any response. */
   readonly wasSilent?: boolean;
   readonly cause: Error;
 }
 
 /** Owns the connections: a pool for each node. */
 export class HttpExchanger {
-  /** Whoever sends has taken one: a request that had to wait in the agent would use up its time there. */
-  readonly connections: FreeConnections;
+  /** A sender takes a connection here first. A request that queued in the agent would use up its timeout there. */
+  readonly connections: ConnectionLimiter;
   /** For streams, which have connections of their own. */
   readonly streamAgent: Agent;
   readonly pooled: PooledConnections;
@@ -80,14 +80,14 @@ export class HttpExchanger {
     this.#agents = agents;
     this.streamAgent = agents.streams;
     this.pooled = new PooledConnections([agents.calls, agents.keys]);
-    this.connections = new FreeConnections(connectionsPerNode);
+    this.connections = new ConnectionLimiter(connectionsPerNode);
   }
 
   get isClosed(): boolean {
     return this.#closed;
   }
 
-  /** On a connection that was taken for it, and is given back behind it. Never rejects. */
+  /** Sends on a connection that the caller has taken from `connections`, and gives it back. Never rejects. */
   send(request: HttpRequest): Promise<HttpAnswer | HttpFailure> {
     return this.#exchange(request, request.unqueued !== true);
   }
@@ -112,7 +112,7 @@ export class HttpExchanger {
       const failed = (error: Error): HttpFailure => {
         const failure = attempt.failure(error);
         if (failure.wasSilent === true) this.pooled.discardIdle(sentAtMs);
-        if (failure.wasSilent === true || failure.onOldConnection) this.pooled.discardIdle(Infinity, request.node);
+        if (failure.wasSilent === true || failure.onReusedConnection) this.pooled.discardIdle(Infinity, request.node);
         return failure;
       };
       this.#open.add(outgoing);
@@ -129,8 +129,8 @@ export class HttpExchanger {
         incoming.on('error', (error) => resolve(failed(error)));
         incoming.on('end', () => {
           attempt.end();
-          const { statusCode = 0, headers: answered } = incoming;
-          resolve({ type: 'answer', status: statusCode, headers: answered, body: Buffer.concat(chunks) });
+          const { statusCode = 0, headers: responseHeaders } = incoming;
+          resolve({ type: 'answer', status: statusCode, headers: responseHeaders, body: Buffer.concat(chunks) });
         });
       });
       const upload = request.upload && new Upload(outgoing, request.upload, () => attempt.end());
@@ -139,7 +139,7 @@ export class HttpExchanger {
     });
   }
 
-  /** Breaks what is under way, and what waits for a connection. */
+  /** Fails the requests in flight and those that wait for a connection. */
   close(): void {
     this.#closed = true;
     this.connections.close();
@@ -155,11 +155,11 @@ function isExpectedStream({ headers: sent }: HttpRequest, { statusCode, headers 
 }
 
 function readLines(incoming: IncomingMessage, onLine: (line: string) => void): void {
-  let begun = '';
+  let partial = '';
   incoming.setEncoding('utf8').on('data', (chunk: string) => {
     const lines = chunk.split('\n');
-    lines[0] = begun + (lines[0] ?? '');
-    begun = lines.pop() ?? '';
+    lines[0] = partial + (lines[0] ?? '');
+    partial = lines.pop() ?? '';
     for (const line of lines) onLine(line);
   });
 }
@@ -167,7 +167,7 @@ function readLines(incoming: IncomingMessage, onLine: (line: string) => void): v
 /** A failure that the client found by itself, without a socket error. */
 export function failureOf(reason: string): HttpFailure {
   const cause = new Error(reason);
-  return { type: 'failure', reason, neverSent: false, timedOut: false, onOldConnection: false, cause };
+  return { type: 'failure', reason, neverSent: false, timedOut: false, onReusedConnection: false, cause };
 }
 
 /** Nothing is sent until the request is ended. The agent provides TLS, and must match the scheme of the node's URL. */
@@ -182,7 +182,7 @@ export function beginRequest(request: HttpRequest, agent: Agent): ClientRequest 
   });
 }
 
-/** How far a request has come, and its time limits. */
+/** Tracks the progress of a request and enforces its timeouts. */
 export class Attempt {
   readonly #outgoing: ClientRequest;
   readonly #timers: NodeJS.Timeout[] = [];
@@ -205,7 +205,7 @@ export class Attempt {
         this.#timedOut = reason;
         outgoing.destroy(new Error(reason));
       };
-      // What has come by now is read first: it may be this process that was busy.
+      // Responses that have arrived are read first: this process may be the one that was slow.
       const timer = setTimeout(() => setImmediate(stop), ms);
       this.#timers.push(timer);
       return timer;
@@ -213,7 +213,7 @@ export class Attempt {
     const hasResponse = (): boolean => this.#responded || this.#ended;
     outgoing.once('response', () => (this.#responded = true));
     outgoing.on('socket', (socket) => {
-      // Not before: a process that begins thousands of calls in one go sends none of them until it has begun the last.
+      // The timeout starts only now, because no call of a burst is sent until the application has made the last one.
       limit(timeoutMs, `no response within ${Math.round(timeoutMs)} ms`, () => this.#ended);
       if (outgoing.reusedSocket) {
         const { suspectSilenceMs } = clientLimits;
@@ -267,14 +267,14 @@ export class Attempt {
       tlsFailed: tlsReason !== undefined,
       neverSent: !this.#sent,
       timedOut,
-      onOldConnection: this.#outgoing.reusedSocket && !timedOut,
+      onReusedConnection: this.#outgoing.reusedSocket && !timedOut,
       wasSilent: this.#outgoing.reusedSocket && timedOut && !this.#responded,
       cause: error,
     };
   }
 }
 
-const words: Readonly<Record<string, string>> = {
+const reasons: Readonly<Record<string, string>> = {
   ECONNREFUSED: 'connection refused',
   ECONNRESET: 'connection lost',
   EPIPE: 'connection lost',
@@ -283,11 +283,11 @@ const words: Readonly<Record<string, string>> = {
   ETIMEDOUT: 'connection timed out',
 };
 
-/** For a person. */
+/** A human-readable reason for a socket error. */
 export function reasonOf(error: Error): string {
   // A name with several addresses fails with one error for each.
   const errors: readonly unknown[] = error instanceof AggregateError ? error.errors : [error];
   const { code, message } = (errors[0] ?? error) as NodeJS.ErrnoException;
   if (code?.startsWith('HPE_') === true) return 'invalid HTTP response';
-  return words[code ?? ''] ?? (message === '' ? (code ?? 'the connection failed') : message);
+  return reasons[code ?? ''] ?? (message === '' ? (code ?? 'the connection failed') : message);
 }

@@ -1,6 +1,6 @@
 /**
- * Tracks a store's pooled connections, and discards those that may be dead. A NAT or load balancer that restarts forgets
- * all of them at once, and each would otherwise cost a request its timeout.
+ * Tracks a store's pooled connections, and discards those that may be dead. A NAT or load balancer that restarts
+ * forgets all of them at once, and each would otherwise cost a request its timeout.
  */
 import type { Agent } from 'node:http';
 import type { Socket } from 'node:net';
@@ -53,7 +53,7 @@ export class PooledConnections {
     for (const socket of idle) {
       const tracked = this.#sockets.get(socket);
       if (tracked === undefined || tracked.usedAtMs > sinceMs || (node ?? tracked.node) !== tracked.node) continue;
-      // Safety: forgotten before its `close` event, so that the next request finds the session ended if this was its last.
+      // Safety: forgotten before its `close` event, so that the next request cannot rely on a session that has ended.
       this.#forget(socket);
       socket.destroy();
     }

@@ -1,4 +1,4 @@
-/** One request to one node whose answer comes bit by bit, for as long as it may take: lines, read no faster than they are taken. */
+/** Sends one request with a streamed response of unlimited duration, which is read at the consumer's pace. */
 import type { Agent, ClientRequest, IncomingHttpHeaders, IncomingMessage } from 'node:http';
 import {
   Attempt,
@@ -15,20 +15,19 @@ export interface LineStream {
   readonly status: 200;
   /** Names in lower case. */
   readonly headers: IncomingHttpHeaders;
-  /** Without their ends; what comes behind the last end is no line. Once it is left, the connection is closed. */
+  /** Complete lines, without newlines. An unterminated last line is dropped. Leaving the loop closes the socket. */
   readonly lines: AsyncGenerator<string, void, undefined>;
-  /** The body as it arrives, in place of `lines`. It breaks off after `silenceMs` without data. */
+  /** The body as it arrives, in place of `lines`. It ends after `silenceMs` without data. */
   readonly chunks: (silenceMs: number) => AsyncGenerator<Buffer, void, undefined>;
-  /** Why it broke off, for a person, where it was not the node that ended it. */
+  /** A human-readable reason why the stream broke. Undefined if the node ended it normally. */
   readonly broken: () => string | undefined;
   /** Closes the connection without reading `lines`. */
   readonly close: () => void;
 }
 
 /**
- * Never rejects. `request.timeoutMs` is for the answer's head; an answer other than 200 comes whole. Once `signal` is aborted the connection is closed.
- *
- * Each has a connection of its own: one that is kept would be taken from the calls for days.
+ * Opens a stream on its own connection, because it could hold a pooled one for days. Aborting `signal` closes it. Never
+ * rejects. `request.timeoutMs` applies to the response headers. A response other than 200 is read in full.
  */
 export function openLines(
   request: HttpRequest,
@@ -47,7 +46,7 @@ export function openLines(
     outgoing.on('error', (error) => resolve(attempt.failure(error)));
     outgoing.on('response', (incoming) => {
       const { statusCode: status = 0, headers } = incoming;
-      // A break is met by whoever reads; between two reads nobody listens for it.
+      // The reader gets the error from its next read. Between reads, the event would otherwise be unhandled.
       incoming.on('error', () => undefined);
       if (status === 200) {
         attempt.end();
@@ -62,7 +61,7 @@ export function openLines(
           close: stop,
         });
       }
-      gather(incoming).then(
+      readBody(incoming).then(
         (body) => resolve({ type: 'answer', status, headers, body }),
         (error: unknown) => resolve(attempt.failure(error as Error)),
       );
@@ -72,7 +71,7 @@ export function openLines(
   });
 }
 
-async function gather(incoming: IncomingMessage): Promise<Buffer> {
+async function readBody(incoming: IncomingMessage): Promise<Buffer> {
   const chunks: Buffer[] = [];
   let bytes = 0;
   for await (const chunk of incoming as AsyncIterable<Buffer>) {
@@ -97,21 +96,21 @@ class LineReader {
 
   async *lines(): AsyncGenerator<string, void, undefined> {
     const chunks = this.#incoming[Symbol.asyncIterator]() as AsyncIterator<Buffer, undefined>;
-    // Kept apart until the line is whole: joined at every chunk, a long one would be copied again and again.
-    let begun: Buffer[] = [];
-    let begunBytes = 0;
+    // The chunks of the current line. Joining them at every chunk would copy a long line repeatedly.
+    let partial: Buffer[] = [];
+    let partialBytes = 0;
     try {
-      while (begunBytes <= clientLimits.watchLineBytesMax) {
+      while (partialBytes <= clientLimits.watchLineBytesMax) {
         const chunk = await this.#next(chunks, clientLimits.watchSilenceMs);
         if (chunk === undefined) return;
         let from = 0;
         for (let end = chunk.indexOf(lineEnd); end !== -1; end = chunk.indexOf(lineEnd, from)) {
-          const line = Buffer.concat([...begun, chunk.subarray(from, end)]);
-          [begun, begunBytes, from] = [[], 0, end + 1];
+          const line = Buffer.concat([...partial, chunk.subarray(from, end)]);
+          [partial, partialBytes, from] = [[], 0, end + 1];
           yield line.toString();
         }
-        begun.push(chunk.subarray(from));
-        begunBytes += chunk.length - from;
+        partial.push(chunk.subarray(from));
+        partialBytes += chunk.length - from;
       }
       this.broken = 'response line too long';
     } finally {
@@ -128,7 +127,7 @@ class LineReader {
     }
   }
 
-  /** Undefined at the end. The time runs only while somebody waits: whoever takes long over an event does not make the node silent. */
+  /** Returns undefined at the end. The timer runs only during a read, so a slow consumer causes no timeout. */
   async #next(chunks: AsyncIterator<Buffer, undefined>, silenceMs: number): Promise<Buffer | undefined> {
     const silence = new Error(`no data received for ${silenceMs} ms`);
     const timer = setTimeout(() => this.#incoming.destroy(silence), silenceMs);

@@ -59,8 +59,8 @@ export function trustedCas(tls: unknown): string[] | undefined {
 }
 
 /**
- * The certificates of a PEM bundle or a DER file, each as PEM. Empty if there is none or one is malformed, which OpenSSL
- * would ignore silently.
+ * The certificates of a PEM bundle or a DER file, each as PEM. Empty if there is none or one is malformed, which
+ * OpenSSL would ignore silently.
  */
 export function certificatesIn(source: unknown): string[] {
   if (typeof source !== 'string' && !(source instanceof Uint8Array)) return [];

@@ -1,13 +1,13 @@
 /** Sends a request body of any size, once the node has agreed to take it (`Expect: 100-continue`). */
 import type { ClientRequest } from 'node:http';
 
-/** A node is silent while it deletes what an interrupted restore has left, which takes as long as importing it did. */
+/** A node sends nothing while it deletes the keys of an interrupted restore, which takes as long as their import. */
 const silenceMs = 30 * 60_000;
 
 export class Upload {
-  /** Until then the node has done nothing, and the source is untouched, so the request can go to another node. */
+  /** While false, the node has done nothing and the source is unread, so the request can go to another node. */
   started = false;
-  #answered = false;
+  #responded = false;
   readonly #outgoing: ClientRequest;
 
   /** `onStart` ends the request's ordinary timeout. An error of the source destroys the request. */
@@ -20,7 +20,7 @@ export class Upload {
       this.#send(source).catch((error: unknown) => outgoing.destroy(error instanceof Error ? error : undefined));
     });
     outgoing.once('response', (incoming) => {
-      this.#answered = true;
+      this.#responded = true;
       // After an early refusal, the rest of the body is not wanted.
       incoming.once('end', () => outgoing.writableEnded || outgoing.destroy());
     });
@@ -32,7 +32,7 @@ export class Upload {
     let resume: () => void = () => undefined;
     outgoing.on('drain', () => resume()).once('close', () => resume());
     for await (const chunk of source) {
-      if (this.#answered || outgoing.destroyed) return;
+      if (this.#responded || outgoing.destroyed) return;
       if (!outgoing.write(chunk)) await new Promise<void>((resolve) => (resume = resolve));
     }
     outgoing.end();

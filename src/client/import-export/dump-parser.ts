@@ -24,7 +24,7 @@ export class DumpParser {
   format: RecordFormat | undefined;
   /** A backup has Flotilla's records, and a checksum that the caller must verify. */
   isBackup = false;
-  /** What may be wrong with a dump that can be imported. Complete after `end`. */
+  /** Possible problems that do not prevent the import. Complete after `end`. */
   readonly warnings = new Set<string>();
   readonly #options: DumpOptions;
   /** Records since the last header, trailer or etcd response, including bad ones. Dumps may be concatenated. */
@@ -40,7 +40,7 @@ export class DumpParser {
     this.#options = options;
   }
 
-  /** Returns undefined for an object that is no record. After a bad object, parsing can go on. */
+  /** Returns undefined for an object that is not a record. Parsing can continue after a bad object. */
   parse({ text, place, parent }: JsonObjectText): ImportRecord | InputError | undefined {
     this.#records += 1;
     try {

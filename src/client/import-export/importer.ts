@@ -23,11 +23,11 @@ export interface CheckedDump {
   /** The first problems, in the order of the input. Nothing may be written unless this is empty. */
   readonly problems: readonly InputError[];
   readonly moreProblems: number;
-  /** Doubts that do not prevent the import. */
+  /** Possible problems that do not prevent the import. */
   readonly warnings: readonly string[];
 }
 
-/** What became of each record. The last three kinds were skipped. */
+/** The number of records with each outcome. The last three kinds were skipped. */
 export type ImportCounts = Record<'created' | 'replaced' | 'existing' | 'expired' | 'leased', number>;
 
 const problemsMax = 20;

@@ -9,7 +9,7 @@ import { JsonSplitter } from './json-splitter.ts';
 /** Each call starts again at the first byte. */
 export type Rereadable = () => ByteSource;
 
-/** Yields each record, or the reason why it is bad. Throws an `InputError` where reading cannot go on. */
+/** Yields each record, or the reason why it is bad. Throws an `InputError` if reading cannot continue. */
 export async function* readDump(read: Rereadable, parser: DumpParser): AsyncGenerator<ImportRecord | InputError> {
   const splitter = new JsonSplitter();
   let isBlank = true;
@@ -28,7 +28,7 @@ export async function* readDump(read: Rereadable, parser: DumpParser): AsyncGene
     if (error instanceof BackupError) throw new InputError(`The gzip data is ${error.problem}. Copy it again.`);
     throw isEncodingError(error) ? await encodingProblem(read) : error;
   }
-  // A failed command before the pipe leaves just this.
+  // Empty input is the usual result of a failed command earlier in the pipeline.
   if (isBlank) throw new InputError('The input is empty. Check the command that wrote it.');
   if (!hasJson) throw unknownFormat('the input has no JSON object or array');
   splitter.end();
@@ -51,13 +51,13 @@ async function encodingProblem(read: Rereadable): Promise<InputError> {
   return new InputError('The text is not valid UTF-8 or UTF-16. It is cut off, or in another encoding.', { line });
 }
 
-/** The first piece is short, so that the start of the text is seen even if its first line is invalid. */
+/** The first chunk is short, so that the start of the text is decoded even if its first line is invalid. */
 async function* splitAtNewlines(chunks: AsyncIterable<Buffer>): AsyncGenerator<Buffer> {
-  let pieceBytesMax = 4;
+  let chunkBytesMax = 4;
   for await (const chunk of chunks) {
     for (let start = 0, end = 0; start < chunk.length; start = end) {
-      end = Math.min(chunk.indexOf('\n', start) + 1 || chunk.length, start + pieceBytesMax);
-      pieceBytesMax = Infinity;
+      end = Math.min(chunk.indexOf('\n', start) + 1 || chunk.length, start + chunkBytesMax);
+      chunkBytesMax = Infinity;
       yield chunk.subarray(start, end);
     }
   }

@@ -11,7 +11,7 @@ export interface DecodedRecord {
   readonly ttlMs?: number | undefined;
   /** In ms since 1970. Never set together with `ttlMs`. */
   readonly expiresAt?: number | undefined;
-  /** What the source had on this key that Flotilla cannot store. */
+  /** An attribute of the source's key that Flotilla cannot store. */
   readonly dropped?: 'lease' | 'flags' | undefined;
 }
 

@@ -27,8 +27,8 @@ export interface JsonResult {
 const headers = { 'Content-Type': 'application/json' };
 
 /**
- * The server derives each operation's idempotency record from the batch's key and the operation's position. If a stalled
- * transaction holds one of its keys, the batch is sent again until the deadline, and the other writes are replayed.
+ * The server derives each operation's idempotency record from the batch's key and the operation's position. If a
+ * stalled transaction holds a key, the batch is resent until the deadline, and the other writes are replayed.
  */
 export async function runBatch(
   caller: Caller,
@@ -37,17 +37,17 @@ export async function runBatch(
 ): Promise<BatchResult[]> {
   const body = Buffer.from(JSON.stringify({ ops: operations.map(operationInJson) }));
   let results: readonly JsonResult[] = [];
-  const problemIn = (answer: HttpAnswer): Problem | undefined => {
-    if (answer.headers['flotilla-node'] === undefined) return undefined;
-    const latest = (parseJson(answer.body) as { readonly results?: readonly JsonResult[] } | undefined)?.results;
+  const problemIn = (response: HttpAnswer): Problem | undefined => {
+    if (response.headers['flotilla-node'] === undefined) return undefined;
+    const latest = (parseJson(response.body) as { readonly results?: readonly JsonResult[] } | undefined)?.results;
     results = latest?.map((result, i) => combined(results[i], result)) ?? results;
     return latest?.find(({ error }) => error?.stalled === true)?.error;
   };
   let resent: boolean;
   try {
-    const answer = await caller.call({ method: 'POST', path: '/v1/batch', headers, body, problemIn, ...writing });
-    if (results.length === 0) jsonOf(answer, 'unknown');
-    resent = answer.resent === true;
+    const response = await caller.call({ method: 'POST', path: '/v1/batch', headers, body, problemIn, ...writing });
+    if (results.length === 0) jsonOf(response, 'unknown');
+    resent = response.resent === true;
   } catch (error) {
     if (results.length === 0 || !(error instanceof FlotillaError)) throw error;
     // Safety: an earlier response has applied writes, so the batch must not fail as `not_applied`.
@@ -78,9 +78,9 @@ export async function runOperation(
   const route = isFromBatch(writing)
     ? { path: '/v1/batch', body: Buffer.from(JSON.stringify({ ops })), problemIn: undecidedProblem }
     : { path: '/v1/txn', body: Buffer.from(JSON.stringify({ then: ops })) };
-  const answer = await caller.call({ method: 'POST', key: keyBytes(operation.key), headers, ...route, ...writing });
-  const { results } = jsonOf(answer, 'unknown') as { readonly results: readonly [JsonResult] };
-  const result = resultOf(operation, results[0], writing, answer.resent === true);
+  const response = await caller.call({ method: 'POST', key: keyBytes(operation.key), headers, ...route, ...writing });
+  const { results } = jsonOf(response, 'unknown') as { readonly results: readonly [JsonResult] };
+  const result = resultOf(operation, results[0], writing, response.resent === true);
   if (result.type === 'failed') throw result.error;
   return result;
 }
@@ -89,12 +89,12 @@ export function isFromBatch({ idempotencyKey }: RetryPolicy): boolean {
   return idempotencyKey !== undefined && parseSessionKey(idempotencyKey)?.position !== undefined;
 }
 
-function undecidedProblem(answer: HttpAnswer): Problem | undefined {
-  const error = (jsonOf(answer, 'unknown') as { readonly results?: readonly JsonResult[] }).results?.[0]?.error;
+function undecidedProblem(response: HttpAnswer): Problem | undefined {
+  const error = (jsonOf(response, 'unknown') as { readonly results?: readonly JsonResult[] }).results?.[0]?.error;
   return error === undefined || isDecided(error.code) ? undefined : error;
 }
 
-/** `JSON.stringify` omits the undefined fields. They are listed because a spread costs more than everything else here. */
+/** `JSON.stringify` omits undefined fields. They are listed because a spread costs more than everything else here. */
 export function operationInJson(operation: KeyOperation): object {
   const { op } = operation;
   const key = textOrBytes(operation.key, 'key');

@@ -28,8 +28,13 @@ export async function deletePrefix(caller: Caller, prefix: Key, limits: CallLimi
   let progressAtMs = performance.now();
   for (;;) {
     try {
-      const answer = await caller.call({ method: 'DELETE', path: `/v1/kv?${query.toString()}`, ...limits, once: true });
-      const progress = jsonOf(answer, 'unknown') as Progress;
+      const response = await caller.call({
+        method: 'DELETE',
+        path: `/v1/kv?${query.toString()}`,
+        ...limits,
+        once: true,
+      });
+      const progress = jsonOf(response, 'unknown') as Progress;
       deleted += progress.deleted;
       if (progress.cursor === undefined) return { deleted };
       query.set('cursor', progress.cursor);

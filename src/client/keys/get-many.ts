@@ -6,7 +6,7 @@ import type { KeySpace } from './key-space.ts';
 import type { Entry, GetOptions, Key, Transaction, TxnResult } from '../options.ts';
 import { keyBytes } from '../calls/request-parts.ts';
 
-/** A read's timeout starts only when it is one of these, so a long list does not time out waiting for itself. */
+/** A read's timeout starts only when the read does, so the end of a long list does not time out in the queue. */
 const readsInFlightMax = 512;
 
 /** Checks every key before it reads any. Rejects with the first error, and then starts no more reads. */

@@ -45,7 +45,7 @@ export class KeySpace {
     return { ...options, prefix: this.#join(prefix, 'prefix'), start: from, ...to };
   }
 
-  /** What a watch follows. */
+  /** Translates the key or prefix of a watch. */
   target<Options extends { readonly key?: Key; readonly prefix?: Key }>(options: Options): Options {
     if (this === KeySpace.root) return options;
     const { key, prefix = '' } = options;

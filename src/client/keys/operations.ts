@@ -1,4 +1,4 @@
-/** Runs operations on keys for `Store`, which has checked their arguments. Decides which of them may share a request. */
+/** Runs key operations for `Store`, which has checked their arguments. Decides which may share a request. */
 import { Batcher } from '../batching/batcher.ts';
 import type { Caller, CallLimits, CallPolicy } from '../calls/caller.ts';
 import { clientLimits } from '../limits.ts';

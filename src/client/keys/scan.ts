@@ -24,7 +24,7 @@ interface JsonItem {
 interface JsonPage {
   readonly items: readonly JsonItem[];
   readonly prefixes?: readonly { readonly prefix?: string; readonly prefixBase64?: string }[];
-  /** Where the next page begins; absent at the end. */
+  /** The start of the next page. Absent on the last page. */
   readonly cursor?: string;
 }
 
@@ -44,10 +44,10 @@ export async function* scanPages(
   while (left > 0) {
     query.set('limit', String(Math.min(left, pageSize)));
     if (cursor !== undefined) query.set('cursor', cursor);
-    const answer = await caller
+    const response = await caller
       .call({ method: 'GET', path: `/v1/kv?${query.toString()}`, ...limits })
       .catch(explainOldNode);
-    const page = jsonOf(answer, 'not_applied') as JsonPage;
+    const page = jsonOf(response, 'not_applied') as JsonPage;
     const items = itemsOf(page, options);
     for (const item of items.slice(0, left)) {
       if (limits.signal?.aborted === true) throw new FlotillaError(abortedRefusal(limits.signal));
@@ -99,7 +99,7 @@ function checkedPageSize({ pageSize, limit = 1, keysOnly = false }: Options): nu
   return size;
 }
 
-/** A page lists its keys and its folders apart. This puts them into one order. */
+/** A page lists its keys and its folders separately. This merges them in key order. */
 function itemsOf({ items, prefixes = [] }: JsonPage, options: Options): Item[] {
   const { reverse = false } = options;
   const entries = items.map((item) => entryOf(item, options));

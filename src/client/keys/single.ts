@@ -20,9 +20,9 @@ export async function sendSingle(caller: Caller, operation: KeyOperation, policy
   const path = keyPath(key);
   if (operation.op === 'delete') {
     const headers = headersOf(conditions);
-    const answer = await unlessAbsent(caller, { method: 'DELETE', path, key, headers, ...policy });
-    if (answer === undefined) return { type: 'delete', deleted: false, revision: undefined };
-    const { revision } = jsonOf(answer, 'unknown') as { readonly revision: number };
+    const response = await unlessAbsent(caller, { method: 'DELETE', path, key, headers, ...policy });
+    if (response === undefined) return { type: 'delete', deleted: false, revision: undefined };
+    const { revision } = jsonOf(response, 'unknown') as { readonly revision: number };
     return { type: 'delete', deleted: true, revision };
   }
   const headers = headersOf({ ...conditions, 'Content-Type': operation.contentType });
@@ -30,10 +30,10 @@ export async function sendSingle(caller: Caller, operation: KeyOperation, policy
   let query = operation.keepTtl === true ? '?keep_ttl=true' : ttlQuery;
   if (operation.lease !== undefined) query += `${query === '' ? '?' : '&'}lease=${encodeURIComponent(operation.lease)}`;
   const body = bytesOf(operation.value, 'value');
-  const answer = await caller.call({ method: 'PUT', path: path + query, key, headers, body, ...policy });
-  const { revision, created, expiresAt } = jsonOf(answer, 'unknown') as PutResponse;
+  const response = await caller.call({ method: 'PUT', path: path + query, key, headers, body, ...policy });
+  const { revision, created, expiresAt } = jsonOf(response, 'unknown') as PutResponse;
   const expiry = expiresAt === undefined ? undefined : new Date(expiresAt);
-  return { type: 'put', revision, etag: answer.headers.etag ?? '', created, expiresAt: expiry };
+  return { type: 'put', revision, etag: response.headers.etag ?? '', created, expiresAt: expiry };
 }
 
 export async function readKey(
@@ -44,8 +44,8 @@ export async function readKey(
 ): Promise<Entry | undefined> {
   const call: Call = { method: 'GET', path: keyPath(key) + readQuery(options), ...policy };
   // A stale read needs no leader: any node serves it, or asks a node that has a replica.
-  const answer = await unlessAbsent(caller, options.consistency === 'stale' ? call : { ...call, key });
-  return answer === undefined ? undefined : entryOf(answer);
+  const response = await unlessAbsent(caller, options.consistency === 'stale' ? call : { ...call, key });
+  return response === undefined ? undefined : entryOf(response);
 }
 
 interface PutResponse {

@@ -1,6 +1,6 @@
 /**
- * One place in a lock's queue, from joining it to leaving it. Each contender has a lease to itself, so revoking that
- * lease removes the contender whatever became of its requests.
+ * One place in a lock's queue, from joining it to leaving it. Each contender has its own lease, so revoking that lease
+ * removes the contender whatever the outcome of its requests.
  */
 import { performance } from 'node:perf_hooks';
 import { abortedRefusal, onAbort } from '../calls/abort.ts';
@@ -149,7 +149,7 @@ export class Contender {
     return openRequests >= leaseLimits.openRequestsMax || joins.hasWaiting(this.name.path);
   }
 
-  /** Waits while other contenders of this store are ahead. Returns true if the line lost its order meanwhile. */
+  /** Waits while other contenders of this store are ahead. Returns true if the line's order was reset meanwhile. */
   async #rest({ ticket, untilMs, limits }: Wait): Promise<boolean> {
     const key = Buffer.concat([this.name.prefix, Buffer.from(this.lease.id)]);
     const read = this.#connection.operations.get(key, {}, limits).then(
@@ -174,9 +174,9 @@ export class Contender {
     waitingLines.openRequests += Number(waits);
     try {
       // Waiters must not use up the connections that the holder needs to finish.
-      const answer = await caller.call(waits ? { ...call, waitMs, unqueued: true } : call);
-      if (answer.resent === true) this.#hasStrayRequest = true;
-      const { token, key } = jsonOf(answer, 'unknown') as Grant;
+      const response = await caller.call(waits ? { ...call, waitMs, unqueued: true } : call);
+      if (response.resent === true) this.#hasStrayRequest = true;
+      const { token, key } = jsonOf(response, 'unknown') as Grant;
       return { token, key };
     } finally {
       waitingLines.openRequests -= Number(waits);

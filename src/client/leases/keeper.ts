@@ -45,7 +45,7 @@ export class LeaseKeeper {
     return this.#start({ ...change('POST', `${leasePath(id)}/keepalive`), ...limits });
   }
 
-  /** Returns false if the lease does not exist, which may be the work of an earlier attempt. */
+  /** Returns false if the lease does not exist, possibly because an earlier attempt revoked it. */
   async revoke(id: string, limits: CallLimits): Promise<boolean> {
     this.#revoking.add(id);
     try {
@@ -87,8 +87,8 @@ export class LeaseKeeper {
 
   async #start(call: Call): Promise<LeaseState> {
     let sentAtMs = -Infinity;
-    const answer = await this.#caller.call({ ...call, onAttempt: () => (sentAtMs = performance.now()) });
-    return new LeaseState(jsonOf(answer, 'unknown') as LeaseTerm, sentAtMs);
+    const response = await this.#caller.call({ ...call, onAttempt: () => (sentAtMs = performance.now()) });
+    return new LeaseState(jsonOf(response, 'unknown') as LeaseTerm, sentAtMs);
   }
 
   #wakeBy(atMs: number): void {
@@ -109,8 +109,8 @@ export class LeaseKeeper {
     for (const lease of this.#kept) if (lease.check(nowMs) !== undefined) this.#kept.delete(lease);
     const leases = [...this.#kept];
     if (leases.some(({ renewAtMs }) => renewAtMs <= nowMs)) {
-      // Leases that are nearly due go along, so that leases granted at different times come to share requests. Sorting
-      // keeps those with a short TTL out of requests that may take long.
+      // Leases that are nearly due are renewed too, so that leases granted at different times converge on shared
+      // requests. Sorting keeps those with a short TTL out of requests that may take long.
       const due = leases.filter((lease) => isNearlyDue(lease, nowMs)).sort((one, other) => one.ttlMs - other.ttlMs);
       for (const group of groupsOf(due)) {
         while (group.length > 0) void this.#renew(group.splice(0, leaseLimits.keepAliveIdsMax), nowMs);
@@ -130,8 +130,8 @@ export class LeaseKeeper {
     for (const lease of leases) lease.attemptedAtMs = nowMs;
     let sentAtMs = nowMs;
     try {
-      const answer = await this.#caller.call({
-        // Without `repeatable`, because nobody reads advice on repeating it.
+      const response = await this.#caller.call({
+        // `repeatable` is omitted, because its advice on retrying is meant for the application.
         method: 'POST',
         path: '/v1/leases/keepalive',
         headers: { 'Content-Type': 'application/json' },
@@ -145,7 +145,7 @@ export class LeaseKeeper {
           for (const lease of leases) lease.attemptedOn = node;
         },
       });
-      const { results } = jsonOf(answer, 'unknown') as { readonly results: readonly KeepAliveResult[] };
+      const { results } = jsonOf(response, 'unknown') as { readonly results: readonly KeepAliveResult[] };
       leases.forEach((lease, i) => this.#settle(lease, results[i], sentAtMs));
     } catch (error) {
       if (error instanceof FlotillaError) for (const lease of leases) lease.obstacle = error;

@@ -78,8 +78,8 @@ export class LeaseCalls {
   }
 
   /**
-   * Ends all leases of the token with the id `owner`, even if it is revoked, and deletes their keys. Only an administrator
-   * may name another token. Each request gets `timeoutMs`, but at least 30 s. `revoked` omits the work of a failed attempt.
+   * Ends all leases of the token with the id `owner`, even a revoked one, and deletes their keys. Only an administrator
+   * may name another token. Each request gets `timeoutMs`, but at least 30 s. `revoked` omits failed attempts.
    */
   async revokeAll(owner: string, options: CallOptions = {}): Promise<{ readonly revoked: number }> {
     optionCheckers.revokeAllLeases.check(options);

@@ -10,8 +10,8 @@ export class Lease implements AsyncDisposable {
   readonly id: string;
   readonly ttlMs: number;
   /**
-   * Aborts with `lease_lost` before the cluster can expire the lease, or when a renewal finds that it was revoked. Aborts
-   * with `closed` when the application ends the lease.
+   * Aborts with `lease_lost` before the cluster can expire the lease, or when a renewal finds that it was revoked.
+   * Aborts with `closed` when the application ends the lease.
    */
   readonly signal: AbortSignal;
   readonly #connection: Connection;

@@ -77,7 +77,7 @@ export async function takeLock(
   const lockName = lockNameOf(name, keys);
   const { starts } = connection.waitingLines;
   const partition = String(connection.caller.routing.leaders.partitionOf(lockName.prefix));
-  // A try with a timeout of its own keeps half of it for its requests.
+  // A `tryLock` with an explicit timeout keeps half of it for its requests.
   const triesByMs = limits.defaultTimeout === true ? Infinity : untilMs + limits.timeoutMs / 2;
   const freeSlot = await starts.take(partition, waitMs > 0 ? untilMs : triesByMs, limits.signal);
   const onStarted = (): void => freeSlot?.();
@@ -86,14 +86,14 @@ export async function takeLock(
       const contender = await Contender.create(connection, lockName, options.ttl, limits).catch((error: unknown) => {
         // If the partition is unavailable, the contenders must not each find that out in turn. Admitting all of them
         // would flood a cluster that was only slow, so their number grows with each failure.
-        if (!hasCode(error, 'aborted')) starts.admit(partition, leaseLimits.startsAtOnce);
+        if (!hasCode(error, 'aborted')) starts.admit(partition, leaseLimits.concurrentStartsMax);
         throw error;
       });
       try {
         const grant = await contender.acquire(options.value, { untilMs, onStarted }, limits);
         return grant && new Lock(connection, keys, contender, grant);
       } catch (error) {
-        // A spare lease may have been revoked to break the lock that used it before. That is no reason to fail this one.
+        // A spare lease may have been revoked to break the lock that last used it. That must not fail this lock.
         if (!contender.hasUnconfirmedLease || !hasCode(error, 'lease_lost')) throw error;
       }
     }

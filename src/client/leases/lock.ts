@@ -24,9 +24,9 @@ import type { FencedSetOptions } from './options.ts';
 /**
  * Created by `store.lock` or `election.campaign`. Keeps the process alive until it is released or lost.
  *
- * A process can be paused after it has checked `signal`, and continue when the lock has a new holder. Only fencing makes
- * that harmless: write with `set`, `txn` or `transaction`, and have other systems reject a `token` below the highest
- * they have seen.
+ * A process can be paused after it has checked `signal`, and continue when the lock has a new holder. Only fencing
+ * makes that harmless: write with `set`, `txn` or `transaction`, and have other systems reject a `token` below the
+ * highest they have seen.
  */
 export class Lock implements AsyncDisposable {
   readonly name: string;
@@ -108,7 +108,7 @@ export class Lock implements AsyncDisposable {
     if (prepared.onFailure.some(({ op }) => op !== 'get')) {
       throw invalidArgument('In a fenced transaction, else may only read, because it also runs without the lock.');
     }
-    // A retry with an idempotency key asks what became of an earlier write, which only the cluster knows.
+    // A retry with an idempotency key asks for the outcome of an earlier write, which only the cluster knows.
     if (options.idempotencyKey === undefined) this.signal.throwIfAborted();
     const { succeeded, results } = await this.#connection.operations.transaction(
       prepared,
@@ -121,7 +121,7 @@ export class Lock implements AsyncDisposable {
     throw this.#lost('Nothing was written.');
   }
 
-  /** Renewals show that the lease lives, but an operator may have deleted the key. Failures are left to the renewals. */
+  /** Renewals prove only the lease, and an operator may have deleted the key. Errors are left to the renewals. */
   async #checkKey(): Promise<void> {
     const { operations } = this.#connection;
     const entry = await operations.get(this.key, {}, this.#connection.limits({})).catch(() => null);

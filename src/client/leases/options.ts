@@ -3,7 +3,7 @@ import type { CallOptions, Key, SetOptions } from '../options.ts';
 import type { Lock } from './lock.ts';
 
 export interface LeaseOptions extends CallOptions {
-  /** How long the lease outlives its last renewal, from 1 s to 24 h: seconds, or a duration such as `5s`. Default 10. */
+  /** How long the lease outlives its last renewal, 1 s to 24 h: seconds, or a duration such as `5s`. Default 10. */
   readonly ttl?: number | string;
   /** Places the lease in this key's partition, where attaching keys is cheapest. */
   readonly near?: Key;
@@ -42,7 +42,7 @@ export interface WaitOptions {
 }
 
 export interface LockOptions extends ElectionOptions, WaitOptions {
-  /** Describes the holder to those who inspect the lock. Default: empty. */
+  /** Describes the holder in `locks.get` and `locks.list`. Default: empty. */
   readonly value?: string;
 }
 

@@ -1,4 +1,4 @@
-/** Limits how many contenders do something at once, by name. The others wait in order of arrival. */
+/** A semaphore per name, which limits how many contenders run a step at once. The others wait in order of arrival. */
 import { performance } from 'node:perf_hooks';
 import { onAbort } from '../calls/abort.ts';
 
@@ -22,8 +22,8 @@ export class Slots {
   }
 
   /**
-   * Returns the function that frees the slot, which may be called repeatedly. Returns undefined instead at `untilMs`, or
-   * when `signal` aborts.
+   * Returns the function that frees the slot, which may be called repeatedly. Returns undefined instead at `untilMs`,
+   * or when `signal` aborts.
    */
   async take(name: string, untilMs: number, signal: AbortSignal | undefined): Promise<(() => void) | undefined> {
     const pool = this.#pools.get(name) ?? { used: 0, waiting: new Set() };

@@ -1,9 +1,9 @@
 /**
- * The leases of released locks, kept for a moment. Taking a lock with a spare lease and releasing it costs two requests
- * and two commits, with no grant or revocation.
+ * The leases of released locks, kept briefly for reuse. Taking a lock with a spare lease and releasing it costs two
+ * requests and two commits, with no grant or revocation.
  *
  * Safety: a lease is spare only if it has no key and no request that could still create one. Otherwise its next user
- * would keep a contender alive that nobody releases.
+ * would keep alive a contender that is never released.
  */
 import { performance } from 'node:perf_hooks';
 import { leaseLimits } from './limits.ts';

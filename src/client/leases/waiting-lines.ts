@@ -22,9 +22,9 @@ export class WaitingLines {
   /** The requests in flight that wait for a lock. */
   openRequests = 0;
   /** By partition. A burst of contenders starts a few at a time, and reuses the leases of those that have finished. */
-  readonly starts = new Slots(leaseLimits.startsAtOnce);
+  readonly starts = new Slots(leaseLimits.concurrentStartsMax);
   /** By lock, for requests that only join the queue. The waiters of a stuck lock must not use up the connections. */
-  readonly joins = new Slots(leaseLimits.joinsAtOnce);
+  readonly joins = new Slots(leaseLimits.concurrentJoinsMax);
   readonly #lines = new Map<string, Line>();
 
   /** Call `leave` on the ticket when the wait ends. */

@@ -1,12 +1,12 @@
-/** Parses the addresses that a user gives (`localhost:7001`, `https://proxy/flotilla`) and those that a cluster advertises. */
+/** Parses configured addresses (`localhost:7001`, `https://proxy/flotilla`) and advertised ones. */
 import { redactTokens } from '../../base/tokens.ts';
 import { invalidArgument } from '../flotilla-error.ts';
 
 const portDefault = 7001;
 
 /**
- * Returns distinct URLs without a trailing slash, all with the same scheme: `https:` if `tls` is set or any address asks
- * for it. Throws a FlotillaError (`invalid_argument`) that names the bad address.
+ * Returns distinct URLs without a trailing slash, all with the same scheme: `https:` if `tls` is set or any address
+ * asks for it. Throws a FlotillaError (`invalid_argument`) that names the bad address.
  */
 export function parseServers(servers: string | readonly string[], { tls = false } = {}): string[] {
   const given: unknown[] = [servers].flat();
@@ -14,11 +14,11 @@ export function parseServers(servers: string | readonly string[], { tls = false 
     throw invalidArgument('The servers must be a string or an array of strings, as in connect("localhost:7001").');
   }
   const named = given.flatMap((text) => text.split(','));
-  const words = named.map((word) => word.trim()).filter((word) => word !== '');
-  if (words.length === 0)
+  const addresses = named.map((address) => address.trim()).filter((address) => address !== '');
+  if (addresses.length === 0)
     throw invalidArgument('No server address was given. Pass at least one, such as localhost:7001.');
-  const protocol = tls || words.some((word) => /^https:\/\//i.test(word)) ? 'https:' : 'http:';
-  return [...new Set(words.map((word) => parseServer(word, protocol)))];
+  const protocol = tls || addresses.some((address) => /^https:\/\//i.test(address)) ? 'https:' : 'http:';
+  return [...new Set(addresses.map((address) => parseServer(address, protocol)))];
 }
 
 export function usesTls(node: string): boolean {
@@ -51,21 +51,21 @@ export function isLoopback(node: string): boolean {
   return /^(localhost|127(\.\d+){3}|\[::1\])$/.test(new URL(node).hostname);
 }
 
-function parseServer(word: string, protocol: 'http:' | 'https:'): string {
-  const hasScheme = /^[a-z][a-z0-9+.-]*:\/\//i.test(word);
-  const url = parseUrl(hasScheme ? word : `${protocol}//${word}`);
-  if (url === undefined || url.hostname === '') throw bad(word, 'is not a valid address');
-  if (url.username !== '' || url.password !== '') throw bad(word, 'must not contain credentials');
-  if (url.protocol !== 'http:' && url.protocol !== 'https:') throw bad(word, 'must use HTTP or HTTPS');
-  if (url.search !== '' || url.hash !== '') throw bad(word, 'must not have a query or fragment');
-  if (/^\/v1(\/kv(\/|$)|$)/.test(prefixOf(url))) throw bad(word, 'must not include /v1, which the client adds');
+function parseServer(address: string, protocol: 'http:' | 'https:'): string {
+  const hasScheme = /^[a-z][a-z0-9+.-]*:\/\//i.test(address);
+  const url = parseUrl(hasScheme ? address : `${protocol}//${address}`);
+  if (url === undefined || url.hostname === '') throw bad(address, 'is not a valid address');
+  if (url.username !== '' || url.password !== '') throw bad(address, 'must not contain credentials');
+  if (url.protocol !== 'http:' && url.protocol !== 'https:') throw bad(address, 'must use HTTP or HTTPS');
+  if (url.search !== '' || url.hash !== '') throw bad(address, 'must not have a query or fragment');
+  if (/^\/v1(\/kv(\/|$)|$)/.test(prefixOf(url))) throw bad(address, 'must not include /v1, which the client adds');
   if (url.protocol !== protocol) {
     throw invalidArgument(
-      `The server ${quoted(word)} uses plain HTTP, but a CA or another address asks for TLS. Write it with https://.`,
+      `The server ${quoted(address)} uses plain HTTP, but a CA or another address asks for TLS. Write it with https://.`,
     );
   }
-  // A URL means its scheme's port, a bare host a node's.
-  if (!hasScheme && !/^[^/]*:\d+(\/|$)/.test(word)) url.port = String(portDefault);
+  // A URL defaults to its scheme's port, and a bare host to Flotilla's.
+  if (!hasScheme && !/^[^/]*:\d+(\/|$)/.test(address)) url.port = String(portDefault);
   return url.origin + prefixOf(url);
 }
 
@@ -73,13 +73,13 @@ function parseUrl(text: string): URL | undefined {
   return URL.canParse(text) ? new URL(text) : undefined;
 }
 
-function bad(word: string, problem: string): Error {
+function bad(address: string, problem: string): Error {
   return invalidArgument(
-    `The server ${quoted(word)} ${problem}. Use the form localhost:7001 or http://localhost:7001.`,
+    `The server ${quoted(address)} ${problem}. Use the form localhost:7001 or http://localhost:7001.`,
   );
 }
 
 /** Hides a token that was written into an address by mistake. */
-function quoted(word: string): string {
-  return JSON.stringify(redactTokens(word));
+function quoted(address: string): string {
+  return JSON.stringify(redactTokens(address));
 }

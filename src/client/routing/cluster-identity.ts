@@ -20,7 +20,7 @@ export async function identify(exchanger: HttpExchanger, node: string, timeoutMs
   const health = await exchanger.probe({ ...request, path: '/livez', silenceMs });
   if (health.type === 'failure') {
     // Such a failure discards the idle connections, so the retries end.
-    const leftMs = health.wasSilent === true ? timeoutMs - silenceMs : health.onOldConnection ? timeoutMs : 0;
+    const leftMs = health.wasSilent === true ? timeoutMs - silenceMs : health.onReusedConnection ? timeoutMs : 0;
     return leftMs > 0 ? identify(exchanger, node, leftMs) : health;
   }
   const refused = plaintextRefused(health);
@@ -38,7 +38,7 @@ export async function identify(exchanger: HttpExchanger, node: string, timeoutMs
   const { status, headers, body } = response;
   if (headers['flotilla-node'] === undefined) return { type: 'unidentified', status };
   if (status === 429 || status === 503) return response;
-  // A node that knows tokens also sends the header, as soon as it has a cluster.
+  // A node that supports tokens sends the cluster header once it has a cluster, so a 401 without it means none yet.
   const clusterId = status === 401 ? '' : clusterIdIn(body);
   return clusterId === undefined ? { type: 'unidentified', status } : { type: 'node', clusterId };
 }

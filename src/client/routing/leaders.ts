@@ -1,8 +1,8 @@
 /**
- * Who leads the partition of a key, as far as this client has heard. Only ever a hint: a wrong one costs a redirect.
+ * Caches the leader of each partition. Entries are only hints, and a wrong one costs a redirect.
  *
- * Ranges come from the partition map, which is fetched once a redirect has shown that it would spare others; leaders come
- * from it, from redirects and from every answer.
+ * Ranges come from the partition map, which is fetched once a redirect has shown that it would avoid further ones.
+ * Leaders come from the map, from redirects and from every response.
  */
 import { keyHash } from '../../base/key-hash.ts';
 import type { PartitionStatus } from '../options.ts';
@@ -21,7 +21,7 @@ interface Range {
 const spreadGuessMax = 16;
 
 export class Leaders {
-  /** Sorted; empty until the map is there. */
+  /** Sorted by `from`. Empty until the map is loaded. */
   #ranges: readonly Range[] = [];
   readonly #hints = new Map<number, LeaderHint>();
   #nodeUrls: ReadonlyMap<string, string> = new Map();
@@ -34,11 +34,11 @@ export class Leaders {
     return this.#ranges.length;
   }
 
-  /** Undefined until the map is there. */
+  /** Undefined until the map is loaded. */
   partitionOf(key: Uint8Array): number | undefined {
     if (this.#ranges.length === 0) return undefined;
     const hash = keyHash(key);
-    // The first range begins at 0, so that there always is one at or before the hash.
+    // The first range starts at 0, so some range always starts at or before the hash.
     let [low, high] = [0, this.#ranges.length - 1];
     while (low < high) {
       const middle = (low + high + 1) >>> 1;
@@ -57,8 +57,8 @@ export class Leaders {
     return this.#hints.get(partition)?.node;
   }
 
-  /** `nodeUrls`: by node id. */
-  takeMap(partitions: readonly PartitionStatus[], nodeUrls: ReadonlyMap<string, string>): void {
+  /** `nodeUrls` is keyed by node id. */
+  setMap(partitions: readonly PartitionStatus[], nodeUrls: ReadonlyMap<string, string>): void {
     this.#nodeUrls = nodeUrls;
     this.#ranges = partitions
       .map(({ id, range }) => ({ from: range[0], partition: id }))
@@ -71,7 +71,7 @@ export class Leaders {
     }
   }
 
-  /** A hint of an older term than the one known is old news. */
+  /** Ignores a hint whose term is older than the known one. */
   learn(partition: number, hint: LeaderHint): void {
     if (hint.term >= (this.#hints.get(partition)?.term ?? 0)) this.#hints.set(partition, hint);
   }
@@ -83,12 +83,12 @@ export class Leaders {
     return node !== undefined;
   }
 
-  /** `node` does not lead it, or not any more. */
+  /** Forgets the hint if it names `node`, which is not the leader. */
   drop(partition: number, node: string): void {
     if (this.#hints.get(partition)?.node === node) this.#hints.delete(partition);
   }
 
-  /** The node can't be reached: it leads nothing that we could use. */
+  /** Forgets every hint that names `node`, which is unreachable. */
   dropNode(node: string): void {
     for (const partition of this.#hints.keys()) this.drop(partition, node);
   }

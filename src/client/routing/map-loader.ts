@@ -1,4 +1,4 @@
-/** Fetches who is in the cluster and who leads what, beside the calls: nobody waits for it, and a failure costs redirects only. */
+/** Fetches the member list and the partition map in the background. A failure costs only redirects. */
 import type { ClusterPin } from './cluster-pin.ts';
 import type { HttpAnswer, HttpExchanger } from '../http/http-exchange.ts';
 import type { Leaders } from './leaders.ts';
@@ -6,7 +6,7 @@ import { clientLimits } from '../limits.ts';
 import type { Nodes } from './nodes.ts';
 import type { NodeStatus, PartitionStatus } from '../options.ts';
 import type { TokenGuard } from '../http/token-guard.ts';
-import { patienceOf } from '../flow-control/wait-queue.ts';
+import { waitLimitsOf } from '../flow-control/wait-queue.ts';
 
 interface Parts {
   readonly exchanger: HttpExchanger;
@@ -43,7 +43,7 @@ export class MapLoader {
     if (members === undefined || !Array.isArray(partitions)) return;
     const urls = this.#usableUrls(members);
     this.#parts.nodes.replaceLearned([...urls.values()]);
-    this.#parts.leaders.takeMap(partitions as readonly PartitionStatus[], urls);
+    this.#parts.leaders.setMap(partitions as readonly PartitionStatus[], urls);
   }
 
   /** By node id. A joining node is not trusted with the token until the cluster has admitted it. */
@@ -61,9 +61,9 @@ export class MapLoader {
     const { mapTimeoutMs: timeoutMs, connectTimeoutMs } = clientLimits;
     const request = { method: 'GET', node, path, headers: {}, body: undefined, timeoutMs, connectTimeoutMs };
     const { exchanger, pin } = this.#parts;
-    if (!(await exchanger.connections.take(node, patienceOf(timeoutMs)))) return undefined;
-    const answer = await pin.send(request);
-    return answer.type === 'answer' && answer.status === 200 ? parse(answer) : undefined;
+    if (!(await exchanger.connections.take(node, waitLimitsOf(timeoutMs)))) return undefined;
+    const response = await pin.send(request);
+    return response.type === 'answer' && response.status === 200 ? parse(response) : undefined;
   }
 }
 

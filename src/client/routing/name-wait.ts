@@ -6,7 +6,7 @@ import { failureOf, type HttpFailure } from '../http/http-exchange.ts';
 import { clientLimits } from '../limits.ts';
 import type { Nodes } from './nodes.ts';
 
-/** Resolves with undefined once `node` has an address. Otherwise the lookup goes on, for a later attempt. */
+/** Resolves with undefined once `node` has an address. After a failure, the lookup continues for a later attempt. */
 export async function waitForAddress(
   node: string,
   nodes: Nodes,
@@ -21,7 +21,7 @@ export async function waitForAddress(
     if (!hostNames.isPending(host) || nodes.hasResolved() || isCanceled() || performance.now() >= deadlineAtMs) {
       return { ...failureOf(hostNames.problem(host) ?? 'DNS lookup failed'), neverSent: true };
     }
-    // Slow names then cost their time together, not one after the other.
+    // Slow names are then looked up concurrently, so that their delays do not add up.
     nodes.resolveNames();
   }
 }

@@ -1,12 +1,12 @@
-/** The nodes that are known, named by the user or learned, and which of them failed lately. */
+/** Tracks the known nodes, configured or discovered, and their recent failures. */
 import { hostNames } from '../../base/host-names.ts';
 import { hostOf, usesTls, withTls } from './addresses.ts';
 import { clientLimits } from '../limits.ts';
 
 interface Health {
   readonly host: string;
-  failuresInARow: number;
-  /** Not asked before, unless no other is left; on the clock of `nowMs`. */
+  consecutiveFailures: number;
+  /** Until this time, on the clock of `nowMs`, the node is used only if no other is left. */
   coolUntilMs: number;
   reason: string;
   /** It has responded since its last failure, or the application named it and it has never failed. */
@@ -21,10 +21,10 @@ export class Nodes {
   /** The addresses given to `connect`. */
   readonly named: readonly string[];
   readonly #nowMs: () => number;
-  /** By URL, those named first. */
+  /** By URL, with the configured addresses first. */
   readonly #health = new Map<string, Health>();
   #turn = -1;
-  #anyAnswered = false;
+  #anyResponded = false;
 
   constructor(named: readonly string[], nowMs: () => number) {
     this.named = named;
@@ -34,7 +34,7 @@ export class Nodes {
 
   /**
    * The URL at which this client reaches an advertised address. The client keeps its own scheme: during a migration the
-   * members advertise either one and accept both, and a client that uses TLS must never be talked out of it.
+   * members advertise either one and accept both, and a client that uses TLS must never be downgraded.
    */
   urlOf(advertised: string): string | undefined {
     return withTls(advertised, this.named.some(usesTls));
@@ -43,10 +43,10 @@ export class Nodes {
   add(url: string): void {
     if (this.#health.has(url)) return;
     const works = this.named.includes(url);
-    this.#health.set(url, { host: hostOf(url), failuresInARow: 0, coolUntilMs: 0, reason: '', works });
+    this.#health.set(url, { host: hostOf(url), consecutiveFailures: 0, coolUntilMs: 0, reason: '', works });
   }
 
-  /** The members as the cluster has them now. Those that the user named stay: they may be other names of the same. */
+  /** Replaces the discovered addresses. The configured ones stay, because they may be aliases of members. */
   replaceLearned(urls: readonly string[]): void {
     const wanted = new Set([...this.named, ...urls]);
     for (const url of this.#health.keys()) if (!wanted.has(url)) this.#health.delete(url);
@@ -57,21 +57,21 @@ export class Nodes {
     return this.#health.size;
   }
 
-  /** Where to ask when nobody is known to lead: the same one until it fails, so that its connections are used. */
+  /** The node to use when the leader is unknown. It stays the same until it fails, so that connections are reused. */
   any(except: ReadonlySet<string>): string {
     return this.#preferred(except)[0] ?? this.#soonest();
   }
 
-  /** Another one each time, for what any node can coordinate. */
+  /** Chooses nodes round-robin, for requests that any node can coordinate. */
   next(except: ReadonlySet<string>): string {
     const preferred = this.#preferred(except);
     this.#turn += 1;
     return preferred[this.#turn % Math.max(1, preferred.length)] ?? this.#soonest();
   }
 
-  /** Whether one is left that has not failed lately and is none of `except`. */
+  /** Whether some node outside `except` is not cooling down. */
   hasRested(except: ReadonlySet<string>): boolean {
-    return this.#rested(except).length > 0;
+    return this.#available(except).length > 0;
   }
 
   /** Whether a call can go to this address without the risk of waiting for one that does not work. */
@@ -97,8 +97,8 @@ export class Nodes {
   /** Every node has failed at its last attempt. A slow or temporarily failing DNS lookup does not count. */
   allFailed(): boolean {
     return [...this.#health.values()].every(
-      ({ failuresInARow, unresolved, host }) =>
-        failuresInARow > 0 && (unresolved !== true || hostNames.isUnknown(host)),
+      ({ consecutiveFailures, unresolved, host }) =>
+        consecutiveFailures > 0 && (unresolved !== true || hostNames.isUnknown(host)),
     );
   }
 
@@ -118,15 +118,15 @@ export class Nodes {
    */
   blockedByTls(): boolean {
     const failed = [...this.#health.values()].map(({ tlsFailed }) => tlsFailed === true);
-    return this.allFailed() && (this.#anyAnswered ? !failed.includes(false) : failed.includes(true));
+    return this.allFailed() && (this.#anyResponded ? !failed.includes(false) : failed.includes(true));
   }
 
   answered(url: string): void {
-    this.#anyAnswered = true;
+    this.#anyResponded = true;
     const health = this.#health.get(url);
     if (health === undefined || health.works) return;
     health.works = true;
-    health.failuresInARow = 0;
+    health.consecutiveFailures = 0;
     health.coolUntilMs = 0;
     health.unresolved = false;
   }
@@ -134,9 +134,9 @@ export class Nodes {
   failed(url: string, reason: string, tlsFailed = false): void {
     this.add(url);
     const health = this.#health.get(url) as Health;
-    const coolMs = Math.min(clientLimits.coolDownMsMax, clientLimits.coolDownMsMin * 2 ** health.failuresInARow);
-    // Several requests on one broken connection are one failure.
-    if (!this.isCooling(url) || health.failuresInARow === 0) health.failuresInARow += 1;
+    const coolMs = Math.min(clientLimits.coolDownMsMax, clientLimits.coolDownMsMin * 2 ** health.consecutiveFailures);
+    // Failures during one cool-down count once, because concurrent requests fail together.
+    if (!this.isCooling(url) || health.consecutiveFailures === 0) health.consecutiveFailures += 1;
     health.coolUntilMs = Math.max(health.coolUntilMs, this.#nowMs() + coolMs);
     health.works = false;
     health.reason = reason;
@@ -144,21 +144,21 @@ export class Nodes {
     health.unresolved = !hostNames.hasAddress(health.host);
   }
 
-  /** It asked to be left alone for so long; it has not failed. */
-  restFor(url: string, ms: number): void {
+  /** Avoids a node for `ms` at its own request. This does not count as a failure. */
+  coolDownFor(url: string, ms: number): void {
     const health = this.#health.get(url);
     if (health !== undefined) health.coolUntilMs = Math.max(health.coolUntilMs, this.#nowMs() + ms);
   }
 
-  /** `127.0.0.1:7001: connection refused, …`, for an error. */
+  /** Lists the failed nodes for an error message, as in `127.0.0.1:7001: connection refused, …`. */
   describe(): string {
-    const failed = [...this.#health].filter(([, { failuresInARow }]) => failuresInARow > 0);
+    const failed = [...this.#health].filter(([, { consecutiveFailures }]) => consecutiveFailures > 0);
     return failed.map(([url, { reason }]) => `${url.replace(/^https?:\/\//, '')}: ${reason}`).join(', ');
   }
 
   #preferred(except: ReadonlySet<string>): string[] {
-    const rested = narrow(this.#rested(except), (url) => !this.#lacksAddress(url));
-    return narrow(rested, (url) => this.#health.get(url)?.works === true);
+    const available = narrow(this.#available(except), (url) => !this.#lacksAddress(url));
+    return narrow(available, (url) => this.#health.get(url)?.works === true);
   }
 
   /** Its name has been looked up, so far without a result. */
@@ -167,7 +167,7 @@ export class Nodes {
     return hostNames.problem(host) !== undefined && !hostNames.hasAddress(host);
   }
 
-  #rested(except: ReadonlySet<string>): string[] {
+  #available(except: ReadonlySet<string>): string[] {
     return [...this.#health.keys()].filter((url) => !this.isCooling(url) && !except.has(url));
   }
 

@@ -21,7 +21,7 @@ export interface Target {
   readonly node: string;
   /** The node is not the leader, and is asked to forward the request. */
   readonly forward: boolean;
-  /** The partition is known, but it has no leader that could be asked. */
+  /** The partition is known, but it has no known leader that this call may try. */
   readonly leaderless?: true;
 }
 
@@ -66,7 +66,7 @@ export class Routing {
     return { node, forward: node !== leader };
   }
 
-  /** Where to go after `asked` has redirected to `location`. */
+  /** Returns the next target after `asked` has redirected to `location`. */
   redirected(asked: string, location: string, headers: IncomingHttpHeaders): Target {
     const { nodes, guard } = this.#parts;
     const partition = numberHeader(headers, 'flotilla-partition');

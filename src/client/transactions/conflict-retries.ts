@@ -9,7 +9,7 @@ import { clientLimits } from '../limits.ts';
 
 export interface ConflictRetriesOptions {
   readonly call: 'update' | 'transaction';
-  /** As the application gave it. */
+  /** The application's `timeoutMs`, if it set one. */
   readonly timeoutMs: number | undefined;
   readonly limits: CallLimits;
   readonly turns: KeyTurns;
@@ -38,7 +38,7 @@ export class ConflictRetries {
   #deadlineAtMs: number;
   #conflicts = 0;
   #hadTurn = false;
-  /** What the error at the deadline names. Undefined until the call has met another writer. */
+  /** The conflict to report at the deadline. Undefined until the call has met another writer. */
   #obstacle: Omit<Conflict, 'read'> | undefined;
   #shortestAttemptMs = Infinity;
 
@@ -57,7 +57,7 @@ export class ConflictRetries {
     this.#deadlineAtMs = this.#attemptAtMs + this.#totalMs;
   }
 
-  /** Queues for those of the keys that have a queue. An attempt queues only once, so it never waits with a turn. */
+  /** Queues for the keys that are busy. An attempt queues only once, so it never waits while holding a turn. */
   willRead(names: readonly string[]): void {
     if (this.#ticket !== undefined) return;
     const busy = [...new Set(names)].filter((name) => this.#options.turns.isBusy(name));
@@ -90,8 +90,8 @@ export class ConflictRetries {
   }
 
   /**
-   * The limits of the attempt's write. `names` are the keys that it has read and now writes. Undefined if another call of
-   * this store has the turn on one of them: the attempt has then lost, without a request. Throws after the deadline.
+   * The limits of the attempt's write. `names` are the keys that it has read and now writes. Undefined if another call
+   * of this store has the turn on one of them: the attempt has then lost, without a request. Throws after the deadline.
    */
   maybeWrite(names: readonly string[], timeoutMsMax?: number): CallLimits | undefined {
     const { turns } = this.#options;
@@ -131,12 +131,12 @@ export class ConflictRetries {
     if (this.#ticket !== undefined) this.#options.turns.finish(this.#ticket, attempt);
   }
 
-  /** The error to throw for a failed write. After conflicts, they are why it had too little time. */
+  /** The error to throw for a failed write. A timeout after conflicts is attributed to the conflicts. */
   explained(error: FlotillaError): FlotillaError {
     return this.#conflicts > 0 && error.code === 'deadline_exceeded' ? this.#outOfTime(error) : error;
   }
 
-  /** For a write with an unknown outcome. Its own advice, to repeat it with its idempotency key, does not apply here. */
+  /** The error for a write with an unknown outcome. It omits the usual advice to retry with the idempotency key. */
   undecided(cause: FlotillaError): FlotillaError {
     const { code, status, requestId } = cause;
     const detail = `The ${this.#options.call} failed (${code}), but its write may have been applied, or may still be. It was not rerun.`;

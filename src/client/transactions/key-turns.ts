@@ -1,20 +1,20 @@
 /**
- * Lets the updates and transactions of one store take turns on a contended key. Of the attempts that read the same version
- * only one can succeed, so running them together wastes all the others.
+ * Lets the updates and transactions of one store take turns on a contended key. Of the attempts that read the same
+ * version only one can succeed, so running them together wastes all the others.
  *
- * Turns affect only progress: the cluster still checks every write. They cannot deadlock. A ticket joins all its queues at
- * once, so the queues agree on the order of tickets, and a turn that takes too long lets everything after it run.
+ * Turns affect only progress: the cluster still checks every write. They cannot deadlock. A ticket joins all its queues
+ * at once, so the queues agree on the order of tickets, and a turn that takes too long lets everything after it run.
  */
 import { performance } from 'node:perf_hooks';
 
 /** Keys are named by their stored bytes in Latin-1. */
 export interface TicketRequest {
   readonly names: readonly string[];
-  /** The call has lost an attempt already. Any other may turn out to only read the keys. */
+  /** The call has already lost an attempt. A call on its first attempt may turn out only to read the keys. */
   readonly isRetry: boolean;
   /** Whether the application's function is running, as opposed to waiting for the store. */
   readonly isInFunction: () => boolean;
-  /** The call may go on, with or without the turn. */
+  /** Called when the call may continue, with or without the turn. */
   readonly wake: () => void;
 }
 
@@ -63,7 +63,7 @@ export class KeyTurns {
     return this.#queues.has(name);
   }
 
-  /** False while the holder's function runs. A call that comes then may be its own, and must not wait for it. */
+  /** False while the holder's function runs, because a call made then may be nested in it and must not wait for it. */
   isBusy(name: string): boolean {
     const first = firstOf(this.#queues.get(name));
     return first !== undefined && !(first.state === 'holding' && first.isInFunction());
@@ -81,7 +81,7 @@ export class KeyTurns {
     if (ticket.state !== 'ended') this.#end([ticket]);
   }
 
-  /** Ends a turn. Calls that only read a key would keep its queue alive, so such a turn lets the untried calls run. */
+  /** Ends a turn. For a key that it only read, all first attempts may run, or readers would keep the queue alive. */
   finish(ticket: Ticket, { tookMs, written, succeeded }: FinishedAttempt): void {
     if (ticket.state !== 'holding') return this.leave(ticket);
     for (const queue of ticket.queues) {
@@ -96,8 +96,8 @@ export class KeyTurns {
   }
 
   /**
-   * The holder has lost to another client, and keeps the turn while it backs off. The store then competes as one caller,
-   * however many it has. Returns the number of consecutive losses.
+   * The holder has lost to another client, and keeps the turn while it backs off. The store then competes as one
+   * caller, however many it has. Returns the number of consecutive losses.
    */
   lose(ticket: Ticket): number {
     clearTimeout(ticket.timer);
@@ -138,7 +138,7 @@ export class KeyTurns {
   }
 }
 
-/** An untried call may be about to read a key that stays locked, so it gets only a few times what others took. */
+/** A first attempt may be about to read a key that stays locked, so its turn is only a few times the last attempt. */
 function turnMsOf({ isRetry, queues }: Ticket): number {
   if (isRetry) return turnMsMax;
   return Math.min(turnMsMax, Math.max(turnMsMin, ...queues.map(({ attemptMs }) => 4 * attemptMs)));

@@ -1,9 +1,9 @@
 /**
- * Optimistic transactions: a function reads keys and buffers writes, and one `txn` then compares everything that was read
- * and applies the writes.
+ * Optimistic transactions: a function reads keys and buffers writes, and one `txn` then compares everything that was
+ * read and applies the writes.
  *
- * Safety: the function runs again only if the commit certainly was not applied. Its reads are not a snapshot, so whatever
- * it returns or throws counts only if they were all current at one moment.
+ * Safety: the function runs again only if the commit certainly was not applied. Its reads are not a snapshot, so
+ * whatever it returns or throws counts only if they were all current at one moment.
  */
 import { operationsMax } from '../../api/limits.ts';
 import { optionCheckers } from '../arguments/arguments.ts';

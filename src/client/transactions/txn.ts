@@ -76,9 +76,9 @@ export async function sendTransaction(
 ): Promise<TxnResult> {
   const key = homeKey(caller, prepared);
   const call = { method: 'POST', path: '/v1/txn', headers, body: prepared.body, ...policy } as const;
-  const answer = await caller.call(key === undefined ? call : { ...call, key });
-  const response = jsonOf(answer, prepared.writes ? 'unknown' : 'not_applied') as TxnResponse;
-  return transactionResultOf(prepared, response, policy, answer.resent === true);
+  const response = await caller.call(key === undefined ? call : { ...call, key });
+  const json = jsonOf(response, prepared.writes ? 'unknown' : 'not_applied') as TxnResponse;
+  return transactionResultOf(prepared, json, policy, response.resent === true);
 }
 
 /** Throws the FlotillaError of an operation that failed. */

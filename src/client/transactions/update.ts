@@ -1,9 +1,9 @@
 /**
- * Read, modify, write: the write is conditional on the version that was read, and a conflict starts over.
+ * Read-modify-write: the write is conditional on the version that was read, and a conflict starts over.
  *
  * Safety: the function runs again only if its write was not sent, or after `precondition_failed`. The log decides that
- * result for every attempt of the write (`outcome.ts`), so it was not applied and never will be. Any other error ends the
- * update.
+ * result for every attempt of the write (`calls/outcome.ts`), so it was not applied and never will be. Any other error
+ * ends the update.
  */
 import { isBytes } from '../arguments/arguments.ts';
 import type { CallLimits } from '../calls/caller.ts';

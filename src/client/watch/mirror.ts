@@ -217,7 +217,7 @@ export class Mirror implements ReadonlyMap<MirrorKey, MirrorEntry>, AsyncDisposa
     if (this.closed) return;
     this.#stop.abort();
     if (this.#opening !== undefined) return this.#opening.reject(error);
-    // The application asked for these.
+    // The application caused these errors itself, so they are not reported.
     if (error instanceof FlotillaError && (error.code === 'closed' || error.code === 'aborted')) return;
     this.#error = error;
     // Deferred, so that a listener added right after `await store.mirror()` is in time.

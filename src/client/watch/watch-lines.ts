@@ -1,8 +1,8 @@
 /**
- * What the nodes tell a watch, as one sequence without gaps or repeats, whichever of them tells it: when one is lost, ends it, refuses it or falls
- * silent, the next one is asked to go on behind the last cursor.
+ * The lines of a watch, as one sequence without gaps or duplicates. If a node fails, ends or refuses the stream, or
+ * stops responding, the watch resumes on another node after the last cursor.
  *
- * Until it has begun once it ends within its deadline, as any call: the address may be wrong. Then it goes on for as long as it takes.
+ * Until a node first accepts it, the watch has a deadline, because the address may be wrong. After that it has none.
  */
 import { performance } from 'node:perf_hooks';
 import type { Problem } from '../../api/errors.ts';
@@ -16,10 +16,10 @@ import type { Nodes } from '../routing/nodes.ts';
 import type { LineStream } from '../http/stream-exchange.ts';
 import type { ReleaseStart, WatchStarts } from './watch-starts.ts';
 
-/** As nodes write it. */
+/** One line of the response, in wire format. */
 export interface WatchLine {
   readonly event: string;
-  /** Absent where there is nothing to go on from. */
+  /** Absent if the watch cannot resume from this line. */
   readonly cursor?: string;
   readonly data?: unknown;
 }
@@ -28,18 +28,18 @@ export interface WatchParts {
   readonly nodes: Nodes;
   readonly pin: ClusterPin;
   readonly failFast: boolean;
-  /** The node has just answered: it may know others by now. */
+  /** Refreshes the member list from `node`, which has just responded. */
   readonly learnNodes: (node: string) => void;
 }
 
 export interface WatchRequest {
-  /** With its query. */
+  /** Includes the query. */
   readonly path: string;
-  /** Undefined: from now on. */
+  /** The cursor to resume after. Undefined starts now. */
   readonly from: string | undefined;
   /** Without `from`, lists the current entries first. */
   readonly initial: boolean;
-  /** Within which it has to begin. */
+  /** The time within which a node must first accept the watch. */
   readonly timeoutMs: number;
   /** As in `CallLimits`. */
   readonly defaultTimeout: boolean;
@@ -53,15 +53,15 @@ export class WatchLines {
   readonly #signal: AbortSignal;
   readonly #starts: WatchStarts;
   #deadlineAtMs: number;
-  /** Of the last line that was given out. */
+  /** The last cursor that was yielded. */
   #cursor: string | undefined;
   #begun = false;
-  /** Since one of them told more than where it begins. */
+  /** Attempts since a stream last delivered more than its opening line. */
   #attempts = 0;
   readonly #refusedBy = new Set<string>();
   #last: Refusal | undefined;
 
-  /** Once `signal` is aborted, its connection is closed and it ends. */
+  /** Aborting `signal` closes the connection and ends the iteration. */
   constructor(parts: WatchParts, starts: WatchStarts, request: WatchRequest, signal: AbortSignal) {
     this.#parts = parts;
     this.#starts = starts;
@@ -71,7 +71,7 @@ export class WatchLines {
     this.#deadlineAtMs = performance.now() + request.timeoutMs;
   }
 
-  /** All but `end`. Throws a FlotillaError for what is not repeated. */
+  /** Yields every line except `end`. Throws a FlotillaError for a failure that is not retried. */
   async *all(): AsyncGenerator<WatchLine, void, undefined> {
     while (!this.#stopped()) {
       const release = await this.#takeSlot();
@@ -80,12 +80,12 @@ export class WatchLines {
       const node = this.#parts.nodes.next(this.#refusedBy);
       const leftMs = this.#begun ? this.#request.timeoutMs : Math.max(1, this.#deadlineAtMs - performance.now());
       const { tokenVersion } = this.#parts.pin;
-      let askedMs = 0;
+      let retryAfterMs = 0;
       try {
-        const answer = await this.#open(node, leftMs);
-        if (answer.type === 'stream') yield* this.#told(node, answer, () => release(true));
-        else if (answer.type === 'failure') this.#failed(node, answer, leftMs);
-        else askedMs = answer.retryAfterMs;
+        const response = await this.#open(node, leftMs);
+        if (response.type === 'stream') yield* this.#readStream(node, response, () => release(true));
+        else if (response.type === 'failure') this.#failed(node, response, leftMs);
+        else retryAfterMs = response.retryAfterMs;
       } catch (error) {
         // The stream has outlived the secret that opened it, and resumes with the store's new one.
         const isRefused = error instanceof FlotillaError && error.code === 'unauthenticated';
@@ -95,7 +95,7 @@ export class WatchLines {
       }
       if (this.#stopped()) return;
       this.#refusedBy.add(node);
-      await this.#pause(askedMs);
+      await this.#backOff(retryAfterMs);
     }
   }
 
@@ -119,28 +119,29 @@ export class WatchLines {
     const { nodes, learnNodes } = this.#parts;
     const { attemptShare, answerReturnShare, connectTimeoutMs } = clientLimits;
     const { timeoutMs: whole } = this.#request;
-    // After `synced` the parameter is left out, so that an older node can take over.
+    // After `synced` the parameter is omitted, so that an older node can take over.
     const path = this.#request.path + (this.#isListing() ? '&initial=true' : '');
     const timeoutMs = nodes.count === 1 ? leftMs : Math.min(leftMs, whole * attemptShare);
     const headers: Record<string, string> = {
       Accept: 'application/x-ndjson',
       'Flotilla-Timeout-Ms': String(Math.max(1, Math.floor(timeoutMs * answerReturnShare))),
     };
-    // A header has room for the cursor of a cluster of many partitions, the address may not.
+    // The cursor of a cluster with many partitions fits in a header, but may be too long for a URL.
     if (this.#cursor !== undefined) headers['Last-Event-ID'] = this.#cursor;
     const request = { method: 'GET', node, path, headers, body: undefined, timeoutMs, connectTimeoutMs };
-    const answer = await this.#parts.pin.openLines(request, this.#signal);
-    if (answer.type === 'failure') return answer;
-    const whatCame = answer.type === 'answer' ? answer : { ...answer, type: 'answer' as const, body: Buffer.alloc(0) };
-    const verdict = judge(whatCame, node);
-    if (answer.headers['flotilla-node'] !== undefined) nodes.answered(node);
-    if (answer.type === 'stream' && verdict.type === 'result') {
+    const response = await this.#parts.pin.openLines(request, this.#signal);
+    if (response.type === 'failure') return response;
+    const head =
+      response.type === 'answer' ? response : { ...response, type: 'answer' as const, body: Buffer.alloc(0) };
+    const verdict = judge(head, node);
+    if (response.headers['flotilla-node'] !== undefined) nodes.answered(node);
+    if (response.type === 'stream' && verdict.type === 'result') {
       learnNodes(node);
       if (!this.#begun) this.#request.onBegun?.(this.#deadlineAtMs - performance.now());
       this.#begun = true;
-      return answer;
+      return response;
     }
-    if (verdict.type === 'result') throw new FlotillaError(noWatch(node, answer.status));
+    if (verdict.type === 'result') throw new FlotillaError(invalidStream(node, response.status));
     if (this.#isListing() && rejectsInitial(verdict.refusal)) {
       // During a rolling upgrade, another node may support it.
       learnNodes(node);
@@ -150,12 +151,12 @@ export class WatchLines {
     if (verdict.type === 'refused' && !verdict.again) throw new FlotillaError(verdict.refusal);
     const { refusal } = verdict;
     this.#last = moreInformative(this.#last, refusal);
-    if (refusal.code === 'shutting_down') nodes.restFor(node, refusal.retryAfterMs ?? 0);
+    if (refusal.code === 'shutting_down') nodes.coolDownFor(node, refusal.retryAfterMs ?? 0);
     return { type: 'refused', retryAfterMs: refusal.retryAfterMs ?? 0 };
   }
 
-  /** Ends with the stream. `onStarted` waits for a listing's first page, which is most of the node's work. */
-  async *#told(
+  /** Yields one stream's lines. `onStarted` waits for a listing's first page, which is most of the node's work. */
+  async *#readStream(
     node: string,
     { lines, broken }: LineStream,
     onStarted: () => void,
@@ -169,10 +170,10 @@ export class WatchLines {
       if (line.event === 'end') return this.#ended(node, line.data as Problem);
       // Safety: if `initial` was lost on the way, the listing must not be skipped silently.
       const skipsListing = this.#isListing() && line.event !== 'synced' && !isListingCursor(line.cursor ?? '');
-      if (skipsListing && line.cursor !== undefined) throw new FlotillaError(noWatch(node, 200));
+      if (skipsListing && line.cursor !== undefined) throw new FlotillaError(invalidStream(node, 200));
       count += 1;
       if (lists && count === 2) onStarted();
-      // One that begins and ends at once, again and again, is not to be asked without a pause.
+      // Only progress resets the backoff, so that streams that end at once are not reopened in a tight loop.
       if (count > 1) this.#attempts = 0;
       if (count > 1) this.#refusedBy.clear();
       if (line.cursor !== undefined) this.#cursor = line.cursor;
@@ -184,13 +185,13 @@ export class WatchLines {
 
   #ended(node: string, problem: Problem): void {
     if (!problem.retryable) throw new FlotillaError(refusalOf(problem));
-    if (problem.code === 'shutting_down') this.#parts.nodes.restFor(node, clientLimits.coolDownMsMin);
+    if (problem.code === 'shutting_down') this.#parts.nodes.coolDownFor(node, clientLimits.coolDownMsMin);
   }
 
-  /** `leftMs`: of the time within which it has to begin, as the attempt did. */
+  /** `leftMs` is the time that the watch had left to start when the attempt began. */
   #failed(node: string, { reason, timedOut, neverSent, tlsFailed, cause }: HttpFailure, leftMs: number): void {
     if (this.#stopped()) return;
-    // Who had less time than others get has not failed, and what had come of earlier attempts tells more.
+    // A timeout after a shortened attempt does not count against the node, and the earlier failure says more.
     const cutShort = timedOut && leftMs < this.#request.timeoutMs * clientLimits.attemptShare;
     if (cutShort && this.#last !== undefined) return;
     const { nodes } = this.#parts;
@@ -201,15 +202,15 @@ export class WatchLines {
     this.#last = moreInformative(this.#last, { code, detail: '', outcome: 'not_applied', retryable: true, cause });
   }
 
-  /** Always a little: many may have watched at the node that was lost. As long as a node asks only if no other is left. */
-  async #pause(askedMs: number): Promise<void> {
+  /** Always backs off, because many watches may have lost their node. `retryAfterMs` applies if no other node is left. */
+  async #backOff(retryAfterMs: number): Promise<void> {
     const { nodes, failFast } = this.#parts;
-    const fresh = nodes.hasRested(this.#refusedBy);
-    if (!fresh) this.#refusedBy.clear();
+    const hasUntried = nodes.hasRested(this.#refusedBy);
+    if (!hasUntried) this.#refusedBy.clear();
     this.#attempts += 1;
     const { backOffMsMin, watchBackOffMsMax } = clientLimits;
     const longest = Math.min(watchBackOffMsMax, backOffMsMin * 2 ** this.#attempts);
-    const waitMs = Math.max(fresh ? 0 : askedMs, longest * (0.5 + Math.random() / 2));
+    const waitMs = Math.max(hasUntried ? 0 : retryAfterMs, longest * (0.5 + Math.random() / 2));
     if (!this.#begun) {
       const late = performance.now() + waitMs >= this.#deadlineAtMs;
       if (late || (failFast && nodes.allFailed())) throw this.#giveUp();
@@ -249,9 +250,9 @@ function parse(text: string, node: string): WatchLine {
     const line = JSON.parse(text) as WatchLine | null;
     if (typeof line?.event === 'string') return line;
   } catch {
-    // Told below.
+    // Reported below.
   }
-  throw new FlotillaError(noWatch(node, 200));
+  throw new FlotillaError(invalidStream(node, 200));
 }
 
 /** An older node names the query parameter that it does not know. */
@@ -266,7 +267,7 @@ function cannotList(node: string): Refusal {
   return { code: 'feature_not_enabled', detail, outcome: 'not_applied', retryable: false, status: 400 };
 }
 
-function noWatch(node: string, status: number): Refusal {
+function invalidStream(node: string, status: number): Refusal {
   const detail = `${node} returned an invalid watch stream. Check whether a proxy is modifying responses.`;
   return { code: 'unexpected_answer', detail, outcome: 'not_applied', retryable: false, status };
 }

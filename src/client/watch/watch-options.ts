@@ -21,8 +21,8 @@ export interface WatchOptions extends CallOptions {
 export interface InitialWatchOptions extends WatchOptions {
   /**
    * First yields the current entries as puts, then one `synced` event, then changes. In a listing of more than 10,000
-   * keys or 8 MiB, or one that is interrupted, changes to keys already listed can precede `synced`. Can be combined with
-   * `from` only if that cursor was yielded before `synced`.
+   * keys or 8 MiB, or one that is interrupted, changes to keys already listed can precede `synced`. Can be combined
+   * with `from` only if that cursor was yielded before `synced`.
    */
   readonly initial: boolean | undefined;
 }
@@ -75,7 +75,7 @@ export interface WatchSynced {
 export type WatchEvent = WatchChange | WatchBookmark | WatchSynced;
 
 export interface MirrorOptions {
-  /** The longest wait for the first listing to start, and then for each of its entries. Default: the store's timeout. */
+  /** The longest wait for the first listing to start, and then for each entry. Default: the store's timeout. */
   readonly timeoutMs?: number;
   /** Aborting this signal closes the mirror. Before the mirror is ready, the call fails with `aborted`. */
   readonly signal?: AbortSignal;

@@ -1,6 +1,6 @@
 /**
- * Limits how many watches of a store are starting at once. Each needs a connection of its own and perhaps a listing, and
- * thousands of them would time out together. The limit grows while starts are quick, and shrinks while they are slow.
+ * Limits how many watches of a store are starting at once. Each needs its own connection and perhaps a listing, and
+ * thousands would time out together. The limit grows while starts are quick, and shrinks while they are slow.
  */
 import { performance } from 'node:perf_hooks';
 
@@ -19,10 +19,10 @@ const slotMs = 10_000;
 export type ReleaseStart = (succeeded: boolean) => void;
 
 export interface StartRequest {
-  /** What is watched. One target gets at most half of the slots, so watches of a stuck key do not delay the others. */
+  /** The watched key or prefix. One target gets at most half of the slots, so a stuck key does not delay the others. */
   readonly target: string;
   readonly signal: AbortSignal;
-  /** How much longer it may wait. It is asked again when that time has passed, unless it is infinite. */
+  /** The remaining wait. Called again when that time has passed, unless it is infinite. */
   readonly leftMs: () => number;
 }
 
@@ -37,7 +37,7 @@ export class WatchStarts {
   #limit = slotsInitial;
   /** Oldest first. */
   readonly #slots = new Set<Slot>();
-  /** By target. The first that has room is served next. */
+  /** By target. The first target that is below its limit is served next. */
   readonly #waiting = new Map<string, Set<() => void>>();
   #stallTimer: NodeJS.Timeout | undefined;
 

@@ -1,4 +1,4 @@
-/** Changes of keys as they happen: what a loop takes is what it is told next. */
+/** Turns the lines of a watch stream into events, at the consumer's pace. */
 import { isListingCursor } from '../../base/watch-cursor.ts';
 import { abortedRefusal, onAbort } from '../calls/abort.ts';
 import { closedRefusal } from '../calls/answers.ts';
@@ -13,7 +13,7 @@ import { WatchStarts } from './watch-starts.ts';
 type Options = Partial<InitialWatchOptions>;
 type Limits = CallLimits & Pick<WatchRequest, 'onBegun'>;
 
-/** As nodes write it. */
+/** The data of a change, in wire format. */
 interface JsonChange {
   readonly key?: string;
   readonly keyBase64?: string;
@@ -36,7 +36,7 @@ export class Watches {
     this.#parts = parts;
   }
 
-  /** It begins when the first event is asked for. */
+  /** The watch starts at the first iteration. */
   begin(options: Options, limits: Limits): AsyncIterableIterator<WatchEvent> {
     const stop = new AbortController();
     const events = this.#events(options, limits, stop);
@@ -46,7 +46,7 @@ export class Watches {
       },
       next: () => events.next(),
       return: () => {
-        // By itself it would wait for the event that is asked for now.
+        // A generator's own `return` would wait for a pending `next`.
         stop.abort();
         return events.return(undefined);
       },
@@ -72,7 +72,7 @@ export class Watches {
     throw new FlotillaError({ code: 'deadline_exceeded', detail, outcome: 'not_applied', retryable: true });
   }
 
-  /** All end with an error. */
+  /** Ends every watch with the error `closed`. */
   close(): void {
     this.#closed = true;
     for (const stop of this.#open) stop.abort();
@@ -121,11 +121,11 @@ function requestOf({ prefix, key, from, initial = false }: Options, limits: Limi
   return { path, from, initial, timeoutMs, defaultTimeout, onBegun };
 }
 
-/** Undefined for a kind that this version does not know. */
+/** Returns undefined for an event type that this version does not know. */
 function eventOf({ event: type, cursor = '', data }: WatchLine): WatchEvent | undefined {
   if (type === 'bookmark' || type === 'synced') return { type, cursor };
   if (type !== 'put' && type !== 'delete' && type !== 'expire') return undefined;
   const { revision, etag, partition, contentType = 'application/octet-stream', ...change } = data as JsonChange;
-  const told = { ...keyOf(change), revision, etag, partition, cursor };
-  return type === 'put' ? { type, ...told, ...valueOf(change), contentType } : { type, ...told };
+  const fields = { ...keyOf(change), revision, etag, partition, cursor };
+  return type === 'put' ? { type, ...fields, ...valueOf(change), contentType } : { type, ...fields };
 }
