@@ -1,6 +1,6 @@
 /**
- * Shell completion. The scripts only call `flotilla __complete WORD...`, which answers from the command tree. So they
- * know every command, and stay right after an upgrade.
+ * Shell completion. The scripts only call `flotilla __complete WORD...`, which reads the command tree. So they know
+ * every command, and stay correct after an upgrade.
  *
  * The last word is the one being completed, and may be empty. The response is the line `files` if the shell should
  * complete a path, and otherwise one line per candidate, with a tab before any description.
@@ -111,7 +111,7 @@ function optionOf(program: Command, command: Command, flag: string | undefined):
   return owner?.options.find(({ long, short }) => flag === long || flag === short);
 }
 
-/** Goes by the placeholder, as in `--ca <file>`. */
+/** Decided by the placeholder, as in `--ca <file>`. */
 function isPath(slot: Option | Argument): boolean {
   return /\b(files?|directory|history|command)(\.\.\.)?[>\]]?$/.test('flags' in slot ? slot.flags : slot.name());
 }

@@ -1,4 +1,4 @@
-/** The commands. Wrong usage and a wrong configuration end in exit code 2, one line for each mistake, never a stack trace. */
+/** Builds the command tree. Usage and configuration errors give exit code 2 and one line each, never a stack trace. */
 import { Command, CommanderError, InvalidArgumentError, Option } from 'commander';
 import { redactTokens } from '../base/tokens.ts';
 import type { AdvertiseOrigins, Config } from '../config/config.ts';
@@ -14,17 +14,17 @@ import { addRecover } from './recover/recover.ts';
 import { loadConfiguration, type ConfigurationResult, type Flag } from '../config/configuration.ts';
 import { reportProblems, usageExitCode } from './terminal/report.ts';
 import { addToolCommands } from './tool-commands.ts';
-import { addTransferCommands } from './import-export/transfer-commands.ts';
+import { addImportExportCommands } from './import-export/transfer-commands.ts';
 import { version } from './version.ts';
 
-/** What a node is started with. */
+/** The arguments for starting a node. */
 export interface NodeStart {
   readonly config: Config;
   readonly advertiseOrigins: AdvertiseOrigins;
   readonly notices: readonly string[];
 }
 
-/** `runNode` is given, not imported: only `start` needs a node's parts, and they take longer to load than all else. */
+/** `runNode` is passed in, because only `start` needs the server's modules, which are the slowest to load. */
 export async function runCommandLine(
   words: readonly string[],
   runNode: (start: NodeStart) => Promise<void>,
@@ -53,7 +53,7 @@ export function buildProgram(runNode: (start: NodeStart) => Promise<void>): Comm
   addConfig(program);
   addDev(program);
   addClientCommands(program);
-  addTransferCommands(program);
+  addImportExportCommands(program);
   addLeaseCommands(program);
   addRestoreCommand(program);
   addClusterCommands(program);
@@ -109,7 +109,7 @@ function addDev(program: Command): void {
     .option('--data <directory>', 'directory for data and logs (default: data)')
     .option('--ephemeral', 'keep data in a temporary directory and remove it on exit')
     .addOption(setOption())
-    .action(async (options: DevWords) => {
+    .action(async (options: DevFlags) => {
       if (options.ephemeral === true && options.data !== undefined) {
         program.error('flotilla: --ephemeral and --data cannot be used together');
       }
@@ -146,10 +146,10 @@ function addSim(program: Command): void {
     .option('--transactions', 'run transactions across partitions in every seed (default: in a third of them)')
     .option('--workers <count>', 'worker threads (default: one per core)', countNumber)
     .action(async (options: SimOptions) => {
-      const { runSim, simWords } = await import('./testing/sim.ts');
-      const words = simWords(options);
-      if (words.type === 'bad') return program.error(`flotilla: ${words.problem}`);
-      await runSim(words.words);
+      const { runSim, parseSimFlags } = await import('./testing/sim.ts');
+      const flags = parseSimFlags(options);
+      if (flags.type === 'bad') return program.error(`flotilla: ${flags.problem}`);
+      await runSim(flags.flags);
     });
   program
     .command('mutants')
@@ -158,10 +158,10 @@ function addSim(program: Command): void {
     .option('--from <number>', 'first seed (default: derived from the Flotilla commit or version)', seedNumber)
     .option('--workers <count>', 'worker threads (default: one per core)', countNumber)
     .action(async (options: { readonly only?: string; readonly from?: number; readonly workers?: number }) => {
-      const { runMutants, simWords } = await import('./testing/sim.ts');
-      const words = simWords(options.only === undefined ? {} : { bug: options.only });
-      if (words.type === 'bad') return program.error(`flotilla: ${words.problem}`);
-      const { bug: only } = words.words;
+      const { runMutants, parseSimFlags } = await import('./testing/sim.ts');
+      const flags = parseSimFlags(options.only === undefined ? {} : { bug: options.only });
+      if (flags.type === 'bad') return program.error(`flotilla: ${flags.problem}`);
+      const { bug: only } = flags.flags;
       await runMutants({ ...options, only });
     });
 }
@@ -179,8 +179,8 @@ function addChaos(program: Command): void {
     .option('--secure', 'require TLS and tokens (Linux only)')
     .option('--totals <file>', 'accumulate results across runs in this JSON file')
     .action(async (options: ChaosOptions) => {
-      const { faultsNamed, runChaos } = await import('./testing/chaos.ts');
-      const named = faultsNamed(options.faults);
+      const { parseFaultKinds, runChaos } = await import('./testing/chaos.ts');
+      const named = parseFaultKinds(options.faults);
       if ('problem' in named) return program.error(`flotilla: ${named.problem}`);
       await runChaos({ ...options, ...named, nodes: Number(options.nodes), totals: options.totals });
     });
@@ -226,7 +226,7 @@ function addCheck(program: Command): void {
     });
 }
 
-interface DevWords {
+interface DevFlags {
   readonly nodes: string;
   readonly port: number;
   readonly data?: string;
@@ -253,11 +253,11 @@ function nodeOptions(command: Command): Command {
     .option('--peer-port <port>', 'port for traffic between nodes (peer.port)')
     .option('--data <directory>', 'data directory (dataDir)')
     .option('--node-id <id>', "this node's name (nodeId)")
-    .option('--join <address>', 'URL of a member of the cluster to join; repeatable (join)', gather)
+    .option('--join <address>', 'URL of a member of the cluster to join; repeatable (join)', collect)
     .addOption(setOption());
 }
 
-function gather(text: string, previous: readonly string[] = []): readonly string[] {
+function collect(text: string, previous: readonly string[] = []): readonly string[] {
   return [...previous, text];
 }
 
@@ -294,7 +294,7 @@ function seconds(text: string): number {
   return Number(text);
 }
 
-/** A flag with a name of its own wins over `--set`. */
+/** A dedicated flag overrides `--set`. */
 function configurationOf(options: NodeOptions): ConfigurationResult {
   const named: [string, string, string | undefined][] = [
     ['--port', 'http.port', options.port],

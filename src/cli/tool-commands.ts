@@ -1,30 +1,30 @@
 /** `txn`, `locate`, `doctor` and `completion`. */
 import { Argument, type Command } from 'commander';
 import { clientCommand } from './keys/client-commands.ts';
-import type { ClientWords } from './session/client-session.ts';
-import type { DoctorWords } from './doctor/doctor-run.ts';
+import type { ClientFlags } from './session/client-session.ts';
+import type { DoctorFlags } from './doctor/doctor-run.ts';
 
 export function addToolCommands(program: Command): void {
   clientCommand(program, 'txn')
     .description('run a transaction; exits with code 4 if a comparison fails')
     .argument('[file]', 'JSON with compare, then and else: a file, the text itself, or - for standard input', '-')
-    .action(async (source: string, words: ClientWords) => {
+    .action(async (source: string, flags: ClientFlags) => {
       const { runTxn } = await import('./keys/txn-run.ts');
-      await runTxn(source, words);
+      await runTxn(source, flags);
     });
   clientCommand(program, 'locate')
     .description('show the partition, leader and replicas of keys')
     .argument('<keys...>')
-    .action(async (keys: readonly string[], words: ClientWords) => {
+    .action(async (keys: readonly string[], flags: ClientFlags) => {
       const { runLocate } = await import('./keys/locate-run.ts');
-      await runLocate(keys, words);
+      await runLocate(keys, flags);
     });
   clientCommand(program, 'doctor')
     .description('check the health of the cluster and suggest fixes; exits with code 1 if a check fails')
     .option('--strict', 'also exit with code 1 for a warning or a skipped check')
-    .action(async (words: DoctorWords) => {
+    .action(async (flags: DoctorFlags) => {
       const { runDoctor } = await import('./doctor/doctor-run.ts');
-      await runDoctor(words);
+      await runDoctor(flags);
     });
   program
     .command('completion')

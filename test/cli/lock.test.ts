@@ -4,7 +4,7 @@ import { connect, type Store } from '../../src/client/connect.ts';
 import { startCluster, type TestCluster } from '../../src/testing/cluster.ts';
 import { start, type Running } from './program.ts';
 
-const patience = { timeout: 30_000, interval: 20 };
+const waitLimits = { timeout: 30_000, interval: 20 };
 let cluster: TestCluster;
 let store: Store;
 const started: Running[] = [];
@@ -26,7 +26,7 @@ function flotilla(...words: string[]): Running {
 }
 const ran = (...words: string[]) => flotilla(...words).finished;
 const holderOf = async (name: string) => (await store.locks.get(name)).holder;
-const waiting = (name: string) => vi.waitUntil(async () => (await store.locks.get(name)).waiters === 1, patience);
+const waiting = (name: string) => vi.waitUntil(async () => (await store.locks.get(name)).waiters === 1, waitLimits);
 
 describe('lease', () => {
   it('grants, attaches, shows, renews and revokes', async () => {
@@ -109,7 +109,7 @@ describe('lock', () => {
       'trap "echo up" WINCH; sleep 600 & while :; do wait; done',
     );
     // Signals are forwarded only once the watchdog knows the command.
-    await vi.waitUntil(() => running.child.kill('SIGWINCH') && running.stdout().includes('up'), patience);
+    await vi.waitUntil(() => running.child.kill('SIGWINCH') && running.stdout().includes('up'), waitLimits);
     running.child.kill('SIGKILL');
     expect(await running.finished).toMatchObject({ code: null });
   });

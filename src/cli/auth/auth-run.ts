@@ -9,71 +9,71 @@ import {
   printLines,
   printNotice,
   withStore,
-  type ClientWords,
+  type ClientFlags,
 } from '../session/client-session.ts';
 import { table } from '../terminal/table.ts';
 import { escapeField } from '../terminal/terminal-text.ts';
 
-export interface RoleWords extends ClientWords {
+export interface RoleFlags extends ClientFlags {
   readonly read?: readonly string[];
   readonly write?: readonly string[];
   readonly rate?: number;
 }
 
-export interface TokenWords extends ClientWords {
+export interface TokenFlags extends ClientFlags {
   readonly role: readonly string[];
   readonly ttl?: string;
 }
 
-export interface RotateWords extends ClientWords {
+export interface RotateFlags extends ClientFlags {
   readonly ttl?: string;
   readonly overlap?: string;
 }
 
-export interface RevokeWords extends ClientWords {
+export interface RevokeFlags extends ClientFlags {
   readonly force?: boolean;
 }
 
-export interface EnableWords extends ClientWords {
+export interface EnableFlags extends ClientFlags {
   readonly insecure?: boolean;
 }
 
 const enableAdvice = 'Enabling needs an admin token. Create one with: flotilla token create admin --role admin';
 
-export function runRolePut(name: string, words: RoleWords): Promise<void> {
-  return withStore(words, async ({ auth }) => {
-    const role = await auth.putRole(name, { read: words.read ?? [], write: words.write ?? [], rate: words.rate });
-    return printLines(words, withJsonGrants(role), roleLines([role]));
+export function runRolePut(name: string, flags: RoleFlags): Promise<void> {
+  return withStore(flags, async ({ auth }) => {
+    const role = await auth.putRole(name, { read: flags.read ?? [], write: flags.write ?? [], rate: flags.rate });
+    return printLines(flags, withJsonGrants(role), roleLines([role]));
   });
 }
 
-export function runRoleGet(name: string, words: ClientWords): Promise<void> {
-  return withStore(words, async ({ auth }) => {
+export function runRoleGet(name: string, flags: ClientFlags): Promise<void> {
+  return withStore(flags, async ({ auth }) => {
     const role = await auth.getRole(name);
-    return role === undefined ? notFound('role', name) : printLines(words, withJsonGrants(role), roleLines([role]));
+    return role === undefined ? notFound('role', name) : printLines(flags, withJsonGrants(role), roleLines([role]));
   });
 }
 
-export function runRoleList(words: ClientWords): Promise<void> {
-  return withStore(words, async ({ auth }) => {
+export function runRoleList(flags: ClientFlags): Promise<void> {
+  return withStore(flags, async ({ auth }) => {
     const roles = await auth.listRoles();
-    return printLines(words, roles.map(withJsonGrants), roleLines(roles));
+    return printLines(flags, roles.map(withJsonGrants), roleLines(roles));
   });
 }
 
-export function runRoleDelete(name: string, words: ClientWords): Promise<void> {
-  return withStore(words, async ({ auth }) => {
+export function runRoleDelete(name: string, flags: ClientFlags): Promise<void> {
+  return withStore(flags, async ({ auth }) => {
     const { deleted } = await auth.deleteRole(name);
-    return deleted ? printLines(words, { name, deleted }, ['deleted']) : notFound('role', name);
+    return deleted ? printLines(flags, { name, deleted }, ['deleted']) : notFound('role', name);
   });
 }
 
 /** Only the token goes to stdout, so that it can be redirected to a token file. */
-export function runTokenCreate(name: string, words: TokenWords): Promise<void> {
-  return withStore(words, async ({ auth }) => {
-    const roles = words.role.flatMap((names) => names.split(','));
-    const created = await auth.createToken({ name, roles, ttl: words.ttl });
-    if (words.json === true) return print(line(created));
+export function runTokenCreate(name: string, flags: TokenFlags): Promise<void> {
+  return withStore(flags, async ({ auth }) => {
+    const roles = flags.role.flatMap((names) => names.split(','));
+    const created = await auth.createToken({ name, roles, ttl: flags.ttl });
+    if (flags.json === true) return print(line(created));
     const expiry = created.expiresAt === undefined ? '' : `, which expires ${created.expiresAt.toISOString()}`;
     printNotice(`created token ${created.id}${expiry}. Store it now: it cannot be shown again.`);
     return print(`${created.token}\n`);
@@ -81,10 +81,10 @@ export function runTokenCreate(name: string, words: TokenWords): Promise<void> {
 }
 
 /** Like `runTokenCreate`, prints only the secret to stdout. */
-export function runTokenRotate(id: string, words: RotateWords): Promise<void> {
-  return withStore(words, async ({ auth }) => {
-    const rotated = await auth.rotateToken(id, { ttl: words.ttl, overlap: words.overlap });
-    if (words.json === true) return print(line(rotated));
+export function runTokenRotate(id: string, flags: RotateFlags): Promise<void> {
+  return withStore(flags, async ({ auth }) => {
+    const rotated = await auth.rotateToken(id, { ttl: flags.ttl, overlap: flags.overlap });
+    if (flags.json === true) return print(line(rotated));
     const { expiresAt, rotatedAt, overlapEndsAt = new Date() } = rotated;
     const expiry = expiresAt === undefined ? '' : `, which now expires ${expiresAt.toISOString()}`;
     const overlap =
@@ -96,50 +96,50 @@ export function runTokenRotate(id: string, words: RotateWords): Promise<void> {
   });
 }
 
-export function runTokenGet(id: string, words: ClientWords): Promise<void> {
-  return withStore(words, async ({ auth }) => {
+export function runTokenGet(id: string, flags: ClientFlags): Promise<void> {
+  return withStore(flags, async ({ auth }) => {
     const token = await auth.getToken(id);
-    return token === undefined ? notFound('token', id) : printLines(words, token, tokenLines([token]));
+    return token === undefined ? notFound('token', id) : printLines(flags, token, tokenLines([token]));
   });
 }
 
-export function runTokenList(words: ClientWords): Promise<void> {
-  return withStore(words, async ({ auth }) => {
+export function runTokenList(flags: ClientFlags): Promise<void> {
+  return withStore(flags, async ({ auth }) => {
     const tokens = await auth.listTokens();
-    return printLines(words, tokens, tokenLines(tokens));
+    return printLines(flags, tokens, tokenLines(tokens));
   });
 }
 
-export function runTokenRevoke(id: string, words: RevokeWords): Promise<void> {
-  return withStore(words, async ({ auth }) => {
-    const result = await auth.revokeToken(id, { force: words.force === true });
+export function runTokenRevoke(id: string, flags: RevokeFlags): Promise<void> {
+  return withStore(flags, async ({ auth }) => {
+    const result = await auth.revokeToken(id, { force: flags.force === true });
     if (!result.deleted) return notFound('token', result.id);
     printNotice(
       `its leases and locks last until they expire; to end them now, run "flotilla lease revoke --owner ${result.id}"`,
     );
-    return printLines(words, result, ['revoked']);
+    return printLines(flags, result, ['revoked']);
   });
 }
 
-export function runAuthStatus(words: ClientWords): Promise<void> {
-  return withStore(words, async ({ auth }) => {
+export function runAuthStatus(flags: ClientFlags): Promise<void> {
+  return withStore(flags, async ({ auth }) => {
     const status = await auth.status();
-    return printLines(words, status, statusLines(status));
+    return printLines(flags, status, statusLines(status));
   });
 }
 
-export function runAuthEnable(words: EnableWords): Promise<void> {
-  return withStore(words, async ({ auth }) => {
-    const status = await auth.enable({ insecure: words.insecure === true }).catch((error: unknown) => {
+export function runAuthEnable(flags: EnableFlags): Promise<void> {
+  return withStore(flags, async ({ auth }) => {
+    const status = await auth.enable({ insecure: flags.insecure === true }).catch((error: unknown) => {
       if (error instanceof FlotillaError && error.code === 'unauthenticated') printNotice(enableAdvice);
       throw error;
     });
-    return printLines(words, status, statusLines(status));
+    return printLines(flags, status, statusLines(status));
   });
 }
 
-export function runWhoami(words: ClientWords): Promise<void> {
-  return withStore(words, async ({ auth }) => {
+export function runWhoami(flags: ClientFlags): Promise<void> {
+  return withStore(flags, async ({ auth }) => {
     const self = await auth.whoami();
     const rows = [
       ['name', self.name],
@@ -150,7 +150,7 @@ export function runWhoami(words: ClientWords): Promise<void> {
       ['expires', self.expiresAt?.toISOString() ?? 'never'],
     ];
     const note = self.required ? [] : ['This node does not require tokens.'];
-    return printLines(words, withJsonGrants(self), [...table(rows), ...note]);
+    return printLines(flags, withJsonGrants(self), [...table(rows), ...note]);
   });
 }
 

@@ -2,7 +2,7 @@
 import { InvalidArgumentError, Option, type Command } from 'commander';
 import { backupLimits } from '../../api/limits.ts';
 import { parseTtl } from '../../api/ttl.ts';
-import type { BackupWords } from './backup-run.ts';
+import type { BackupFlags } from './backup-run.ts';
 import { clientCommand } from '../keys/client-commands.ts';
 
 export function addBackupCommand(program: Command): void {
@@ -16,9 +16,9 @@ export function addBackupCommand(program: Command): void {
     .option('--credentials', 'include the roles and the hashes of the tokens')
     .option('--max-pause <time>', 'longest pause of writes per attempt, 10ms to 2s (default: 200ms)', pause)
     .addOption(verify.conflicts(['credentials', 'maxPause']))
-    .action(async (file: string, words: BackupWords & { readonly verify?: boolean }) => {
+    .action(async (file: string, flags: BackupFlags & { readonly verify?: boolean }) => {
       const { runBackup, runVerify } = await import('./backup-run.ts');
-      await (words.verify === true ? runVerify(file, words) : runBackup(file, words));
+      await (flags.verify === true ? runVerify(file, flags) : runBackup(file, flags));
     });
 }
 

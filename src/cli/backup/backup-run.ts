@@ -6,13 +6,13 @@ import { BackupError } from '../../api/backup/backup-error.ts';
 import { readBackup, type BackupSummary } from '../../api/backup/reader.ts';
 import { FlotillaError, type Store } from '../../client/connect.ts';
 import { definedOnly } from '../keys/client-run.ts';
-import { exitCodes, line, print, printNotice, withStore, type ClientWords } from '../session/client-session.ts';
+import { exitCodes, line, print, printNotice, withStore, type ClientFlags } from '../session/client-session.ts';
 import { isStream, writeAtomically, writeStream, type Write } from '../terminal/output-file.ts';
 import { formatBytes, formatCount, Progress } from '../terminal/progress.ts';
 import { usageExitCode } from '../terminal/report.ts';
 import { escapeField } from '../terminal/terminal-text.ts';
 
-export interface BackupWords extends ClientWords {
+export interface BackupFlags extends ClientFlags {
   readonly credentials?: boolean;
   /** In ms. */
   readonly maxPause?: number;
@@ -21,16 +21,16 @@ export interface BackupWords extends ClientWords {
 const attemptsMax = 3;
 const retryDelayMs = 1000;
 
-export async function runBackup(file: string, words: BackupWords): Promise<void> {
+export async function runBackup(file: string, flags: BackupFlags): Promise<void> {
   const isStdout = file === '-' || file === '/dev/stdout';
   if (file === '' || file.endsWith('/')) return misused('Name a file, such as backups/flotilla.ndjson.gz.');
   if (isStdout && process.stdout.isTTY) return misused('A backup is binary. Redirect it, or name a file.');
-  await withStore(words, async (store) => {
+  await withStore(flags, async (store) => {
     // What was sent to a pipe cannot be taken back.
     const isPipe = isStdout || (await isStream(file));
     let written = false;
     const fill = (write: Write): Promise<BackupSummary> =>
-      download(store, words, (chunk) => {
+      download(store, flags, (chunk) => {
         written = true;
         return write(chunk);
       });
@@ -41,10 +41,10 @@ export async function runBackup(file: string, words: BackupWords): Promise<void>
         : isPipe
           ? await writeStream(file, (write) => retrying(() => fill(write), mayRetry))
           : await retrying(() => writeAtomically(file, fill), mayRetry);
-      const text = report(summary, words, { file, verb: 'backed up' });
+      const text = report(summary, flags, { file, verb: 'backed up' });
       if (isStdout) process.stderr.write(text);
       else await print(text);
-      if (words.credentials !== true && (await requiresTokens(store))) {
+      if (flags.credentials !== true && (await requiresTokens(store))) {
         printNotice('warning: this backup omits the roles and tokens, which need --credentials');
       }
     } catch (error) {
@@ -53,12 +53,12 @@ export async function runBackup(file: string, words: BackupWords): Promise<void>
   });
 }
 
-export async function runVerify(file: string, words: ClientWords): Promise<void> {
+export async function runVerify(file: string, flags: ClientFlags): Promise<void> {
   if (file === '-' && process.stdin.isTTY) return misused('Pipe a backup into this command, or name a file.');
   const name = file === '-' ? 'standard input' : file;
   try {
     const summary = await readWithProgress(file === '-' ? process.stdin : createReadStream(file), 'Verifying');
-    await print(report(summary, words, { file, verb: 'verified' }));
+    await print(report(summary, flags, { file, verb: 'verified' }));
   } catch (error) {
     fail(error, `read ${name}`, name);
   }
@@ -72,7 +72,7 @@ function requiresTokens({ auth }: Store): Promise<boolean> {
   );
 }
 
-function download(store: Store, { credentials, maxPause }: BackupWords, write: Write): Promise<BackupSummary> {
+function download(store: Store, { credentials, maxPause }: BackupFlags, write: Write): Promise<BackupSummary> {
   async function* copied(): AsyncGenerator<Uint8Array> {
     for await (const chunk of store.backup(definedOnly({ credentials, maxPauseMs: maxPause }))) {
       await write(chunk);
@@ -114,7 +114,7 @@ function writeStdout(chunk: Uint8Array): Promise<void> {
   });
 }
 
-function report(summary: BackupSummary, { json }: ClientWords, { file, verb }: { file: string; verb: string }): string {
+function report(summary: BackupSummary, { json }: ClientFlags, { file, verb }: { file: string; verb: string }): string {
   const { header, keys, bytes, leasedKeys, sha256 } = summary;
   const { id, clusterId, createdAt, generation } = header;
   const credentials = header.credentials && {

@@ -2,7 +2,7 @@
 import { InvalidArgumentError, Option, type Command } from 'commander';
 import { generationMax } from '../../api/limits.ts';
 import { clientCommand } from '../keys/client-commands.ts';
-import type { RestoreWords } from './restore-run.ts';
+import type { RestoreFlags } from './restore-run.ts';
 
 export function addRestoreCommand(program: Command): void {
   const abort = new Option('--abort', 'instead, delete what an unfinished restore imported and reopen the cluster');
@@ -14,9 +14,9 @@ export function addRestoreCommand(program: Command): void {
     .addOption(only.conflicts('generation'))
     .option('--generation <number>', "lowest generation to continue in (default: the backup's plus one)", generation)
     .addOption(abort.conflicts(['credentials', 'credentialsOnly', 'generation']))
-    .action(async (file: string | undefined, words: RestoreWords) => {
+    .action(async (file: string | undefined, flags: RestoreFlags) => {
       const { runRestore } = await import('./restore-run.ts');
-      await runRestore(file, words);
+      await runRestore(file, flags);
     });
 }
 

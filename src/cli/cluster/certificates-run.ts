@@ -3,21 +3,21 @@ import { X509Certificate } from 'node:crypto';
 import { existsSync } from 'node:fs';
 import { canonicalSerial, isSerial } from '../../base/serial-numbers.ts';
 import { invalidArgument } from '../../client/flotilla-error.ts';
-import { printLines, withStore, type ClientWords } from '../session/client-session.ts';
-import { adviseOfOldNode, type ChangeWords } from './cluster-run.ts';
+import { printLines, withStore, type ClientFlags } from '../session/client-session.ts';
+import { explainOldNode, type ChangeFlags } from './cluster-run.ts';
 import { readCaFile } from '../session/credential-files.ts';
 import { table } from '../terminal/table.ts';
 
-export interface RevokeWords extends ChangeWords {
+export interface RevokeFlags extends ChangeFlags {
   readonly force?: boolean;
 }
 
 /** A shorter argument is more likely a node id, such as "db1", than a serial number. */
 const serialDigitsMin = 8;
 
-export async function runCertificateList(words: ClientWords): Promise<void> {
-  await withStore(words, async ({ cluster }) => {
-    const status = await cluster.certificates().catch(adviseOfOldNode);
+export async function runCertificateList(flags: ClientFlags): Promise<void> {
+  await withStore(flags, async ({ cluster }) => {
+    const status = await cluster.certificates().catch(explainOldNode);
     const inUse = status.nodes
       .filter(({ serial }) => !status.revoked.some((revoked) => revoked.serial === serial))
       .map(({ nodeId, reachable, serial }) => {
@@ -30,19 +30,19 @@ export async function runCertificateList(words: ClientWords): Promise<void> {
     const revoked = status.revoked.map(({ nodeId, serial, revokedAt }) => {
       return [nodeId ?? '-', serial, `revoked ${revokedAt.toISOString()}`];
     });
-    return printLines(words, status, table([['node', 'serial', 'state'], ...inUse, ...revoked]));
+    return printLines(flags, status, table([['node', 'serial', 'state'], ...inUse, ...revoked]));
   });
 }
 
-export async function runCertificateRevoke(certificate: string, words: RevokeWords): Promise<void> {
-  await withStore(words, async ({ cluster }) => {
+export async function runCertificateRevoke(certificate: string, flags: RevokeFlags): Promise<void> {
+  await withStore(flags, async ({ cluster }) => {
     const serial = canonicalSerial(await serialOf(certificate));
-    const options = { dryRun: words.dryRun === true, force: words.force === true };
-    const plan = await cluster.revokeCertificate(serial, options).catch(adviseOfOldNode);
+    const options = { dryRun: flags.dryRun === true, force: flags.force === true };
+    const plan = await cluster.revokeCertificate(serial, options).catch(explainOldNode);
     const end = options.dryRun
       ? 'Dry run: nothing was changed.'
       : `Revoked the certificate with serial number ${serial}.`;
-    return printLines(words, { serial, ...plan }, [...plan.risks.map((risk) => `note: ${risk}`), end]);
+    return printLines(flags, { serial, ...plan }, [...plan.risks.map((risk) => `note: ${risk}`), end]);
   });
 }
 

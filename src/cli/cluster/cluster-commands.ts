@@ -1,12 +1,12 @@
-/** The commands on the cluster itself: who is in it, what it consists of, what moves. */
+/** The commands that manage a cluster: its members, partitions, replica moves and upgrades. */
 import { InvalidArgumentError, Option, type Command } from 'commander';
 import { eventsDefault, eventsMax } from '../../api/limits.ts';
 import { isReplicationFactor } from '../../base/replication.ts';
-import type { RevokeWords } from './certificates-run.ts';
+import type { RevokeFlags } from './certificates-run.ts';
 import { clientCommand } from '../keys/client-commands.ts';
-import type { ClientWords } from '../session/client-session.ts';
-import type { AddWords, ChangeWords, EventsWords } from './cluster-run.ts';
-import type { ReplicasWords } from './replicas-run.ts';
+import type { ClientFlags } from '../session/client-session.ts';
+import type { AddFlags, ChangeFlags, EventsFlags } from './cluster-run.ts';
+import type { ReplicasFlags } from './replicas-run.ts';
 
 export function addClusterCommands(program: Command): void {
   const node = program.command('node').description('list, add and remove cluster members');
@@ -30,27 +30,27 @@ export function addClusterCommands(program: Command): void {
 export function addRevocationCommands(cert: Command): void {
   clientCommand(cert, 'ls')
     .description('list the serial numbers of the certificates in use, and of the revoked ones')
-    .action(async (words: ClientWords) => {
+    .action(async (flags: ClientFlags) => {
       const { runCertificateList } = await import('./certificates-run.ts');
-      await runCertificateList(words);
+      await runCertificateList(flags);
     });
   clientCommand(cert, 'revoke')
     .description('make the members close and refuse peer connections that use a node certificate')
     .argument('<certificate>', 'a certificate file, or a serial number')
     .option('--force', 'revoke it even if a partition loses its majority')
     .addOption(dryRunOption())
-    .action(async (certificate: string, words: RevokeWords) => {
+    .action(async (certificate: string, flags: RevokeFlags) => {
       const { runCertificateRevoke } = await import('./certificates-run.ts');
-      await runCertificateRevoke(certificate, words);
+      await runCertificateRevoke(certificate, flags);
     });
 }
 
 function addNodeList(node: Command): void {
   clientCommand(node, 'ls')
     .description('list the nodes')
-    .action(async (words: ClientWords) => {
+    .action(async (flags: ClientFlags) => {
       const { runNodeList } = await import('./cluster-run.ts');
-      await runNodeList(words);
+      await runNodeList(flags);
     });
 }
 
@@ -63,9 +63,9 @@ function addNodeAdd(node: Command): void {
     .addOption(labelOption())
     .option('--weight <number>', 'share of replicas relative to other nodes, up to 1000 (default: 1)', weightNumber)
     .addOption(dryRunOption())
-    .action(async (nodeId: string, words: AddWords) => {
+    .action(async (nodeId: string, flags: AddFlags) => {
       const { runNodeAdd } = await import('./cluster-run.ts');
-      await runNodeAdd(nodeId, words);
+      await runNodeAdd(nodeId, flags);
     });
 }
 
@@ -75,9 +75,9 @@ function addNodeDrain(node: Command): void {
     .description('move all replicas off a node, then remove it from the cluster; prints the plan')
     .argument('<nodeId>')
     .addOption(dryRunOption())
-    .action(async (nodeId: string, words: ChangeWords) => {
+    .action(async (nodeId: string, flags: ChangeFlags) => {
       const { runNodeDrain } = await import('./cluster-run.ts');
-      await runNodeDrain(nodeId, words);
+      await runNodeDrain(nodeId, flags);
     });
 }
 
@@ -86,18 +86,18 @@ function addNodeReadmit(node: Command): void {
     .description('let a removed node id join again, with an empty data directory')
     .argument('<nodeId>')
     .addOption(dryRunOption())
-    .action(async (nodeId: string, words: ChangeWords) => {
+    .action(async (nodeId: string, flags: ChangeFlags) => {
       const { runNodeReadmit } = await import('./cluster-run.ts');
-      await runNodeReadmit(nodeId, words);
+      await runNodeReadmit(nodeId, flags);
     });
 }
 
 function addPartitionList(partition: Command): void {
   clientCommand(partition, 'ls')
     .description('list the partitions with their leaders and replica lag')
-    .action(async (words: ClientWords) => {
+    .action(async (flags: ClientFlags) => {
       const { runPartitionList } = await import('./cluster-run.ts');
-      await runPartitionList(words);
+      await runPartitionList(flags);
     });
 }
 
@@ -106,9 +106,9 @@ function addPartitionTransfer(partition: Command): void {
     .description('transfer leadership of a partition to another of its replicas')
     .argument('<id>', 'partition number', partitionId)
     .argument('<nodeId>', 'the new leader')
-    .action(async (id: number, nodeId: string, words: ClientWords) => {
+    .action(async (id: number, nodeId: string, flags: ClientFlags) => {
       const { runPartitionTransfer } = await import('./cluster-run.ts');
-      await runPartitionTransfer({ partition: id, nodeId }, words);
+      await runPartitionTransfer({ partition: id, nodeId }, flags);
     });
 }
 
@@ -116,9 +116,9 @@ function addRebalance(program: Command): void {
   clientCommand(program, 'rebalance')
     .description('balance replicas and leaders across the nodes, and print the plan')
     .addOption(dryRunOption())
-    .action(async (words: ChangeWords) => {
+    .action(async (flags: ChangeFlags) => {
       const { runRebalance } = await import('./cluster-run.ts');
-      await runRebalance(words);
+      await runRebalance(flags);
     });
 }
 
@@ -128,18 +128,18 @@ function addReplicas(program: Command): void {
     .argument('[factor]', 'copies of each partition: 1, 3, 5 or 7', replicationFactor)
     .addOption(dryRunOption())
     .addOption(new Option('--wait', 'return once every partition has that many replicas').conflicts('dryRun'))
-    .action(async (factor: number | undefined, words: ReplicasWords) => {
+    .action(async (factor: number | undefined, flags: ReplicasFlags) => {
       const { runReplicas } = await import('./replicas-run.ts');
-      await runReplicas(factor, words);
+      await runReplicas(factor, flags);
     });
 }
 
 function addOperations(program: Command): void {
   clientCommand(program, 'ops')
     .description('list replica moves in progress and what blocks them')
-    .action(async (words: ClientWords) => {
+    .action(async (flags: ClientFlags) => {
       const { runOperations } = await import('./cluster-run.ts');
-      await runOperations(words);
+      await runOperations(flags);
     });
 }
 
@@ -147,27 +147,27 @@ function addEvents(program: Command): void {
   clientCommand(program, 'events')
     .description('list recent elections, replica moves and node changes, newest first')
     .option('--limit <count>', `maximum number of events, up to ${eventsMax}`, eventCount, eventsDefault)
-    .action(async (words: EventsWords) => {
+    .action(async (flags: EventsFlags) => {
       const { runEvents } = await import('./cluster-run.ts');
-      await runEvents(words);
+      await runEvents(flags);
     });
 }
 
 function addUpgradeStatus(upgrade: Command): void {
   clientCommand(upgrade, 'status')
     .description('show the feature levels of the cluster and its nodes')
-    .action(async (words: ClientWords) => {
+    .action(async (flags: ClientFlags) => {
       const { runUpgradeStatus } = await import('./cluster-run.ts');
-      await runUpgradeStatus(words);
+      await runUpgradeStatus(flags);
     });
 }
 
 function addUpgradeFinalize(upgrade: Command): void {
   clientCommand(upgrade, 'finalize')
     .description('enable the features of this version; nodes cannot be rolled back afterwards')
-    .action(async (words: ClientWords) => {
+    .action(async (flags: ClientFlags) => {
       const { runUpgradeFinalize } = await import('./cluster-run.ts');
-      await runUpgradeFinalize(words);
+      await runUpgradeFinalize(flags);
     });
 }
 

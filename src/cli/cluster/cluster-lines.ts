@@ -1,14 +1,14 @@
-/** Nodes, partitions, plans and moves as a person reads them. */
+/** Formats nodes, partitions, plans and replica moves for the terminal. */
 import type { ClusterEvent, NodeStatus, Operation, PartitionStatus, Plan, PlannedMove } from '../../client/connect.ts';
 import { table } from '../terminal/table.ts';
 
-/** More than fit on a screen tell nobody more than their number does. */
+/** About one screen. Further moves are only counted. */
 const shownMovesMax = 40;
 
 export function nodeLines(nodes: readonly NodeStatus[]): string[] {
   const rows = nodes.map(({ nodeId, state, http, peer, leads, replicas, labels }) => {
-    const told = Object.entries(labels).map(([name, value]) => `${name}=${value}`);
-    return [nodeId, state, http, peer, String(leads), String(replicas), told.join(' ')];
+    const pairs = Object.entries(labels).map(([name, value]) => `${name}=${value}`);
+    return [nodeId, state, http, peer, String(leads), String(replicas), pairs.join(' ')];
   });
   return table([['node', 'state', 'API', 'peer', 'leads', 'replicas', 'labels'], ...rows]);
 }
@@ -20,18 +20,18 @@ export function partitionLines(partitions: readonly PartitionStatus[]): string[]
     String(term),
     keys === undefined ? '?' : String(keys),
     bytes === undefined ? '?' : shownBytes(bytes),
-    replicas.map(replicaWords).join(', '),
+    replicas.map(describeReplica).join(', '),
   ]);
   return table([['partition', 'leader', 'term', 'keys', 'bytes', 'replicas'], ...rows]);
 }
 
-function replicaWords({ nodeId, role, state, lag }: PartitionStatus['replicas'][number]): string {
-  const standing = [
+function describeReplica({ nodeId, role, state, lag }: PartitionStatus['replicas'][number]): string {
+  const notes = [
     ...(role === 'learner' ? ['learner'] : []),
     ...(state === 'ok' ? [] : [state.replace('_', ' ')]),
     ...(state === 'ok' && lag > 0 ? [`${lag} behind`] : []),
   ];
-  return standing.length === 0 ? nodeId : `${nodeId} (${standing.join(', ')})`;
+  return notes.length === 0 ? nodeId : `${nodeId} (${notes.join(', ')})`;
 }
 
 export function planLines({ moves, replicas, bytes, fraction, ideal, risks }: Plan): string[] {
@@ -85,7 +85,7 @@ function percent(share: number): string {
   return `${(share * 100).toFixed(1)}%`;
 }
 
-/** 0 to 999 as they are, then with one digit behind the point. */
+/** Decimal units, with one decimal place from 1 kB. */
 export function shownBytes(bytes: number): string {
   const units = ['B', 'kB', 'MB', 'GB', 'TB'];
   // 999,950 is 1.0 MB, not 1000.0 kB.

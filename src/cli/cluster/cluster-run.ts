@@ -1,120 +1,120 @@
-/** What the commands on the cluster itself do. */
+/** Runs the commands that manage a cluster. */
 import type { ClusterCalls, Plan, UpgradeStatus } from '../../client/connect.ts';
 import { FlotillaError } from '../../client/flotilla-error.ts';
-import { printLines, printNotice, withStore, type ClientWords } from '../session/client-session.ts';
+import { printLines, printNotice, withStore, type ClientFlags } from '../session/client-session.ts';
 import { eventLines, nodeLines, operationLines, partitionLines, planLines } from './cluster-lines.ts';
 import { upgradeLines } from './upgrade-lines.ts';
 
-export interface ChangeWords extends ClientWords {
+export interface ChangeFlags extends ClientFlags {
   readonly dryRun?: boolean;
 }
 
-export interface AddWords extends ChangeWords {
+export interface AddFlags extends ChangeFlags {
   readonly http: string;
   readonly peer: string;
   readonly label: Readonly<Record<string, string>>;
   readonly weight?: number;
 }
 
-export interface EventsWords extends ClientWords {
+export interface EventsFlags extends ClientFlags {
   readonly limit: number;
 }
 
 export const oldNodeAdvice = 'That node has not been upgraded yet. Pass an upgraded node with --server.';
 
-export async function runNodeList(words: ClientWords): Promise<void> {
-  await withStore(words, async (store) => {
+export async function runNodeList(flags: ClientFlags): Promise<void> {
+  await withStore(flags, async (store) => {
     const { nodes } = await store.status();
-    return printLines(words, nodes, nodeLines(nodes));
+    return printLines(flags, nodes, nodeLines(nodes));
   });
 }
 
-export async function runNodeAdd(nodeId: string, words: AddWords): Promise<void> {
-  await withStore(words, async ({ cluster }) => {
-    const { http, peer, label: labels, weight } = words;
+export async function runNodeAdd(nodeId: string, flags: AddFlags): Promise<void> {
+  await withStore(flags, async ({ cluster }) => {
+    const { http, peer, label: labels, weight } = flags;
     const node = { nodeId, http, peer, labels, ...(weight === undefined ? {} : { weight }) };
-    const plan = await cluster.addNode(node, { dryRun: words.dryRun === true });
-    return printPlan(plan, words, `${nodeId} is joining.`);
+    const plan = await cluster.addNode(node, { dryRun: flags.dryRun === true });
+    return printPlan(plan, flags, `${nodeId} is joining.`);
   });
 }
 
-export async function runNodeDrain(nodeId: string, words: ChangeWords): Promise<void> {
-  await withStore(words, async ({ cluster }) => {
-    const plan = await cluster.removeNode(nodeId, { dryRun: words.dryRun === true });
-    return printPlan(plan, words, `${nodeId} is draining and will leave the cluster once it holds no replicas.`);
+export async function runNodeDrain(nodeId: string, flags: ChangeFlags): Promise<void> {
+  await withStore(flags, async ({ cluster }) => {
+    const plan = await cluster.removeNode(nodeId, { dryRun: flags.dryRun === true });
+    return printPlan(plan, flags, `${nodeId} is draining and will leave the cluster once it holds no replicas.`);
   });
 }
 
-export async function runNodeReadmit(nodeId: string, words: ChangeWords): Promise<void> {
-  await withStore(words, async ({ cluster }) => {
-    const dryRun = words.dryRun === true;
-    const plan = await cluster.readmitNode(nodeId, { dryRun }).catch(adviseOfOldNode);
-    const said = `${nodeId} may join again. Start it with an empty data directory.`;
-    return printLines(words, plan, [dryRun ? 'Dry run: nothing was changed.' : said]);
+export async function runNodeReadmit(nodeId: string, flags: ChangeFlags): Promise<void> {
+  await withStore(flags, async ({ cluster }) => {
+    const dryRun = flags.dryRun === true;
+    const plan = await cluster.readmitNode(nodeId, { dryRun }).catch(explainOldNode);
+    const message = `${nodeId} may join again. Start it with an empty data directory.`;
+    return printLines(flags, plan, [dryRun ? 'Dry run: nothing was changed.' : message]);
   });
 }
 
-export async function runRebalance(words: ChangeWords): Promise<void> {
-  await withStore(words, async ({ cluster }) => {
-    const plan = await cluster.rebalance({ dryRun: words.dryRun === true });
-    return printPlan(plan, words, 'Leaders are rebalanced after any moves finish.');
+export async function runRebalance(flags: ChangeFlags): Promise<void> {
+  await withStore(flags, async ({ cluster }) => {
+    const plan = await cluster.rebalance({ dryRun: flags.dryRun === true });
+    return printPlan(plan, flags, 'Leaders are rebalanced after any moves finish.');
   });
 }
 
-export async function runPartitionList(words: ClientWords): Promise<void> {
-  await withStore(words, async (store) => {
+export async function runPartitionList(flags: ClientFlags): Promise<void> {
+  await withStore(flags, async (store) => {
     const { partitions } = await store.status();
-    return printLines(words, partitions, partitionLines(partitions));
+    return printLines(flags, partitions, partitionLines(partitions));
   });
 }
 
 export async function runPartitionTransfer(
   { partition, nodeId }: { readonly partition: number; readonly nodeId: string },
-  words: ClientWords,
+  flags: ClientFlags,
 ): Promise<void> {
-  await withStore(words, async ({ cluster }) => {
+  await withStore(flags, async ({ cluster }) => {
     const { leader, term } = await cluster.moveLeader(partition, nodeId);
-    const said = `partition ${partition} is led by ${leader} in term ${term}`;
-    return printLines(words, { partition, leader, term }, [said]);
+    const message = `partition ${partition} is led by ${leader} in term ${term}`;
+    return printLines(flags, { partition, leader, term }, [message]);
   });
 }
 
-export async function runOperations(words: ClientWords): Promise<void> {
-  await withStore(words, async ({ cluster }) => {
+export async function runOperations(flags: ClientFlags): Promise<void> {
+  await withStore(flags, async ({ cluster }) => {
     const operations = await cluster.operations();
-    return printLines(words, operations, operationLines(operations));
+    return printLines(flags, operations, operationLines(operations));
   });
 }
 
-export async function runEvents(words: EventsWords): Promise<void> {
-  await withStore(words, async ({ cluster }) => {
-    const events = await cluster.events({ limit: words.limit }).catch(adviseOfOldNode);
-    return printLines(words, events, eventLines(events));
+export async function runEvents(flags: EventsFlags): Promise<void> {
+  await withStore(flags, async ({ cluster }) => {
+    const events = await cluster.events({ limit: flags.limit }).catch(explainOldNode);
+    return printLines(flags, events, eventLines(events));
   });
 }
 
-export function runUpgradeStatus(words: ClientWords): Promise<void> {
-  return runUpgrade(words, (cluster) => cluster.upgradeStatus());
+export function runUpgradeStatus(flags: ClientFlags): Promise<void> {
+  return runUpgrade(flags, (cluster) => cluster.upgradeStatus());
 }
 
-export function runUpgradeFinalize(words: ClientWords): Promise<void> {
-  return runUpgrade(words, (cluster) => cluster.finalizeUpgrade());
+export function runUpgradeFinalize(flags: ClientFlags): Promise<void> {
+  return runUpgrade(flags, (cluster) => cluster.finalizeUpgrade());
 }
 
-async function runUpgrade(words: ClientWords, call: (cluster: ClusterCalls) => Promise<UpgradeStatus>): Promise<void> {
-  await withStore(words, async ({ cluster }) => {
-    const status = await call(cluster).catch(adviseOfOldNode);
-    return printLines(words, status, upgradeLines(status));
+async function runUpgrade(flags: ClientFlags, call: (cluster: ClusterCalls) => Promise<UpgradeStatus>): Promise<void> {
+  await withStore(flags, async ({ cluster }) => {
+    const status = await call(cluster).catch(explainOldNode);
+    return printLines(flags, status, upgradeLines(status));
   });
 }
 
-export function adviseOfOldNode(error: unknown): never {
+export function explainOldNode(error: unknown): never {
   if (error instanceof FlotillaError && error.code === 'route_not_found') printNotice(oldNodeAdvice);
   throw error;
 }
 
-/** `said`: what has been decided, besides the moves. */
-export function printPlan(plan: Plan, words: ChangeWords, said: string): Promise<boolean> {
-  const end = words.dryRun === true ? 'Dry run: nothing was changed.' : `${said} Follow progress with: flotilla ops`;
-  return printLines(words, plan, [...planLines(plan), end]);
+/** `message` describes the change, and follows the list of moves. */
+export function printPlan(plan: Plan, flags: ChangeFlags, message: string): Promise<boolean> {
+  const end = flags.dryRun === true ? 'Dry run: nothing was changed.' : `${message} Follow progress with: flotilla ops`;
+  return printLines(flags, plan, [...planLines(plan), end]);
 }

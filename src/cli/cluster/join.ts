@@ -89,7 +89,7 @@ async function joinToken({ joinTokenFile }: Config['auth']): Promise<string | un
   return joinTokenFile === undefined ? undefined : readTokenFile(joinTokenFile, 'auth.joinTokenFile');
 }
 
-/** A member marks the refusals that may pass with time. Every other failure may pass too. */
+/** A member marks transient refusals as retryable. Any other kind of failure may be transient too. */
 function isFinal({ code, retryable }: FlotillaError): boolean {
   return code === 'invalid_argument' || (code === 'change_refused' && !retryable);
 }

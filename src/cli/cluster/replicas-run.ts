@@ -3,36 +3,36 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import type { ReplicationStatus, Store } from '../../client/connect.ts';
 import { exitCodes, printLines, printNotice, withStore } from '../session/client-session.ts';
 import { replicationLine, singleCopyWarning } from './client-status.ts';
-import { adviseOfOldNode, oldNodeAdvice, printPlan, type ChangeWords } from './cluster-run.ts';
+import { explainOldNode, oldNodeAdvice, printPlan, type ChangeFlags } from './cluster-run.ts';
 import { usageExitCode } from '../terminal/report.ts';
 
-export interface ReplicasWords extends ChangeWords {
+export interface ReplicasFlags extends ChangeFlags {
   readonly wait?: boolean;
 }
 
 const pollMs = 250;
 
-export async function runReplicas(factor: number | undefined, words: ReplicasWords): Promise<void> {
-  if (factor === undefined && words.dryRun === true) {
+export async function runReplicas(factor: number | undefined, flags: ReplicasFlags): Promise<void> {
+  if (factor === undefined && flags.dryRun === true) {
     return fail('--dry-run needs a factor, as in: flotilla replicas 3 --dry-run', usageExitCode);
   }
-  await withStore(words, (store) => (factor === undefined ? show(store, words) : change(store, factor, words)));
+  await withStore(flags, (store) => (factor === undefined ? show(store, flags) : change(store, factor, flags)));
 }
 
-async function show(store: Store, words: ReplicasWords): Promise<void> {
-  if (words.wait === true) await awaitFactor(store, undefined, () => undefined);
+async function show(store: Store, flags: ReplicasFlags): Promise<void> {
+  if (flags.wait === true) await awaitFactor(store, undefined, () => undefined);
   const status = await store.status();
   const { replication } = status;
   if (replication === undefined) return fail(oldNodeAdvice, exitCodes.other);
-  await printLines(words, replication, [replicationLine(replication), ...singleCopyWarning(status)]);
+  await printLines(flags, replication, [replicationLine(replication), ...singleCopyWarning(status)]);
 }
 
-async function change(store: Store, factor: number, words: ReplicasWords): Promise<void> {
-  const plan = await store.cluster.setReplicas(factor, { dryRun: words.dryRun === true }).catch(adviseOfOldNode);
-  await printPlan(plan, words, `The target is replication factor ${factor}.`);
-  if (words.wait !== true) return;
+async function change(store: Store, factor: number, flags: ReplicasFlags): Promise<void> {
+  const plan = await store.cluster.setReplicas(factor, { dryRun: flags.dryRun === true }).catch(explainOldNode);
+  await printPlan(plan, flags, `The target is replication factor ${factor}.`);
+  if (flags.wait !== true) return;
   const last = await awaitFactor(store, factor, (replication) => {
-    if (words.json !== true) void printLines(words, replication, [replicationLine(replication)]);
+    if (flags.json !== true) void printLines(flags, replication, [replicationLine(replication)]);
   });
   if (last?.target !== factor) fail('The replication factor was changed again while waiting.', exitCodes.conflict);
 }

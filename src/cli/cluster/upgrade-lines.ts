@@ -21,6 +21,6 @@ export function upgradeLines(status: UpgradeStatus): string[] {
 
 function conclusion({ state, blockers }: UpgradeStatus): string {
   if (state === 'finalized') return 'The upgrade is finalized.';
-  const said = state === 'raising' ? 'Finalizing has begun and cannot be undone.' : 'The upgrade is not finalized.';
-  return blockers.length === 0 ? `${said} Complete it with: flotilla upgrade finalize` : said;
+  const message = state === 'raising' ? 'Finalizing has begun and cannot be undone.' : 'The upgrade is not finalized.';
+  return blockers.length === 0 ? `${message} Complete it with: flotilla upgrade finalize` : message;
 }

@@ -1,4 +1,4 @@
-/** The block that `flotilla dev` prints once its cluster serves. */
+/** The summary that `flotilla dev` prints once its cluster is ready. */
 import { shortPath } from '../terminal/report.ts';
 import { version } from '../version.ts';
 import type { HttpClient } from '../../testing/http.ts';
@@ -8,11 +8,11 @@ export interface ReadyBlockOptions {
   readonly nodes: readonly DevNode[];
   readonly client: HttpClient;
   readonly leaders: Leaders;
-  /** From starting the processes to the last partition's read. */
+  /** The time from starting the processes until every partition has served a read. */
   readonly tookMs: number;
 }
 
-/** Who leads each partition; null where it is not known. */
+/** The leader of each partition, or null if it is unknown. */
 export type Leaders = ReadonlyMap<number, string | null>;
 
 export async function readyBlock({ nodes, client, leaders, tookMs }: ReadyBlockOptions): Promise<string> {
@@ -59,7 +59,7 @@ export async function readyBlock({ nodes, client, leaders, tookMs }: ReadyBlockO
   ].join('\n');
 }
 
-/** As a person would type it. */
+/** The short form, for a command line. */
 function address(node: DevNode): string {
   return `localhost:${node.config.http.port}`;
 }
@@ -74,7 +74,7 @@ function table(rows: readonly (readonly string[])[]): string[] {
   );
 }
 
-/** As the node at `url` knows them; undefined when it does not answer. */
+/** The leaders according to the node at `url`. Undefined if it does not respond. */
 export async function leadersAt(client: HttpClient, url: string): Promise<Leaders | undefined> {
   const response = await client.request('GET', `${url}/v1/cluster/partitions`).catch(() => undefined);
   if (response?.status !== 200) return undefined;
@@ -88,7 +88,7 @@ export interface OtherNode {
   readonly state: string;
 }
 
-/** Members that came in beside those that this command runs, the removed ones too; undefined when `asked` does not answer. */
+/** The members that this command did not start, including removed ones. Undefined if `asked` does not respond. */
 export async function otherNodes({
   client,
   nodes,

@@ -1,4 +1,4 @@
-/** Tells, line by line, what happens to a running dev cluster: who was lost, how long the others took, who is back. */
+/** Reports the events of a running dev cluster: lost nodes, election times, restarts and membership changes. */
 import { shortPath } from '../terminal/report.ts';
 import { performance } from 'node:perf_hooks';
 import { setTimeout as delay } from 'node:timers/promises';
@@ -26,17 +26,17 @@ const leadersPollMs = 500;
 
 interface Cluster extends WatchOptions {
   /**
-   * As of a moment ago, and of the look before. Once a node is known to be lost it is too late to ask what it led: the others may have elected by then, and
-   * the latest look have seen it.
+   * The results of the last two polls, newest first. Once a node is known to be lost, it is too late to ask what it
+   * led: the others may already have elected new leaders, and the latest poll may show those.
    */
-  looks: readonly [Leaders, Leaders];
+  recentLeaders: readonly [Leaders, Leaders];
 }
 
 export function watchNodes(given: WatchOptions): void {
-  const options: Cluster = { ...given, looks: [given.leaders, given.leaders] };
-  /** A node is up while our process of it runs, or after another one, started by hand, has answered. */
+  const options: Cluster = { ...given, recentLeaders: [given.leaders, given.leaders] };
+  /** A node is up while its child process runs, or once a process that the user restarted has responded. */
   const up = new Set(options.nodes.map((node) => node.config.nodeId));
-  void tellOthers(options, up);
+  void reportOtherNodes(options, up);
   void followLeaders(options, up);
   for (const node of options.nodes) {
     void node.process.exited().then(async () => {
@@ -47,8 +47,8 @@ export function watchNodes(given: WatchOptions): void {
         options.onAllLost();
         return;
       }
-      await tellLoss(options, node, up);
-      await tellReturn(options, node, up);
+      await reportLoss(options, node, up);
+      await reportReturn(options, node, up);
     });
   }
 }
@@ -64,25 +64,25 @@ async function followLeaders(cluster: Cluster, up: Set<string>): Promise<void> {
     await delay(leadersPollMs);
     const asked = cluster.nodes.find(({ config }) => up.has(config.nodeId));
     const leaders = asked && (await leadersAt(cluster.client, asked.config.http.advertise));
-    if (leaders !== undefined) cluster.looks = [leaders, cluster.looks[0]];
+    if (leaders !== undefined) cluster.recentLeaders = [leaders, cluster.recentLeaders[0]];
     else if (asked !== undefined && (await isRemoved(cluster.client, asked))) up.delete(asked.config.nodeId);
   }
 }
 
-async function tellLoss(options: Cluster, lost: DevNode, up: ReadonlySet<string>): Promise<void> {
+async function reportLoss(options: Cluster, lost: DevNode, up: ReadonlySet<string>): Promise<void> {
   const { nodeId } = lost.config;
   const orphaned = [...options.keys]
-    .filter(([partition]) => options.looks.some((leaders) => (leaders.get(partition) ?? nodeId) === nodeId))
+    .filter(([partition]) => options.recentLeaders.some((leaders) => (leaders.get(partition) ?? nodeId) === nodeId))
     .map(([, key]) => key);
   const lostAtMs = performance.now();
   const survivor = options.nodes.find((node) => up.has(node.config.nodeId));
   if (survivor === undefined) return;
   const url = survivor.config.http.advertise;
-  const answers = await Promise.all(
+  const reads = await Promise.all(
     orphaned.map((key) => keyReads({ client: options.client, url, key, timeoutMs: electionTimeoutMs })),
   );
   if (options.isStopping()) return;
-  const waiting = answers.filter((answered) => !answered).length;
+  const waiting = reads.filter((succeeded) => !succeeded).length;
   const tookMs = Math.round(performance.now() - lostAtMs);
   const partitions = (count: number): string => `${count} partition${count === 1 ? '' : 's'}`;
   if (waiting > 0) say(`${nodeId} lost, ${partitions(waiting)} without a leader after ${tookMs} ms: is a majority up?`);
@@ -91,7 +91,7 @@ async function tellLoss(options: Cluster, lost: DevNode, up: ReadonlySet<string>
   say(`  restart it with: ${commandName()} start --config ${shellQuote(shortPath(lost.configFile))}`);
 }
 
-async function tellReturn({ client, isStopping }: WatchOptions, node: DevNode, up: Set<string>): Promise<void> {
+async function reportReturn({ client, isStopping }: WatchOptions, node: DevNode, up: Set<string>): Promise<void> {
   const url = `${node.config.http.advertise}/readyz`;
   while (!isStopping()) {
     const response = await client.request('GET', url).catch(() => undefined);
@@ -104,7 +104,7 @@ async function tellReturn({ client, isStopping }: WatchOptions, node: DevNode, u
   }
 }
 
-const words: ReadonlyMap<string, string> = new Map([
+const statePhrases: ReadonlyMap<string, string> = new Map([
   ['joining', 'is joining'],
   ['up', 'is up'],
   ['down', 'is down'],
@@ -112,8 +112,8 @@ const words: ReadonlyMap<string, string> = new Map([
   ['removed', 'has left the cluster'],
 ]);
 
-/** Members that this command has not started come and go as well. What was so at the beginning stands in the block. */
-async function tellOthers({ nodes, client, isStopping }: WatchOptions, up: ReadonlySet<string>): Promise<void> {
+/** Reports state changes of the members that this command did not start. The summary shows their first states. */
+async function reportOtherNodes({ nodes, client, isStopping }: WatchOptions, up: ReadonlySet<string>): Promise<void> {
   const known = new Map<string, string>();
   let isFirst = true;
   while (!isStopping()) {
@@ -122,7 +122,7 @@ async function tellOthers({ nodes, client, isStopping }: WatchOptions, up: Reado
     for (const { nodeId, http, state } of others ?? []) {
       if (known.get(nodeId) === state) continue;
       known.set(nodeId, state);
-      if (!isFirst && !isStopping()) say(`${nodeId} ${words.get(state) ?? `is ${state}`}: ${http}`);
+      if (!isFirst && !isStopping()) say(`${nodeId} ${statePhrases.get(state) ?? `is ${state}`}: ${http}`);
     }
     if (others !== undefined) isFirst = false;
     await delay(othersPollMs);

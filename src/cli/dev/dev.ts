@@ -1,4 +1,4 @@
-/** `flotilla dev`: a whole cluster on this machine, one real process for each node. What `npm start` runs. */
+/** `flotilla dev`, which `npm start` runs: a whole cluster on this machine, with one process per node. */
 import { existsSync, mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
@@ -24,12 +24,11 @@ export interface DevOptions {
   readonly nodes: number;
   /** HTTP port of the first node. */
   readonly port: number;
-  /** Undefined: a temporary directory, removed at the end. */
+  /** If undefined, a temporary directory is used and removed on exit. */
   readonly dataDir: string | undefined;
   readonly flags: readonly Flag[];
 }
 
-/** One node of the cluster as dev knows it. */
 export interface DevNode {
   readonly config: Config;
   readonly configFile: string;
@@ -39,21 +38,21 @@ export interface DevNode {
 
 const partitions = 12;
 const replicationFactorMax = 3;
-/** Above the HTTP port, as in the one-node store. */
+/** The distance from the HTTP port to the peer port, as in the single-node defaults. */
 const peerPortOffset = 100;
 const readyTimeoutMs = 30_000;
 const removalPollMs = 500;
 const startFailedExitCode = 1;
 
-/** Keys that differ from node to node: dev chooses them. */
+/** Settings that differ from node to node, and that this command therefore sets itself. */
 const chosenByDev = /^(nodeId|dataDir|http|peer|bootstrap\.nodes|labels)(\.|$)/;
 
-/** Resolves when the cluster serves; the process then lives until it is asked to stop. */
+/** Resolves when the cluster is ready. The process then runs until it is asked to stop. */
 export async function runDev(options: DevOptions): Promise<void> {
   const root = options.dataDir ?? mkdtempSync(join(tmpdir(), 'flotilla-dev-'));
   const nodes = prepareNodes(options, root);
   if (nodes === undefined) return;
-  // Before any node starts: one that got its ports would meet whoever holds another's and complain of that instead.
+  // Checked before any node starts. A node would otherwise reach whatever holds a peer's port, and report that instead.
   const taken = await takenPort(nodes);
   if (taken !== undefined) {
     if (options.dataDir === undefined) rmSync(root, { recursive: true, force: true });
@@ -64,7 +63,7 @@ export async function runDev(options: DevOptions): Promise<void> {
   const startedAtMs = performance.now();
   const client = new HttpClient();
   const end = (exitCode: number): never => {
-    // By now every process has ended, or is to end at once.
+    // Every process has either exited or must be killed at once.
     for (const node of nodes) void node.process.kill();
     if (options.dataDir === undefined) rmSync(root, { recursive: true, force: true });
     process.exit(exitCode);
@@ -126,16 +125,16 @@ async function takenPort(nodes: readonly DevNode[]): Promise<string | undefined>
   return undefined;
 }
 
-/** A node's own last line says it best: `flotilla: the http port 7001 …`. */
+/** Prefers the node's own error line, such as `flotilla: the http port 7001 …`. */
 function reason(error: unknown): string {
   const message = error instanceof Error ? error.message : String(error);
-  const lastWords = message.indexOf('flotilla: ');
-  return lastWords < 0 ? `flotilla: ${message}` : message.slice(lastWords);
+  const nodeErrorAt = message.indexOf('flotilla: ');
+  return nodeErrorAt < 0 ? `flotilla: ${message}` : message.slice(nodeErrorAt);
 }
 
-/** Undefined when the configuration is wrong; that has been said then. */
+/** If the configuration is invalid, reports the problem and returns undefined. */
 function prepareNodes({ nodes: count, port, flags }: DevOptions, root: string): readonly DevNode[] | undefined {
-  const founders = Array.from({ length: count }, (_, index) => ({
+  const initialMembers = Array.from({ length: count }, (_, index) => ({
     nodeId: `n${index + 1}`,
     peer: `127.0.0.1:${port + peerPortOffset + index}`,
     http: `http://127.0.0.1:${port + index}`,
@@ -144,23 +143,23 @@ function prepareNodes({ nodes: count, port, flags }: DevOptions, root: string): 
     .filter(({ path }) => chosenByDev.test(path))
     .map(({ path }) => `${path} (--set): flotilla dev sets this for each node; use flotilla start to set it yourself`);
   const environment = readEnvironment(process.env);
-  const loaded = founders.map(({ nodeId }, index) => {
+  const loaded = initialMembers.map(({ nodeId }, index) => {
     const chosen: readonly (readonly [path: string, text: string])[] = [
       ['nodeId', nodeId],
       ['dataDir', join(root, nodeId)],
       ['http.host', '127.0.0.1'],
       ['http.port', String(port + index)],
-      ['http.advertise', founders[index]?.http ?? ''],
+      ['http.advertise', initialMembers[index]?.http ?? ''],
       ['peer.host', '127.0.0.1'],
       ['peer.port', String(port + peerPortOffset + index)],
-      ['peer.advertise', founders[index]?.peer ?? ''],
-      ['bootstrap.nodes', JSON.stringify(founders)],
+      ['peer.advertise', initialMembers[index]?.peer ?? ''],
+      ['bootstrap.nodes', JSON.stringify(initialMembers)],
     ];
     const shape: readonly (readonly [path: string, text: string])[] = [
       ['bootstrap.partitions', String(partitions)],
       ['bootstrap.replicationFactor', String(Math.min(count, replicationFactorMax))],
     ];
-    // What stands in the environment was asked for, and a flag would win over it.
+    // A flag would override the environment, so these defaults are omitted where the user has set a variable.
     const shapeLeft = shape.filter(([path]) => !environment.values.has(path));
     const asFlags = (pairs: typeof chosen): Flag[] => pairs.map(([path, text]) => ({ name: 'dev', path, text }));
     return loadConfiguration({
@@ -195,11 +194,11 @@ function toDevNode(root: string, config: Config, settings: readonly Setting[]): 
   return { config, configFile, logFile, process: new NodeProcess({ nodeId, configFile, logFile }) };
 }
 
-/** What a user would have written: `flotilla start --config` with it gives this node back. */
+/** The minimal configuration file with which `flotilla start --config` restarts this node. */
 function withoutDefaults(settings: readonly Setting[]): Record<string, unknown> {
   const file: Record<string, unknown> = {};
   for (const { path, value, source } of settings) {
-    // The advertised addresses are those of the bootstrap list. Left out, they follow a changed port.
+    // The advertised addresses are those of the bootstrap list. When omitted, they follow a changed port.
     if (source === 'default' || !configKeys.has(path) || path.endsWith('.advertise')) continue;
     const [first = '', second] = path.split('.');
     file[first] = second === undefined ? value : { ...(file[first] as object | undefined), [second]: value };
@@ -207,7 +206,7 @@ function withoutDefaults(settings: readonly Setting[]): Record<string, unknown> 
   return file;
 }
 
-/** The founders and the number of partitions are for good. Another number of nodes over the same data would never form. */
+/** The initial members and the partition count are permanent. A different layout on the same data would never form. */
 function conflictWithEarlier(config: Config, earlierFile: string): string | undefined {
   if (!existsSync(earlierFile)) return undefined;
   const read = readConfigFile(earlierFile);

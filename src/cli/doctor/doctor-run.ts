@@ -2,7 +2,7 @@
 import { FlotillaError } from '../../client/connect.ts';
 import { trustedCas } from '../../client/http/tls.ts';
 import { credentialsOf } from '../session/client-credentials.ts';
-import { exitCodes, line, print, printLines, withStore, type ClientWords } from '../session/client-session.ts';
+import { exitCodes, line, print, printLines, withStore, type ClientFlags } from '../session/client-session.ts';
 import { escapeField } from '../terminal/terminal-text.ts';
 import { capacity } from './capacity-check.ts';
 import { reachability, redundancy, versions } from './cluster-checks.ts';
@@ -13,7 +13,7 @@ import { observe, type Observation } from './observe.ts';
 import { tokens } from './token-check.ts';
 import { observeDirectories, withTrust } from './trust-checks.ts';
 
-export interface DoctorWords extends ClientWords {
+export interface DoctorFlags extends ClientFlags {
   readonly strict?: boolean;
 }
 
@@ -37,25 +37,25 @@ export function diagnose(observed: Observation): NamedFinding[] {
   return Object.entries(checks).flatMap(([check, run]) => run(observed).map((finding) => ({ check, ...finding })));
 }
 
-export async function runDoctor(words: DoctorWords): Promise<void> {
-  await withStore(words, async (store) => {
-    const { tls } = await credentialsOf(words, process.env);
-    const observed = await observe(store, { ca: tls && trustedCas(tls), timeoutMs: words.timeout }).catch(
+export async function runDoctor(flags: DoctorFlags): Promise<void> {
+  await withStore(flags, async (store) => {
+    const { tls } = await credentialsOf(flags, process.env);
+    const observed = await observe(store, { ca: tls && trustedCas(tls), timeoutMs: flags.timeout }).catch(
       async (error: unknown) => {
         // `withStore` explains the error and sets the exit code. A script still expects JSON.
-        if (error instanceof FlotillaError && words.json === true) await print(line(noStatus(error)));
+        if (error instanceof FlotillaError && flags.json === true) await print(line(noStatus(error)));
         throw error;
       },
     );
-    const findings = diagnose({ ...observed, directories: observeDirectories(words.ca ?? process.env['FLOTILLA_CA']) });
+    const findings = diagnose({ ...observed, directories: observeDirectories(flags.ca ?? process.env['FLOTILLA_CA']) });
     const count = (level: Finding['level']): number => findings.filter((finding) => finding.level === level).length;
     const level = (['fail', 'warn', 'skip'] as const).find((one) => count(one) > 0) ?? 'ok';
-    if (level === 'fail' || (level !== 'ok' && words.strict === true)) process.exitCode = exitCodes.other;
+    if (level === 'fail' || (level !== 'ok' && flags.strict === true)) process.exitCode = exitCodes.other;
     const summary =
       level === 'ok'
         ? 'No problems found.'
         : `Failed: ${count('fail')}. Warnings: ${count('warn')}. Skipped: ${count('skip')}.`;
-    await printLines(words, { level, findings }, [...findings.flatMap(findingLines), summary]);
+    await printLines(flags, { level, findings }, [...findings.flatMap(findingLines), summary]);
   });
 }
 

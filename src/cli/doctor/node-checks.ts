@@ -27,11 +27,11 @@ interface NodeRule<Figure> {
   /** The summary shows the node with the highest. */
   readonly badness: (figure: Figure) => number;
   readonly describe: (figure: Figure) => string;
-  readonly judge: (figure: Figure, message: string) => Finding | undefined;
+  readonly check: (figure: Figure, message: string) => Finding | undefined;
 }
 
 /** Returns a finding for each node with a problem, or else one for the node that is closest to having one. */
-function judgeNodes<Figure>(stats: readonly NodeStats[] | FlotillaError, rule: NodeRule<Figure>): Finding[] {
+function checkNodes<Figure>(stats: readonly NodeStats[] | FlotillaError, rule: NodeRule<Figure>): Finding[] {
   if (stats instanceof FlotillaError) return [statsMissing(stats)];
   const nodes = stats.flatMap((node) => {
     const figure = rule.figure(node);
@@ -41,7 +41,7 @@ function judgeNodes<Figure>(stats: readonly NodeStats[] | FlotillaError, rule: N
   if (worst === undefined) return [skip('no node reports it', 'Check it on the machines themselves.')];
   const scope = stats.length === 1 ? '' : ` (worst of ${countOf(nodes.length, 'node')})`;
   return orOk(
-    nodes.map(({ figure, message }) => rule.judge(figure, message)),
+    nodes.map(({ figure, message }) => rule.check(figure, message)),
     worst.message + scope,
   );
 }
@@ -54,11 +54,11 @@ export const certificates: Check = ({ status, stats, nowMs }) => {
     return [exposed.length > 0 ? plaintext : ok('no TLS, and all addresses are loopback')];
   }
   const renew = 'Run "flotilla cert renew" and copy the files to the node, which reloads them. Check the CA too.';
-  const expiry = judgeNodes(stats, {
+  const expiry = checkNodes(stats, {
     figure: ({ certificate }) => certificate && (certificate.expiresAt.getTime() - nowMs) / dayMs,
     badness: (days) => -days,
     describe: (days) => (days <= 0 ? 'expired' : `expires in ${countOf(Math.floor(days), 'day')}`),
-    judge: (days, message) => {
+    check: (days, message) => {
       if (days <= 0) return fail(message, renew);
       return days < thresholds.certificateDaysMin ? warn(message, renew) : undefined;
     },
@@ -68,14 +68,14 @@ export const certificates: Check = ({ status, stats, nowMs }) => {
 
 export const disk: Check = ({ stats, probes }) => {
   const advice = 'Enlarge the disk, delete keys, or add a node.';
-  // Nodes apply their own threshold, and tell each other.
+  // Nodes apply their own threshold, and report it to each other.
   const full = new Set([...probes.values()].flatMap((probe) => ('error' in probe ? [] : probe.warnings)));
   if (full.size > 0) return Array.from(full, (warning) => fail(warning, advice));
-  return judgeNodes(stats, {
+  return checkNodes(stats, {
     figure: (node) => node.disk,
     badness: ({ freeBytes }) => -freeBytes,
     describe: ({ freeBytes, totalBytes }) => `${formatBytes(freeBytes)} of ${formatBytes(totalBytes)} free`,
-    judge: ({ freeBytes, totalBytes }, message) =>
+    check: ({ freeBytes, totalBytes }, message) =>
       freeBytes < Math.max(thresholds.diskFreeBytesMin, totalBytes * thresholds.diskFreeShareMin)
         ? warn(message, `A nearly full disk refuses writes. ${advice}`)
         : undefined,
@@ -83,14 +83,14 @@ export const disk: Check = ({ stats, probes }) => {
 };
 
 export const fsync: Check = ({ stats }) =>
-  judgeNodes(stats, {
+  checkNodes(stats, {
     figure: (node) => node.fsync && summarize(node.fsync.seconds),
     badness: ({ p99 }) => p99,
     describe: ({ median, p99, samples }) =>
       samples === 0
         ? 'no fsync yet'
         : `median ${shownBound(median)}, p99 ${shownBound(p99)}, in ${countOf(samples, 'fsync')} since its start`,
-    judge: ({ median, p99, samples }, message) =>
+    check: ({ median, p99, samples }, message) =>
       samples >= thresholds.fsyncSamplesMin &&
       (p99 > thresholds.fsyncP99SecondsMax || median > thresholds.fsyncMedianSecondsMax)
         ? warn(message, 'Every write waits for fsync. Put the data on a local SSD that nothing else keeps busy.')
@@ -112,11 +112,11 @@ function shownBound(seconds: number): string {
 }
 
 export const descriptors: Check = ({ stats }) =>
-  judgeNodes(stats, {
+  checkNodes(stats, {
     figure: (node) => node.descriptors,
     badness: ({ open, limit }) => open / limit,
     describe: ({ open, limit }) => `${formatCount(open)} of ${formatCount(limit)} open`,
-    judge: ({ open, limit }, message) =>
+    check: ({ open, limit }, message) =>
       limit < thresholds.descriptorLimitMin || open > limit * thresholds.descriptorShareMax
         ? warn(
             message,

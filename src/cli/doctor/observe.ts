@@ -1,4 +1,4 @@
-/** Collects what `flotilla doctor` judges. It only reads. */
+/** Collects the data that `flotilla doctor` checks. It changes nothing. */
 import { request as httpRequest, type Agent, type IncomingMessage } from 'node:http';
 import { request as httpsRequest } from 'node:https';
 import type { CertificateTrust } from '../../base/certificate-trust.ts';

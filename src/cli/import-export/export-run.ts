@@ -1,14 +1,14 @@
-/** `flotilla export`. After a failure the last line is missing, by which import detects it. */
+/** `flotilla export`. After a failure the last line is missing, which lets import detect it. */
 import { getSystemErrorMap } from 'node:util';
 import type { Store } from '../../client/connect.ts';
 import { ExportWriter } from '../../client/import-export/export-format.ts';
 import { exportRecords } from '../../client/import-export/exporter.ts';
-import { exitCodes, print, printLines, printNotice, withStore, type ClientWords } from '../session/client-session.ts';
+import { exitCodes, print, printLines, printNotice, withStore, type ClientFlags } from '../session/client-session.ts';
 import { isStream, writeAtomically, writeStream, type Write } from '../terminal/output-file.ts';
 import { Progress } from '../terminal/progress.ts';
 import { countOf } from '../terminal/report.ts';
 
-export interface ExportWords extends ClientWords {
+export interface ExportFlags extends ClientFlags {
   readonly output?: string;
 }
 
@@ -20,9 +20,9 @@ interface Counts {
 /** Lines are collected up to this length before they are written. */
 const writeCharacters = 64 * 1024;
 
-export async function runExport(prefix: string, words: ExportWords): Promise<void> {
-  const { output = '-' } = words;
-  await withStore(words, async (store) => {
+export async function runExport(prefix: string, flags: ExportFlags): Promise<void> {
+  const { output = '-' } = flags;
+  await withStore(flags, async (store) => {
     if (output === '-' || output === '/dev/stdout') {
       process.stdout.prependListener('error', (error: NodeJS.ErrnoException) => {
         if (error.code === 'EPIPE') return;
@@ -35,7 +35,7 @@ export async function runExport(prefix: string, words: ExportWords): Promise<voi
       exportTo((text) => write(Buffer.from(text)).then(() => true), store, prefix);
     try {
       const counts = await ((await isStream(output)) ? writeStream : writeAtomically)(output, fill);
-      return await printLines(words, counts, [`exported ${countOf(counts.keys, 'key')}`]);
+      return await printLines(flags, counts, [`exported ${countOf(counts.keys, 'key')}`]);
     } catch (error) {
       return reportWriteError(error, output);
     }

@@ -10,26 +10,26 @@ import {
 } from '../../client/import-export/importer.ts';
 import { InputError } from '../../client/import-export/input-error.ts';
 import { InputFile } from '../../client/import-export/input-file.ts';
-import { printLines, printNotice, withStore, type ClientWords } from '../session/client-session.ts';
+import { printLines, printNotice, withStore, type ClientFlags } from '../session/client-session.ts';
 import { formatCount, Progress } from '../terminal/progress.ts';
 import { countOf, usageExitCode } from '../terminal/report.ts';
 
-export type ImportWords = ClientWords & ImportOptions;
+export type ImportFlags = ClientFlags & ImportOptions;
 
-export async function runImport(path: string, words: ImportWords): Promise<void> {
-  await withStore(words, async (store) => {
+export async function runImport(path: string, flags: ImportFlags): Promise<void> {
+  await withStore(flags, async (store) => {
     // First, so that a wrong address or token shows before a long pipe is read.
-    const cluster = await ClusterCheck.create(store, words.ifAbsent === true || words.dryRun === true);
+    const cluster = await ClusterCheck.create(store, flags.ifAbsent === true || flags.dryRun === true);
     let file: InputFile | undefined;
     try {
       file = await InputFile.open(path);
-      const dump = await check(file, cluster, words);
+      const dump = await check(file, cluster, flags);
       if (dump.problems.length > 0) return refuse(path, dump);
       for (const warning of dump.warnings) printNotice(`Warning: ${warning}`);
-      const counts = await write(file, store, dump, words);
+      const counts = await write(file, store, dump, flags);
       for (const note of notes(dump)) printNotice(note);
-      const summary = { format: dump.format, dryRun: words.dryRun === true, ...counts, dropped: dump.dropped };
-      await printLines(words, summary, [summaryLine(counts, words)]);
+      const summary = { format: dump.format, dryRun: flags.dryRun === true, ...counts, dropped: dump.dropped };
+      await printLines(flags, summary, [summaryLine(counts, flags)]);
     } catch (error) {
       if (!(error instanceof InputError)) throw error;
       printProblem(path, error);
@@ -39,16 +39,16 @@ export async function runImport(path: string, words: ImportWords): Promise<void>
   });
 }
 
-async function check(file: InputFile, cluster: ClusterCheck, words: ImportWords): Promise<CheckedDump> {
+async function check(file: InputFile, cluster: ClusterCheck, flags: ImportFlags): Promise<CheckedDump> {
   const progress = new Progress({ label: 'Checking', unit: 'bytes', total: file.bytes });
   let passes = 0;
   // A backup is read once more, for its checksum.
   const read = (): AsyncIterable<Buffer> => file.read(passes++ === 0 ? (bytes) => progress.add(bytes) : undefined);
-  return checkDump(read, cluster, words).finally(() => progress.clear());
+  return checkDump(read, cluster, flags).finally(() => progress.clear());
 }
 
-async function write(file: InputFile, store: Store, dump: CheckedDump, words: ImportWords): Promise<ImportCounts> {
-  const label = words.dryRun === true ? 'Comparing' : 'Importing';
+async function write(file: InputFile, store: Store, dump: CheckedDump, flags: ImportFlags): Promise<ImportCounts> {
+  const label = flags.dryRun === true ? 'Comparing' : 'Importing';
   const progress = new Progress({ label, unit: 'keys', total: dump.records });
   const counts: ImportCounts = { created: 0, replaced: 0, existing: 0, expired: 0, leased: 0 };
   const onDone = (outcome: keyof ImportCounts): void => {
@@ -56,10 +56,10 @@ async function write(file: InputFile, store: Store, dump: CheckedDump, words: Im
     progress.add(1);
   };
   try {
-    await writeDump(() => file.read(), store, words, onDone).finally(() => progress.clear());
+    await writeDump(() => file.read(), store, flags, onDone).finally(() => progress.clear());
     return counts;
   } catch (error) {
-    if (words.dryRun !== true && (error instanceof FlotillaError || error instanceof InputError)) {
+    if (flags.dryRun !== true && (error instanceof FlotillaError || error instanceof InputError)) {
       const written = `at least ${formatCount(counts.created + counts.replaced)} of ${countOf(dump.records, 'key')}`;
       printNotice(`The import stopped after writing ${written}. It is safe to run it again.`);
     }
@@ -92,7 +92,7 @@ function notes({ format, dropped: { lease, flags } }: CheckedDump): string[] {
   ].filter((note) => note !== false);
 }
 
-function summaryLine({ created, replaced, existing, expired, leased }: ImportCounts, { dryRun }: ImportWords): string {
+function summaryLine({ created, replaced, existing, expired, leased }: ImportCounts, { dryRun }: ImportFlags): string {
   const skipped = Object.entries({ existing, expired, leased }).filter(([, count]) => count > 0);
   const [imported, skip] = dryRun === true ? ['would import', 'would skip'] : ['imported', 'skipped'];
   return [

@@ -1,17 +1,17 @@
 /** The commands that copy keys out of and into a live cluster. */
 import { Option, type Command } from 'commander';
 import { argumentOrPrefix, clientCommand, prefixCommand, type PrefixOption } from '../keys/client-commands.ts';
-import type { ExportWords } from './export-run.ts';
-import type { ImportWords } from './import-run.ts';
+import type { ExportFlags } from './export-run.ts';
+import type { ImportFlags } from './import-run.ts';
 
-export function addTransferCommands(program: Command): void {
+export function addImportExportCommands(program: Command): void {
   prefixCommand(program, 'export')
     .description('print keys with their values, content types and TTLs as JSON Lines')
     .option('-o, --output <file>', 'write to this file, which appears only when it is complete')
-    .action(async (argument: string | undefined, words: ExportWords & PrefixOption) => {
-      const prefix = argumentOrPrefix(program, argument, words);
+    .action(async (argument: string | undefined, flags: ExportFlags & PrefixOption) => {
+      const prefix = argumentOrPrefix(program, argument, flags);
       const { runExport } = await import('./export-run.ts');
-      await runExport(prefix ?? '', words);
+      await runExport(prefix ?? '', flags);
     });
   const formats = ['flotilla', 'etcd', 'consul'];
   clientCommand(program, 'import')
@@ -22,8 +22,8 @@ export function addTransferCommands(program: Command): void {
     .option('--skip-leased', 'skip keys that had a lease in etcd')
     .option('--allow-partial', 'accept a file that lacks some of the keys it declares')
     .addOption(new Option('--format <name>', 'format of the file (default: detected)').choices(formats))
-    .action(async (file: string, words: ImportWords) => {
+    .action(async (file: string, flags: ImportFlags) => {
       const { runImport } = await import('./import-run.ts');
-      await runImport(file, words);
+      await runImport(file, flags);
     });
 }

@@ -1,8 +1,8 @@
 /** The commands that contact a running cluster. The client is loaded on demand, because a node does not need it. */
 import { InvalidArgumentError, Option, type Command } from 'commander';
-import type { IncrementWords, PutWords, ScanWords } from './client-run.ts';
-import type { ClientWords } from '../session/client-session.ts';
-import type { WatchWords } from './client-watch.ts';
+import type { IncrementFlags, PutFlags, ScanFlags } from './client-run.ts';
+import type { ClientFlags } from '../session/client-session.ts';
+import type { WatchFlags } from './client-watch.ts';
 
 export interface PrefixOption {
   /** True if `--prefix` has no value, as in etcdctl's `del user/ --prefix`. */
@@ -33,9 +33,9 @@ function addPut(program: Command): void {
     .option('--if-match <etag>', 'write only if the key has this ETag; * if it exists', quotedETags)
     .option('--if-none-match <etag>', '* to write only if the key does not exist', quotedETags)
     .option('--content-type <type>', 'media type of the value (default: application/octet-stream)')
-    .action(async (key: string, value: string, words: PutWords) => {
+    .action(async (key: string, value: string, flags: PutFlags) => {
       const { runPut } = await import('./client-run.ts');
-      await runPut(key, value, words);
+      await runPut(key, value, flags);
     });
 }
 
@@ -44,9 +44,9 @@ function addGet(program: Command): void {
     .description('print the value of a key')
     .argument('<key>')
     .option('--stale', 'read from any replica, even without a leader; prints the staleness to stderr')
-    .action(async (key: string, words: ClientWords & { readonly stale?: boolean }) => {
+    .action(async (key: string, flags: ClientFlags & { readonly stale?: boolean }) => {
       const { runGet } = await import('./client-run.ts');
-      await runGet(key, words);
+      await runGet(key, flags);
     });
 }
 
@@ -57,11 +57,11 @@ function addDel(program: Command): void {
     .argument('[key]')
     .addOption(new Option('--prefix [prefix]', 'delete all keys with this prefix').conflicts('ifMatch'))
     .option('--if-match <etag>', 'delete only if the key has this ETag', quotedETags)
-    .action(async (key: string | undefined, words: ClientWords & PrefixOption & { readonly ifMatch?: string }) => {
-      const target = argumentOrPrefix(program, key, words);
+    .action(async (key: string | undefined, flags: ClientFlags & PrefixOption & { readonly ifMatch?: string }) => {
+      const target = argumentOrPrefix(program, key, flags);
       if (target === undefined) program.error("flotilla: missing required argument 'key'");
       const { runDel, runDelPrefix } = await import('./client-run.ts');
-      await (words.prefix === undefined ? runDel : runDelPrefix)(target, words);
+      await (flags.prefix === undefined ? runDel : runDelPrefix)(target, flags);
     });
 }
 
@@ -73,11 +73,11 @@ function addIncrement(program: Command): void {
     .argument('[by]', 'the amount, which may be negative (default: 1)', amount)
     .option('--by <amount>', 'the same as the argument', amount)
     .option('--ttl <time>', 'time to live if this creates the counter: 1500ms, 60s, 1h30m, 1d, or seconds')
-    .action(async (key: string, by: bigint | undefined, words: IncrementWords) => {
-      if (by !== undefined && words.by !== undefined)
+    .action(async (key: string, by: bigint | undefined, flags: IncrementFlags) => {
+      if (by !== undefined && flags.by !== undefined)
         program.error('flotilla: use either an argument or --by, not both');
       const { runIncrement } = await import('./client-run.ts');
-      await runIncrement(key, by === undefined ? words : { ...words, by });
+      await runIncrement(key, by === undefined ? flags : { ...flags, by });
     });
 }
 
@@ -87,13 +87,13 @@ function addTouch(program: Command): void {
     .argument('<key>')
     .argument('[ttl]', 'time to live from now: 1500ms, 60s, 1h30m, 1d, or seconds')
     .option('--ttl <time>', 'the same as the argument')
-    .action(async (key: string, argument: string | undefined, words: ClientWords & { readonly ttl?: string }) => {
-      const ttl = argument ?? words.ttl;
-      if (ttl === undefined || (argument !== undefined && words.ttl !== undefined)) {
+    .action(async (key: string, argument: string | undefined, flags: ClientFlags & { readonly ttl?: string }) => {
+      const ttl = argument ?? flags.ttl;
+      if (ttl === undefined || (argument !== undefined && flags.ttl !== undefined)) {
         program.error('flotilla: give one time to live, as in "flotilla touch KEY 60s"');
       }
       const { runTouch } = await import('./client-run.ts');
-      await runTouch(key, ttl, words);
+      await runTouch(key, ttl, flags);
     });
 }
 
@@ -106,12 +106,12 @@ function addScan(program: Command): void {
     .option('-d, --delimiter <text>', 'list folders in place of their keys, as in --delimiter /')
     .option('--limit <count>', 'maximum number of keys', countNumber)
     .option('--reverse', 'list in descending order')
-    .action(async (argument: string | undefined, words: ScanWords & PrefixOption) => {
-      if (words.values === true && words.keysOnly === true) {
+    .action(async (argument: string | undefined, flags: ScanFlags & PrefixOption) => {
+      if (flags.values === true && flags.keysOnly === true) {
         program.error('flotilla: use either --values or --keys-only, not both');
       }
       const { runScan } = await import('./client-run.ts');
-      await runScan(argumentOrPrefix(program, argument, words), words);
+      await runScan(argumentOrPrefix(program, argument, flags), flags);
     });
 }
 
@@ -121,9 +121,9 @@ function addWatch(program: Command): void {
     .option('--key <key>', 'only this key')
     .option('--initial', 'first print the current entries as puts, then "synced"')
     .option('--from <cursor>', 'start at a cursor from "flotilla cursor" or an earlier watch of the same keys')
-    .action(async (argument: string | undefined, words: WatchWords & PrefixOption) => {
+    .action(async (argument: string | undefined, flags: WatchFlags & PrefixOption) => {
       const { runWatch } = await import('./client-watch.ts');
-      await runWatch(watchedPrefix(program, argument, words), words);
+      await runWatch(watchedPrefix(program, argument, flags), flags);
     });
 }
 
@@ -131,18 +131,18 @@ function addCursor(program: Command): void {
   prefixCommand(program, 'cursor')
     .description('print a cursor for "watch --from"; take it before reading keys to miss no change')
     .option('--key <key>', 'only this key')
-    .action(async (argument: string | undefined, words: WatchWords & PrefixOption) => {
+    .action(async (argument: string | undefined, flags: WatchFlags & PrefixOption) => {
       const { runCursor } = await import('./client-watch.ts');
-      await runCursor(watchedPrefix(program, argument, words), words);
+      await runCursor(watchedPrefix(program, argument, flags), flags);
     });
 }
 
 function addStatus(program: Command): void {
   clientCommand(program, 'status')
     .description('show the nodes and how many partitions each leads')
-    .action(async (words: ClientWords) => {
+    .action(async (flags: ClientFlags) => {
       const { runStatus } = await import('./client-run.ts');
-      await runStatus(words);
+      await runStatus(flags);
     });
 }
 
@@ -206,10 +206,10 @@ export function argumentOrPrefix(
 function watchedPrefix(
   program: Command,
   argument: string | undefined,
-  words: WatchWords & PrefixOption,
+  flags: WatchFlags & PrefixOption,
 ): string | undefined {
-  const prefix = argumentOrPrefix(program, argument, words);
-  if (prefix !== undefined && words.key !== undefined)
+  const prefix = argumentOrPrefix(program, argument, flags);
+  if (prefix !== undefined && flags.key !== undefined)
     program.error('flotilla: use either a prefix or --key, not both');
   return prefix;
 }

@@ -1,11 +1,11 @@
 /** Runs the client commands. Results go to stdout; a failure is one line on stderr and an exit code. */
 import { isUtf8 } from 'node:buffer';
 import type { Entry, Key, ScanEntry, ScanFolder, ScanKey } from '../../client/connect.ts';
-import { exitCodes, line, print, printNotice, withStore, type ClientWords } from '../session/client-session.ts';
+import { exitCodes, line, print, printNotice, withStore, type ClientFlags } from '../session/client-session.ts';
 import { statusLines } from '../cluster/client-status.ts';
 import { escapeField } from '../terminal/terminal-text.ts';
 
-export interface PutWords extends ClientWords {
+export interface PutFlags extends ClientFlags {
   readonly ttl?: string;
   readonly keepTtl?: boolean;
   readonly lease?: string;
@@ -14,12 +14,12 @@ export interface PutWords extends ClientWords {
   readonly contentType?: string;
 }
 
-export interface IncrementWords extends ClientWords {
+export interface IncrementFlags extends ClientFlags {
   readonly by?: bigint;
   readonly ttl?: string;
 }
 
-export interface ScanWords extends ClientWords {
+export interface ScanFlags extends ClientFlags {
   readonly values?: boolean;
   readonly keysOnly?: boolean;
   readonly delimiter?: string;
@@ -27,80 +27,80 @@ export interface ScanWords extends ClientWords {
   readonly reverse?: boolean;
 }
 
-export async function runPut(key: string, value: string, words: PutWords): Promise<void> {
-  await withStore(words, async (store) => {
-    const { ttl, keepTtl, lease, ifMatch, ifNoneMatch, contentType } = words;
+export async function runPut(key: string, value: string, flags: PutFlags): Promise<void> {
+  await withStore(flags, async (store) => {
+    const { ttl, keepTtl, lease, ifMatch, ifNoneMatch, contentType } = flags;
     const options = definedOnly({ ttl, keepTtl, lease, ifMatch, ifNoneMatch, contentType });
     const bytes = value === '-' ? await readAll(process.stdin) : Buffer.from(value);
     const { revision, etag, created, expiresAt } = await store.set(key, bytes, options);
-    if (words.json === true) return print(line({ key, revision, etag, created, expiresAt }));
+    if (flags.json === true) return print(line({ key, revision, etag, created, expiresAt }));
     const what = created ? 'created' : 'replaced';
     return print(`${what}, ETag ${etag}${expiresAt === undefined ? '' : `, expires ${expiresAt.toISOString()}`}\n`);
   });
 }
 
-export async function runGet(key: string, words: ClientWords & { readonly stale?: boolean }): Promise<void> {
-  await withStore(words, async (store) => {
-    const entry = await store.get(key, words.stale === true ? { consistency: 'stale' } : {});
+export async function runGet(key: string, flags: ClientFlags & { readonly stale?: boolean }): Promise<void> {
+  await withStore(flags, async (store) => {
+    const entry = await store.get(key, flags.stale === true ? { consistency: 'stale' } : {});
     if (entry === undefined) return notFound(key);
-    if (entry.stalenessMs !== undefined && words.json !== true) {
+    if (entry.stalenessMs !== undefined && flags.json !== true) {
       printNotice(`as of ${entry.stalenessMs} ms ago`);
     }
-    if (words.json === true) return print(line({ ...keyInJson(key), ...entryInJson(entry) }));
+    if (flags.json === true) return print(line({ ...keyInJson(key), ...entryInJson(entry) }));
     await print(entry.value);
     // The newline keeps the prompt on its own line. A pipe or file gets only the value.
     return process.stdout.isTTY ? print('\n') : true;
   });
 }
 
-export async function runDel(key: string, words: ClientWords & { readonly ifMatch?: string }): Promise<void> {
-  await withStore(words, async (store) => {
-    const { deleted, revision } = await store.delete(key, definedOnly({ ifMatch: words.ifMatch }));
+export async function runDel(key: string, flags: ClientFlags & { readonly ifMatch?: string }): Promise<void> {
+  await withStore(flags, async (store) => {
+    const { deleted, revision } = await store.delete(key, definedOnly({ ifMatch: flags.ifMatch }));
     if (!deleted) return notFound(key);
-    return print(words.json === true ? line({ key, revision, deleted }) : 'deleted\n');
+    return print(flags.json === true ? line({ key, revision, deleted }) : 'deleted\n');
   });
 }
 
-export async function runDelPrefix(prefix: string, words: ClientWords): Promise<void> {
-  await withStore(words, async (store) => {
+export async function runDelPrefix(prefix: string, flags: ClientFlags): Promise<void> {
+  await withStore(flags, async (store) => {
     const { deleted } = await store.deletePrefix(prefix);
-    if (words.json === true) return print(line({ prefix, deleted }));
+    if (flags.json === true) return print(line({ prefix, deleted }));
     return print(`deleted ${deleted} ${deleted === 1 ? 'key' : 'keys'}\n`);
   });
 }
 
-export async function runIncrement(key: string, words: IncrementWords): Promise<void> {
-  await withStore(words, async (store) => {
-    const result = await store.increment(key, definedOnly({ by: words.by, ttl: words.ttl }));
-    return print(words.json === true ? line({ key, ...result }) : `${result.value}\n`);
+export async function runIncrement(key: string, flags: IncrementFlags): Promise<void> {
+  await withStore(flags, async (store) => {
+    const result = await store.increment(key, definedOnly({ by: flags.by, ttl: flags.ttl }));
+    return print(flags.json === true ? line({ key, ...result }) : `${result.value}\n`);
   });
 }
 
-export async function runTouch(key: string, ttl: string, words: ClientWords): Promise<void> {
-  await withStore(words, async (store) => {
+export async function runTouch(key: string, ttl: string, flags: ClientFlags): Promise<void> {
+  await withStore(flags, async (store) => {
     const { revision, etag, expiresAt } = await store.touch(key, ttl);
     if (expiresAt === undefined) return notFound(key);
     return print(
-      words.json === true ? line({ key, revision, etag, expiresAt }) : `expires ${expiresAt.toISOString()}\n`,
+      flags.json === true ? line({ key, revision, etag, expiresAt }) : `expires ${expiresAt.toISOString()}\n`,
     );
   });
 }
 
-export async function runScan(prefix: string | undefined, words: ScanWords): Promise<void> {
-  await withStore(words, async (store) => {
-    const { delimiter, limit, reverse } = words;
-    const wanted = words.keysOnly !== true && (words.values === true || words.json === true);
+export async function runScan(prefix: string | undefined, flags: ScanFlags): Promise<void> {
+  await withStore(flags, async (store) => {
+    const { delimiter, limit, reverse } = flags;
+    const wanted = flags.keysOnly !== true && (flags.values === true || flags.json === true);
     const options = definedOnly({ prefix: prefix === '' ? undefined : prefix, delimiter, limit, reverse });
     for await (const entry of store.scan({ ...options, keysOnly: !wanted })) {
-      if (!(await print(scanLine(entry, words)))) return;
+      if (!(await print(scanLine(entry, flags)))) return;
     }
   });
 }
 
-export async function runStatus(words: ClientWords): Promise<void> {
-  await withStore(words, async (store) => {
+export async function runStatus(flags: ClientFlags): Promise<void> {
+  await withStore(flags, async (store) => {
     const status = await store.status();
-    return print(words.json === true ? line(status) : `${statusLines(status).join('\n')}\n`);
+    return print(flags.json === true ? line(status) : `${statusLines(status).join('\n')}\n`);
   });
 }
 
@@ -109,7 +109,7 @@ function notFound(key: string): void {
   process.exitCode = exitCodes.notFound;
 }
 
-function scanLine(entry: ScanKey | ScanEntry | ScanFolder, { json, values }: ScanWords): string | Uint8Array {
+function scanLine(entry: ScanKey | ScanEntry | ScanFolder, { json, values }: ScanFlags): string | Uint8Array {
   if (json === true) {
     if ('folder' in entry) return line(bytesInJson('prefix', Buffer.from(entry.key)));
     const { revision, etag, expiresAt } = entry;

@@ -1,33 +1,33 @@
 /** `flotilla watch` and `flotilla cursor`. */
 import { FlotillaError, type WatchChange, type WatchEvent } from '../../client/connect.ts';
 import { bytesInJson, definedOnly, keyInJson } from './client-run.ts';
-import { line, print, printNotice, withStore, type ClientWords } from '../session/client-session.ts';
+import { line, print, printNotice, withStore, type ClientFlags } from '../session/client-session.ts';
 import { escapeField } from '../terminal/terminal-text.ts';
 
-export interface WatchWords extends ClientWords {
+export interface WatchFlags extends ClientFlags {
   readonly key?: string;
   readonly from?: string;
   readonly initial?: boolean;
 }
 
-export async function runCursor(prefix: string | undefined, words: WatchWords): Promise<void> {
-  await withStore(words, async (store) => {
-    const cursor = await store.watchCursor(definedOnly({ prefix, key: words.key }));
-    return print(words.json === true ? line({ cursor }) : `${cursor}\n`);
+export async function runCursor(prefix: string | undefined, flags: WatchFlags): Promise<void> {
+  await withStore(flags, async (store) => {
+    const cursor = await store.watchCursor(definedOnly({ prefix, key: flags.key }));
+    return print(flags.json === true ? line({ cursor }) : `${cursor}\n`);
   });
 }
 
 /** Ctrl-C is the normal way to stop and gives exit code 0. A second Ctrl-C exits at once. */
-export async function runWatch(prefix: string | undefined, words: WatchWords): Promise<void> {
+export async function runWatch(prefix: string | undefined, flags: WatchFlags): Promise<void> {
   const stop = new AbortController();
   for (const signal of ['SIGINT', 'SIGTERM'] as const) process.once(signal, () => stop.abort());
-  await withStore(words, async (store) => {
-    const { key, from, initial } = words;
+  await withStore(flags, async (store) => {
+    const { key, from, initial } = flags;
     const options = definedOnly({ prefix: prefix === '' ? undefined : prefix, key, from });
     let cursor = from;
     try {
       for await (const event of store.watch({ ...options, initial, bookmarks: true, signal: stop.signal })) {
-        const text = words.json === true ? jsonLine(event) : textLine(event);
+        const text = flags.json === true ? jsonLine(event) : textLine(event);
         if (text !== undefined && !(await print(text))) break;
         ({ cursor } = event);
       }
@@ -62,7 +62,7 @@ function shownLine(event: WatchChange): string {
   const key = escapeField(event.key);
   if (event.type !== 'put') return `${event.type} ${key}\n`;
   const value = Buffer.from(event.value.buffer, event.value.byteOffset, event.value.byteLength);
-  // No character has more than four bytes. One that is cut at the end is left out below.
+  // A character has at most four bytes, so the head always has more characters than are shown.
   const whole = escapeField(value.length > shownCharactersMax * 8 ? headOf(value) : value);
   const characters = Array.from(whole);
   const isCut = value.length > shownCharactersMax * 8 || characters.length > shownCharactersMax;

@@ -1,11 +1,11 @@
 /** `flotilla locate`. */
-import { line, print, withStore, type ClientWords } from '../session/client-session.ts';
+import { line, print, withStore, type ClientFlags } from '../session/client-session.ts';
 import { table } from '../terminal/table.ts';
 
-export async function runLocate(keys: readonly string[], words: ClientWords): Promise<void> {
-  await withStore(words, async (store) => {
+export async function runLocate(keys: readonly string[], flags: ClientFlags): Promise<void> {
+  await withStore(flags, async (store) => {
     const located = await Promise.all(keys.map(async (key) => ({ key, ...(await store.cluster.locate(key)) })));
-    if (words.json === true) return print(located.map(line).join(''));
+    if (flags.json === true) return print(located.map(line).join(''));
     const rows = located.map(({ key, partition, leader, replicas }) => [
       key,
       String(partition),

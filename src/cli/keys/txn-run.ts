@@ -6,7 +6,7 @@ import type { Key, Transaction, TxnResult } from '../../client/connect.ts';
 import { invalidArgument } from '../../client/flotilla-error.ts';
 import { isRecord } from '../../client/arguments/option-checker.ts';
 import { bytesInJson, keyInJson } from './client-run.ts';
-import { exitCodes, printLines, withStore, type ClientWords } from '../session/client-session.ts';
+import { exitCodes, printLines, withStore, type ClientFlags } from '../session/client-session.ts';
 import { escapeField } from '../terminal/terminal-text.ts';
 
 type Result = TxnResult['results'][number];
@@ -15,14 +15,14 @@ type Result = TxnResult['results'][number];
 const charactersMax = 256 * 1024 * 1024;
 
 /** `source` is the JSON itself, a file, or `-` for standard input. */
-export async function runTxn(source: string, words: ClientWords): Promise<void> {
-  await withStore(words, async (store) => {
+export async function runTxn(source: string, flags: ClientFlags): Promise<void> {
+  await withStore(flags, async (store) => {
     const transaction = parseTransaction(source.trimStart().startsWith('{') ? source : await readText(source));
     const { succeeded, results } = await store.txn(transaction);
     const operations = (succeeded ? transaction.then : transaction.else) ?? [];
     const keyed = results.map((result, at) => [operations[at]?.key ?? '', result] as const);
     if (!succeeded) process.exitCode = exitCodes.conflict;
-    await printLines(words, { succeeded, results: keyed.map(resultInJson) }, [
+    await printLines(flags, { succeeded, results: keyed.map(resultInJson) }, [
       succeeded ? 'succeeded' : 'comparison failed',
       ...keyed.map(([key, result]) => `${result.type} ${escapeField(key)}${describe(result)}`),
     ]);

@@ -1,6 +1,6 @@
 /**
- * Runs a command that must not outlive a lock. The command gets a process group of its own, so that signals reach its
- * children too. Node.js can create one only with a new session, which leaves the command without a controlling terminal.
+ * Runs a command that must not outlive a lock. It gets its own process group, so that signals reach its children too.
+ * Node.js can create one only with a new session, which leaves the command without a controlling terminal.
  */
 import { spawn, type ChildProcess } from 'node:child_process';
 import { once } from 'node:events';

@@ -2,9 +2,9 @@
 import { InvalidArgumentError, Option, type Command } from 'commander';
 import { parseTtl } from '../../api/ttl.ts';
 import { clientCommand } from '../keys/client-commands.ts';
-import type { ClientWords } from '../session/client-session.ts';
-import type { GrantWords } from './lease-run.ts';
-import type { ElectWords, LockWords } from './lock-run.ts';
+import type { ClientFlags } from '../session/client-session.ts';
+import type { GrantFlags } from './lease-run.ts';
+import type { ElectFlags, LockFlags } from './lock-run.ts';
 
 const leases = (): Promise<typeof import('./lease-run.ts')> => import('./lease-run.ts');
 const locks = (): Promise<typeof import('./lock-run.ts')> => import('./lock-run.ts');
@@ -17,11 +17,11 @@ export function addLeaseCommands(program: Command): void {
     .description('show who holds locks, and how many wait')
     .argument('[name]', 'only this lock')
     .option('--prefix <prefix>', 'only locks whose names have this prefix')
-    .action(async (name: string | undefined, words: ClientWords & { readonly prefix?: string }) => {
-      if (name !== undefined && words.prefix !== undefined) {
+    .action(async (name: string | undefined, flags: ClientFlags & { readonly prefix?: string }) => {
+      if (name !== undefined && flags.prefix !== undefined) {
         program.error('flotilla: use either a name or --prefix, not both');
       }
-      await (await locks()).runLocks(name, words);
+      await (await locks()).runLocks(name, flags);
     });
 }
 
@@ -32,38 +32,38 @@ function addLease(lease: Command): void {
     .argument('[ttl]', 'time to live, from 1s to 24h: 90s, 1h30m, or seconds')
     .option('--ttl <time>', 'the same as the argument')
     .option('--near <key>', "place the lease in this key's partition, where attaching keys is cheapest")
-    .action(async (argument: string | undefined, words: GrantWords) => {
-      const ttl = argument ?? words.ttl;
-      if (ttl === undefined || (argument !== undefined && words.ttl !== undefined)) {
+    .action(async (argument: string | undefined, flags: GrantFlags) => {
+      const ttl = argument ?? flags.ttl;
+      if (ttl === undefined || (argument !== undefined && flags.ttl !== undefined)) {
         lease.error('flotilla: give one time to live, as in "flotilla lease grant 60s"');
       }
-      await (await leases()).runGrant(ttl, words);
+      await (await leases()).runGrant(ttl, flags);
     });
   clientCommand(lease, 'keepalive')
     .aliases(['keep-alive', 'renew'])
     .description('renew a lease until Ctrl-C; it then expires after its time to live')
     .argument('<id>')
     .option('--once', 'renew it once and exit')
-    .action(async (id: string, words: ClientWords) => (await leases()).runKeepAlive(id, words));
+    .action(async (id: string, flags: ClientFlags) => (await leases()).runKeepAlive(id, flags));
   clientCommand(lease, 'get')
     .alias('timetolive')
     .description('show the time that a lease has left')
     .argument('<id>')
     .option('--keys', 'also list the attached keys')
-    .action(async (id: string, words: ClientWords) => (await leases()).runGet(id, words));
+    .action(async (id: string, flags: ClientFlags) => (await leases()).runGet(id, flags));
   clientCommand(lease, 'list')
     .alias('ls')
     .description('list the leases of this token, or all leases for an administrator')
-    .action(async (words: ClientWords) => (await leases()).runList(words));
+    .action(async (flags: ClientFlags) => (await leases()).runList(flags));
   clientCommand(lease, 'revoke')
     .aliases(['del', 'delete', 'rm'])
     .description('end a lease, or all leases of a token, and delete their keys')
     .argument('[id]')
     .option('--owner <token-id>', 'end all leases of this token, even if it is revoked')
-    .action(async (id: string | undefined, words: ClientWords & { readonly owner?: string }) => {
-      const { owner } = words;
-      if (id !== undefined && owner === undefined) await (await leases()).runRevoke(id, words);
-      else if (id === undefined && owner !== undefined) await (await leases()).runRevokeAll(owner, words);
+    .action(async (id: string | undefined, flags: ClientFlags & { readonly owner?: string }) => {
+      const { owner } = flags;
+      if (id !== undefined && owner === undefined) await (await leases()).runRevoke(id, flags);
+      else if (id === undefined && owner !== undefined) await (await leases()).runRevokeAll(owner, flags);
       else lease.error('flotilla: give either the id of a lease or --owner with the id of a token');
     });
 }
@@ -80,13 +80,13 @@ function addLock(program: Command): void {
         'the next holder (default: a twentieth of the TTL)',
       durationMs,
     )
-    .action(async (name: string, command: readonly string[], words: LockWords) => {
+    .action(async (name: string, command: readonly string[], flags: LockFlags) => {
       // Otherwise a flag that was meant for the command would silently be taken as one of ours.
       const tail = process.argv.slice(process.argv.length - command.length);
       if (command.some((word, i) => word !== tail[i])) {
         program.error('flotilla: put -- before the command, as in "flotilla lock NAME -- COMMAND ARGUMENTS"');
       }
-      await (await locks()).runLock(name, command, words);
+      await (await locks()).runLock(name, command, flags);
     });
 }
 
@@ -96,13 +96,13 @@ function addElect(program: Command): void {
     .argument('[value]', 'what observers see while this candidate leads, such as its address')
     .option('-l, --observe', 'print the leader and each new one until Ctrl-C')
     .addOption(new Option('--listen').hideHelp().implies({ observe: true }))
-    .action(async (name: string, value: string | undefined, words: ElectWords) => {
-      if (value !== undefined && words.observe === true) {
+    .action(async (name: string, value: string | undefined, flags: ElectFlags) => {
+      if (value !== undefined && flags.observe === true) {
         program.error('flotilla: use either a value or --observe, not both');
       }
       const { runLeader, runLock, runObserve } = await locks();
-      if (value !== undefined) await runLock(name, [], { ...words, value });
-      else await (words.observe === true ? runObserve : runLeader)(name, words);
+      if (value !== undefined) await runLock(name, [], { ...flags, value });
+      else await (flags.observe === true ? runObserve : runLeader)(name, flags);
     });
 }
 

@@ -1,66 +1,66 @@
 /** Runs the `flotilla lease` commands. */
 import type { LeaseInfo } from '../../client/connect.ts';
 import { definedOnly, keyInJson } from '../keys/client-run.ts';
-import { exitCodes, printLines, printNotice, withStore, type ClientWords } from '../session/client-session.ts';
+import { exitCodes, printLines, printNotice, withStore, type ClientFlags } from '../session/client-session.ts';
 import { Interruption } from '../terminal/interruption.ts';
 import { table } from '../terminal/table.ts';
 import { escapeField } from '../terminal/terminal-text.ts';
 
-export interface GrantWords extends ClientWords {
+export interface GrantFlags extends ClientFlags {
   readonly ttl?: string;
   readonly near?: string;
 }
 
 /** Prints only the id, so that a script can capture it. */
-export function runGrant(ttl: string, words: GrantWords): Promise<void> {
-  return withStore(words, async ({ leases }) => {
-    const lease = await leases.grant(definedOnly({ ttl, near: words.near }));
-    return printLines(words, lease, [lease.id]);
+export function runGrant(ttl: string, flags: GrantFlags): Promise<void> {
+  return withStore(flags, async ({ leases }) => {
+    const lease = await leases.grant(definedOnly({ ttl, near: flags.near }));
+    return printLines(flags, lease, [lease.id]);
   });
 }
 
-export function runKeepAlive(id: string, words: ClientWords & { readonly once?: boolean }): Promise<void> {
-  return withStore(words, async ({ leases }) => {
-    if (words.once === true) {
+export function runKeepAlive(id: string, flags: ClientFlags & { readonly once?: boolean }): Promise<void> {
+  return withStore(flags, async ({ leases }) => {
+    if (flags.once === true) {
       const lease = await leases.keepAlive(id);
-      return printLines(words, lease, [`renewed for ${seconds(lease.ttlMs)}`]);
+      return printLines(flags, lease, [`renewed for ${seconds(lease.ttlMs)}`]);
     }
     const interruption = new Interruption();
     const lease = await leases.resume(id);
-    await printLines(words, { id, ttlMs: lease.ttlMs }, [`renewing for ${seconds(lease.ttlMs)} at a time`]);
+    await printLines(flags, { id, ttlMs: lease.ttlMs }, [`renewing for ${seconds(lease.ttlMs)} at a time`]);
     await interruption.orLoss(lease.signal);
     return lease.abandon();
   });
 }
 
-export function runGet(id: string, words: ClientWords & { readonly keys?: boolean }): Promise<void> {
-  return withStore(words, async ({ leases }) => {
-    const lease = await leases.get(id, { keys: words.keys === true });
+export function runGet(id: string, flags: ClientFlags & { readonly keys?: boolean }): Promise<void> {
+  return withStore(flags, async ({ leases }) => {
+    const lease = await leases.get(id, { keys: flags.keys === true });
     if (lease === undefined) return notFound(id);
     if (lease.moreKeys === true) printNotice('the lease has more keys than are listed');
     const keys = lease.keys === undefined ? [] : ['', 'KEY', ...lease.keys.map((key) => escapeField(key))];
-    return printLines(words, { ...lease, keys: lease.keys?.map(keyInJson) }, [...leaseLines([lease]), ...keys]);
+    return printLines(flags, { ...lease, keys: lease.keys?.map(keyInJson) }, [...leaseLines([lease]), ...keys]);
   });
 }
 
-export function runList(words: ClientWords): Promise<void> {
-  return withStore(words, async ({ leases }) => {
+export function runList(flags: ClientFlags): Promise<void> {
+  return withStore(flags, async ({ leases }) => {
     const all = await leases.list();
-    return printLines(words, all, leaseLines(all));
+    return printLines(flags, all, leaseLines(all));
   });
 }
 
-export function runRevoke(id: string, words: ClientWords): Promise<void> {
-  return withStore(words, async ({ leases }) => {
+export function runRevoke(id: string, flags: ClientFlags): Promise<void> {
+  return withStore(flags, async ({ leases }) => {
     const { revoked } = await leases.revoke(id);
-    return revoked ? printLines(words, { id, revoked }, ['revoked']) : notFound(id);
+    return revoked ? printLines(flags, { id, revoked }, ['revoked']) : notFound(id);
   });
 }
 
-export function runRevokeAll(owner: string, words: ClientWords): Promise<void> {
-  return withStore(words, async ({ leases }) => {
+export function runRevokeAll(owner: string, flags: ClientFlags): Promise<void> {
+  return withStore(flags, async ({ leases }) => {
     const { revoked } = await leases.revokeAll(owner);
-    return printLines(words, { owner, revoked }, [`revoked ${revoked} ${revoked === 1 ? 'lease' : 'leases'}`]);
+    return printLines(flags, { owner, revoked }, [`revoked ${revoked} ${revoked === 1 ? 'lease' : 'leases'}`]);
   });
 }
 

@@ -4,14 +4,14 @@ import { parseTtl } from '../../api/ttl.ts';
 import type { Lock, LockHolder } from '../../client/connect.ts';
 import { leaseLimits } from '../../client/leases/limits.ts';
 import { definedOnly } from '../keys/client-run.ts';
-import { exitCodes, printLines, printNotice, withStore, type ClientWords } from '../session/client-session.ts';
+import { exitCodes, printLines, printNotice, withStore, type ClientFlags } from '../session/client-session.ts';
 import { runGuarded } from './guarded-command.ts';
 import { Interruption } from '../terminal/interruption.ts';
 import { table } from '../terminal/table.ts';
 import { escapeField } from '../terminal/terminal-text.ts';
 
 /** Times are in ms. */
-export interface LockWords extends ClientWords {
+export interface LockFlags extends ClientFlags {
   readonly ttl?: string;
   readonly wait?: number;
   readonly try?: boolean;
@@ -19,15 +19,15 @@ export interface LockWords extends ClientWords {
   readonly killAfter?: number;
 }
 
-export interface ElectWords extends LockWords {
+export interface ElectFlags extends LockFlags {
   readonly observe?: boolean;
 }
 
 /** Closing the store releases the lock, on every path. */
-export function runLock(name: string, command: readonly string[], words: LockWords): Promise<void> {
-  return withStore(words, async (store) => {
-    const { ttl, value = `${hostname()}:${process.pid}` } = words;
-    const timeoutMs = words.try === true ? 0 : words.wait;
+export function runLock(name: string, command: readonly string[], flags: LockFlags): Promise<void> {
+  return withStore(flags, async (store) => {
+    const { ttl, value = `${hostname()}:${process.pid}` } = flags;
+    const timeoutMs = flags.try === true ? 0 : flags.wait;
     const interruption = new Interruption();
     const { signal } = interruption;
     const lock = await store.lock(name, definedOnly({ ttl, timeoutMs, value, signal })).catch((error: unknown) => {
@@ -36,17 +36,17 @@ export function runLock(name: string, command: readonly string[], words: LockWor
     if (lock === undefined || signal.aborted) {
       process.exitCode = interruption.exitCode;
     } else if (command.length > 0) {
-      process.exitCode = await runCommand(lock, command, words);
+      process.exitCode = await runCommand(lock, command, flags);
       // Only now: the next holder must not start while the command is stopping.
       if (lock.signal.aborted) await lock[Symbol.asyncDispose]();
     } else {
-      await printLines(words, { name, token: lock.token, key: lock.key }, [String(lock.token)]);
+      await printLines(flags, { name, token: lock.token, key: lock.key }, [String(lock.token)]);
       await interruption.orLoss(lock.signal);
     }
   });
 }
 
-async function runCommand(lock: Lock, command: readonly string[], { ttl, killAfter }: LockWords): Promise<number> {
+async function runCommand(lock: Lock, command: readonly string[], { ttl, killAfter }: LockFlags): Promise<number> {
   const ttlMs = parseTtl(ttl ?? '') ?? leaseLimits.leaseTtlDefault * 1000;
   const result = await runGuarded({
     command,
@@ -64,37 +64,37 @@ async function runCommand(lock: Lock, command: readonly string[], { ttl, killAft
   return exitCodes.lost;
 }
 
-export function runLocks(name: string | undefined, words: ClientWords & { readonly prefix?: string }): Promise<void> {
-  return withStore(words, async (store) => {
+export function runLocks(name: string | undefined, flags: ClientFlags & { readonly prefix?: string }): Promise<void> {
+  return withStore(flags, async (store) => {
     const found =
-      name === undefined ? await store.locks.list({ prefix: words.prefix ?? '' }) : [await store.locks.get(name)];
+      name === undefined ? await store.locks.list({ prefix: flags.prefix ?? '' }) : [await store.locks.get(name)];
     const rows = found.map(({ name: own, holder, waiters }) =>
       [own, holder?.token ?? '-', holder?.lease ?? '-', waiters, holder?.value ?? '-'].map(String),
     );
     const json = found.map((lock) => ({ ...lock, holder: lock.holder ?? null }));
     const lines = table([['NAME', 'TOKEN', 'LEASE', 'WAITERS', 'VALUE'], ...rows]);
-    return printLines(words, name === undefined ? json : (json[0] as object), lines);
+    return printLines(flags, name === undefined ? json : (json[0] as object), lines);
   });
 }
 
-export function runLeader(name: string, words: ClientWords): Promise<void> {
-  return withStore(words, async (store) => {
+export function runLeader(name: string, flags: ClientFlags): Promise<void> {
+  return withStore(flags, async (store) => {
     const leader = await store.election(name).leader();
-    if (leader !== undefined) return printLeader(name, leader, words);
+    if (leader !== undefined) return printLeader(name, leader, flags);
     printNotice(`election ${JSON.stringify(name)} has no leader`);
     return (process.exitCode = exitCodes.notFound);
   });
 }
 
-export function runObserve(name: string, words: ClientWords): Promise<void> {
-  return withStore(words, async (store) => {
+export function runObserve(name: string, flags: ClientFlags): Promise<void> {
+  return withStore(flags, async (store) => {
     for await (const leader of store.election(name).observe({ signal: new Interruption().signal })) {
-      if (!(await printLeader(name, leader, words))) return;
+      if (!(await printLeader(name, leader, flags))) return;
     }
   });
 }
 
 /** An empty line means that there is no leader. */
-function printLeader(name: string, leader: LockHolder | undefined, words: ClientWords): Promise<boolean> {
-  return printLines(words, { name, leader: leader ?? null }, [escapeField(leader?.value ?? '')]);
+function printLeader(name: string, leader: LockHolder | undefined, flags: ClientFlags): Promise<boolean> {
+  return printLines(flags, { name, leader: leader ?? null }, [escapeField(leader?.value ?? '')]);
 }

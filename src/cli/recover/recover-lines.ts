@@ -1,4 +1,4 @@
-/** What a recovery would do, did, and costs, as a person reads it. */
+/** Formats the plan, the result and the data loss of a forced recovery for the terminal. */
 import type { Decision } from '../../server/recovery/decide.ts';
 import type { Survey, SurveyedReplica } from '../../server/recovery/survey.ts';
 import { votersOf, type Held, type Verdict } from '../../server/recovery/verdicts.ts';
@@ -8,7 +8,7 @@ import { escapeField } from '../terminal/terminal-text.ts';
 
 const headings = ['partition', 'voters', 'left', 'log ends at', 'committed to', 'keys', 'bytes'];
 
-/** What one node holds. */
+/** Lists the replicas of one node. */
 export function surveyLines({ replicas }: Survey): string[] {
   const rows = replicas.map((replica) => [
     String(replica.partition),
@@ -58,21 +58,21 @@ function outcome(verdict: Verdict): string {
 }
 
 function summaryLines(verdicts: readonly Verdict[], lost: readonly string[]): string[] {
-  const anew = verdicts.filter(({ type }) => type === 'anew').length;
+  const recovered = verdicts.filter(({ type }) => type === 'anew').length;
   const empty = verdicts.filter(({ type }) => type === 'empty').length;
-  if (anew + empty === 0) return ['No partition has lost its majority to these nodes: there is nothing to do.'];
+  if (recovered + empty === 0) return ['No partition has lost its majority to these nodes: there is nothing to do.'];
   const uncertain = verdicts.flatMap((verdict) =>
     verdict.type === 'anew' ? verdict.from.replica.lastIndex - verdict.from.replica.appliedIndex : [],
   );
   const entries = uncertain.reduce((sum, count) => sum + count, 0);
-  const doubtful = 'They may include writes that returned an error.';
+  const caveat = 'They may include writes that returned an error.';
   return [
-    `${anew + empty} of ${verdicts.length} partitions have lost their majority.`,
+    `${recovered + empty} of ${verdicts.length} partitions have lost their majority.`,
     ...(empty === 0 ? [] : [`${empty} of them have no surviving replica: their data is lost.`]),
     'Lost: any writes acknowledged after the end of these logs. Their number cannot be determined.',
     entries === 0
       ? 'Kept: everything in these logs, and all of it is known to be committed.'
-      : `Kept: everything in these logs; ${entries} entries at their ends are not known to be committed. ${doubtful}`,
+      : `Kept: everything in these logs; ${entries} entries at their ends are not known to be committed. ${caveat}`,
     `Removed from the cluster: ${lost.join(', ')}. Never start them from their old directories where they cannot reach a survivor.`,
   ];
 }
@@ -96,7 +96,7 @@ export function transactionLines({ verdicts }: Decision): string[] {
   ];
 }
 
-/** What recovering the metadata group, which is partition 0, does to a cluster that requires tokens. */
+/** Warns of the effect on tokens of recovering the metadata group, which is partition 0. */
 export function tokenLines({ verdicts }: Decision): string[] {
   const { type } = verdicts.find(({ partition }) => partition === 0) ?? {};
   if (type !== 'anew' && type !== 'empty') return [];

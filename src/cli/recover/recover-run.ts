@@ -1,4 +1,4 @@
-/** Runs `flotilla recover`: looks, shows, asks, does. Exit code 1 when it was refused, and then nothing was done; 2 for wrong usage. */
+/** Runs `flotilla recover`. Exits with 1 if the recovery is refused, which changes nothing, and 2 on a usage error. */
 import { readFileSync, writeFileSync } from 'node:fs';
 import { createInterface } from 'node:readline/promises';
 import { decide, type Decision } from '../../server/recovery/decide.ts';
@@ -8,7 +8,7 @@ import { openSurvivor, type Survivor } from '../../server/recovery/survivor.ts';
 import { decisionLines, doneLines, surveyLines, tokenLines, transactionLines } from './recover-lines.ts';
 import { shortPath, usageExitCode } from '../terminal/report.ts';
 
-export interface RecoverWords {
+export interface RecoverFlags {
   readonly data: string;
   readonly lost: readonly string[];
   readonly plan?: string;
@@ -22,38 +22,38 @@ type NodeIds = Parameters<typeof decide>[1];
 
 const refusedExitCode = 1;
 
-export async function runRecover(words: RecoverWords): Promise<void> {
-  const plans = (words.plans ?? []).map(readPlan);
+export async function runRecover(flags: RecoverFlags): Promise<void> {
+  const plans = (flags.plans ?? []).map(readPlan);
   const bad = plans.flatMap((plan) => (typeof plan === 'string' ? [plan] : []));
   if (bad.length > 0) return refuse(bad, usageExitCode);
-  const opened = await openSurvivor(words.data).catch((error: unknown) => {
-    // A disk that can't be believed is no base for anything: its message says which record.
+  const opened = await openSurvivor(flags.data).catch((error: unknown) => {
+    // A corrupt directory cannot be the base of a recovery. The message names the corrupt record.
     if (!(error instanceof Error) || error.name !== 'StorageDamage') throw error;
-    return { type: 'refused', problem: `${shortPath(words.data)} is corrupt: ${error.message}` } as const;
+    return { type: 'refused', problem: `${shortPath(flags.data)} is corrupt: ${error.message}` } as const;
   });
   if (opened.type === 'refused') return refuse([opened.problem]);
   const { survivor } = opened;
   try {
-    await recover(survivor, words, plans as readonly Survey[]);
+    await recover(survivor, flags, plans as readonly Survey[]);
   } finally {
     await survivor.close();
   }
 }
 
-async function recover(survivor: Survivor, words: RecoverWords, plans: readonly Survey[]): Promise<void> {
+async function recover(survivor: Survivor, flags: RecoverFlags, plans: readonly Survey[]): Promise<void> {
   const { survey, unfinished } = survivor;
   const { nodeId, clusterName } = survey;
   say([
-    `${nodeId} of the cluster ${clusterName}, in ${shortPath(words.data)}. Permanently lost: ${words.lost.join(', ')}.`,
+    `${nodeId} of the cluster ${clusterName}, in ${shortPath(flags.data)}. Permanently lost: ${flags.lost.join(', ')}.`,
   ]);
   if (unfinished !== undefined) {
     const what = `The recovery started at ${unfinished.at} (decision ${unfinished.decision})`;
-    if (words.unsafe !== true) return say([`${what} is incomplete. Run the command again with --unsafe.`]);
+    if (flags.unsafe !== true) return say([`${what} is incomplete. Run the command again with --unsafe.`]);
     return say([`${what} is now complete; see ${shortPath(survivor.finish(unfinished))}.`]);
   }
-  if (words.plan !== undefined) {
-    writeFileSync(words.plan, encodeSurvey(survey), { mode: 0o600 });
-    const then = `Written to ${words.plan}. Pass it to --plans on the other survivors. Do not start ${nodeId} meanwhile.`;
+  if (flags.plan !== undefined) {
+    writeFileSync(flags.plan, encodeSurvey(survey), { mode: 0o600 });
+    const then = `Written to ${flags.plan}. Pass it to --plans on the other survivors. Do not start ${nodeId} meanwhile.`;
     return say(['', ...surveyLines(survey), '', then]);
   }
   const own = plans.find((plan) => plan.nodeId === nodeId);
@@ -61,7 +61,7 @@ async function recover(survivor: Survivor, words: RecoverWords, plans: readonly 
     return refuse([`${nodeId} has changed since its plan was made: create all plans again, without starting any node`]);
   }
   const surveys = [survey, ...plans.filter((plan) => plan !== own)];
-  const decided = decide(surveys, words.lost as NodeIds);
+  const decided = decide(surveys, flags.lost as NodeIds);
   if (decided.type === 'refused') return refuse(decided.problems);
   say([
     '',
@@ -69,17 +69,17 @@ async function recover(survivor: Survivor, words: RecoverWords, plans: readonly 
     ...transactionLines(decided),
     ...(survivor.requiresTokens ? tokenLines(decided) : []),
   ]);
-  if (decided.beginnings.length > 0) await maybeDo(survivor, words, decided);
+  if (decided.beginnings.length > 0) await maybeApply(survivor, flags, decided);
 }
 
-async function maybeDo(survivor: Survivor, words: RecoverWords, decision: Decision): Promise<void> {
+async function maybeApply(survivor: Survivor, flags: RecoverFlags, decision: Decision): Promise<void> {
   const { nodeId, clusterName } = survivor.survey;
-  const isEmptyAmong = decision.verdicts.some(({ type }) => type === 'empty');
-  if (words.unsafe !== true) return say(['', 'Nothing was done. To recover, run the command again with --unsafe.']);
-  if (isEmptyAmong && words.beginEmpty !== true) {
+  const hasEmpty = decision.verdicts.some(({ type }) => type === 'empty');
+  if (flags.unsafe !== true) return say(['', 'Nothing was done. To recover, run the command again with --unsafe.']);
+  if (hasEmpty && flags.beginEmpty !== true) {
     return refuse(['some partitions have no surviving replica: add --begin-empty to recreate them empty']);
   }
-  const confirmed = await confirm(clusterName, words.clusterNameIs);
+  const confirmed = await confirm(clusterName, flags.clusterNameIs);
   if ('refused' in confirmed) return refuse([`${confirmed.refused}. Nothing was done.`]);
   const audit = await survivor.recover(decision, confirmed.how);
   say(['', ...doneLines(decision, nodeId, shortPath(audit))]);
@@ -90,7 +90,7 @@ export interface Terminal {
   readonly output: NodeJS.WritableStream;
 }
 
-/** The name of the cluster, from whoever means this one: typed, or given on the command line. */
+/** Has the operator confirm the cluster's name, at the prompt or with a flag. */
 export async function confirm(
   clusterName: string,
   given: string | undefined,
@@ -107,7 +107,7 @@ export async function confirm(
 async function ask({ input, output }: Terminal): Promise<string> {
   output.write('\n');
   const lines = createInterface({ input, output });
-  // Ended without a line, as by Ctrl-D: no name.
+  // If the input ends without a line, as after Ctrl-D, the name is empty.
   const ended = new Promise<string>((resolve) => lines.once('close', () => resolve('')));
   try {
     return (await Promise.race([lines.question("Type the cluster's name to continue: "), ended])).trim();
@@ -116,7 +116,7 @@ async function ask({ input, output }: Terminal): Promise<string> {
   }
 }
 
-/** The survey, or what is wrong with the file. */
+/** Returns the survey, or a description of the problem with the file. */
 function readPlan(file: string): Survey | string {
   try {
     return (

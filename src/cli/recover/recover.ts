@@ -1,7 +1,7 @@
 /** The offline recovery commands: `flotilla recover` and `flotilla unquarantine`. */
 import { InvalidArgumentError, type Command } from 'commander';
 import type { UnquarantineOptions } from '../../server/recovery/unquarantine.ts';
-import type { RecoverWords } from './recover-run.ts';
+import type { RecoverFlags } from './recover-run.ts';
 
 export function addRecover(program: Command): void {
   program
@@ -14,9 +14,9 @@ export function addRecover(program: Command): void {
     .option('--unsafe', 'perform the recovery; writes stored only on the lost nodes are lost')
     .option('--begin-empty', 'recreate partitions with no surviving replica as empty')
     .option('--cluster-name-is <name>', 'confirm the cluster name without a prompt')
-    .action(async (words: RecoverWords) => {
+    .action(async (flags: RecoverFlags) => {
       const { runRecover } = await import('./recover-run.ts');
-      await runRecover(words);
+      await runRecover(flags);
     });
   program
     .command('unquarantine')

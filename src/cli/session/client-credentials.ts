@@ -5,7 +5,7 @@ import type { ConnectOptions } from '../../client/connect.ts';
 import type { Environment } from '../../config/environment.ts';
 import { readCaFile, readTokenFile } from './credential-files.ts';
 
-export interface CredentialWords {
+export interface CredentialFlags {
   readonly tokenFile?: string;
   readonly ca?: string;
   readonly allowTokenOverHttp?: boolean;
@@ -13,16 +13,16 @@ export interface CredentialWords {
 
 const reloadIntervalMs = 1000;
 
-export async function credentialsOf(words: CredentialWords, environment: Environment): Promise<ConnectOptions> {
+export async function credentialsOf(flags: CredentialFlags, environment: Environment): Promise<ConnectOptions> {
   const variable = (name: string): string | undefined => variableOf(environment, name);
-  const file = tokenFileOf(words, environment);
-  const caFile = words.ca ?? variable('FLOTILLA_CA');
-  const ca = caFile === undefined ? undefined : await readCaFile(caFile, words.ca === caFile ? '--ca' : 'FLOTILLA_CA');
+  const file = tokenFileOf(flags, environment);
+  const caFile = flags.ca ?? variable('FLOTILLA_CA');
+  const ca = caFile === undefined ? undefined : await readCaFile(caFile, flags.ca === caFile ? '--ca' : 'FLOTILLA_CA');
   return {
     token: file === undefined ? variable('FLOTILLA_TOKEN') : await readTokenFile(file.path, file.source),
     tls: ca && { ca },
     allowTokenOverHttp:
-      words.allowTokenOverHttp ?? /^(true|1)$/i.test(variable('FLOTILLA_ALLOW_TOKEN_OVER_HTTP') ?? ''),
+      flags.allowTokenOverHttp ?? /^(true|1)$/i.test(variable('FLOTILLA_ALLOW_TOKEN_OVER_HTTP') ?? ''),
   };
 }
 
@@ -31,11 +31,11 @@ export async function credentialsOf(words: CredentialWords, environment: Environ
  * Returns the function that stops it.
  */
 export function followTokenFile(
-  words: CredentialWords,
+  flags: CredentialFlags,
   environment: Environment,
   use: (token: string) => void,
 ): () => void {
-  const file = tokenFileOf(words, environment);
+  const file = tokenFileOf(flags, environment);
   if (file === undefined) return () => undefined;
   const reload = async (): Promise<void> => {
     // A pipe has nothing more to read.
@@ -49,7 +49,7 @@ export function followTokenFile(
 }
 
 function tokenFileOf(
-  { tokenFile }: CredentialWords,
+  { tokenFile }: CredentialFlags,
   environment: Environment,
 ): { readonly path: string; readonly source: string } | undefined {
   if (tokenFile !== undefined) return { path: tokenFile, source: '--token-file' };

@@ -2,12 +2,12 @@
 import { asSentence } from '../../api/errors.ts';
 import { redactTokens } from '../../base/tokens.ts';
 import { connect, FlotillaError, type Store } from '../../client/connect.ts';
-import { credentialsOf, followTokenFile, type CredentialWords } from './client-credentials.ts';
+import { credentialsOf, followTokenFile, type CredentialFlags } from './client-credentials.ts';
 import { chooseServer, otherDevServers } from './default-server.ts';
 import { usageExitCode } from '../terminal/report.ts';
 import { escapeField, escapeLines } from '../terminal/terminal-text.ts';
 
-export interface ClientWords extends CredentialWords {
+export interface ClientFlags extends CredentialFlags {
   readonly server: string;
   /** Neither `--server` nor FLOTILLA_SERVER was given. */
   readonly serverIsDefault?: boolean;
@@ -19,12 +19,12 @@ export interface ClientWords extends CredentialWords {
 export const exitCodes = { other: 1, notFound: 3, conflict: 4, unavailable: 5, denied: 6, lost: 75 } as const;
 
 /** Fails at once, without waiting for the timeout, if no node is reachable. */
-export async function withStore(words: ClientWords, work: (store: Store) => Promise<unknown>): Promise<void> {
-  const { server, serverIsDefault, timeout } = words;
+export async function withStore(flags: ClientFlags, work: (store: Store) => Promise<unknown>): Promise<void> {
+  const { server, serverIsDefault, timeout } = flags;
   let store: Store | undefined;
-  const stopFollowing = followTokenFile(words, process.env, (token) => store?.auth.useToken(token));
+  const stopFollowing = followTokenFile(flags, process.env, (token) => store?.auth.useToken(token));
   try {
-    const credentials = await credentialsOf(words, process.env);
+    const credentials = await credentialsOf(flags, process.env);
     const address = serverIsDefault === true ? await chooseServer(server, otherDevServers(server), timeout) : server;
     store = connect(address, { ...credentials, timeoutMs: timeout, failFast: true });
     await work(store);
@@ -54,11 +54,11 @@ const rewordings = [
 
 function refuse(error: FlotillaError): void {
   const { code, detail, idempotencyKey } = error;
-  const said =
+  const message =
     idempotencyKey === undefined
       ? detail
       : detail.replace(/: repeat it with the idempotencyKey.*$/, '; read it to find out.');
-  const reworded = rewordings.reduce((text, [from, to]) => text.replaceAll(from, to), said);
+  const reworded = rewordings.reduce((text, [from, to]) => text.replaceAll(from, to), message);
   const hint = hints[code];
   printNotice((hint === undefined ? reworded : asSentence(reworded) + hint).replaceAll(/\s+/g, ' '));
   process.exitCode = exitCodeOf(error);
@@ -116,7 +116,7 @@ export function print(data: string | Uint8Array): Promise<boolean> {
 }
 
 /** Prints `value` with `--json`, and otherwise `lines`. */
-export function printLines({ json }: ClientWords, value: object, lines: readonly string[]): Promise<boolean> {
+export function printLines({ json }: ClientFlags, value: object, lines: readonly string[]): Promise<boolean> {
   return print(json === true ? line(value) : `${lines.join('\n')}\n`);
 }
 

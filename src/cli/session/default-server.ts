@@ -2,7 +2,7 @@
 import { createConnection } from 'node:net';
 import { connect, FlotillaError } from '../../client/connect.ts';
 
-/** `flotilla dev` runs at most so many nodes, on consecutive ports. */
+/** `flotilla dev` runs at most this many nodes, on consecutive ports. */
 const devNodesMax = 7;
 
 /** The addresses of the development nodes that follow the one at `first` (host:port). */

@@ -1,16 +1,16 @@
-/** How the command line speaks to a person. */
+/** Helpers for the command line's messages. */
 import { relative, resolve } from 'node:path';
 
-/** Wrong usage and wrong configuration. */
+/** The exit code for usage and configuration errors. */
 export const usageExitCode = 2;
 
-/** Prints one line each and makes the process end with the code for wrong usage. */
+/** Prints one line per problem, and sets the exit code. */
 export function reportProblems(problems: readonly string[]): void {
   for (const problem of problems) process.stderr.write(`flotilla: bad configuration: ${problem}\n`);
   process.exitCode = usageExitCode;
 }
 
-/** A path as one would type it here. */
+/** The path relative to the working directory, or absolute if it is outside. */
 export function shortPath(path: string): string {
   const fromHere = relative('', path);
   return fromHere.startsWith('..') ? resolve(path) : fromHere || '.';

@@ -1,17 +1,17 @@
-/** When a process of ours is to stop: by a signal, by its parent's word, or because its parent is gone. */
+/** Detects a request to stop: a signal, a message from the parent process, or the parent's exit. */
 import { constants } from 'node:os';
 import { performance } from 'node:perf_hooks';
 
-/** npm passes the terminal's Ctrl-C on to a child that already had it: within this time it is one keystroke. */
+/** npm forwards Ctrl-C to a child that has already received it, so signals within this time count as one. */
 const sameKeystrokeMs = 500;
 
-/** What a parent process of ours sends over the IPC channel. */
-export const stopMessage = 'stop';
+/** The message that a parent process sends over the IPC channel. */
+const stopMessage = 'stop';
 
 export interface StopHandlers {
-  /** Called once: finish what is under way, then exit. */
+  /** Called once. It should finish the work in flight, then exit. */
   stop(reason: string): void;
-  /** Asked again by a signal: exit at once. `exitCode` is 128 plus the signal's number. */
+  /** Called on a second signal. It should exit at once with `exitCode`, which is 128 plus the signal's number. */
   stopAtOnce(exitCode: number): void;
 }
 

@@ -1,6 +1,6 @@
 import { escapeField } from './terminal-text.ts';
 
-/** Columns as wide as their widest cell; the first row is the heading. */
+/** Escapes the cells and aligns them in columns. The first row is the heading. */
 export function table(cells: readonly (readonly string[])[]): string[] {
   const rows = cells.map((row) => row.map(escapeField));
   const widths = (rows[0] ?? []).map((_, column) => Math.max(...rows.map((row) => (row[column] ?? '').length)));

@@ -1,10 +1,10 @@
-/** `flotilla chaos`: real nodes, real faults, from a terminal. */
+/** `flotilla chaos`: injects faults into real node processes. */
 import { faultKinds, type FaultKind } from '../../testing/chaos/faults.ts';
 import { run } from '../../testing/chaos/run.ts';
 import { tableOf } from '../../testing/chaos/table.ts';
 import { added, noTotals, readTotals, writeTotals, type Totals } from '../../testing/chaos/totals.ts';
 
-export interface ChaosWords {
+export interface ChaosFlags {
   readonly minutes: number;
   readonly seed: number;
   readonly nodes: number;
@@ -12,15 +12,15 @@ export interface ChaosWords {
   readonly rate: number;
   readonly secure?: boolean;
   readonly kinds: readonly FaultKind[];
-  /** Where counts add up over runs. */
+  /** The file that accumulates results across runs. */
   readonly totals: string | undefined;
 }
 
-/** One cluster and one history each: longer ones take more memory to check. */
+/** Each run has one cluster and one history, and a longer history takes more memory to check. */
 const runSecondsMax = 300;
 
-/** Checks the names. */
-export function faultsNamed(
+/** Parses the value of `--faults`. */
+export function parseFaultKinds(
   text: string | undefined,
 ): { readonly kinds: readonly FaultKind[] } | { readonly problem: string } {
   if (text === undefined) return { kinds: faultKinds };
@@ -31,17 +31,17 @@ export function faultsNamed(
     : { problem: `unknown fault in --faults; choose from ${faultKinds.join(', ')}` };
 }
 
-/** Exit code 1 when a promise was broken, or the cluster did not recover. */
-export async function runChaos(words: ChaosWords): Promise<void> {
-  let totals = words.totals === undefined ? noTotals : earlierTotals(words.totals);
+/** Exits with code 1 if a guarantee was violated or the cluster did not recover. */
+export async function runChaos(flags: ChaosFlags): Promise<void> {
+  let totals = flags.totals === undefined ? noTotals : earlierTotals(flags.totals);
   if (totals === undefined) return;
-  const endsAt = performance.now() + words.minutes * 60_000;
-  for (let seed = words.seed; performance.now() < endsAt && process.exitCode === undefined; seed += 1) {
+  const endsAt = performance.now() + flags.minutes * 60_000;
+  for (let seed = flags.seed; performance.now() < endsAt && process.exitCode === undefined; seed += 1) {
     const seconds = Math.min(runSecondsMax, (endsAt - performance.now()) / 1000);
-    const load = `${words.rate} writes and reads per second${words.secure === true ? ', with TLS and tokens' : ''}`;
-    say(`seed ${seed}: ${words.nodes} nodes, ${words.partitions} partitions, ${load}`);
+    const load = `${flags.rate} writes and reads per second${flags.secure === true ? ', with TLS and tokens' : ''}`;
+    say(`seed ${seed}: ${flags.nodes} nodes, ${flags.partitions} partitions, ${load}`);
     try {
-      const result = await run({ ...words, seed, seconds, perSecond: words.rate, say: (line) => say(`  ${line}`) });
+      const result = await run({ ...flags, seed, seconds, perSecond: flags.rate, say: (line) => say(`  ${line}`) });
       totals = added(totals, result.totals);
       for (const line of result.broken) say(line);
       if (result.broken.length > 0) process.exitCode = 1;
@@ -49,7 +49,7 @@ export async function runChaos(words: ChaosWords): Promise<void> {
       say(`seed ${seed}: ${error instanceof Error ? error.message : String(error)}`);
       process.exitCode = 1;
     }
-    if (words.totals !== undefined) writeTotals(words.totals, totals);
+    if (flags.totals !== undefined) writeTotals(flags.totals, totals);
   }
   say('');
   for (const line of tableOf(totals, { failed: process.exitCode === 1 })) say(line);

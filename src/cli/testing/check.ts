@@ -14,11 +14,11 @@ export interface CheckOptions {
   readonly seconds: number;
 }
 
-/** For the memory, some hundred MB: it grows with them. */
+/** Memory grows with the number of steps. This bounds it at a few hundred MB. */
 const stepsMax = 10_000_000;
 
-/** Not linearizable, or not shown to be in the time given. */
-const refusedExitCode = 1;
+/** The history is not linearizable, or the check was undecided within its limits. */
+const failedExitCode = 1;
 
 export async function runCheck({ file, seconds }: CheckOptions): Promise<void> {
   const name = file === '-' ? 'standard input' : shortPath(file);
@@ -34,7 +34,7 @@ export async function runCheck({ file, seconds }: CheckOptions): Promise<void> {
       .map(escapeField)
       .join('\n')}\n`,
   );
-  if (result.type !== 'linearizable') process.exitCode = refusedExitCode;
+  if (result.type !== 'linearizable') process.exitCode = failedExitCode;
 }
 
 async function operationsOf(file: string, name: string): ReturnType<typeof readOperations> {
@@ -52,7 +52,7 @@ async function operationsOf(file: string, name: string): ReturnType<typeof readO
 async function readOperations(file: string, name: string): Promise<Parameters<typeof checkHistory>[0] | undefined> {
   const read = await readHistory(decodeStream(file === '-' ? process.stdin : createReadStream(file)));
   if (read.type === 'malformed') return refuse(`${name}, line ${read.line}: ${read.problem}`);
-  // Taken for a pass, a recorder that recorded nothing would never be noticed.
+  // If an empty history passed, a broken recorder would go unnoticed.
   if (read.operations.length === 0) return refuse(`${name}: the history contains no operations`);
   return read.operations;
 }

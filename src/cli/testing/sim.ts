@@ -1,4 +1,4 @@
-/** `flotilla sim` and `flotilla mutants`: the simulated world from a terminal. */
+/** `flotilla sim` and `flotilla mutants`: runs the deterministic simulator. */
 import { createHash } from 'node:crypto';
 import { availableParallelism } from 'node:os';
 import {
@@ -19,7 +19,7 @@ import type { Swarm } from '../../testing/sim/swarm.ts';
 import { checkoutCommit, commandName } from '../installation.ts';
 import { version } from '../version.ts';
 
-export interface SimWords {
+export interface SimFlags {
   readonly seed?: number;
   readonly seeds?: number;
   readonly from?: number;
@@ -36,15 +36,15 @@ export interface SimWords {
   readonly workers?: number;
 }
 
-/** As typed: names of bugs and faults are not checked yet. */
-export type SimText = Omit<SimWords, 'bug' | 'faults'> & { readonly bug?: string; readonly faults?: string };
+/** The flags as typed, before the names of bugs and faults are validated. */
+export type RawSimFlags = Omit<SimFlags, 'bug' | 'faults'> & { readonly bug?: string; readonly faults?: string };
 
-/** Checks the names. */
-export function simWords({
+/** Validates the names of the bug and the faults. */
+export function parseSimFlags({
   bug,
   faults,
   ...others
-}: SimText): { type: 'ok'; words: SimWords } | { type: 'bad'; problem: string } {
+}: RawSimFlags): { type: 'ok'; flags: SimFlags } | { type: 'bad'; problem: string } {
   const knownBug = seededBugs.find((name) => name === bug);
   if (bug !== undefined && knownBug === undefined) {
     return { type: 'bad', problem: `unknown bug ${JSON.stringify(bug)}; choose from ${seededBugs.join(', ')}` };
@@ -56,7 +56,7 @@ export function simWords({
   }
   return {
     type: 'ok',
-    words: {
+    flags: {
       ...others,
       ...(knownBug === undefined ? {} : { bug: knownBug }),
       ...(knownFaults === undefined ? {} : { faults: knownFaults }),
@@ -73,68 +73,68 @@ const mutantSeedsMax = 200;
 const brokenMutantExitCode = 70;
 
 /** Exits with code 1 on a violation. */
-export async function runSim(words: SimWords): Promise<void> {
+export async function runSim(flags: SimFlags): Promise<void> {
   try {
-    await (words.seed === undefined ? runSeeds(words) : runSeed(words.seed, words));
+    await (flags.seed === undefined ? runSeeds(flags) : runSeed(flags.seed, flags));
   } catch (error) {
     if (!isBrokenMutant(error)) throw error;
-    process.stderr.write(`flotilla: the patch of ${words.bug} is broken: ${error.message}\n`);
+    process.stderr.write(`flotilla: the patch of ${flags.bug} is broken: ${error.message}\n`);
     process.exitCode = brokenMutantExitCode;
   }
 }
 
-async function runSeed(seed: number, words: SimWords): Promise<void> {
-  const simulate = await loadSimulate(words.bug);
-  const swarm = swarmOf(words);
+async function runSeed(seed: number, flags: SimFlags): Promise<void> {
+  const simulate = await loadSimulate(flags.bug);
+  const swarm = swarmOf(flags);
   const startedAt = performance.now();
-  const report = await simulate({ seed, swarm, ...(words.trace === true ? { print: say } : {}) });
+  const report = await simulate({ seed, swarm, ...(flags.trace === true ? { print: say } : {}) });
   printReport(report, performance.now() - startedAt);
   if (report.violation === undefined) return;
-  if (words.bug !== undefined) rejectCrash({ seed, violation: report.violation });
+  if (flags.bug !== undefined) rejectCrash({ seed, violation: report.violation });
   process.exitCode = 1;
-  printViolation(report.violation, commandFor(seed, words));
-  if (words.minimize !== true) return;
+  printViolation(report.violation, commandFor(seed, flags));
+  if (flags.minimize !== true) return;
   say('searching for a shorter run with the same failure...');
   const shorter = await minimize(simulate, { seed, swarm }, report, (description) => say(`  ${description}`));
-  say(`replay: ${commandFor(seed, { ...words, ...shorter, minimize: false })}`);
+  say(`replay: ${commandFor(seed, { ...flags, ...shorter, minimize: false })}`);
 }
 
-async function runSeeds(words: SimWords): Promise<void> {
-  const firstSeed = words.from ?? defaultFirstSeed();
+async function runSeeds(flags: SimFlags): Promise<void> {
+  const firstSeed = flags.from ?? defaultFirstSeed();
   say(`starting at seed ${firstSeed}, ${buildName()}`);
-  let saidAt = performance.now();
+  let printedAt = performance.now();
   const campaign = await runCampaign({
     firstSeed,
-    seedsMax: words.seeds ?? (words.minutes === undefined ? seedsByDefault : Infinity),
-    realMsMax: words.minutes === undefined ? Infinity : words.minutes * 60_000,
-    swarm: swarmOf(words),
-    ...(words.bug === undefined ? {} : { bug: words.bug }),
-    ...(words.workers === undefined ? {} : { workers: words.workers }),
+    seedsMax: flags.seeds ?? (flags.minutes === undefined ? seedsByDefault : Infinity),
+    realMsMax: flags.minutes === undefined ? Infinity : flags.minutes * 60_000,
+    swarm: swarmOf(flags),
+    ...(flags.bug === undefined ? {} : { bug: flags.bug }),
+    ...(flags.workers === undefined ? {} : { workers: flags.workers }),
     onFinished: (soFar) => {
-      if (performance.now() - saidAt < progressEveryMs) return;
-      saidAt = performance.now();
+      if (performance.now() - printedAt < progressEveryMs) return;
+      printedAt = performance.now();
       say(progress(soFar));
     },
   });
   printSummary(campaign);
   const { failure } = campaign;
   if (failure === undefined) return;
-  if (words.bug !== undefined) rejectCrash(failure);
+  if (flags.bug !== undefined) rejectCrash(failure);
   process.exitCode = 1;
-  printViolation(failure.violation, commandFor(failure.seed, words));
+  printViolation(failure.violation, commandFor(failure.seed, flags));
 }
 
-/** Each seeded bug, on the seeds of this commit, until it is caught. Exit code 1 when one is not. */
-export async function runMutants(words: {
+/** Runs each seeded bug on this commit's seeds until it is caught. Exits with code 1 if one is missed. */
+export async function runMutants(flags: {
   readonly only?: SeededBug | undefined;
   readonly from?: number;
   readonly workers?: number;
 }): Promise<void> {
-  const bugs = words.only === undefined ? simulatedBugs : [words.only];
-  const firstSeed = words.from ?? defaultFirstSeed();
+  const bugs = flags.only === undefined ? simulatedBugs : [flags.only];
+  const firstSeed = flags.from ?? defaultFirstSeed();
   say(`starting at seed ${firstSeed}, ${buildName()}, at most ${mutantSeedsMax} runs per bug`);
   // Most bugs are caught in their first run, so the workers take different bugs rather than different seeds.
-  const threads = words.workers ?? availableParallelism();
+  const threads = flags.workers ?? availableParallelism();
   const lanes = Math.min(threads, bugs.length);
   const remaining = bugs.values();
   let caught = 0;
@@ -180,27 +180,27 @@ function isBrokenMutant(error: unknown): error is Error {
   return error instanceof Error && error.name === BrokenMutantError.name;
 }
 
-function swarmOf(words: SimWords): Partial<Swarm> {
+function swarmOf(flags: SimFlags): Partial<Swarm> {
   return {
-    ...(words.seconds === undefined ? {} : { seconds: words.seconds }),
-    ...(words.clients === undefined ? {} : { clients: words.clients }),
-    ...(words.nodes === undefined ? {} : { nodes: words.nodes, replicationFactor: Math.min(3, words.nodes) }),
-    ...(words.partitions === undefined ? {} : { partitions: words.partitions }),
-    ...(words.faults === undefined ? {} : { faults: words.faults }),
-    ...(words.transactions === true ? { transactional: true } : {}),
+    ...(flags.seconds === undefined ? {} : { seconds: flags.seconds }),
+    ...(flags.clients === undefined ? {} : { clients: flags.clients }),
+    ...(flags.nodes === undefined ? {} : { nodes: flags.nodes, replicationFactor: Math.min(3, flags.nodes) }),
+    ...(flags.partitions === undefined ? {} : { partitions: flags.partitions }),
+    ...(flags.faults === undefined ? {} : { faults: flags.faults }),
+    ...(flags.transactions === true ? { transactional: true } : {}),
   };
 }
 
-function commandFor(seed: number, words: SimWords): string {
+function commandFor(seed: number, flags: SimFlags): string {
   const options = Object.entries({
-    bug: words.bug,
-    seconds: words.seconds,
-    clients: words.clients,
-    nodes: words.nodes,
-    partitions: words.partitions,
-    faults: words.faults?.map((kind) => `"${kind}"`).join(','),
+    bug: flags.bug,
+    seconds: flags.seconds,
+    clients: flags.clients,
+    nodes: flags.nodes,
+    partitions: flags.partitions,
+    faults: flags.faults?.map((kind) => `"${kind}"`).join(','),
   }).flatMap(([name, value]) => (value === undefined ? [] : [`--${name} ${value}`]));
-  if (words.transactions === true) options.push('--transactions');
+  if (flags.transactions === true) options.push('--transactions');
   return [commandName(), 'sim', `--seed ${seed}`, ...options].join(' ');
 }
 
