@@ -1,5 +1,6 @@
 /** The summary that `flotilla dev` prints once its cluster is ready. */
 import { shortPath } from '../terminal/report.ts';
+import { alignColumns } from '../terminal/table.ts';
 import { version } from '../version.ts';
 import type { HttpClient } from '../../testing/http.ts';
 import type { DevNode } from './dev.ts';
@@ -22,6 +23,7 @@ export async function readyBlock({ nodes, client, leaders, tookMs }: ReadyBlockO
   const leads = new Map<string | null, number>();
   for (const leader of leaders.values()) leads.set(leader, (leads.get(leader) ?? 0) + 1);
   const others = (await otherNodes({ client, nodes, asked: first })) ?? [];
+  const headings = ['node', 'process', 'page and API', 'data', 'log', 'leads'];
   const rows = nodes.map(({ config, logFile, process: { pid } }) => [
     config.nodeId,
     String(pid),
@@ -37,7 +39,7 @@ export async function readyBlock({ nodes, client, leaders, tookMs }: ReadyBlockO
     '',
     `Flotilla ${version()}: ${shape}. All partitions ready in ${(tookMs / 1000).toFixed(1)} s.`,
     '',
-    ...table([['node', 'process', 'page and API', 'data', 'log', 'leads'], ...rows]).map((row) => `  ${row}`),
+    ...alignColumns([headings, ...rows], '   ').map((row) => `  ${row}`),
     ...others
       .filter(({ state }) => state !== 'removed')
       .map(
@@ -62,16 +64,6 @@ export async function readyBlock({ nodes, client, leaders, tookMs }: ReadyBlockO
 /** The short form, for a command line. */
 function address(node: DevNode): string {
   return `localhost:${node.config.http.port}`;
-}
-
-function table(rows: readonly (readonly string[])[]): string[] {
-  const widths = (rows[0] ?? []).map((_, column) => Math.max(...rows.map((row) => (row[column] ?? '').length)));
-  return rows.map((row) =>
-    row
-      .map((cell, column) => cell.padEnd(widths[column] ?? 0))
-      .join('   ')
-      .trimEnd(),
-  );
 }
 
 /** The leaders according to the node at `url`. Undefined if it does not respond. */

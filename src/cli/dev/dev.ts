@@ -5,6 +5,7 @@ import { dirname, join } from 'node:path';
 import { performance } from 'node:perf_hooks';
 import { setTimeout as delay } from 'node:timers/promises';
 import { isDeepStrictEqual } from 'node:util';
+import { errorMessage } from '../../base/errors.ts';
 import type { Config } from '../../config/config.ts';
 import { HttpClient } from '../../testing/http.ts';
 import { NodeProcess } from '../../testing/node-process.ts';
@@ -127,7 +128,7 @@ async function takenPort(nodes: readonly DevNode[]): Promise<string | undefined>
 
 /** Prefers the node's own error line, such as `flotilla: the http port 7001 …`. */
 function reason(error: unknown): string {
-  const message = error instanceof Error ? error.message : String(error);
+  const message = errorMessage(error);
   const nodeErrorAt = message.indexOf('flotilla: ');
   return nodeErrorAt < 0 ? `flotilla: ${message}` : message.slice(nodeErrorAt);
 }

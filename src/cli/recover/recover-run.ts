@@ -1,6 +1,7 @@
 /** Runs `flotilla recover`. Exits with 1 if the recovery is refused, which changes nothing, and 2 on a usage error. */
 import { readFileSync, writeFileSync } from 'node:fs';
 import { createInterface } from 'node:readline/promises';
+import { errorMessage } from '../../base/errors.ts';
 import { decide, type Decision } from '../../server/recovery/decide.ts';
 import { decodeSurvey, encodeSurvey } from '../../server/recovery/survey-file.ts';
 import type { Survey } from '../../server/recovery/survey.ts';
@@ -123,7 +124,7 @@ function readPlan(file: string): Survey | string {
       decodeSurvey(readFileSync(file, 'utf8')) ?? `${file} is not a plan file; create one with flotilla recover --plan`
     );
   } catch (error) {
-    return `${file} can't be read: ${error instanceof Error ? error.message : String(error)}`;
+    return `${file} can't be read: ${errorMessage(error)}`;
   }
 }
 

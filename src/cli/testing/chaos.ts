@@ -1,4 +1,5 @@
 /** `flotilla chaos`: injects faults into real node processes. */
+import { errorMessage } from '../../base/errors.ts';
 import { faultKinds, type FaultKind } from '../../testing/chaos/faults.ts';
 import { run } from '../../testing/chaos/run.ts';
 import { tableOf } from '../../testing/chaos/table.ts';
@@ -46,7 +47,7 @@ export async function runChaos(flags: ChaosFlags): Promise<void> {
       for (const line of result.broken) say(line);
       if (result.broken.length > 0) process.exitCode = 1;
     } catch (error) {
-      say(`seed ${seed}: ${error instanceof Error ? error.message : String(error)}`);
+      say(`seed ${seed}: ${errorMessage(error)}`);
       process.exitCode = 1;
     }
     if (flags.totals !== undefined) writeTotals(flags.totals, totals);
@@ -60,8 +61,7 @@ function earlierTotals(file: string): Totals | undefined {
   try {
     return readTotals(file);
   } catch (error) {
-    const reason = error instanceof Error ? error.message : String(error);
-    process.stderr.write(`flotilla: cannot read --totals ${file}: ${reason}\n`);
+    process.stderr.write(`flotilla: cannot read --totals ${file}: ${errorMessage(error)}\n`);
     process.exitCode = 1;
     return undefined;
   }

@@ -3,6 +3,7 @@
  * a misspelling or another store's name for an option is an error. Any other property only causes a warning, because
  * released programs pass such objects. A valid object costs one map lookup and one test per property.
  */
+import { editDistance } from '../../base/edit-distance.ts';
 import { invalidArgument } from '../flotilla-error.ts';
 
 /** Options of other stores that resemble one of ours, but have another unit or meaning. */
@@ -137,12 +138,6 @@ function typosAllowed({ length }: string): number {
 }
 
 function isWithinEdits(one: string, other: string, edits: number): boolean {
-  if (one === other) return true;
-  if (edits === 0 || Math.abs(one.length - other.length) > edits) return false;
-  let at = 0;
-  while (one[at] === other[at]) at += 1;
-  const rest = (skipOne: number, skipOther: number): boolean =>
-    isWithinEdits(one.slice(at + skipOne), other.slice(at + skipOther), edits - 1);
-  const swapped = one[at] === other[at + 1] && one[at + 1] === other[at];
-  return rest(1, 0) || rest(0, 1) || rest(1, 1) || (swapped && rest(2, 2));
+  // The lengths are compared first, because a property name can be very long.
+  return Math.abs(one.length - other.length) <= edits && editDistance(one, other, { swaps: true }) <= edits;
 }
