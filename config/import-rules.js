@@ -49,7 +49,7 @@ const modules = {
   },
   'client/import-export': { values: ['api/backup', 'client/connect', 'api/ttl', ...shared], packages: ['node:'] },
   /** Runs in the browser, and reaches the node only through the public API. */
-  console: { values: ['base/key-hash'], types: ['api'], packages: ['preact', 'uplot'] },
+  console: { values: ['base/errors', 'base/key-hash'], types: ['api'], packages: ['preact', 'uplot'] },
   'console/api-viewer': { values: [] },
   config: { values: ['base', 'api/member-fields'], packages: ['node:', 'ajv', 'jsonc-parser'] },
 
@@ -69,7 +69,7 @@ const modules = {
     packages: ['node:', '@peculiar/x509', 'reflect-metadata'],
   },
 
-  cluster: { values: ['api/limits', 'api/member-fields', ...consensus], packages: ['node:'] },
+  cluster: { values: ['api/limits', 'api/member-fields', ...consensus], types: ['api/schemas'], packages: ['node:'] },
   'cluster/replica': { values: consensus, packages: ['node:'] },
   'cluster/snapshot': { values: consensus, types: ['cluster/map'], packages: ['node:'] },
   'cluster/scrub': { values: consensus, types: ['cluster'], packages: ['node:'] },

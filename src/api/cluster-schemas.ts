@@ -2,9 +2,9 @@
 import { replicationFactors } from '../base/replication.ts';
 import { serialPattern } from '../base/serial-numbers.ts';
 import { httpAddress, labels, nodeId, peerAddress } from './member-fields.ts';
-import { count, hash, list, name, nodeIdOrNull, object, text, time, type JsonSchema } from './schema-parts.ts';
+import { count, flag, hash, list, name, nodeIdOrNull, object, text, time } from './schema-parts.ts';
 
-export const partition: JsonSchema = object(
+export const partition = object(
   {
     id: count,
     range: { type: 'array', items: hash, minItems: 2, maxItems: 2 },
@@ -24,10 +24,10 @@ export const partition: JsonSchema = object(
       }),
     ),
   },
-  { keys: count, bytes: count, restoring: { type: 'boolean' } },
+  { keys: count, bytes: count, restoring: flag },
 );
 
-const member: JsonSchema = object({
+const member = object({
   nodeId: name,
   http: text,
   peer: text,
@@ -37,31 +37,31 @@ const member: JsonSchema = object({
   replicas: count,
 });
 
-const replication: JsonSchema = object({
+const replication = object({
   target: { ...count, description: 'The replication factor.' },
   achieved: { ...count, description: 'The fewest replicas that any partition has, on nodes that are up or down.' },
   pending: { ...count, description: 'Partitions, including partition 0, with more or fewer replicas than the target.' },
 });
 
-export const setReplicas: JsonSchema = object({ factor: { enum: replicationFactors } });
+export const setReplicas = object({ factor: { enum: replicationFactors } });
 
-export const revokeCertificate: JsonSchema = object(
+export const revokeCertificate = object(
   { serial: { type: 'string', pattern: serialPattern, description: 'The serial number in hexadecimal.' } },
   { force: { type: 'boolean', description: 'Revoke it even if a partition loses its majority.' } },
 );
 
-export const certificates: JsonSchema = object({
+export const certificates = object({
   nodes: list(
     object({
       nodeId: name,
-      reachable: { type: 'boolean' },
+      reachable: flag,
       serial: { type: ['string', 'null'], description: 'Null if the node is unreachable or has no peer TLS.' },
     }),
   ),
   revoked: list(object({ serial: name, nodeId: nodeIdOrNull, revokedAt: time })),
 });
 
-export const cluster: JsonSchema = object({
+export const cluster = object({
   clusterId: text,
   name,
   nodes: list(member),
@@ -70,10 +70,10 @@ export const cluster: JsonSchema = object({
   epoch: count,
 });
 
-const share: JsonSchema = { type: 'number', minimum: 0, maximum: 1 };
+const share = { type: 'number', minimum: 0, maximum: 1 } as const;
 
 /** A move without `from` is one replica more, without `to` one fewer. */
-export const plan: JsonSchema = object({
+export const plan = object({
   plan: object({
     moves: list(object({ partition: count, from: nodeIdOrNull, to: nodeIdOrNull, bytes: count })),
     replicas: count,
@@ -84,7 +84,7 @@ export const plan: JsonSchema = object({
   }),
 });
 
-const operation: JsonSchema = object(
+const operation = object(
   {
     partition: count,
     reason: { enum: ['join', 'drain', 'replace', 'repair', 'balance', 'purge'] },
@@ -98,7 +98,7 @@ const operation: JsonSchema = object(
   { blockedBy: text },
 );
 
-export const operations: JsonSchema = object({ operations: list(operation) });
+export const operations = object({ operations: list(operation) });
 
 export const restoreSchemas = {
   restored: object(
@@ -114,21 +114,21 @@ export const restoreSchemas = {
     },
     { warnings: list(text) },
   ),
-  restoreAborted: object({ aborted: { type: 'boolean' } }),
+  restoreAborted: object({ aborted: flag }),
 };
 
-const level: JsonSchema = { type: 'integer', minimum: 1 };
-const levelOrNull: JsonSchema = { type: ['integer', 'null'], minimum: 1 };
+const level = { type: 'integer', minimum: 1 } as const;
+const levelOrNull = { type: ['integer', 'null'], minimum: 1 } as const;
 
-export const upgrade: JsonSchema = object({
+export const upgrade = object({
   state: { enum: ['finalized', 'raising', 'pending'] },
   activeLevel: level,
   supportedLevel: level,
-  features: list(object({ name, level, enabled: { type: 'boolean' } })),
+  features: list(object({ name, level, enabled: flag })),
   nodes: list(
     object({
       nodeId: name,
-      reachable: { type: 'boolean' },
+      reachable: flag,
       supportedLevel: levelOrNull,
       promisedLevel: levelOrNull,
       activeLevel: levelOrNull,
@@ -138,19 +138,11 @@ export const upgrade: JsonSchema = object({
 });
 
 /** No `default` keyword: openapi-typescript would make the property required. */
-const weight: JsonSchema = {
+const weight = {
   type: 'number',
   exclusiveMinimum: 0,
   maximum: 1000,
   description: 'The share of replicas relative to other nodes. Defaults to 1.',
-};
+} as const;
 
-export const addNode: JsonSchema = object({ nodeId, http: httpAddress, peer: peerAddress }, { labels, weight });
-
-export interface AddNodeBody {
-  readonly nodeId: string;
-  readonly http: string;
-  readonly peer: string;
-  readonly labels?: Readonly<Record<string, string>>;
-  readonly weight?: number;
-}
+export const addNode = object({ nodeId, http: httpAddress, peer: peerAddress }, { labels, weight });

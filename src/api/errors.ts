@@ -84,6 +84,7 @@ export const errorTable = {
 } as const satisfies Record<string, ErrorKind>;
 
 export type ErrorCode = keyof typeof errorTable;
+export const errorCodes = Object.keys(errorTable) as readonly ErrorCode[];
 
 /** The body of every error response, as `application/problem+json`. */
 export interface Problem {

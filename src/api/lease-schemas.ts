@@ -1,31 +1,26 @@
 /** The bodies of the lease routes. */
-import { errorTable } from './errors.ts';
+import { errorCodes } from './errors.ts';
 import { operationsMax } from './limits.ts';
-import { count, list, name, object, text, withKey, type JsonSchema } from './schema-parts.ts';
-
-export interface LeaseRequestBodies {
-  readonly grantLease: { readonly ttl: string | number; readonly near?: string };
-  readonly keepLeasesAlive: { readonly ids: readonly string[] };
-}
+import { count, duration, list, name, object, text, withKey } from './schema-parts.ts';
 
 export const leaseRequestSchemas = {
-  grantLease: object({ ttl: { type: ['string', 'number'] } }, { near: text }),
+  grantLease: object({ ttl: duration }, { near: text }),
   keepLeasesAlive: object({ ids: { ...list({ ...text, maxLength: 128 }), maxItems: operationsMax } }),
-} as const satisfies Record<keyof LeaseRequestBodies, JsonSchema>;
+};
 
 const granted = { id: name, ttlMs: count };
-const standing = { ...granted, remainingMs: count };
+const current = { ...granted, remainingMs: count };
 const renewal = {
   oneOf: [
     object({ ...granted, status: { const: 200 } }),
-    object({ id: text, status: { type: 'integer', minimum: 400 }, code: { enum: Object.keys(errorTable) } }),
+    object({ id: text, status: { type: 'integer', minimum: 400 }, code: { enum: errorCodes } }),
   ],
-};
+} as const;
 
 export const leaseSchemas = {
   leaseGrant: object(granted),
   leaseRenewals: object({ results: list(renewal) }),
   revokedLeases: object({ revoked: count }, { cursor: name }),
-  lease: object(standing, { owner: name, keys: list(withKey({})), moreKeys: { const: true } }),
-  leases: object({ leases: list(object(standing, { owner: name })) }, { cursor: name }),
-} as const satisfies Record<string, JsonSchema>;
+  lease: object(current, { owner: name, keys: list(withKey({})), moreKeys: { const: true } }),
+  leases: object({ leases: list(object(current, { owner: name })) }, { cursor: name }),
+};

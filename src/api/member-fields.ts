@@ -1,5 +1,5 @@
 /** What a member of the cluster may be called and where it may be reached: in its configuration as in requests. */
-import { name, type JsonSchema } from './schema-parts.ts';
+import { name } from './schema-parts.ts';
 
 /** Names in ASCII, as headers carry them: one in another script is written in its ASCII form (`xn--…`). */
 const host = '(?:\\[[0-9A-Fa-f:.]+\\]|[A-Za-z0-9._-]+)';
@@ -10,25 +10,25 @@ export const nodeIdPattern = '^[A-Za-z0-9._-]{1,64}$';
 export const hostPortPattern = `^${host}:${port}$`;
 export const httpUrlPattern = `^https?://${host}(?::${port})?$`;
 
-export const nodeId: JsonSchema = {
+export const nodeId = {
   ...name,
   maxLength: 64,
   pattern: nodeIdPattern,
   description: '1 to 64 of the characters A-Z a-z 0-9 . _ -',
-};
-export const peerAddress: JsonSchema = {
+} as const;
+export const peerAddress = {
   ...name,
   maxLength: 300,
   pattern: hostPortPattern,
   description: 'host:port, such as 10.0.0.4:7101',
-};
-export const httpAddress: JsonSchema = {
+} as const;
+export const httpAddress = {
   ...name,
   maxLength: 300,
   pattern: httpUrlPattern,
   description: 'a URL such as http://10.0.0.4:7001, without a path or trailing slash',
-};
-export const labels: JsonSchema = {
+} as const;
+export const labels = {
   type: 'object',
   maxProperties: 64,
   // Not `__proto__`, for one, which the wire format refuses.
@@ -44,4 +44,4 @@ export const labels: JsonSchema = {
     pattern: '^[^\\ud800-\\udfff]*$',
     description: 'a well-formed Unicode string',
   },
-};
+} as const;

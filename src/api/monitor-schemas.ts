@@ -1,14 +1,14 @@
 /** The schemas of the cluster's statistics and events. */
-import { count, list, name, object, text, time, type JsonSchema } from './schema-parts.ts';
+import { count, flag, list, name, object, text, time } from './schema-parts.ts';
 
-const histogram: JsonSchema = {
+const histogram = {
   ...object({ bounds: list({ type: 'number' }), counts: list(count) }),
   description:
     '`counts[i]` values were above `bounds[i - 1]` and at most `bounds[i]`. One more count holds those above all bounds.',
-};
+} as const;
 
-const nodeStats: JsonSchema = object(
-  { id: name, reachable: { type: 'boolean' } },
+const nodeStats = object(
+  { id: name, reachable: flag },
   {
     version: text,
     uptimeMs: count,
@@ -24,9 +24,9 @@ const nodeStats: JsonSchema = object(
       authorities: { ...list(text), description: 'Key hashes of the CAs that the node trusts.' },
     }),
     auth: object({
-      required: { type: 'boolean' },
+      required: flag,
       adminTokens: count,
-      expiring: { type: 'array', items: object({ id: text, admin: { type: 'boolean' }, expiresAt: time }) },
+      expiring: list(object({ id: text, admin: flag, expiresAt: time })),
     }),
     requests: object({ total: count, errors: count, seconds: histogram }),
     fsync: object({ seconds: histogram }),
@@ -34,7 +34,7 @@ const nodeStats: JsonSchema = object(
   },
 );
 
-const event: JsonSchema = object(
+const event = object(
   { at: time, type: { enum: ['election', 'move', 'member', 'node_down', 'node_up'] }, detail: text },
   { partition: count, node: name },
 );

@@ -1,5 +1,5 @@
 /** JSON schemas (draft 7) of every JSON body that is answered, and of those that are taken. Nothing else may appear: `additionalProperties` is false throughout. */
-import { authRequestSchemas, authSchemas, type AuthRequestBodies } from './auth-schemas.ts';
+import { authRequestSchemas, authSchemas } from './auth-schemas.ts';
 import { monitorSchemas } from './monitor-schemas.ts';
 import {
   addNode,
@@ -12,16 +12,17 @@ import {
   revokeCertificate,
   setReplicas,
   upgrade,
-  type AddNodeBody,
 } from './cluster-schemas.ts';
-import { errorTable } from './errors.ts';
-import { leaseRequestSchemas, leaseSchemas, type LeaseRequestBodies } from './lease-schemas.ts';
+import { errorCodes, errorTable } from './errors.ts';
+import { leaseRequestSchemas, leaseSchemas } from './lease-schemas.ts';
 import { operationsMax } from './limits.ts';
-import { lockRequestSchemas, lockSchemas, type LockRequestBodies } from './lock-schemas.ts';
+import { lockRequestSchemas, lockSchemas } from './lock-schemas.ts';
 import {
   anyObject,
   base64,
   count,
+  duration,
+  flag,
   hash,
   list,
   name,
@@ -32,30 +33,28 @@ import {
   text,
   time,
   withKey,
-  type JsonSchema,
+  type Properties,
 } from './schema-parts.ts';
+import type { FieldPaths, Infer, UnlessMismatched } from './schema-types.ts';
 
-const problem: JsonSchema = object(
+const problem = object(
   {
     type: name,
     title: name,
     status: { enum: [...new Set(Object.values(errorTable).map((entry) => entry.status))] },
     detail: name,
-    code: { enum: Object.keys(errorTable) },
+    code: { enum: errorCodes },
     outcome: { enum: ['not_applied', 'unknown'] },
-    retryable: { type: 'boolean' },
+    retryable: flag,
     requestId: name,
   },
   { partition: count, leader: name, revision: count, stalled: { enum: [true] } },
 );
 
 /** Of one operation of a batch or a transaction. */
-const result: JsonSchema = {
+const result = {
   oneOf: [
-    withKey(
-      { status: { enum: [200, 201] }, revision: count, etag: name, created: { type: 'boolean' } },
-      { expiresAt: time },
-    ),
+    withKey({ status: { enum: [200, 201] }, revision: count, etag: name, created: flag }, { expiresAt: time }),
     withKey({ status: { const: 200 }, revision: count, deleted: { const: true } }),
     withKey(
       { status: { const: 200 }, revision: count, etag: name, value: text },
@@ -67,24 +66,26 @@ const result: JsonSchema = {
     ),
     withKey({ status: { type: 'integer', minimum: 400 }, error: problem }, { revision: count, etag: name }),
   ],
-};
+} as const;
 
-/** One key of a scan; its value is left out where only keys were asked for. */
-const scanned: JsonSchema = {
-  oneOf: ['key', 'keyBase64'].flatMap((keyName) =>
-    [{}, { value: text }, { valueBase64: base64 }].map((valuePart) =>
-      object(
-        { [keyName]: keyName === 'key' ? name : base64, ...valuePart, revision: count, etag: name },
-        { expiresAt: time, contentType: name, ttlMs: count, leased: { const: true } },
-      ),
-    ),
-  ),
-};
+/** The forms of one key in a scan. The value is omitted with `keys_only`. */
+function scanItems<const Key extends Properties>(key: Key) {
+  const version = { revision: count, etag: name };
+  const optional = { expiresAt: time, contentType: name, ttlMs: count, leased: { const: true } } as const;
+  return [
+    object({ ...key, ...version }, optional),
+    object({ ...key, value: text, ...version }, optional),
+    object({ ...key, valueBase64: base64, ...version }, optional),
+  ] as const;
+}
+
+const scanned = { oneOf: [...scanItems({ key: name }), ...scanItems({ keyBase64: base64 })] };
 
 /** A folder of a scan with a delimiter. */
-const folder: JsonSchema = { oneOf: [object({ prefix: name }), object({ prefixBase64: base64 })] };
+const folder = { oneOf: [object({ prefix: name }), object({ prefixBase64: base64 })] } as const;
 
 const changed = { revision: count, etag: name, partition: count };
+const putEvent = { event: { const: 'put' }, cursor: name } as const;
 
 export const schemas = {
   scan: object({ items: list(scanned) }, { prefixes: list(folder), cursor: name }),
@@ -100,13 +101,8 @@ export const schemas = {
   /** A line of a watch: what happened to a key, that nothing is missing so far, or why it ends. */
   watchLine: {
     oneOf: [
-      ...[{ value: text }, { valueBase64: base64 }].map((valuePart) =>
-        object({
-          event: { const: 'put' },
-          cursor: name,
-          data: withKey({ ...valuePart, ...changed }, { contentType: name }),
-        }),
-      ),
+      object({ ...putEvent, data: withKey({ value: text, ...changed }, { contentType: name }) }),
+      object({ ...putEvent, data: withKey({ valueBase64: base64, ...changed }, { contentType: name }) }),
       object({ event: { enum: ['delete', 'expire'] }, cursor: name, data: withKey(changed) }),
       object({ event: { const: 'bookmark' }, cursor: name }),
       object({ event: { const: 'synced' }, cursor: name }),
@@ -115,18 +111,18 @@ export const schemas = {
   },
   watchCursor: object({ cursor: name }),
   prefixDelete: object({ deleted: count }, { cursor: name }),
-  putResult: withKey({ revision: count, partition: count, created: { type: 'boolean' } }, { expiresAt: time }),
+  putResult: withKey({ revision: count, partition: count, created: flag }, { expiresAt: time }),
   deleteResult: withKey({ revision: count, deleted: { const: true } }),
   batch: object({ results: list(result) }),
   batchesLine: {
     oneOf: [
       object({ batch: count, servedBy: list(name), results: list(result) }),
-      object({ batch: count, servedBy: list(name), succeeded: { type: 'boolean' }, results: list(result) }),
+      object({ batch: count, servedBy: list(name), succeeded: flag, results: list(result) }),
       object({ batch: count, error: problem }),
     ],
   },
   session: object({ id: name, ttlMs: count }),
-  transaction: object({ succeeded: { type: 'boolean' }, results: list(result) }),
+  transaction: object({ succeeded: flag, results: list(result) }),
   simpleSet: {
     oneOf: [withKey({ value: text, revision: count }), withKey({ valueBase64: base64, revision: count })],
   },
@@ -165,109 +161,67 @@ export const schemas = {
     paths: anyObject,
     components: anyObject,
   }),
-} as const satisfies Record<string, JsonSchema>;
+} as const satisfies Properties;
 
 export type SchemaName = keyof typeof schemas;
 
-/** One of the two, as the schemas see to. */
-export interface KeyFields {
-  readonly key?: string;
-  readonly keyBase64?: string;
-}
+/** A response body as a client parses it. */
+export type ResponseBody<Name extends SchemaName> = Infer<(typeof schemas)[Name]>;
+/** A response body as the server builds it: an optional field may be undefined. */
+export type OutgoingBody<Name extends SchemaName> = Infer<(typeof schemas)[Name], undefined>;
+/** Unlike `ResponseBody<'watchLine'>`, this union can be narrowed by `event`. */
+export type WatchLine = Infer<(typeof schemas.watchLine.oneOf)[number]>;
 
-/** One of the two. */
-export interface ValueFields {
-  readonly value?: string | undefined;
-  readonly valueBase64?: string | undefined;
-}
+/**
+ * The body of a response, provided that the client's public type `Public` has exactly its fields, apart from those in
+ * `Undocumented`. Converting the body to `Public` then checks the types of the fields. Keep this type out of the
+ * client's exported signatures: the declarations of the schemas are not published.
+ */
+export type Documented<Name extends SchemaName, Public, Undocumented = never> = UnlessMismatched<
+  | Exclude<FieldPaths<ResponseBody<Name>>, FieldPaths<Public> | Undocumented>
+  | Exclude<FieldPaths<Public>, FieldPaths<ResponseBody<Name>>>,
+  ResponseBody<Name>
+>;
 
-interface ConditionFields {
-  readonly ifMatch?: string;
-  readonly ifNoneMatch?: string;
-}
-
-export type JsonOperation =
-  | (KeyFields & { readonly op: 'get' })
-  | (KeyFields & ConditionFields & { readonly op: 'delete' })
-  | (KeyFields &
-      ConditionFields & { readonly op: 'increment'; readonly by?: string | number; readonly ttl?: string | number })
-  | (KeyFields & ConditionFields & { readonly op: 'touch'; readonly ttl: string | number })
-  | (KeyFields &
-      ValueFields &
-      ConditionFields & {
-        readonly op: 'put';
-        readonly ttl?: string | number;
-        readonly keepTtl?: boolean;
-        readonly lease?: string;
-        readonly contentType?: string;
-      });
-
-export interface JsonComparison extends KeyFields, ValueFields {
-  readonly exists?: boolean;
-  readonly revision?: number;
-  readonly etag?: string;
-}
-
-export interface JsonTransaction {
-  readonly compare?: readonly JsonComparison[];
-  readonly then?: readonly JsonOperation[];
-  readonly else?: readonly JsonOperation[];
-}
-
+/** The request bodies, once they have been validated. */
+export type RequestBodies = { readonly [Name in keyof typeof requestSchemas]: Infer<(typeof requestSchemas)[Name]> };
+export type JsonOperation = Infer<typeof batchOperations.items>;
+export type JsonComparison = Infer<typeof comparison>;
+export type JsonTransaction = RequestBodies['transaction'];
 export type JsonBatch = { readonly idempotencyKey?: string } & (
-  | { readonly ops: readonly JsonOperation[] }
+  | RequestBodies['batch']
   | { readonly txn: JsonTransaction }
 );
+/** The schemas require exactly one field of each of these pairs. */
+export type KeyFields = Pick<JsonComparison, 'key' | 'keyBase64'>;
+export type ValueFields = Pick<Infer<typeof comparison, undefined>, 'value' | 'valueBase64'>;
 
-/** What a request body holds once its schema has passed it. */
-export interface RequestBodies extends AuthRequestBodies, LeaseRequestBodies, LockRequestBodies {
-  readonly batch: { readonly ops: readonly JsonOperation[] };
-  readonly batches: { readonly batches: readonly JsonBatch[] };
-  readonly transaction: JsonTransaction;
-  readonly moveLeader: { readonly nodeId: string };
-  readonly addNode: AddNodeBody;
-  readonly revokeCertificate: { readonly serial: string; readonly force?: boolean };
-  readonly setReplicas: { readonly factor: number };
-  readonly simpleSet: KeyFields & {
-    readonly value?: unknown;
-    readonly valueBase64?: string;
-    readonly ttl?: string | number;
-  };
-}
-
-const lifetime: JsonSchema = { type: ['string', 'number'] };
 /** Decimal text carries the 64-bit integers that a JSON number cannot. */
-const amount: JsonSchema = { type: ['string', 'number'] };
+const amount = { type: ['string', 'number'] } as const;
 const conditionFields = { ifMatch: text, ifNoneMatch: text };
 
 /**
  * Operations are told apart by `op` first, so that a mistake is named by what was meant. `description`: of each of them; whoever sends a
  * field that it does not have is told it.
  */
-function operationList(conditions: Readonly<Record<string, JsonSchema>>, description?: string): JsonSchema {
-  const putOptions = {
-    ...conditions,
-    ttl: lifetime,
-    keepTtl: { type: 'boolean' },
-    lease: text,
-    contentType: text,
-  } as const;
+function operationList<Conditions extends Properties>(conditions: Conditions, description?: string) {
+  const putOptions = { ...conditions, ttl: duration, keepTtl: flag, lease: text, contentType: text };
   const oneOf = [
     oneOfPairs({ op: { const: 'get' } }, {}, ['key']),
     oneOfPairs({ op: { const: 'delete' } }, conditions, ['key']),
     oneOfPairs({ op: { const: 'put' } }, putOptions, ['key', 'value']),
-    oneOfPairs({ op: { const: 'increment' } }, { ...conditionFields, by: amount, ttl: lifetime }, ['key']),
-    oneOfPairs({ op: { const: 'touch' }, ttl: lifetime }, conditionFields, ['key']),
+    oneOfPairs({ op: { const: 'increment' } }, { ...conditionFields, by: amount, ttl: duration }, ['key']),
+    oneOfPairs({ op: { const: 'touch' }, ttl: duration }, conditionFields, ['key']),
   ].map((one) => (description === undefined ? one : { ...one, description }));
   const operation = { type: 'object', required: ['op'], discriminator: { propertyName: 'op' }, oneOf };
   return { ...list(operation), maxItems: operationsMax };
 }
 
-const idempotencyKey: JsonSchema = {
+const idempotencyKey = {
   type: 'string',
   pattern: '^[!-~]{1,128}$',
   description: '1 to 128 visible ASCII characters, without spaces',
-};
+} as const;
 const batchOperations = operationList(conditionFields);
 /** An operation that failed alone would leave the others applied. The route checks the exception. */
 const transactionOperations = operationList(
@@ -276,11 +230,11 @@ const transactionOperations = operationList(
     'branch. Use compare with etag or exists.',
 );
 /** A command carries no larger number. */
-const revision: JsonSchema = { ...count, maximum: Number.MAX_SAFE_INTEGER };
-const comparison: JsonSchema = {
-  ...oneOfPairs({}, { exists: { type: 'boolean' }, revision, etag: text, value: text, valueBase64: text }, ['key']),
+const revision = { ...count, maximum: Number.MAX_SAFE_INTEGER } as const;
+const comparison = {
+  ...oneOfPairs({}, { exists: flag, revision, etag: text, value: text, valueBase64: text }, ['key']),
   not: needs('value', 'valueBase64'),
-};
+} as const;
 
 const transaction = object(
   {},
@@ -313,5 +267,5 @@ export const requestSchemas = {
   ...leaseRequestSchemas,
   ...lockRequestSchemas,
   // A value of any type, and a lifetime in seconds also as a number.
-  simpleSet: oneOfPairs({}, { value: {}, ttl: lifetime }, ['key', 'value']),
-} as const satisfies Record<keyof RequestBodies, JsonSchema>;
+  simpleSet: oneOfPairs({}, { value: {}, ttl: duration }, ['key', 'value']),
+} as const satisfies Properties;

@@ -1,7 +1,7 @@
 /** Parses durations as clients write them: TTLs and staleness bounds. */
 
 const unitMs = { ms: 1, s: 1000, m: 60_000, h: 3_600_000, d: 86_400_000, w: 604_800_000 } as const;
-export const ttlMsMin = 1;
+const ttlMsMin = 1;
 /** Ten years of 365 days. */
 export const ttlMsMax = 3650 * unitMs.d;
 

@@ -1,6 +1,6 @@
 /** What the console concludes from the cluster's state and counters. */
 import { describe, expect, it } from 'vitest';
-import type { Member, NodeStats, Partition, Replica } from '../../src/console/api/types.ts';
+import type { ClusterEvent, Member, NodeStats, Partition, Replica } from '../../src/console/api/types.ts';
 import { healthOf } from '../../src/console/cluster/health.ts';
 import { sampleBetween } from '../../src/console/cluster/samples.ts';
 import { burstsOf } from '../../src/console/overview/bursts.ts';
@@ -10,16 +10,19 @@ describe('health', () => {
     const nodes = states.map((state, n) => ({
       nodeId: `n${n + 1}`,
       http: '',
+      peer: '',
       labels: {},
       state,
       leads: 0,
       replicas: 1,
     }));
     const replicas = [0, 1, 2].map((n): Replica => {
+      const progress = { matchIndex: 1, lag: 0 };
       const state = states[n] === 'down' ? 'unreachable' : 'ok';
-      return { nodeId: `n${n + 1}`, role: n === 0 ? 'leader' : 'follower', lag: 0, state, ...changes[n] };
+      return { nodeId: `n${n + 1}`, role: n === 0 ? 'leader' : 'follower', ...progress, state, ...changes[n] };
     });
-    const partition: Partition = { id: 1, range: [0, 1], leader: 'n1', term: 1, commitIndex: 1, replicas };
+    const counters = { epoch: 1, incarnation: 1, term: 1, commitIndex: 1, appliedIndex: 1 };
+    const partition: Partition = { id: 1, range: [0, 1], leader: 'n1', ...counters, replicas };
     const { label, reason } = healthOf({ nodes, partitions: [partition], stats, nowMs: 0 });
     return `${label}: ${reason}`;
   }
@@ -58,7 +61,7 @@ describe('health', () => {
 });
 
 it('folds a burst of elections into one row, but not their cause or an earlier election', () => {
-  const events = (type: string, seconds: number[]) =>
+  const events = (type: ClusterEvent['type'], seconds: number[]) =>
     seconds.map((second) => ({ at: new Date(1000 * second).toISOString(), type, detail: '' }));
   const all = [...events('election', [99, 60, 59, 59, 58]), ...events('node_down', [57, 57, 57, 57])];
   expect(burstsOf([...all, ...events('move', [9, 8])]).map(({ length }) => length)).toEqual([1, 4, 1, 1, 1, 1, 1, 1]);

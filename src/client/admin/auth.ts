@@ -1,6 +1,7 @@
 /** Calls that manage roles, tokens and authentication. */
 import { isUtf8 } from 'node:buffer';
-import type { CreatedTokenBody, GrantsBody, RoleBody, SelfBody, TokenBody } from '../../api/auth-schemas.ts';
+import type { GrantsBody } from '../../api/auth-schemas.ts';
+import type { Documented, ResponseBody } from '../../api/schemas.ts';
 import { idOfSecret, isToken } from '../../base/tokens.ts';
 import { jsonOf } from '../calls/answers.ts';
 import { optionCheckers, partCheckers } from '../arguments/arguments.ts';
@@ -20,6 +21,13 @@ import type { Call, Caller, CallLimits } from '../calls/caller.ts';
 import { FlotillaError, invalidArgument } from '../flotilla-error.ts';
 import type { CallOptions, Key } from '../options.ts';
 import { bytesOf, ttlText } from '../calls/request-parts.ts';
+
+type BinaryGrants = 'readBase64' | 'writeBase64';
+type RoleBody = Documented<'role', Role, BinaryGrants>;
+type TokenBody = Documented<'token', TokenInfo>;
+type CreatedTokenBody = Documented<'createdToken', CreatedToken>;
+type SelfBody = Documented<'self', Omit<Principal, 'rate'>, BinaryGrants>;
+type StatusBody = Documented<'authStatus', AuthStatus>;
 
 type Request = Pick<Call, 'method' | 'path' | 'once' | 'repeatable' | 'advice'> & { readonly json?: object };
 
@@ -53,7 +61,7 @@ export class AuthCalls {
   /** Includes the built-in roles. */
   async listRoles(options: CallOptions = {}): Promise<Role[]> {
     optionCheckers.listRoles.check(options);
-    const { roles } = await this.#send<{ roles: RoleBody[] }>({ method: 'GET', path: '/v1/auth/roles' }, options);
+    const { roles } = await this.#send<ResponseBody<'roles'>>({ method: 'GET', path: '/v1/auth/roles' }, options);
     return roles.map(roleOf);
   }
 
@@ -107,7 +115,7 @@ export class AuthCalls {
 
   async listTokens(options: CallOptions = {}): Promise<TokenInfo[]> {
     optionCheckers.listTokens.check(options);
-    const { tokens } = await this.#send<{ tokens: TokenBody[] }>({ method: 'GET', path: '/v1/auth/tokens' }, options);
+    const { tokens } = await this.#send<ResponseBody<'tokens'>>({ method: 'GET', path: '/v1/auth/tokens' }, options);
     return tokens.map(tokenOf);
   }
 
@@ -132,14 +140,14 @@ export class AuthCalls {
   /** Reports which nodes require tokens, and what blocks `enable`. */
   async status(options: CallOptions = {}): Promise<AuthStatus> {
     optionCheckers.status.check(options);
-    return this.#send({ method: 'GET', path: '/v1/auth' }, options);
+    return this.#send<StatusBody>({ method: 'GET', path: '/v1/auth' }, options);
   }
 
   /** Makes every node require tokens, permanently. The store must use an admin token. Safe to retry. */
   async enable(options: EnableAuthOptions = {}): Promise<AuthStatus> {
     optionCheckers.enable.check(options);
     const json = { insecure: options.insecure === true };
-    return this.#send({ method: 'POST', path: '/v1/auth/enable', json, repeatable: true }, options);
+    return this.#send<StatusBody>({ method: 'POST', path: '/v1/auth/enable', json, repeatable: true }, options);
   }
 
   async #find<Body>(path: string, options: CallOptions): Promise<Body | undefined> {

@@ -1,4 +1,5 @@
 /** Cluster administration calls. */
+import type { Documented } from '../../api/schemas.ts';
 import { isReplicationFactor } from '../../base/replication.ts';
 import { jsonOf } from '../calls/answers.ts';
 import { optionCheckers, partCheckers } from '../arguments/arguments.ts';
@@ -76,7 +77,8 @@ export class ClusterCalls {
       newRoute: true,
       ...this.#limitsOf(options),
     } as const;
-    const { nodes, revoked } = jsonOf(await this.#caller.call(call), 'not_applied') as CertificateStatus;
+    const answer = await this.#caller.call(call);
+    const { nodes, revoked } = jsonOf(answer, 'not_applied') as Documented<'certificates', CertificateStatus>;
     return { nodes, revoked: revoked.map((one) => ({ ...one, revokedAt: new Date(one.revokedAt) })) };
   }
 
@@ -105,7 +107,8 @@ export class ClusterCalls {
     checkNodeId(nodeId);
     const path = `/v1/cluster/partitions/${partition}/leader`;
     const call = { method: 'POST', path, ...jsonBody({ nodeId }), ...this.#limitsOf(options) } as const;
-    const { leader, term } = jsonOf(await this.#caller.call({ ...call, repeatable: true }), 'unknown') as LeaderMoved;
+    const answer = await this.#caller.call({ ...call, repeatable: true });
+    const { leader, term } = jsonOf(answer, 'unknown') as Documented<'leader', LeaderMoved, 'id'>;
     return { leader, term };
   }
 
@@ -114,7 +117,7 @@ export class ClusterCalls {
     optionCheckers.locate.check(options);
     const path = `/v1/locate/${keyBytes(key).toString('hex').replaceAll(/../g, '%$&')}`;
     const answer = await this.#caller.call({ method: 'GET', path, ...this.#limitsOf(options) });
-    const { hash, partition, leader, replicas } = jsonOf(answer, 'not_applied') as KeyLocation;
+    const { hash, partition, leader, replicas } = jsonOf(answer, 'not_applied') as LocateBody;
     return { hash, partition, leader, replicas };
   }
 
@@ -123,7 +126,7 @@ export class ClusterCalls {
     optionCheckers.operations.check(options);
     const limits = this.#limitsOf(options);
     const answer = await this.#caller.call({ method: 'GET', path: '/v1/cluster/operations', ...limits });
-    const { operations } = jsonOf(answer, 'not_applied') as { readonly operations: readonly OperationInJson[] };
+    const { operations } = jsonOf(answer, 'not_applied') as Documented<'operations', { operations: Operation[] }>;
     return operations.map((one) => ({ ...one, since: new Date(one.since), blockedBy: one.blockedBy }));
   }
 
@@ -131,7 +134,7 @@ export class ClusterCalls {
   async stats(options: CallOptions = {}): Promise<NodeStats[]> {
     optionCheckers.stats.check(options);
     const call = { method: 'GET', path: '/v1/cluster/stats', newRoute: true, ...this.#limitsOf(options) } as const;
-    const { nodes } = jsonOf(await this.#caller.call(call), 'not_applied') as { readonly nodes: StatsInJson[] };
+    const { nodes } = jsonOf(await this.#caller.call(call), 'not_applied') as StatsBody;
     const dated = <Item extends Expiring>(item: Item) => ({ ...item, expiresAt: new Date(item.expiresAt) });
     return nodes.map(({ certificate, auth, ...node }) => ({
       ...node,
@@ -145,7 +148,7 @@ export class ClusterCalls {
     optionCheckers.events.check(options);
     const path = `/v1/cluster/events${options.limit === undefined ? '' : `?limit=${options.limit}`}`;
     const call = { method: 'GET', path, newRoute: true, ...this.#limitsOf(options) } as const;
-    const { events } = jsonOf(await this.#caller.call(call), 'not_applied') as { readonly events: EventInJson[] };
+    const { events } = jsonOf(await this.#caller.call(call), 'not_applied') as EventsBody;
     return events.map((event) => ({ ...event, at: new Date(event.at) }));
   }
 
@@ -153,7 +156,7 @@ export class ClusterCalls {
   async upgradeStatus(options: CallOptions = {}): Promise<UpgradeStatus> {
     optionCheckers.upgradeStatus.check(options);
     const call = { method: 'GET', path: '/v1/cluster/upgrade', ...this.#limitsOf(options) } as const;
-    return jsonOf(await this.#caller.call({ ...call, newRoute: true }), 'not_applied') as UpgradeStatus;
+    return jsonOf(await this.#caller.call({ ...call, newRoute: true }), 'not_applied') as UpgradeBody;
   }
 
   /**
@@ -163,7 +166,7 @@ export class ClusterCalls {
   async finalizeUpgrade(options: CallOptions = {}): Promise<UpgradeStatus> {
     optionCheckers.finalizeUpgrade.check(options);
     const call = { method: 'POST', path: '/v1/cluster/upgrade/finalize', ...this.#limitsOf(options) } as const;
-    return jsonOf(await this.#caller.call({ ...call, repeatable: true, newRoute: true }), 'unknown') as UpgradeStatus;
+    return jsonOf(await this.#caller.call({ ...call, repeatable: true, newRoute: true }), 'unknown') as UpgradeBody;
   }
 
   async #change(call: Omit<Call, 'timeoutMs'>, options: ChangeOptions): Promise<Plan> {
@@ -174,7 +177,7 @@ export class ClusterCalls {
         ? { ...call, ...limits, path: `${call.path}?dry_run=true` }
         : { ...call, ...limits, once: true };
     const answer = await this.#caller.call(asked);
-    return (jsonOf(answer, asked.once === true ? 'unknown' : 'not_applied') as { readonly plan: Plan }).plan;
+    return (jsonOf(answer, asked.once === true ? 'unknown' : 'not_applied') as Documented<'plan', { plan: Plan }>).plan;
   }
 }
 
@@ -182,12 +185,14 @@ export async function clusterStatus(caller: Caller, limits: CallLimits): Promise
   const read = async (path: string): Promise<unknown> =>
     jsonOf(await caller.call({ method: 'GET', path, ...limits }), 'not_applied');
   const [cluster, partitions] = await Promise.all([read('/v1/cluster'), read('/v1/cluster/partitions')]);
-  const { clusterId, name, nodes, replication } = cluster as StoreStatus;
+  const { clusterId, name, nodes } = cluster as ClusterBody;
+  // A node of an older version omits it.
+  const { replication } = cluster as Partial<ClusterBody>;
   return {
     clusterId,
     name,
     nodes,
-    partitions: partitions as readonly PartitionStatus[],
+    partitions: partitions as PartitionsBody,
     ...(replication && { replication }),
   };
 }
@@ -197,19 +202,13 @@ function checkNodeId(nodeId: unknown): void {
   throw invalidArgument('The node id must be a non-empty string, such as "n3".');
 }
 
-type OperationInJson = Omit<Operation, 'since' | 'blockedBy'> & {
-  readonly since: string;
-  readonly blockedBy?: string;
-};
-
+type ClusterBody = Documented<'cluster', Omit<StoreStatus, 'partitions'>, 'partitions' | 'epoch'>;
+type PartitionsBody = Documented<'partitions', PartitionStatus, 'epoch' | 'incarnation'>;
+type LocateBody = Documented<'locate', KeyLocation, 'key' | 'keyBase64'>;
+type StatsBody = Documented<'clusterStats', { nodes: NodeStats[] }>;
+type EventsBody = Documented<'clusterEvents', { events: ClusterEvent[] }>;
+type UpgradeBody = Documented<'upgrade', UpgradeStatus>;
 type Expiring = { readonly expiresAt: string };
-type StatsInJson = Omit<NodeStats, 'certificate' | 'auth'> & {
-  readonly certificate?: Expiring;
-  readonly auth?: Omit<NonNullable<NodeStats['auth']>, 'expiring'> & {
-    readonly expiring: readonly (Expiring & { readonly id: string; readonly admin: boolean })[];
-  };
-};
-type EventInJson = Omit<ClusterEvent, 'at'> & { readonly at: string };
 
 function jsonBody(value: object): Pick<Call, 'headers' | 'body'> {
   return { headers: { 'Content-Type': 'application/json' }, body: Buffer.from(JSON.stringify(value)) };

@@ -1,4 +1,5 @@
 /** Restores a backup, or aborts a restore. */
+import type { Documented } from '../../api/schemas.ts';
 import { jsonOf } from '../calls/answers.ts';
 import type { Caller, CallLimits } from '../calls/caller.ts';
 import { invalidArgument } from '../flotilla-error.ts';
@@ -42,7 +43,7 @@ export async function restore(
       ...{ ...limits, once: true, newRoute: true },
       advice: (code) => (code === 'restore_failed' ? '' : 'The restore may be unfinished. Run it again, or abort it.'),
     });
-    const restored = jsonOf(answer, 'unknown') as Omit<Restored, 'createdAt'> & { readonly createdAt: string };
+    const restored = jsonOf(answer, 'unknown') as Documented<'restored', Restored>;
     return { ...restored, createdAt: new Date(restored.createdAt) };
   } catch (error) {
     throw sourceErrors.length > 0 ? sourceErrors[0] : error;
@@ -52,7 +53,7 @@ export async function restore(
 export async function abortRestore(caller: Caller, limits: CallLimits): Promise<boolean> {
   const call = { method: 'DELETE', path: '/v1/restore', ...limits, once: true, newRoute: true } as const;
   const answer = await caller.call({ ...call, advice: () => 'The abort may be unfinished. It is safe to repeat.' });
-  return (jsonOf(answer, 'unknown') as { readonly aborted: boolean }).aborted;
+  return (jsonOf(answer, 'unknown') as Documented<'restoreAborted', { aborted: boolean }>).aborted;
 }
 
 function chunksOf(source: unknown): AsyncIterable<unknown> | Iterable<unknown> {

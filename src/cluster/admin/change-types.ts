@@ -1,4 +1,5 @@
 /** Changes of the cluster's membership, and the replica moves that they cause. */
+import type { ResponseBody } from '../../api/schemas.ts';
 import type { NodeId, PartitionId } from '../../core/ports/ids.ts';
 import type { NodeDescriptor } from '../map/descriptors.ts';
 
@@ -77,10 +78,10 @@ export type ClusterChangeOutcome =
   | { readonly type: 'unknown'; readonly detail: string };
 
 /** `join` and `balance` rebalance, `repair` restores the replication factor, and `purge` removes a lost replica. */
-export type MoveReason = 'join' | 'drain' | 'replace' | 'repair' | 'balance' | 'purge';
+export type MoveReason = ResponseBody<'operations'>['operations'][number]['reason'];
 
 /** The current step of a move. `record` is the last. */
-export type MoveStep = 'waiting' | 'learner' | 'catch_up' | 'voters' | 'leave' | 'record';
+export type MoveStep = ResponseBody<'operations'>['operations'][number]['step'];
 
 /** The status of a move. */
 export interface OperationStatus {

@@ -1,36 +1,24 @@
 /** The resource use and counters of one node, and the peer call that fetches them. Nothing decides by them. */
+import type { OutgoingBody } from '../../api/schemas.ts';
 import type { CertificateTrust } from '../../base/certificate-trust.ts';
 import type { NodeId } from '../../core/ports/ids.ts';
 import type { Rpc } from '../../network/rpc/rpc.ts';
 import { fieldsOf, isCount } from '../../base/shapes.ts';
 
-/** `counts[i]` values were above `bounds[i - 1]` and at most `bounds[i]`. One more count holds those above all bounds. */
-export interface Histogram {
-  readonly bounds: readonly number[];
-  readonly counts: readonly number[];
-}
+/** The figures that reach `GET /v1/cluster/stats` unchanged take their types from its schema. */
+type Reported = OutgoingBody<'clusterStats'>['nodes'][number];
+type Present<Name extends keyof Reported> = { readonly [Field in Name]: NonNullable<Reported[Field]> };
 
 /** The counters start at zero with the process. */
-export interface Counters {
-  readonly requests: { readonly total: number; readonly errors: number; readonly seconds: Histogram };
-  readonly fsync: { readonly seconds: Histogram };
-}
+export type Counters = Present<'requests' | 'fsync'>;
+export type Histogram = Counters['fsync']['seconds'];
 
 /** The optional parts are absent where the system does not report them, or without TLS. */
-export interface NodeFigures extends Counters {
-  readonly version: string;
-  readonly uptimeMs: number;
-  /** The node's wall clock. */
-  readonly timeMs: number;
-  readonly memoryBytes: number;
-  readonly disk?: { readonly freeBytes: number; readonly totalBytes: number } | undefined;
-  readonly descriptors?: { readonly open: number; readonly limit: number } | undefined;
-  readonly storage?:
-    | { readonly cachedKeysMax: number; readonly tables: number; readonly openTablesMax: number }
-    | undefined;
-  readonly transactions?:
-    | { readonly conflicts: number; readonly unresolved: number; readonly oldestMs: number }
-    | undefined;
+export interface NodeFigures
+  extends
+    Counters,
+    Present<'version' | 'uptimeMs' | 'timeMs' | 'memoryBytes'>,
+    Pick<Reported, 'disk' | 'descriptors' | 'storage' | 'transactions'> {
   readonly certificateExpiresAtMs?: number | undefined;
   readonly tls?: TlsFigures | undefined;
   readonly auth?: AuthFigures | undefined;

@@ -1,4 +1,5 @@
 /** The status of replicas, partitions and nodes, as operators see it. */
+import type { ResponseBody } from '../../api/schemas.ts';
 import type { NodeId, PartitionId } from '../../core/ports/ids.ts';
 import type { NodeDescriptor } from '../map/descriptors.ts';
 
@@ -20,17 +21,10 @@ export interface ReplicaStatus {
   readonly followers: readonly { readonly nodeId: NodeId; readonly matchIndex: number }[];
 }
 
-export type NodeState = 'up' | 'down' | 'joining' | 'draining' | 'removed';
+export type NodeState = ResponseBody<'cluster'>['nodes'][number]['state'];
 
 /** Counts the voters that the directory lists, whether or not their nodes are up. Includes the metadata group. */
-export interface ReplicationStatus {
-  /** The replication factor. */
-  readonly target: number;
-  /** The fewest replicas that any group has. */
-  readonly achieved: number;
-  /** The number of groups with more or fewer replicas than the target. */
-  readonly pending: number;
-}
+export type ReplicationStatus = ResponseBody<'cluster'>['replication'];
 
 export interface ClusterStatus {
   readonly clusterId: string;

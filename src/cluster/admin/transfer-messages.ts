@@ -27,25 +27,25 @@ export const transferRpc: Rpc<TransferRequest, TransferAnswer> = {
   shutdownReply: ({ partition }) => ({ type: 'not_leader', partition, hint: undefined }),
 };
 
-export function encodeTransfer({ partition, to, remainingMs }: TransferRequest): Fields {
+function encodeTransfer({ partition, to, remainingMs }: TransferRequest): Fields {
   return { partition, to, remainingMs };
 }
 
 /** Undefined when malformed. */
-export function decodeTransfer(payload: unknown): TransferRequest | undefined {
+function decodeTransfer(payload: unknown): TransferRequest | undefined {
   if (!isFields(payload)) return undefined;
   const { partition, to, remainingMs } = payload;
   if (!isPartitionId(partition) || !isNodeId(to) || !isCount(remainingMs)) return undefined;
   return { partition, to, remainingMs };
 }
 
-export function encodeTransferAnswer(answer: TransferAnswer): Fields {
+function encodeTransferAnswer(answer: TransferAnswer): Fields {
   // Nobody known is `null` in msgpack, which knows no `undefined`.
   return answer.type === 'not_leader' ? { ...answer, hint: answer.hint ?? null } : { ...answer };
 }
 
 /** Undefined when malformed, or when it answers something else than `asked`. */
-export function decodeTransferAnswer(
+function decodeTransferAnswer(
   payload: unknown,
   asked: Pick<TransferRequest, 'partition' | 'to'>,
 ): TransferAnswer | undefined {

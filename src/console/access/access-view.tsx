@@ -1,12 +1,12 @@
-import type { AuthStatusBody, RoleBody } from '../../api/auth-schemas.ts';
+import type { ResponseBody } from '../../api/schemas.ts';
 import { Note, PageHead } from '../ui/parts.tsx';
 import { usePoll } from '../ui/use-poll.ts';
 import { RolesPanel } from './roles-panel.tsx';
 import { TokensPanel } from './tokens-panel.tsx';
 
 export function AccessView() {
-  const status = usePoll<AuthStatusBody>('/v1/auth', { intervalMs: 10_000 });
-  const roles = usePoll<{ roles: RoleBody[] }>('/v1/auth/roles', { intervalMs: 5000 });
+  const status = usePoll<ResponseBody<'authStatus'>>('/v1/auth', { intervalMs: 10_000 });
+  const roles = usePoll<ResponseBody<'roles'>>('/v1/auth/roles', { intervalMs: 5000 });
   return (
     <>
       <PageHead title="Access" />

@@ -1,5 +1,6 @@
 import { useState } from 'preact/hooks';
 import type { RoleBody } from '../../api/auth-schemas.ts';
+import type { ResponseBody } from '../../api/schemas.ts';
 import { requestJson } from '../api/http.ts';
 import { KeyName } from '../keys/entry-parts.tsx';
 import { keyLabel, keyFromText, type Key } from '../keys/key.ts';
@@ -17,7 +18,7 @@ const builtInPurposes: Readonly<Record<string, string>> = {
 
 const rolePath = (name: string): string => `/v1/auth/roles/${encodeURIComponent(name)}`;
 
-export function RolesPanel({ roles: { data, error, refresh } }: { readonly roles: Polled<{ roles: RoleBody[] }> }) {
+export function RolesPanel({ roles: { data, error, refresh } }: { readonly roles: Polled<ResponseBody<'roles'>> }) {
   const [editing, setEditing] = useState<RoleBody | 'new'>();
   const [deleting, setDeleting] = useState<string>();
   const roles = data?.roles ?? [];

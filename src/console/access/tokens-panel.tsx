@@ -1,5 +1,6 @@
 import { useState } from 'preact/hooks';
-import type { CreatedTokenBody, CreateTokenBody, TokenBody } from '../../api/auth-schemas.ts';
+import type { CreatedTokenBody, TokenBody } from '../../api/auth-schemas.ts';
+import type { RequestBodies, ResponseBody } from '../../api/schemas.ts';
 import { requestJson } from '../api/http.ts';
 import { useAccess } from '../session/access.ts';
 import { Copyable } from '../ui/copy.tsx';
@@ -10,12 +11,12 @@ import { usePoll } from '../ui/use-poll.ts';
 
 export function TokensPanel({ roles }: { readonly roles: readonly string[] }) {
   const { tokenId } = useAccess();
-  const { data, error, refresh } = usePoll<{ tokens: TokenBody[] }>('/v1/auth/tokens', { intervalMs: 5000 });
+  const { data, error, refresh } = usePoll<ResponseBody<'tokens'>>('/v1/auth/tokens', { intervalMs: 5000 });
   const [isCreating, setCreating] = useState(false);
   const [created, setCreated] = useState<CreatedTokenBody>();
   const [revoking, setRevoking] = useState<TokenBody>();
 
-  async function create(json: CreateTokenBody): Promise<void> {
+  async function create(json: RequestBodies['createToken']): Promise<void> {
     setCreated(await requestJson<CreatedTokenBody>('/v1/auth/tokens', { method: 'POST', json }));
     refresh();
   }
@@ -86,7 +87,7 @@ export function TokensPanel({ roles }: { readonly roles: readonly string[] }) {
 
 interface NewTokenDialogProps {
   readonly roles: readonly string[];
-  readonly onCreate: (token: CreateTokenBody) => Promise<void>;
+  readonly onCreate: (token: RequestBodies['createToken']) => Promise<void>;
   readonly onClose: () => void;
 }
 

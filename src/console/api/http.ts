@@ -1,7 +1,7 @@
 /** Sends every request of the console, to the node that served it. */
+import type { Problem } from '../../api/errors.ts';
 import { urlOf } from '../base-url.ts';
 import { currentToken, tokenRefused } from '../session/token.ts';
-import type { Problem } from './types.ts';
 
 /** The node's deadline. The browser waits a second longer, so that the node's own error arrives first. */
 const defaultTimeoutMs = 5000;
@@ -34,10 +34,6 @@ export class ApiError extends Error {
 
 export function errorCode(error: unknown): string | undefined {
   return error instanceof ApiError ? error.problem?.code : undefined;
-}
-
-export function asError(error: unknown): Error {
-  return error instanceof Error ? error : new Error(String(error));
 }
 
 let clockSkewMs = 0;
@@ -103,7 +99,7 @@ function noteOrigin(headers: Headers): void {
   if (!Number.isNaN(skewMs)) clockSkewMs = Math.abs(skewMs) < clockSkewMsMin ? 0 : skewMs;
 }
 
-export function connectionError(error: unknown): ApiError {
+function connectionError(error: unknown): ApiError {
   const timedOut = error instanceof DOMException && error.name === 'TimeoutError';
   return new ApiError(timedOut ? 'The request timed out.' : 'The connection to the node failed.');
 }

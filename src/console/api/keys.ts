@@ -1,14 +1,11 @@
 /** Reads, writes and lists keys. */
+import type { ResponseBody } from '../../api/schemas.ts';
 import { bytesOf, encodeUtf8, keyFromBase64, keyFromJson, keyFromText, keyPath, type Key } from '../keys/key.ts';
 import type { Bytes } from '../keys/value.ts';
 import { ApiError, errorCode, nodeNow, requestJson } from './http.ts';
-import type { KeyFields, Problem } from './types.ts';
 
-export interface Version {
-  readonly revision: number;
-  readonly etag: string;
-  readonly expiresAt?: string;
-}
+type ScanPage = ResponseBody<'scan'>;
+export type Version = Pick<ScanPage['items'][number], 'revision' | 'etag' | 'expiresAt'>;
 
 export interface Entry extends Version {
   readonly bytes: Bytes;
@@ -16,20 +13,14 @@ export interface Entry extends Version {
   readonly contentType: string;
 }
 
-interface GetResult extends Version {
-  readonly value?: string;
-  readonly valueBase64?: string;
-  readonly contentType?: string;
-  readonly error?: Problem;
-}
-
 /** `null` stands for an absent key. A batch reports it with status 200, so the browser logs no failed request. */
 export async function readEntries(keys: readonly Key[], signal?: AbortSignal): Promise<(Entry | null | ApiError)[]> {
   const json = { ops: keys.map((key) => ({ op: 'get', keyBase64: btoa(key) })) };
-  const { results } = await requestJson<{ results: GetResult[] }>('/v1/batch', { method: 'POST', json, signal });
+  const { results } = await requestJson<ResponseBody<'batch'>>('/v1/batch', { method: 'POST', json, signal });
   return results.map(({ value, valueBase64 = '', contentType = '', error, ...version }) => {
     if (error !== undefined) return error.code === 'key_not_found' ? null : new ApiError(error);
-    return { ...version, contentType, bytes: value === undefined ? bytesOf(atob(valueBase64)) : encodeUtf8(value) };
+    const bytes = value === undefined ? bytesOf(atob(valueBase64)) : encodeUtf8(value);
+    return { ...(version as Version), contentType, bytes };
   });
 }
 
@@ -53,16 +44,10 @@ export interface Write {
   readonly expected: string | null | undefined;
 }
 
-export interface WriteResult {
-  readonly revision: number;
-  readonly created: boolean;
-  readonly expiresAt?: string;
-}
-
 /** The long deadline leaves time to upload a large value over a slow link. */
 const writeTimeoutMs = 15_000;
 
-export async function writeEntry(write: Write): Promise<WriteResult> {
+export async function writeEntry(write: Write): Promise<ResponseBody<'putResult'>> {
   const { path, headers } = writeRequest(write);
   try {
     return await requestJson(path, { method: 'PUT', headers, body: write.bytes, timeoutMs: writeTimeoutMs });
@@ -113,12 +98,6 @@ export interface Listing {
   /** In key order. A folder has no version. */
   readonly rows: readonly { readonly key: Key; readonly version: Version | undefined }[];
   readonly cursor: string | undefined;
-}
-
-interface ScanPage {
-  readonly items: readonly (KeyFields & Version & { readonly leased?: true })[];
-  readonly prefixes?: readonly { readonly prefix?: string; readonly prefixBase64?: string }[];
-  readonly cursor?: string;
 }
 
 /** Only a scan says whether a key is leased. It needs every partition, so the result is undefined if one is down. */

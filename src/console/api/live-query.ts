@@ -5,9 +5,10 @@
  * A browser opens at most six connections per host, for all its tabs together, and a watch occupies one. So only one
  * tab streams: the one that last had the focus. Other visible tabs poll, and hidden ones do nothing.
  */
+import type { WatchLine } from '../../api/schemas.ts';
+import { asError } from '../../base/errors.ts';
 import { keyFromJson, type Key } from '../keys/key.ts';
-import { ApiError, asError, request } from './http.ts';
-import type { KeyFields, Problem } from './types.ts';
+import { ApiError, request } from './http.ts';
 
 export type LiveMode = 'connecting' | 'live' | 'polling' | 'reconnecting' | 'paused';
 
@@ -31,11 +32,6 @@ export interface LiveSource<T> {
   /** Whether the change can affect `data`. By default every change does. */
   readonly affects?: (change: Change, data: T) => boolean;
 }
-
-type WatchLine =
-  | { readonly event: Change['type']; readonly data: KeyFields }
-  | { readonly event: 'end'; readonly data: Problem }
-  | { readonly event: 'bookmark' | 'synced' };
 
 const readIntervalMsMin = 500;
 const pollMs = 2000;

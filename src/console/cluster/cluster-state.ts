@@ -1,6 +1,7 @@
 /** Polls the cluster's state once for all views, so that the plots keep their history while the user browses keys. */
 import { createContext } from 'preact';
 import { useContext, useMemo, useRef } from 'preact/hooks';
+import type { ResponseBody } from '../../api/schemas.ts';
 import { nodeNow } from '../api/http.ts';
 import type { Cluster, NodeStats, Partition } from '../api/types.ts';
 import type { Access } from '../session/access.ts';
@@ -21,14 +22,14 @@ export interface ClusterState {
   readonly refresh: () => void;
 }
 
-export const historyMs = 10 * 60_000;
+const historyMs = 10 * 60_000;
 
 export function useClusterState({ isMonitor }: Access): ClusterState {
   // A hidden tab's title shows the health, so these keep polling.
   const options = { whileHidden: true };
   const cluster = usePoll<Cluster>('/v1/cluster', options);
-  const partitions = usePoll<Partition[]>('/v1/cluster/partitions', options);
-  const polledStats = usePoll<{ nodes: NodeStats[] }>(isMonitor ? '/v1/cluster/stats' : undefined, options);
+  const partitions = usePoll<ResponseBody<'partitions'>>('/v1/cluster/partitions', options);
+  const polledStats = usePoll<ResponseBody<'clusterStats'>>(isMonitor ? '/v1/cluster/stats' : undefined, options);
   const stats = polledStats.data?.nodes ?? [];
   const error = cluster.error ?? partitions.error;
   let health: Health = { tone: 'neutral', label: 'Connecting', reason: 'Waiting for the node’s first response' };
@@ -49,7 +50,7 @@ export function useClusterState({ isMonitor }: Access): ClusterState {
   };
 }
 
-function useSamples({ data, error, updatedAt = 0 }: Polled<{ nodes: NodeStats[] }>): readonly Sample[] {
+function useSamples({ data, error, updatedAt = 0 }: Polled<ResponseBody<'clusterStats'>>): readonly Sample[] {
   const history = useRef<{ nodes: readonly NodeStats[]; samples: readonly Sample[] }>({ nodes: [], samples: [] });
   return useMemo(() => {
     const { nodes: before, samples: all } = history.current;

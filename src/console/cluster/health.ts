@@ -17,7 +17,7 @@ export interface HealthInput {
 }
 
 /** Under load, a healthy follower is always some entries behind. */
-export const lagEntriesMax = 1000;
+const lagEntriesMax = 1000;
 /** Twice the default of `storage.diskFreeBytesMin`, below which writes are rejected. */
 export const diskFreeBytesLow = 2 * 1024 ** 3;
 /** Leaders resolve an abandoned transaction within seconds, unless one of its partitions is unavailable. */

@@ -1,4 +1,4 @@
-import type { Move } from '../api/types.ts';
+import type { ResponseBody } from '../../api/schemas.ts';
 import { formatCount, plural } from '../format.ts';
 import { Empty, Panel, Table } from '../ui/parts.tsx';
 import { usePoll, type Polled } from '../ui/use-poll.ts';
@@ -21,7 +21,7 @@ const steps: Readonly<Record<string, string>> = {
 };
 const rowsMax = 20;
 
-type Moves = Polled<{ readonly operations: readonly Move[] }>;
+type Moves = Polled<ResponseBody<'operations'>>;
 
 /** The timeout is short because the metadata group may have no leader while all keys are served. */
 export const useMoves = (): Moves => usePoll('/v1/cluster/operations', { timeoutMs: 2000 });

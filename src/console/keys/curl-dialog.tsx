@@ -1,4 +1,4 @@
-import { asError } from '../api/http.ts';
+import { asError } from '../../base/errors.ts';
 import { writeRequest, type Write } from '../api/keys.ts';
 import { urlOf } from '../base-url.ts';
 import { covers, useAccess } from '../session/access.ts';

@@ -1,5 +1,5 @@
 /** Keys are bytes. This module converts them to and from text, URLs and the API's JSON. */
-import type { KeyFields } from '../api/types.ts';
+import type { KeyFields } from '../../api/schemas.ts';
 
 /** A key or prefix with one character per byte, so that `<` and `startsWith` compare as the store does. */
 export type Key = string & { readonly brand: 'Key' };

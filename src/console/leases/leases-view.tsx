@@ -1,5 +1,5 @@
 import { useState } from 'preact/hooks';
-import type { TokenBody } from '../../api/auth-schemas.ts';
+import type { ResponseBody } from '../../api/schemas.ts';
 import { request } from '../api/http.ts';
 import type { Lease } from '../api/types.ts';
 import { formatCount, formatDuration } from '../format.ts';
@@ -17,9 +17,9 @@ const leasePath = (id: string): string => `/v1/leases/${encodeURIComponent(id)}`
 
 export function LeasesView() {
   const { isAdmin, tokenId } = useAccess();
-  const { data, error, refresh, pager } = usePages<{ leases: Lease[]; cursor?: string }>('/v1/leases');
+  const { data, error, refresh, pager } = usePages<ResponseBody<'leases'>>('/v1/leases');
   const hasOwners = data?.leases.some(({ owner }) => owner !== undefined) === true;
-  const tokens = usePoll<{ tokens: TokenBody[] }>(isAdmin && hasOwners ? '/v1/auth/tokens' : undefined, {
+  const tokens = usePoll<ResponseBody<'tokens'>>(isAdmin && hasOwners ? '/v1/auth/tokens' : undefined, {
     intervalMs: 30_000,
   });
   const [inspected, inspect] = useState<string>();

@@ -1,5 +1,5 @@
 import { useState } from 'preact/hooks';
-import type { Lock } from '../api/types.ts';
+import type { ResponseBody } from '../../api/schemas.ts';
 import { formatCount } from '../format.ts';
 import { KeyName } from '../keys/entry-parts.tsx';
 import { keyFromText, keyText } from '../keys/key.ts';
@@ -39,7 +39,7 @@ export function LocksPanel({ onInspectLease }: LocksPanelProps) {
 
 function LockTable({ prefix, onInspectLease }: LocksPanelProps & { readonly prefix: string }) {
   const { isAdmin } = useAccess();
-  const { data, error, pager } = usePages<{ locks: Lock[]; cursor?: string }>('/v1/locks', { prefix });
+  const { data, error, pager } = usePages<ResponseBody<'locks'>>('/v1/locks', { prefix });
   return (
     <>
       <ErrorNote error={error} />

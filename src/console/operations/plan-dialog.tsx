@@ -1,5 +1,6 @@
 /** Shows the dry-run plan of a drain or a rebalance, and makes the change only once the user has seen it. */
 import { useEffect, useState } from 'preact/hooks';
+import type { ResponseBody } from '../../api/schemas.ts';
 import { requestJson } from '../api/http.ts';
 import type { Plan } from '../api/types.ts';
 import { formatBytes, formatCount, plural } from '../format.ts';
@@ -27,7 +28,7 @@ export function PlanDialog({ change, onStarted, onClose }: PlanDialogProps) {
       ] as const)
     : (['Rebalance the cluster', 'POST', '/v1/cluster/rebalance'] as const);
   const send = async (query: string): Promise<Plan> =>
-    (await requestJson<{ plan: Plan }>(path + query, { method })).plan;
+    (await requestJson<ResponseBody<'plan'>>(path + query, { method })).plan;
   const [plan, setPlan] = useState<Plan>();
   const dryRun = useAction();
   useEffect(() => dryRun.run(async () => setPlan(await send('?dry_run=true'))), []);

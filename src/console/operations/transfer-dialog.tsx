@@ -1,4 +1,5 @@
 import { useState } from 'preact/hooks';
+import type { ResponseBody } from '../../api/schemas.ts';
 import { requestJson } from '../api/http.ts';
 import { useCluster } from '../cluster/cluster-state.ts';
 import { FormDialog } from '../ui/dialog.tsx';
@@ -22,7 +23,7 @@ export function TransferDialog({ initialPartition, onTransferred, onClose }: Tra
 
   async function transfer(): Promise<void> {
     const path = `/v1/cluster/partitions/${id}/leader`;
-    const { leader } = await requestJson<{ leader: string }>(path, { method: 'POST', json: { nodeId } });
+    const { leader } = await requestJson<ResponseBody<'leader'>>(path, { method: 'POST', json: { nodeId } });
     onTransferred?.(`${leader} now leads partition ${id}.`);
     refresh();
   }

@@ -1,4 +1,4 @@
-import type { ClusterEvent } from '../api/types.ts';
+import type { ResponseBody } from '../../api/schemas.ts';
 import { plural } from '../format.ts';
 import { Empty, Panel, Scroll, Status, type Tone } from '../ui/parts.tsx';
 import { RelativeTime } from '../ui/time.tsx';
@@ -9,7 +9,7 @@ const tones: Readonly<Record<string, Tone>> = { node_down: 'bad', node_up: 'good
 const rowsMax = 100;
 
 export function EventsPanel() {
-  const { data, error } = usePoll<{ events: ClusterEvent[] }>('/v1/cluster/events?limit=500', { intervalMs: 4000 });
+  const { data, error } = usePoll<ResponseBody<'clusterEvents'>>('/v1/cluster/events?limit=500', { intervalMs: 4000 });
   const bursts = burstsOf(data?.events ?? []).slice(0, rowsMax);
   return (
     <Panel title="Recent events" class="events">

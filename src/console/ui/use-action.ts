@@ -1,5 +1,5 @@
 import { useRef, useState } from 'preact/hooks';
-import { asError } from '../api/http.ts';
+import { asError } from '../../base/errors.ts';
 
 export interface Action {
   readonly busy: boolean;

@@ -1,5 +1,6 @@
 import { useEffect, useRef, useState } from 'preact/hooks';
-import { asError, requestJson } from '../api/http.ts';
+import { asError } from '../../base/errors.ts';
+import { requestJson } from '../api/http.ts';
 
 export interface Polled<T> {
   /** The latest result. It stays while requests fail. */

@@ -94,7 +94,7 @@ export function unknownOutcome({
 }
 
 /** By then what is in line now is done; in whole seconds, as HTTP has it. */
-export function overloaded({ partition, detail, retryAfterMs }: Extract<KvOutcome, { type: 'overloaded' }>): Failure {
+function overloaded({ partition, detail, retryAfterMs }: Extract<KvOutcome, { type: 'overloaded' }>): Failure {
   const seconds = Math.max(1, Math.ceil(retryAfterMs / 1000));
   const headers = ['Flotilla-Partition', String(partition), 'Retry-After', String(seconds)];
   return failure('overloaded', detail, { partition, headers });

@@ -1,5 +1,6 @@
 /** Writes a watch to its connection, as server-sent events (WHATWG HTML, section 9.2) or as lines of JSON. */
 import { formatETag } from '../../api/etag.ts';
+import type { OutgoingBody } from '../../api/schemas.ts';
 import { asBuffer } from '../../base/bytes.ts';
 import type { Change } from '../../core/kv/changes.ts';
 import { bytesFlushed } from '../../network/sockets/write-progress.ts';
@@ -104,12 +105,14 @@ export function sinkOf({ exchange, stream, format, bodies, problemOf }: SinkOpti
   };
 }
 
+type ChangeData = Extract<OutgoingBody<'watchLine'>['data'], { readonly etag: string }>;
+
 function changeInJson(change: Change, partition: number): string {
   const { incarnation, revision } = change;
   const key = asText(change.key);
   const value = change.type === 'put' ? asText(change.value) : undefined;
   const contentType = change.type === 'put' && change.contentType !== '' ? change.contentType : undefined;
-  return JSON.stringify({
+  const data: ChangeData = {
     key: key.text,
     keyBase64: key.base64,
     value: value?.text,
@@ -118,5 +121,6 @@ function changeInJson(change: Change, partition: number): string {
     revision,
     etag: formatETag(incarnation, revision),
     partition,
-  });
+  };
+  return JSON.stringify(data);
 }

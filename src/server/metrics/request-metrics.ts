@@ -1,6 +1,6 @@
 /** Requests: how long they took, what they came to, and why they were refused. */
 import { Counter, Gauge, type Registry } from 'prom-client';
-import { errorTable, type ErrorCode } from '../../api/errors.ts';
+import { errorCodes, type ErrorCode } from '../../api/errors.ts';
 import type { Counters } from '../../cluster/admin/node-stats.ts';
 import type { BatchedOperation, FrontReadings, Operation, RequestMeter, RequestOutcome } from './ports.ts';
 import { TalliedHistogram, type Tally } from './tallies.ts';
@@ -58,7 +58,7 @@ export class RequestMetrics implements RequestMeter {
       registers,
     });
     // All from the start: the first of its kind is then seen as a step from 0.
-    for (const code of Object.keys(errorTable) as ErrorCode[]) {
+    for (const code of errorCodes) {
       const child = refusals.labels(code);
       child.inc(0);
       this.#refusals.set(code, child);

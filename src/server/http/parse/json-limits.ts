@@ -6,9 +6,9 @@ import { operationsMax } from '../../../api/limits.ts';
 import { failure, type Failure } from '../failure.ts';
 
 /** Valid requests have at most six levels. */
-export const jsonDepthMax = 16;
+const jsonDepthMax = 16;
 /** The largest valid transaction has about 18,000 values. */
-export const jsonValuesMax = 32_768;
+const jsonValuesMax = 32_768;
 
 export interface JsonShape {
   readonly depth: number;

@@ -1,9 +1,9 @@
 /** Operations and their results as JSON says them, in a batch as in a transaction. */
 import { isUtf8 } from 'node:buffer';
-import { errorTable, problem, type Problem } from '../../../api/errors.ts';
+import { errorTable, problem } from '../../../api/errors.ts';
 import { formatETag } from '../../../api/etag.ts';
 import { explainDuration, parseTtl } from '../../../api/ttl.ts';
-import type { JsonOperation, KeyFields, ValueFields } from '../../../api/schemas.ts';
+import type { JsonOperation, KeyFields, OutgoingBody, ValueFields } from '../../../api/schemas.ts';
 import { asBuffer } from '../../../base/bytes.ts';
 import type { Config } from '../../../config/config.ts';
 import type { Operation } from '../../../core/kv/commands/table.ts';
@@ -106,21 +106,7 @@ function parseJsonConditions(fields: {
   return typeof noneMatch === 'object' && 'type' in noneMatch ? noneMatch : { match, noneMatch };
 }
 
-/** What is undefined is left out. */
-export interface JsonResult {
-  readonly status: number;
-  readonly key: string | undefined;
-  readonly keyBase64: string | undefined;
-  readonly revision?: number;
-  readonly etag?: string;
-  readonly created?: boolean;
-  readonly deleted?: true;
-  readonly value?: string | undefined;
-  readonly valueBase64?: string | undefined;
-  readonly contentType?: string | undefined;
-  readonly expiresAt?: string | undefined;
-  readonly error?: Problem;
-}
+export type JsonResult = OutgoingBody<'batch'>['results'][number];
 
 export interface ResultContext {
   readonly partition: number;

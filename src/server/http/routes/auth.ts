@@ -1,13 +1,15 @@
 /** `/v1/auth`: roles, tokens, the caller's own grants, and enabling authentication. */
 import { isUtf8 } from 'node:buffer';
-import type { GrantsBody, PutRoleBody, RoleBody, SelfBody, TokenBody } from '../../../api/auth-schemas.ts';
+import type { GrantsBody, RoleBody, TokenBody } from '../../../api/auth-schemas.ts';
 import { authLimits } from '../../../api/limits.ts';
+import type { RequestBodies } from '../../../api/schemas.ts';
 import { explainDuration, parseTtl, ttlHelp } from '../../../api/ttl.ts';
 import { asBuffer } from '../../../base/bytes.ts';
 import { redactTokens } from '../../../base/tokens.ts';
-import type { AuthCall, Grants, Role, Token } from '../../service/auth/auth-service.ts';
+import type { AuthCall, AuthStatus, Grants, Role, Token } from '../../service/auth/auth-service.ts';
 import type { RequestMemory } from '../../service/memory-budget.ts';
 import { isRefusal, type Refusal } from '../../service/refusal.ts';
+import { checked, type CheckedBody } from '../checked-body.ts';
 import { failure, refusalFailure, type Failure } from '../failure.ts';
 import type { FrontContext } from '../front-context.ts';
 import { parseJson, readJsonBytes } from '../parse/json-body.ts';
@@ -26,14 +28,14 @@ interface AuthRequest {
   readonly force: boolean;
 }
 
-type Reply = { readonly type: 'reply'; readonly status: number; readonly body: object } | Failure;
+type Reply = { readonly type: 'reply'; readonly status: number; readonly body: CheckedBody } | Failure;
 
 export const authRoutes: readonly Route[] = [
-  route('/v1/auth', 'monitor', reading, async ({ auth, call }) => reply(await auth.status(call), (status) => status)),
+  route('/v1/auth', 'monitor', reading, async ({ auth, call }) => reply(await auth.status(call), statusBody)),
   route('/v1/auth/self', 'token', reading, self),
   route('/v1/auth/enable', 'admin', ['POST'], enable),
   route('/v1/auth/roles', 'admin', reading, async ({ auth, call }) =>
-    reply(await auth.roles(call), (roles) => ({ roles: roles.map(roleInJson) })),
+    reply(await auth.roles(call), (roles) => checked('roles', { roles: roles.map(roleInJson) })),
   ),
   route('/v1/auth/roles/', 'admin', [...reading, 'PUT', 'DELETE'], oneRole),
   route('/v1/auth/tokens', 'admin', [...reading, 'POST'], tokens),
@@ -42,41 +44,42 @@ export const authRoutes: readonly Route[] = [
 ];
 
 async function self({ auth, call }: AuthRequest): Promise<Reply> {
-  return reply(await auth.self(call), ({ token, required, ...grants }): SelfBody => {
-    if (token === undefined)
-      return { id: null, name: 'anonymous', roles: ['admin'], ...grantsInJson(grants), required };
-    const { id, name, roles, expiresAt } = tokenInJson(token);
-    return { id, name, roles, ...(expiresAt !== undefined && { expiresAt }), ...grantsInJson(grants), required };
+  return reply(await auth.self(call), ({ token, required, ...grants }) => {
+    const anonymous = { id: null, name: 'anonymous', roles: ['admin'], expiresAt: undefined };
+    const { id, name, roles, expiresAt } = token === undefined ? anonymous : tokenInJson(token);
+    return checked('self', { id, name, roles, expiresAt, ...grantsInJson(grants), required });
   });
 }
 
 async function enable({ auth, call, body }: AuthRequest): Promise<Reply> {
   const json = parseJson('enableAuth', body.length === 0 ? Buffer.from('{}') : body);
   if (json.type === 'failure') return json;
-  return reply(await auth.enable({ insecure: json.value.insecure === true }, call), (status) => status);
+  return reply(await auth.enable({ insecure: json.value.insecure === true }, call), statusBody);
 }
 
 async function oneRole({ auth, call, method, name, body }: AuthRequest): Promise<Reply> {
-  if (method === 'DELETE') return reply(await auth.deleteRole(name, call), () => ({ name, deleted: true }));
-  if (method !== 'PUT') return reply(await auth.role(name, call), roleInJson);
+  if (method === 'DELETE')
+    return reply(await auth.deleteRole(name, call), () => checked('deletedRole', { name, deleted: true }));
+  if (method !== 'PUT') return reply(await auth.role(name, call), roleBody);
   const json = parseJson('putRole', body);
   if (json.type === 'failure') return json;
   const [read, write] = [parsePrefixes(json.value, 'read'), parsePrefixes(json.value, 'write')];
   if (!Array.isArray(read)) return read;
   if (!Array.isArray(write)) return write;
   const role = await auth.putRole(name, { read, write, rate: json.value.rate }, call);
-  return reply(role, roleInJson, !isRefusal(role) && role.created ? 201 : 200);
+  return reply(role, roleBody, !isRefusal(role) && role.created ? 201 : 200);
 }
 
 async function tokens({ auth, call, method, body }: AuthRequest): Promise<Reply> {
-  if (method !== 'POST') return reply(await auth.tokens(call), (all) => ({ tokens: all.map(tokenInJson) }));
+  if (method !== 'POST')
+    return reply(await auth.tokens(call), (all) => checked('tokens', { tokens: all.map(tokenInJson) }));
   const json = parseJson('createToken', body);
   if (json.type === 'failure') return json;
   const { name, roles, ttl } = json.value;
   const ttlMs = ttl === undefined ? 0 : parseDuration('ttl', ttl);
   if (typeof ttlMs !== 'number') return ttlMs;
   const created = await auth.createToken({ name, roles, ttlMs }, call);
-  return reply(created, (token) => ({ ...tokenInJson(token), token: token.secret }), 201);
+  return reply(created, createdTokenBody, 201);
 }
 
 async function rotateToken({ auth, call, name: id, body }: AuthRequest): Promise<Reply> {
@@ -89,7 +92,7 @@ async function rotateToken({ auth, call, name: id, body }: AuthRequest): Promise
   const overlapMs = isZero ? 0 : parseDuration('overlap', overlap, `${ttlHelp} Use 0 for no overlap.`);
   if (typeof overlapMs !== 'number') return overlapMs;
   const rotated = await auth.rotateToken(id, { ttlMs, overlapMs }, call);
-  return reply(rotated, (token) => ({ ...tokenInJson(token), token: token.secret }));
+  return reply(rotated, createdTokenBody);
 }
 
 function parseDuration(field: string, value: string | number, help = ttlHelp): number | Failure {
@@ -97,8 +100,8 @@ function parseDuration(field: string, value: string | number, help = ttlHelp): n
 }
 
 async function oneToken({ auth, call, method, name: id, force }: AuthRequest): Promise<Reply> {
-  if (method !== 'DELETE') return reply(await auth.token(id, call), tokenInJson);
-  return reply(await auth.revokeToken({ id, force }, call), () => ({ id, deleted: true }));
+  if (method !== 'DELETE') return reply(await auth.token(id, call), (token) => checked('token', tokenInJson(token)));
+  return reply(await auth.revokeToken({ id, force }, call), () => checked('deletedToken', { id, deleted: true }));
 }
 
 function route(
@@ -146,14 +149,14 @@ async function readRequest(
 
 function reply<Result extends object>(
   result: Result | Refusal,
-  render: (result: Result) => object,
+  render: (result: Result) => CheckedBody,
   status = 200,
 ): Reply {
   return isRefusal(result) ? refusalFailure(result) : { type: 'reply', status, body: render(result) };
 }
 
 /** A prefix must arrive exactly: a lenient decoding could grant other keys than the ones meant. */
-function parsePrefixes(body: PutRoleBody, kind: 'read' | 'write'): Buffer[] | Failure {
+function parsePrefixes(body: RequestBodies['putRole'], kind: 'read' | 'write'): Buffer[] | Failure {
   const texts = body[kind] ?? [];
   const encoded = body[`${kind}Base64`] ?? [];
   if (texts.some((text) => Buffer.from(text).toString() !== text)) {
@@ -176,6 +179,18 @@ function grantsInJson({ read, write }: Grants): GrantsBody {
     ...(readBase64.length > 0 && { readBase64 }),
     ...(writeBase64.length > 0 && { writeBase64 }),
   };
+}
+
+function statusBody(status: AuthStatus): CheckedBody {
+  return checked('authStatus', status);
+}
+
+function roleBody(role: Role): CheckedBody {
+  return checked('role', roleInJson(role));
+}
+
+function createdTokenBody(token: Token & { readonly secret: string }): CheckedBody {
+  return checked('createdToken', { ...tokenInJson(token), token: token.secret });
 }
 
 function roleInJson(role: Role): RoleBody {

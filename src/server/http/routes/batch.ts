@@ -3,6 +3,7 @@ import type { JsonOperation } from '../../../api/schemas.ts';
 import type { BatchFailure, BatchResult } from '../../service/batch/run.ts';
 import type { Config } from '../../../config/config.ts';
 import type { Operation } from '../../../core/kv/commands/table.ts';
+import { checked } from '../checked-body.ts';
 import type { Exchange } from '../server/exchange.ts';
 import { countBatched } from '../batch-metrics.ts';
 import { failure, refusalFailure, type Failure } from '../failure.ts';
@@ -34,7 +35,7 @@ async function answerBatch(context: FrontContext, exchange: Exchange, _: string,
   if (body.type === 'failure') return exchange.problem(body);
   const done = await runJsonBatch(context, exchange, { ops: body.value.ops, request: options, memory });
   if (done.type === 'failure') exchange.problem(done);
-  else exchange.json(200, { results: done.results });
+  else exchange.json(200, checked('batch', { results: done.results }));
 }
 
 interface BatchRequest {

@@ -4,7 +4,7 @@
  */
 import { problem } from '../../../api/errors.ts';
 import { operationsMax } from '../../../api/limits.ts';
-import type { JsonBatch } from '../../../api/schemas.ts';
+import type { JsonBatch, OutgoingBody } from '../../../api/schemas.ts';
 import type { RequestContext } from '../../service/context.ts';
 import type { RequestMemory } from '../../service/memory-budget.ts';
 import { countBatched } from '../batch-metrics.ts';
@@ -41,7 +41,8 @@ async function answerBatches(
   const body = await readJson(exchange, 'batches', context.config.limits, memory);
   if (body.type === 'aborted') return exchange.abandon();
   if (body.type === 'failure') return exchange.problem(body);
-  const { batches } = body.value;
+  // The schema requires either `ops` or `txn`, which its inferred type does not express.
+  const batches = body.value.batches as readonly JsonBatch[];
   const refused = checkLimits(batches);
   if (refused !== undefined) return exchange.problem(refused);
 
@@ -90,7 +91,7 @@ class Lines {
     this.#missing = count;
   }
 
-  add(line: object): void {
+  add(line: OutgoingBody<'batchesLine'>): void {
     this.#missing -= 1;
     if (this.#unsent === '' && this.#missing > 0) setImmediate(() => this.#flush());
     this.#unsent += `${JSON.stringify(line)}\n`;

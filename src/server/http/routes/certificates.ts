@@ -16,11 +16,11 @@ export const certificateRoutes: readonly Route[] = [
     answer: async ({ admin }, exchange) => {
       if (maybeRefuseQuery(exchange)) return;
       const status = await admin.certificates(exchange.principal);
-      if (isRefusal(status)) return answerStatus(exchange, status);
+      if (isRefusal(status)) return answerStatus(exchange, 'certificates', status);
       const revoked = status.revoked.map(({ serial, nodeId, revokedAtMs }) => {
         return { serial, nodeId, revokedAt: new Date(revokedAtMs).toISOString() };
       });
-      answerStatus(exchange, { nodes: status.nodes, revoked });
+      answerStatus(exchange, 'certificates', { nodes: status.nodes, revoked });
     },
   },
   {

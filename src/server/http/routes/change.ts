@@ -3,6 +3,7 @@ import { unreachable } from '../../../base/assert.ts';
 import { metadataPartition } from '../../service/admin-service.ts';
 import type { ClusterChange, ClusterChangeOutcome, PlanSummary } from '../../../cluster/admin/change-types.ts';
 import type { Config } from '../../../config/config.ts';
+import { checked } from '../checked-body.ts';
 import { readBody } from '../parse/body.ts';
 import type { Exchange } from '../server/exchange.ts';
 import { isRefusal } from '../../service/refusal.ts';
@@ -61,11 +62,12 @@ export async function changeCluster(
     deadlineAt: admin.nowMs() + timeoutMs,
   });
   if (isRefusal(outcome)) return exchange.problem(refusalFailure(outcome));
-  if (outcome.type === 'accepted') exchange.json(dryRun ? 200 : 202, { plan: planInJson(outcome.plan) });
+  if (outcome.type === 'accepted')
+    exchange.json(dryRun ? 200 : 202, checked('plan', { plan: planInJson(outcome.plan) }));
   else exchange.problem(changeFailure(outcome, dryRun));
 }
 
-function planInJson({ moves, replicas, bytes, fraction, ideal, risks }: PlanSummary): object {
+function planInJson({ moves, replicas, bytes, fraction, ideal, risks }: PlanSummary) {
   const movesInJson = moves.map((move) => {
     return { partition: move.partition, from: move.from ?? null, to: move.to ?? null, bytes: move.bytes };
   });

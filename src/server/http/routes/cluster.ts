@@ -3,6 +3,7 @@ import type { PartitionStatus } from '../../../cluster/admin/status-types.ts';
 import { metadataPartition, type AdminService } from '../../service/admin-service.ts';
 import type { Principal } from '../../service/access.ts';
 import { isRefusal, type Refusal } from '../../service/refusal.ts';
+import { checked } from '../checked-body.ts';
 import { failure, refusalFailure } from '../failure.ts';
 import { clusterStatusFor } from '../member-urls.ts';
 import { keyInJson, parsePathKey } from '../parse/key.ts';
@@ -27,7 +28,7 @@ export const clusterRoutes: readonly Route[] = [
     methods: reading,
     answer: async (context, exchange) => {
       if (maybeRefuseQuery(exchange)) return;
-      answerStatus(exchange, await clusterStatusFor(context, exchange));
+      answerStatus(exchange, 'cluster', await clusterStatusFor(context, exchange));
     },
   },
   {
@@ -38,7 +39,7 @@ export const clusterRoutes: readonly Route[] = [
     methods: reading,
     answer: async (context, exchange) => {
       if (maybeRefuseQuery(exchange)) return;
-      answerStatus(exchange, await context.admin.partitionStatus(exchange.principal));
+      answerStatus(exchange, 'partitions', await context.admin.partitionStatus(exchange.principal));
     },
   },
   ...nodeRoutes,
@@ -59,7 +60,7 @@ export const clusterRoutes: readonly Route[] = [
       if (maybeRefuseQuery(exchange)) return;
       const partition = await partitionOf(context.admin, exchange.principal, id);
       if (partition === undefined) exchange.problem(failure('not_found', 'There is no partition with this id.'));
-      else answerStatus(exchange, partition);
+      else answerStatus(exchange, 'partition', partition);
     },
   },
   {
@@ -74,7 +75,7 @@ export const clusterRoutes: readonly Route[] = [
       const location = context.admin.locate(exchange.principal, key.bytes);
       if (isRefusal(location)) return exchange.problem(refusalFailure(location));
       const { hash, partition, leader, replicas } = location;
-      exchange.json(200, { ...keyInJson(key.bytes), hash, partition, leader, replicas });
+      exchange.json(200, checked('locate', { ...keyInJson(key.bytes), hash, partition, leader, replicas }));
     },
   },
 ];

@@ -22,6 +22,7 @@ export const dashboardRoute: Route = {
       clusterStatusFor(context, exchange),
       context.admin.partitionStatus(exchange.principal),
     ]);
-    answerStatus(exchange, [cluster, partitions].find(isRefusal) ?? { cluster, partitions }, vary);
+    const body = isRefusal(cluster) ? cluster : isRefusal(partitions) ? partitions : { cluster, partitions };
+    answerStatus(exchange, 'dashboard', body, vary);
   },
 };

@@ -1,4 +1,5 @@
 /** Whether the process lives, and whether it serves all its partitions. */
+import { checked } from '../checked-body.ts';
 import { reading, type Route } from './route.ts';
 
 export const healthRoutes: readonly Route[] = [
@@ -7,7 +8,7 @@ export const healthRoutes: readonly Route[] = [
     access: 'public',
     operation: 'health',
     methods: reading,
-    answer: (context, exchange) => exchange.json(200, { status: 'ok', nodeId: context.admin.nodeId }),
+    answer: (context, exchange) => exchange.json(200, checked('livez', { status: 'ok', nodeId: context.admin.nodeId })),
   },
   {
     path: '/readyz',
@@ -16,7 +17,7 @@ export const healthRoutes: readonly Route[] = [
     methods: reading,
     answer: (context, exchange) => {
       const { ready, ...why } = context.admin.readiness();
-      const body = { status: ready ? 'ready' : 'not_ready', nodeId: context.admin.nodeId, ...why };
+      const body = checked('readyz', { status: ready ? 'ready' : 'not_ready', nodeId: context.admin.nodeId, ...why });
       exchange.json(ready ? 200 : 503, body, ready ? [] : ['Retry-After', '1']);
     },
   },

@@ -3,6 +3,7 @@ import type { Operation } from '../../metrics/ports.ts';
 import type { RequestContext } from '../../service/context.ts';
 import type { RequestMemory } from '../../service/memory-budget.ts';
 import type { Refusal } from '../../service/refusal.ts';
+import type { CheckedBody } from '../checked-body.ts';
 import { failure, refusalFailure, type Failure } from '../failure.ts';
 import type { FrontContext } from '../front-context.ts';
 import { parseClientTimeout, parseQuery, plainContext } from '../parse/key-options.ts';
@@ -21,7 +22,7 @@ export interface JsonRequest {
 }
 
 export type Reply =
-  | { readonly type: 'reply'; readonly status: number; readonly body?: object }
+  | { readonly type: 'reply'; readonly status: number; readonly body?: CheckedBody }
   | { readonly type: 'aborted' }
   | Failure
   | Refusal;
@@ -69,6 +70,6 @@ export function metered(serve: Handler[1]): Handler[1] {
   return async (request) => request.front.kv.charge(request.context) ?? serve(request);
 }
 
-export function ok(body: object): Reply {
+export function ok(body: CheckedBody): Reply {
   return { type: 'reply', status: 200, body };
 }

@@ -1,9 +1,11 @@
 /** `/v1/kv`: scans, as a page or as lines, and prefix deletes. */
 import { formatETag } from '../../../api/etag.ts';
 import { problem } from '../../../api/errors.ts';
+import type { OutgoingBody } from '../../../api/schemas.ts';
 import type { RequestMemory } from '../../service/memory-budget.ts';
 import type { ScanEvent } from '../../service/scan/delivery.ts';
 import type { ScanItem } from '../../service/scan/merge.ts';
+import { checked } from '../checked-body.ts';
 import { refusalFailure } from '../failure.ts';
 import type { FrontContext } from '../front-context.ts';
 import { outcomeFailure } from '../outcome-failure.ts';
@@ -40,10 +42,9 @@ async function answerScan(context: FrontContext, exchange: Exchange, memory: Req
   const page = await context.kv.scanPage({ ...call, mayBeEmpty: true }, requestContext, memory);
   if (page.type === 'refused') return exchange.problem(refusalFailure(page));
   if (page.type === 'failed') return exchange.problem(outcomeFailure(page.outcome, 'read', ''));
-  const inJson = (item: ScanItem): object => itemInJson(context, call, item);
-  const items = page.items.filter(({ folder }) => folder === undefined).map(inJson);
-  const prefixes = call.query.folding && page.items.filter(({ folder }) => folder !== undefined).map(inJson);
-  exchange.json(200, { items, prefixes, cursor: call.cursorAfterPage(page) }, [...scanHeaders]);
+  const items = page.items.filter(({ folder }) => folder === undefined).map((item) => itemInJson(context, call, item));
+  const prefixes = call.query.folding && page.items.flatMap(({ folder }) => (folder ? folderInJson(folder) : []));
+  exchange.json(200, checked('scan', { items, prefixes, cursor: call.cursorAfterPage(page) }), [...scanHeaders]);
 }
 
 /** Lines are buffered up to this length before they are sent. */
@@ -60,7 +61,7 @@ async function streamLines(
   let count = 0;
   let last: ScanItem | undefined;
   let text = '';
-  const line = (value: object): string => `${JSON.stringify(value)}\n`;
+  const line = (value: OutgoingBody<'scanLine'>): string => `${JSON.stringify(value)}\n`;
   try {
     for await (const event of events) {
       if (event.type === 'end') {
@@ -74,7 +75,7 @@ async function streamLines(
       }
       for (const item of event.items) {
         if (stream.gone) return;
-        text += line(itemInJson(context, call, item));
+        text += line(item.folder === undefined ? itemInJson(context, call, item) : folderInJson(item.folder));
         count += 1;
         last = item;
         if (text.length < writeCharacters) continue;
@@ -92,14 +93,15 @@ function cursorAfter(call: ScanCall, last: ScanItem | undefined): string | undef
   return last && call.cursorAfter(last.folder ?? last.key);
 }
 
+function folderInJson(folder: Uint8Array) {
+  const { text, base64 } = asText(folder);
+  return { prefix: text, prefixBase64: base64 };
+}
+
 /** Every item has the same properties, so V8 uses one shape. JSON omits the undefined ones. */
-function itemInJson({ kv }: FrontContext, { query }: ScanCall, item: ScanItem): object {
-  const { key, record, logTime, folder, leased } = item;
+function itemInJson({ kv }: FrontContext, { query }: ScanCall, item: ScanItem) {
+  const { key, record, logTime, leased } = item;
   const { metadata = false } = query;
-  if (folder !== undefined) {
-    const { text, base64 } = asText(folder);
-    return { prefix: text, prefixBase64: base64 };
-  }
   const { revision, incarnation, expiresAt, contentType } = record;
   const name = asText(key);
   const value = query.keysOnly ? undefined : asText(record.value);

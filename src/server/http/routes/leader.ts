@@ -2,6 +2,7 @@
 import { unreachable } from '../../../base/assert.ts';
 import type { TransferOutcome } from '../../../cluster/admin/transfer-types.ts';
 import type { NodeId, PartitionId } from '../../../core/ports/ids.ts';
+import { checked } from '../checked-body.ts';
 import type { Exchange } from '../server/exchange.ts';
 import { isRefusal } from '../../service/refusal.ts';
 import { failure, refusalFailure, type Failure } from '../failure.ts';
@@ -43,7 +44,7 @@ async function moveLeader(
   if (outcome.type !== 'done') return exchange.problem(transferFailure(outcome));
   const { leader, term } = outcome;
   const headers = ['Flotilla-Partition', String(partition), 'Flotilla-Term', String(term), 'Flotilla-Leader', leader];
-  exchange.json(200, { id: partition, leader, term }, headers);
+  exchange.json(200, checked('leader', { id: partition, leader, term }), headers);
 }
 
 /** One spelling for each id, so that 01 or 1.0 are no second names of a partition. */

@@ -4,6 +4,7 @@ import { explainDuration, parseTtl } from '../../../api/ttl.ts';
 import { asBuffer } from '../../../base/bytes.ts';
 import { formatLeaseId, parseLeaseId, type Lease, type LeaseId } from '../../service/leases/leases.ts';
 import { isRefusal, type Refusal } from '../../service/refusal.ts';
+import { checked } from '../checked-body.ts';
 import { failure, type Failure } from '../failure.ts';
 import { readJson } from '../parse/json-body.ts';
 import { parseJsonKey } from '../parse/json-operations.ts';
@@ -35,13 +36,13 @@ async function grant({ front: { kv, config }, exchange, memory, context }: JsonR
   const near = key === undefined ? undefined : parseJsonKey({ key }, config.limits.keyBytesMax);
   if (near !== undefined && !Buffer.isBuffer(near)) return near;
   const lease = await kv.leases.grant({ ttlMs, near }, context);
-  return isRefusal(lease) ? lease : { type: 'reply', status: 201, body: grantInJson(lease) };
+  return isRefusal(lease) ? lease : { type: 'reply', status: 201, body: checked('leaseGrant', grantInJson(lease)) };
 }
 
 async function keepAlive({ front, context, variable }: JsonRequest): Promise<Reply> {
   const results = await front.kv.leases.keepAlive([parseLeaseId(variable)], context);
   const lease = isRefusal(results) ? results : (results[0] as Lease | Refusal);
-  return isRefusal(lease) ? lease : ok(grantInJson(lease));
+  return isRefusal(lease) ? lease : ok(checked('leaseGrant', grantInJson(lease)));
 }
 
 async function keepManyAlive({ front: { kv, config }, exchange, memory, context }: JsonRequest): Promise<Reply> {
@@ -52,10 +53,10 @@ async function keepManyAlive({ front: { kv, config }, exchange, memory, context 
   if (isRefusal(renewed)) return renewed;
   const results = renewed.map((lease, at) =>
     isRefusal(lease)
-      ? { id: ids[at], status: errorTable[lease.code].status, code: lease.code }
-      : { id: ids[at], status: 200, ttlMs: lease.ttlMs },
+      ? { id: ids[at] as string, status: errorTable[lease.code].status, code: lease.code }
+      : { id: ids[at] as string, status: 200, ttlMs: lease.ttlMs },
   );
-  return ok({ results });
+  return ok(checked('leaseRenewals', { results }));
 }
 
 async function get({ front: { kv }, context, query, variable }: JsonRequest): Promise<Reply> {
@@ -64,12 +65,12 @@ async function get({ front: { kv }, context, query, variable }: JsonRequest): Pr
   if (typeof withKeys !== 'boolean') return withKeys;
   if (!withKeys) {
     const lease = await kv.leases.get(id, context);
-    return isRefusal(lease) ? lease : ok(leaseInJson(lease));
+    return isRefusal(lease) ? lease : ok(checked('lease', leaseInJson(lease)));
   }
   const lease = await kv.leases.getWithKeys(id, context);
   if (isRefusal(lease)) return lease;
   const keys = lease.keys.map((key) => keyInJson(asBuffer(key)));
-  return ok({ ...leaseInJson(lease), keys, moreKeys: lease.moreKeys || undefined });
+  return ok(checked('lease', { ...leaseInJson(lease), keys, moreKeys: lease.moreKeys || undefined }));
 }
 
 async function revoke({ front, context, variable }: JsonRequest): Promise<Reply> {
@@ -81,7 +82,8 @@ async function revokeAll({ front, context, query }: JsonRequest): Promise<Reply>
   const after = parseCursor(query.get('cursor'));
   if (after !== undefined && 'type' in after) return after;
   const done = await front.kv.leases.revokeAll({ owner: query.get('owner') ?? '', after }, context);
-  return isRefusal(done) ? done : ok({ revoked: done.count, cursor: done.last && formatLeaseId(done.last) });
+  if (isRefusal(done)) return done;
+  return ok(checked('revokedLeases', { revoked: done.count, cursor: done.last && formatLeaseId(done.last) }));
 }
 
 async function list({ front, context, query }: JsonRequest): Promise<Reply> {
@@ -89,7 +91,7 @@ async function list({ front, context, query }: JsonRequest): Promise<Reply> {
   if (after !== undefined && 'type' in after) return after;
   const page = await front.kv.leases.list({ limit: Number(query.get('limit') ?? listLimitDefault), after }, context);
   if (isRefusal(page)) return page;
-  return ok({ leases: page.leases.map(leaseInJson), cursor: page.last && formatLeaseId(page.last) });
+  return ok(checked('leases', { leases: page.leases.map(leaseInJson), cursor: page.last && formatLeaseId(page.last) }));
 }
 
 function parseCursor(cursor: string | undefined): LeaseId | undefined | Failure {
@@ -98,10 +100,10 @@ function parseCursor(cursor: string | undefined): LeaseId | undefined | Failure 
   return failure('invalid_request', "Invalid cursor. Pass the previous page's cursor unchanged, or omit it.");
 }
 
-function grantInJson({ id, ttlMs }: Lease): object {
+function grantInJson({ id, ttlMs }: Lease) {
   return { id: formatLeaseId(id), ttlMs };
 }
 
-function leaseInJson(lease: Lease): object {
+function leaseInJson(lease: Lease) {
   return { ...grantInJson(lease), remainingMs: lease.remainingMs, owner: lease.owner || undefined };
 }

@@ -1,12 +1,13 @@
 /** `/v1/locks`: acquiring, releasing, reading and listing locks. These requests are always forwarded. */
 import { isUtf8 } from 'node:buffer';
 import { lockLimits } from '../../../api/limits.ts';
-import type { LockRequestBodies } from '../../../api/lock-schemas.ts';
+import type { RequestBodies } from '../../../api/schemas.ts';
 import { explainDuration, parseTtl } from '../../../api/ttl.ts';
 import { formatLeaseId, parseLeaseId } from '../../service/leases/leases.ts';
 import type { LockState } from '../../service/locks/inspection.ts';
 import type { AcquireRequest } from '../../service/locks/locks.ts';
 import { isRefusal } from '../../service/refusal.ts';
+import { checked } from '../checked-body.ts';
 import { failure, type Failure } from '../failure.ts';
 import { readJson } from '../parse/json-body.ts';
 import { percentDecode } from '../parse/target.ts';
@@ -43,7 +44,9 @@ async function acquire({ front, exchange, memory, context }: JsonRequest, name: 
   );
   if (isRefusal(grant)) return grant;
   const { token, lease, key } = grant;
-  return ok({ name, token, lease: formatLeaseId(lease.id), ttlMs: lease.ttlMs, key: key.toString() });
+  return ok(
+    checked('lockGrant', { name, token, lease: formatLeaseId(lease.id), ttlMs: lease.ttlMs, key: key.toString() }),
+  );
 }
 
 async function release({ front, context, query }: JsonRequest, name: string): Promise<Reply> {
@@ -58,14 +61,14 @@ async function release({ front, context, query }: JsonRequest, name: string): Pr
 
 async function get({ front, context }: JsonRequest, name: string): Promise<Reply> {
   const lock = await front.kv.locks.get(name, context);
-  return isRefusal(lock) ? lock : ok(lockInJson(lock));
+  return isRefusal(lock) ? lock : ok(checked('lock', lockInJson(lock)));
 }
 
 async function list({ front, context, query }: JsonRequest): Promise<Reply> {
   const limit = Number(query.get('limit') ?? listLimitDefault);
   const request = { prefix: query.get('prefix') ?? '', limit, cursor: query.get('cursor') };
   const page = await front.kv.locks.list(request, context);
-  return isRefusal(page) ? page : ok({ locks: page.locks.map(lockInJson), cursor: page.cursor });
+  return isRefusal(page) ? page : ok(checked('locks', { locks: page.locks.map(lockInJson), cursor: page.cursor }));
 }
 
 /** Passes on the lock's name, which is the rest of the path. */
@@ -77,7 +80,7 @@ function named(serve: (request: JsonRequest, name: string) => Promise<Reply>) {
   };
 }
 
-function parseTerms(body: LockRequestBodies['acquireLock']): Omit<AcquireRequest, 'name'> | Failure {
+function parseTerms(body: RequestBodies['acquireLock']): Omit<AcquireRequest, 'name'> | Failure {
   const { lease, ttl, value = '', wait, stay = false } = body;
   if ((lease === undefined) === (ttl === undefined)) {
     return failure('invalid_request', 'Pass either a ttl, as in {"ttl":"10s"}, or the id of a lease as "lease".');
@@ -102,6 +105,6 @@ function parseWait(text: string): number | undefined {
   return /^0+ ?(?:ms|s|m|h)?$/i.test(text) ? 0 : parseTtl(text);
 }
 
-function lockInJson({ name, holder, waiters }: LockState): object {
+function lockInJson({ name, holder, waiters }: LockState) {
   return { name, holder: holder ?? null, waiters };
 }

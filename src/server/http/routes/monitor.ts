@@ -19,7 +19,7 @@ export const monitorRoutes: readonly Route[] = [
     answer: async ({ admin }, exchange) => {
       if (maybeRefuseQuery(exchange)) return;
       const stats = await admin.stats(exchange.principal);
-      answerStatus(exchange, isRefusal(stats) ? stats : { nodes: stats.map(statsInJson) });
+      answerStatus(exchange, 'clusterStats', isRefusal(stats) ? stats : { nodes: stats.map(statsInJson) });
     },
   },
   {
@@ -31,7 +31,7 @@ export const monitorRoutes: readonly Route[] = [
       const limit = parseLimit(splitTarget(exchange.request.url ?? '').query);
       if (typeof limit !== 'number') return exchange.problem(limit);
       const events = await admin.events(exchange.principal, limit);
-      answerStatus(exchange, isRefusal(events) ? events : { events: events.map(eventInJson) });
+      answerStatus(exchange, 'clusterEvents', isRefusal(events) ? events : { events: events.map(eventInJson) });
     },
   },
 ];
@@ -48,16 +48,19 @@ function parseLimit(query: string): number | Failure {
   return failure('invalid_request', `limit must be a whole number from 1 to ${eventsMax}.`);
 }
 
-function statsInJson({ id, reachable, figures }: NodeStats): object {
+function statsInJson({ id, reachable, figures }: NodeStats) {
   if (figures === undefined) return { id, reachable };
   const { certificateExpiresAtMs: expiresAtMs, auth, ...others } = figures;
   const certificate = expiresAtMs === undefined ? undefined : { expiresAt: new Date(expiresAtMs).toISOString() };
-  const expiring = auth?.expiring.map(({ expiresAtMs: atMs, ...token }) => {
-    return { ...token, expiresAt: new Date(atMs).toISOString() };
-  });
-  return { id, reachable, ...others, certificate, auth: auth && { ...auth, expiring } };
+  const authInJson = auth && {
+    ...auth,
+    expiring: auth.expiring.map(({ expiresAtMs: atMs, ...token }) => {
+      return { ...token, expiresAt: new Date(atMs).toISOString() };
+    }),
+  };
+  return { id, reachable, ...others, certificate, auth: authInJson };
 }
 
-function eventInJson({ atMs, type, partition, node, detail }: ClusterEvent): object {
+function eventInJson({ atMs, type, partition, node, detail }: ClusterEvent) {
   return { at: new Date(atMs).toISOString(), type, partition, node, detail };
 }

@@ -2,6 +2,7 @@
 import { metadataPartition } from '../../service/admin-service.ts';
 import type { OperationStatus } from '../../../cluster/admin/change-types.ts';
 import { isRefusal } from '../../service/refusal.ts';
+import { checked } from '../checked-body.ts';
 import { refusalFailure } from '../failure.ts';
 import { parseTimeout } from '../parse/key-options.ts';
 import { unavailable } from '../outcome-failure.ts';
@@ -19,12 +20,12 @@ export const operationsRoute: Route = {
     if (typeof timeoutMs !== 'number') return exchange.problem(timeoutMs);
     const outcome = await admin.operations(exchange.principal, admin.nowMs() + timeoutMs);
     if (isRefusal(outcome)) return exchange.problem(refusalFailure(outcome));
-    if (outcome.type === 'operations') exchange.json(200, { operations: outcome.operations.map(operationInJson) });
-    else exchange.problem(unavailable(outcome.type, outcome.detail, metadataPartition));
+    if (outcome.type === 'no_leader') exchange.problem(unavailable(outcome.type, outcome.detail, metadataPartition));
+    else exchange.json(200, checked('operations', { operations: outcome.operations.map(operationInJson) }));
   },
 };
 
-function operationInJson(operation: OperationStatus): object {
+function operationInJson(operation: OperationStatus) {
   const { partition, reason, from, to, step, progress, lag, sinceMs, blockedBy } = operation;
   const since = new Date(sinceMs).toISOString();
   return { partition, reason, from, to, step, progress, lag, since, ...(blockedBy === undefined ? {} : { blockedBy }) };

@@ -1,5 +1,6 @@
 /** `DELETE /v1/kv`: deletes all keys with a prefix. */
 import { asSentence } from '../../../api/errors.ts';
+import { checked } from '../checked-body.ts';
 import { failure, refusalFailure, type Failure } from '../failure.ts';
 import type { FrontContext } from '../front-context.ts';
 import { outcomeFailure } from '../outcome-failure.ts';
@@ -24,7 +25,9 @@ export async function deletePrefix({ kv, config: { limits } }: FrontContext, exc
   const request = { prefix, cursor: query.values.get('cursor'), mayBeAbandoned };
   const outcome = await kv.deletePrefix(request, plainContext(exchange, timeoutMs));
   if (outcome.type === 'refused') return exchange.problem(refusalFailure(outcome));
-  if (outcome.type === 'deleted') return exchange.json(200, { deleted: outcome.deleted, cursor: outcome.cursor });
+  if (outcome.type === 'deleted') {
+    return exchange.json(200, checked('prefixDelete', { deleted: outcome.deleted, cursor: outcome.cursor }));
+  }
   const { cause, deleted } = outcome;
   const worst = cause && outcomeFailure(cause.outcome, cause.kind, '');
   exchange.problem(partly(worst ?? failure('outcome_unknown', 'The request timed out.'), deleted));

@@ -4,6 +4,7 @@ import { BackupError } from '../../../api/backup/backup-error.ts';
 import { readBackup, type BackupSummary, type BackupVisitor } from '../../../api/backup/reader.ts';
 import type { RequestMemory } from '../../service/memory-budget.ts';
 import { isRefusal, refusal, type Refusal } from '../../service/refusal.ts';
+import { checked } from '../checked-body.ts';
 import { failure, refusalFailure, type Failure } from '../failure.ts';
 import type { FrontContext } from '../front-context.ts';
 import { checkDeclaredBody, readBody } from '../parse/body.ts';
@@ -42,7 +43,7 @@ async function restore({ restores, config }: FrontContext, exchange: Exchange): 
     : restores.restore(exchange.principal, { read, generation, credentials, isWanted }));
   if (!isWanted()) exchange.abandon();
   else if (isRefusal(outcome)) exchange.problem(refusalFailure(outcome));
-  else exchange.json(200, outcome);
+  else exchange.json(200, checked('restored', outcome));
 }
 
 async function abort({ restores, config }: FrontContext, exchange: Exchange, memory: RequestMemory): Promise<void> {
@@ -53,7 +54,7 @@ async function abort({ restores, config }: FrontContext, exchange: Exchange, mem
   if (body.bytes.length > 0) return exchange.problem(failure('invalid_request', 'This route does not accept a body.'));
   const outcome = await restores.abort(exchange.principal);
   if (isRefusal(outcome)) exchange.problem(refusalFailure(outcome));
-  else exchange.json(200, outcome);
+  else exchange.json(200, checked('restoreAborted', outcome));
 }
 
 interface RestoreQuery {

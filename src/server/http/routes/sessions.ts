@@ -1,4 +1,5 @@
 /** Issues the id with which a client makes its writes exactly-once cheaply. */
+import { checked } from '../checked-body.ts';
 import { refusalFailure } from '../failure.ts';
 import { maybeRefuseQuery } from './no-query.ts';
 import type { Route } from './route.ts';
@@ -12,6 +13,6 @@ export const sessionsRoute: Route = {
     if (maybeRefuseQuery(exchange)) return;
     const session = kv.issueSession();
     if (session.type === 'refused') exchange.problem(refusalFailure(session));
-    else exchange.json(200, { id: session.id, ttlMs: session.ttlMs });
+    else exchange.json(200, checked('session', { id: session.id, ttlMs: session.ttlMs }));
   },
 };

@@ -11,6 +11,7 @@ import type { ValueRecord } from '../../../core/kv/types.ts';
 import type { KeyOutcome } from '../../service/kv-service.ts';
 import { checkValue } from '../../service/limits.ts';
 import { linearizable } from '../../service/stale-reads.ts';
+import { checked } from '../checked-body.ts';
 import { parseConditions } from '../parse/conditions.ts';
 import type { Exchange } from '../server/exchange.ts';
 import { failure, refusalFailure, type Failure } from '../failure.ts';
@@ -133,7 +134,7 @@ async function set(context: FrontContext, exchange: Exchange, setting: Setting):
   if (outcome.type !== 'done' || outcome.result.type !== 'put') return refuseWrite(call, outcome);
   const { revision, incarnation } = outcome.result;
   const headers = [...writtenHeaders(call, outcome), 'ETag', formatETag(incarnation, revision)];
-  exchange.json(200, { ...keyInJson(key), ...valueInJson(value), revision }, headers);
+  exchange.json(200, checked('simpleSet', { ...keyInJson(key), ...valueInJson(value), revision }), headers);
 }
 
 async function getByQuery(context: FrontContext, exchange: Exchange, _: string, memory: RequestMemory): Promise<void> {
@@ -172,7 +173,7 @@ async function get(context: FrontContext, exchange: Exchange, key: Buffer, memor
 
 function answerInJson({ exchange, key }: KeyCall, record: ValueRecord, headers: string[]): void {
   headers.push('Content-Type', 'application/json');
-  const body = { ...keyInJson(key), ...valueInJson(asBuffer(record.value)) };
+  const body = checked('simpleGet', { ...keyInJson(key), ...valueInJson(asBuffer(record.value)) });
   exchange.answer(200, headers, `${JSON.stringify(body)}\n`);
 }
 
@@ -183,7 +184,7 @@ async function deleteByQuery(context: FrontContext, exchange: Exchange): Promise
   if (call.type === 'failure') return exchange.problem(call);
   const outcome = await write(call, { type: 'delete', key, conditions: call.options.conditions });
   if (outcome.type !== 'done' || outcome.result.type !== 'deleted') return refuseWrite(call, outcome);
-  exchange.json(200, { ...keyInJson(key), deleted: true }, writtenHeaders(call, outcome));
+  exchange.json(200, checked('simpleDelete', { ...keyInJson(key), deleted: true }), writtenHeaders(call, outcome));
 }
 
 function callFor(

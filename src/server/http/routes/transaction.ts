@@ -4,6 +4,7 @@ import type { JsonComparison, JsonOperation, JsonTransaction } from '../../../ap
 import type { Config } from '../../../config/config.ts';
 import type { Operation } from '../../../core/kv/commands/table.ts';
 import type { Comparison, TransactionCommand } from '../../../core/kv/commands/transaction.ts';
+import { checked } from '../checked-body.ts';
 import type { Exchange } from '../server/exchange.ts';
 import { failure, refusalFailure, type Failure } from '../failure.ts';
 import type { FrontContext } from '../front-context.ts';
@@ -48,7 +49,7 @@ async function answerTransaction(
   if (body.type === 'failure') return exchange.problem(body);
   const done = await runJsonTransaction({ context, exchange }, body.value, options);
   if (done.type === 'failure') exchange.problem(done);
-  else exchange.json(200, done.body, done.headers);
+  else exchange.json(200, checked('transaction', done.body), done.headers);
 }
 
 interface TransactionResponse {

@@ -3,6 +3,7 @@ import { unreachable } from '../../../base/assert.ts';
 import type { FinalizeOutcome } from '../../../cluster/features/upgrade.ts';
 import { metadataPartition } from '../../service/admin-service.ts';
 import { isRefusal } from '../../service/refusal.ts';
+import { checked } from '../checked-body.ts';
 import { failure, refusalFailure, type Failure } from '../failure.ts';
 import { unavailable, unknownOutcome } from '../outcome-failure.ts';
 import { readBody } from '../parse/body.ts';
@@ -19,7 +20,7 @@ export const upgradeRoutes: readonly Route[] = [
     methods: reading,
     answer: async ({ admin }, exchange) => {
       if (maybeRefuseQuery(exchange)) return;
-      answerStatus(exchange, await admin.upgradeStatus(exchange.principal));
+      answerStatus(exchange, 'upgrade', await admin.upgradeStatus(exchange.principal));
     },
   },
   {
@@ -39,7 +40,7 @@ export const upgradeRoutes: readonly Route[] = [
         return exchange.problem(failure('invalid_request', 'This route does not accept a body.'));
       const outcome = await admin.finalizeUpgrade(exchange.principal, admin.nowMs() + timeoutMs);
       if (isRefusal(outcome)) return exchange.problem(refusalFailure(outcome));
-      if (outcome.type === 'finalized') exchange.json(200, outcome.status);
+      if (outcome.type === 'finalized') exchange.json(200, checked('upgrade', outcome.status));
       else exchange.problem(finalizeFailure(outcome));
     },
   },

@@ -3,6 +3,7 @@ import { problem } from '../../../api/errors.ts';
 import type { WatchEnd, WatchSink } from '../../service/watch/watcher.ts';
 import type { WatchOutcome } from '../../service/watch/hub.ts';
 import type { Refusal } from '../../service/refusal.ts';
+import { checked } from '../checked-body.ts';
 import type { Exchange } from '../server/exchange.ts';
 import { failure, refusalFailure, type Failure } from '../failure.ts';
 import type { FrontContext } from '../front-context.ts';
@@ -45,7 +46,7 @@ async function answerCursor({ kv, config }: FrontContext, exchange: Exchange): P
     );
   }
   const begin = (): WatchSink => ({
-    bookmark: (cursor) => exchange.json(200, { cursor }),
+    bookmark: (cursor) => exchange.json(200, checked('watchCursor', { cursor })),
     end: (end) => exchange.problem(failureOf(end)),
     event: () => undefined,
     synced: () => undefined,

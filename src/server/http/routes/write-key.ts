@@ -3,6 +3,7 @@ import { formatETag } from '../../../api/etag.ts';
 import type { KvOutcome } from '../../../cluster/routing/requests.ts';
 import type { DeleteOperation } from '../../../core/kv/commands/delete.ts';
 import type { PutOperation } from '../../../core/kv/commands/put.ts';
+import { checked } from '../checked-body.ts';
 import { checkDeclaredBody, readBody, type BodyResult } from '../parse/body.ts';
 import { storedContentType } from '../parse/content-type.ts';
 import type { Exchange } from '../server/exchange.ts';
@@ -98,7 +99,7 @@ function answerPut(call: KeyCall, outcome: KeyOutcome): void {
   const due = expiresAt === 0 ? undefined : timeOfDay(call, expiresAt, outcome.logTime);
   // Field by field: to spread two objects into the body cost as much as all else about the answer.
   const { key, keyBase64 } = keyInJson(call.key);
-  const body = { key, keyBase64, revision, partition, created, expiresAt: due };
+  const body = checked('putResult', { key, keyBase64, revision, partition, created, expiresAt: due });
   call.exchange.json(created ? 201 : 200, body, headers);
 }
 
@@ -111,7 +112,7 @@ export function deleteKey(call: KeyCall): void {
 function answerDelete(call: KeyCall, outcome: KeyOutcome): void {
   if (outcome.type !== 'done' || outcome.result.type !== 'deleted') return refuseWrite(call, outcome);
   const { revision } = outcome.result;
-  const body = { ...keyInJson(call.key), revision, deleted: true };
+  const body = checked('deleteResult', { ...keyInJson(call.key), revision, deleted: true });
   call.exchange.json(200, body, writtenHeaders(call, outcome));
 }
 

@@ -6,6 +6,7 @@ import { errorTable, problem, problemContentType, type ErrorCode } from '../../.
 import { assert } from '../../../base/assert.ts';
 import type { Operation } from '../../metrics/ports.ts';
 import type { Principal } from '../../service/access.ts';
+import { checked, type CheckedBody } from '../checked-body.ts';
 import { AnswerStream } from './answer-stream.ts';
 import type { DirectCarrier, NodeCarrier, RequestHead, Responder } from './carrier.ts';
 import type { Connection } from './connection.ts';
@@ -94,7 +95,7 @@ export class Exchange {
     this.answer(304, headers, '');
   }
 
-  json(status: number, body: object, headers: string[] = []): void {
+  json(status: number, body: CheckedBody, headers: string[] = []): void {
     headers.push('Content-Type', 'application/json', 'Cache-Control', 'no-store');
     this.answer(status, headers, `${JSON.stringify(body)}\n`);
   }
@@ -124,7 +125,7 @@ export class Exchange {
     if (failure.headers !== undefined) headers.push(...failure.headers);
     const { code, detail, outcome, retryable, partition, leader, revision, stalled } = failure;
     const body = problem({ code, detail, requestId, outcome, retryable, partition, leader, revision, stalled });
-    this.#write(errorTable[code].status, headers, `${JSON.stringify(body)}\n`);
+    this.#write(errorTable[code].status, headers, `${JSON.stringify(checked('problem', body))}\n`);
   }
 
   /** The body is wanted now: lets a client that waits for it send it. */
