@@ -1,9 +1,9 @@
 /**
- * What a replica's entries changed, told again from its log: the ring of events is the log itself, so it is there after a restart, and reaches
- * back as far as the log does. Newest entries come from memory.
+ * Derives the changes that a replica's entries made from its log. There is no separate event buffer, so the history
+ * survives a restart and reaches back as far as the log does. The newest entries come from memory.
  *
- * Safety: only what is applied here is told, so nothing that could still be truncated. What a snapshot has taken the place of can't be told: whoever
- * wants it hears so, and is not told what comes behind it as if there were nothing between.
+ * Safety: only entries that are applied here are reported, so none can still be truncated. A reader whose position was
+ * compacted or replaced by a snapshot gets `too_old`, never the later changes with a silent gap.
  */
 import { appended, emptyList } from '../../base/lists.ts';
 import { changesOf, type Change } from '../../core/kv/changes.ts';
@@ -12,29 +12,29 @@ import type { Entry, LogIndex } from '../../core/raft/types.ts';
 import type { PartitionId } from '../../core/ports/ids.ts';
 import type { Storage } from '../../core/ports/storage.ts';
 
-/** A place in the history of a partition. */
+/** A position in the history of a partition. */
 export interface ChangePoint {
-  /** Of the partition: in another one, indexes mean something else. */
+  /** The partition's recovery generation. Indexes of different generations are not comparable. */
   readonly incarnation: number;
-  /** All entries up to it. */
+  /** Covers all entries up to and including this one. */
   readonly index: number;
 }
 
-/** All that one entry changed, in its order; none are left out. */
+/** Every change that one entry made, in order. */
 export interface EntryChanges {
   readonly index: number;
   readonly changes: readonly Change[];
 }
 
 export type ChangesOutcome =
-  /** Entries that changed something, in their order; all others up to `through` changed nothing. */
+  /** The entries that changed something, in order. All others up to `through` changed nothing. */
   | { readonly type: 'changes'; readonly entries: readonly EntryChanges[]; readonly through: ChangePoint }
-  /** The log begins behind it, or it is of another incarnation. */
+  /** The position precedes the log, or belongs to another generation. */
   | { readonly type: 'too_old'; readonly detail: string };
 
 export interface ChangeLogOptions {
   readonly partition: PartitionId;
-  /** Whole entries with their newest in memory: at least one, about so many bytes. */
+  /** Reads at least one entry, and about `bytesMax`, including those that are still only in memory. */
   readonly entries: (from: LogIndex, to: LogIndex, bytesMax: number) => readonly Entry[];
   readonly firstIndex: () => number;
   readonly now: () => ChangePoint;
@@ -43,13 +43,13 @@ export interface ChangeLogOptions {
 
 export class ChangeLog {
   readonly #options: ChangeLogOptions;
-  #waiting: (() => void)[] = emptyList();
+  #listeners: (() => void)[] = emptyList();
 
   constructor(options: ChangeLogOptions) {
     this.#options = options;
   }
 
-  /** What came behind `after`, about `bytesMax` of it. Throws a StorageDamage. */
+  /** Returns about `bytesMax` of the changes that follow `after`. Throws a StorageDamage. */
   read(after: ChangePoint, bytesMax: number): ChangesOutcome {
     const { partition, firstIndex, now, entries, storage } = this.#options;
     const { incarnation, index: applied } = now();
@@ -61,7 +61,7 @@ export class ChangeLog {
     if (from < firstIndex()) {
       return { type: 'too_old', detail: `the log of partition ${partition} begins at ${firstIndex()}` };
     }
-    // Here it is behind where others have been.
+    // The reader is caught up, or got its position from a replica that is ahead of this one.
     if (from > applied) return { type: 'changes', entries: [], through: after };
     const found = entries(from, applied as LogIndex, bytesMax);
     const changed: EntryChanges[] = [];
@@ -78,19 +78,19 @@ export class ChangeLog {
     return { type: 'changes', entries: changed, through: { incarnation, index: through } };
   }
 
-  /** Calls back once, when more is applied or will never be. Returns how to take that back. */
+  /** Calls back once, when more entries are applied or the replica stops. Returns a function that cancels this. */
   onMore(callback: () => void): () => void {
-    this.#waiting = appended(this.#waiting, callback);
+    this.#listeners = appended(this.#listeners, callback);
     return () => {
-      this.#waiting = this.#waiting.filter((one) => one !== callback);
+      this.#listeners = this.#listeners.filter((one) => one !== callback);
     };
   }
 
-  /** More is applied, or nothing will be any more. */
+  /** Call it when entries were applied or the replica has stopped. */
   wake(): void {
-    const waiting = this.#waiting;
+    const waiting = this.#listeners;
     if (waiting.length === 0) return;
-    this.#waiting = emptyList();
+    this.#listeners = emptyList();
     for (const callback of waiting) callback();
   }
 }

@@ -1,8 +1,9 @@
 /**
- * When the leader's process is known to be gone, the voters that are left need not wait out their election timeouts. They
- * ask one after the other, so that mostly the first is through before the second begins; who comes first differs from
- * partition to partition, which spreads the leaderships of a dead node. Whoever noticed first may ask one that has not, or two may
- * split the votes: so an attempt that came to nothing is repeated a few times, at another pace on each voter.
+ * Lets the remaining voters skip their election timeouts when the leader's process is known to be gone.
+ *
+ * They campaign in turn, so that the first has usually won before the second starts. The order differs by partition,
+ * which spreads the dead node's leaderships. An attempt can fail because another voter has not noticed the failure yet,
+ * or because the vote is split, so it is repeated a few times, at a different interval on each voter.
  */
 import { membersOf } from '../../core/raft/configuration.ts';
 import type { Raft } from '../../core/raft/raft.ts';
@@ -15,59 +16,59 @@ export interface EarlyCampaignOptions {
   readonly partition: PartitionId;
   readonly self: ReplicaId;
   readonly clock: Clock;
-  /** Between one voter and the next. */
+  /** The delay between the campaigns of consecutive voters. */
   readonly delayMs: number;
   readonly wake: () => void;
 }
 
-/** Then the election timeout does it. */
+/** After these, the election timeout takes over. */
 const attemptsMax = 8;
 
-interface Planned {
-  /** Of the leader that is gone. */
+interface PlannedCampaign {
+  /** The term of the leader that is gone. */
   readonly term: Term;
-  /** 1 for the first. */
+  /** Counts from 1. */
   readonly attempt: number;
-  /** Until the next, which differs between voters. */
-  readonly againMs: number;
+  /** The delay before the next attempt. It differs between voters. */
+  readonly retryMs: number;
   readonly cancel: () => void;
   isTurn: boolean;
 }
 
 export class EarlyCampaign {
   readonly #options: EarlyCampaignOptions;
-  #planned: Planned | undefined;
+  #planned: PlannedCampaign | undefined;
 
   constructor(options: EarlyCampaignOptions) {
     this.#options = options;
   }
 
-  /** `members` live where no process is any more: plans a campaign if one of them leads. */
+  /** The process that hosted `members` is gone. Plans a campaign if one of them was the leader. */
   leaderGone(members: readonly ReplicaId[]): void {
     const { raft, delayMs } = this.#options;
     const leader = members.find((id) => raft.leaderGone(id));
     if (leader === undefined || this.#planned?.term === raft.status().term) return;
     this.cancel();
     const { rank, voters } = this.#rankWithout(leader);
-    this.#plan({ term: raft.status().term, attempt: 1, againMs: (voters + rank) * 2 * delayMs }, rank * delayMs);
+    this.#plan({ term: raft.status().term, attempt: 1, retryMs: (voters + rank) * 2 * delayMs }, rank * delayMs);
   }
 
-  /** Campaigns when its turn has come, unless the leader was heard again, somebody else was elected, or is about to be. */
+  /** Campaigns once its turn has come, unless the leader is back or another one is elected or about to be. */
   maybeCampaign(): void {
     if (this.#planned?.isTurn !== true) return;
     const { raft } = this.#options;
-    const { term, attempt, againMs } = this.#planned;
+    const { term, attempt, retryMs } = this.#planned;
     this.#planned = undefined;
     const now = raft.status();
     const isDue = attempt === 1 ? raft.leaderIsGone && now.term === term : now.leader === noReplica;
     if (!isDue) return;
     raft.campaign();
-    if (attempt < attemptsMax) this.#plan({ term, attempt: attempt + 1, againMs }, againMs);
+    if (attempt < attemptsMax) this.#plan({ term, attempt: attempt + 1, retryMs }, retryMs);
   }
 
-  #plan(campaign: Pick<Planned, 'term' | 'attempt' | 'againMs'>, inMs: number): void {
+  #plan(campaign: Pick<PlannedCampaign, 'term' | 'attempt' | 'retryMs'>, inMs: number): void {
     const { clock, wake } = this.#options;
-    const planned: Planned = {
+    const planned: PlannedCampaign = {
       ...campaign,
       isTurn: false,
       cancel: clock.after(inMs, () => {
@@ -83,7 +84,7 @@ export class EarlyCampaign {
     this.#planned = undefined;
   }
 
-  /** Among the voters that are left, counted from another one in each partition. */
+  /** This replica's position among the remaining voters, rotated by the partition number. */
   #rankWithout(leader: ReplicaId): { readonly rank: number; readonly voters: number } {
     const { raft, self, partition } = this.#options;
     const { configuration } = raft.configuration;

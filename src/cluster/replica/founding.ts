@@ -1,10 +1,10 @@
-/** The configuration that a group begins with, and the one that a member comes back with. */
+/** The configuration that a group is bootstrapped with, and the one that a member restarts with. */
 import { decodeConfiguration } from '../../core/raft/configuration.ts';
 import type { Configuration, ConfigurationAt, LogIndex, ReplicaId } from '../../core/raft/types.ts';
 import type { ReplicaDescriptor } from '../../core/ports/ids.ts';
 import type { StoredConfiguration } from '../../core/ports/storage.ts';
 
-/** In force at the applied index that the member comes back with. */
+/** The configuration in force at the member's recovered applied index. */
 export function configurationOf(
   stored: StoredConfiguration | undefined,
   members: readonly ReplicaDescriptor[],
@@ -13,7 +13,7 @@ export function configurationOf(
   return { index: stored.index, configuration: decodeConfiguration(stored.body) };
 }
 
-/** The one that every member starts with: all founders vote. */
+/** The configuration that every member starts with. All initial members are voters. */
 export function foundingConfiguration(members: readonly ReplicaDescriptor[]): Configuration {
   const voters = members.map((member) => member.replicaId);
   const hosts = new Map(members.map((member) => [member.replicaId, member.nodeId]));

@@ -1,42 +1,44 @@
-/** Where the members of a group live, as far as one member knows: by the configuration, and by who wrote to it. */
+/** Maps a group's replica ids to nodes, from its configurations and from the senders of its messages. */
 import { membersOf } from '../../core/raft/configuration.ts';
 import type { Configuration, ReplicaId } from '../../core/raft/types.ts';
 import type { NodeId, ReplicaDescriptor } from '../../core/ports/ids.ts';
 
-/** Replicas that no configuration here names yet (or any more) and that wrote to us: so many can be answered. */
+/** The limit on remembered senders that no known configuration names. Only those can get a response. */
 const strangersMax = 64;
 
 export class MemberHosts {
-  /** Of all configurations seen: one that was left out may still have to be told so. */
-  readonly #named: Map<ReplicaId, NodeId>;
+  /** From all configurations seen, because a removed member may still have to be notified. */
+  readonly #configured: Map<ReplicaId, NodeId>;
   readonly #strangers = new Map<ReplicaId, NodeId>();
 
-  readonly #givenOut: () => ReplicaId;
+  readonly #committedIdMax: () => ReplicaId;
 
-  /** `givenOut`: the highest id that a configuration known to be committed has given to anyone. */
-  constructor(members: readonly ReplicaDescriptor[], givenOut: () => ReplicaId) {
-    this.#givenOut = givenOut;
-    this.#named = new Map(members.map(({ replicaId, nodeId }) => [replicaId, nodeId]));
+  /** `committedIdMax` returns the highest id allocated by a configuration that is known to be committed. */
+  constructor(members: readonly ReplicaDescriptor[], committedIdMax: () => ReplicaId) {
+    this.#committedIdMax = committedIdMax;
+    this.#configured = new Map(members.map(({ replicaId, nodeId }) => [replicaId, nodeId]));
   }
 
   learn({ hosts }: Configuration): void {
     for (const [replicaId, nodeId] of hosts) {
-      this.#named.set(replicaId, nodeId as NodeId);
+      this.#configured.set(replicaId, nodeId as NodeId);
       this.#strangers.delete(replicaId);
     }
   }
 
   /**
-   * False when `replicaId` is known to live elsewhere: then `sender` does not speak for it. What an entry says that is not known to be committed
-   * is not knowledge: another leader may have given the id to another node, and be the very one who writes. Nobody
-   * lives under an id before the configuration that gives it is committed, so whoever writes under it is who has it.
+   * Returns false if `replicaId` is known to be hosted by a node other than `sender`.
+   *
+   * An uncommitted configuration proves nothing: another leader may have allocated the same id to another node, which
+   * may be the sender. No replica runs under an id until the configuration that allocates it is committed, so a node
+   * that sends under that id is its real host.
    */
   accepts(replicaId: ReplicaId, sender: NodeId): boolean {
-    const named = this.#named.get(replicaId);
+    const named = this.#configured.get(replicaId);
     if (named === sender) return true;
     if (named !== undefined) {
-      if (replicaId <= this.#givenOut()) return false;
-      this.#named.set(replicaId, sender);
+      if (replicaId <= this.#committedIdMax()) return false;
+      this.#configured.set(replicaId, sender);
       return true;
     }
     const stranger = this.#strangers.get(replicaId);
@@ -47,7 +49,7 @@ export class MemberHosts {
   }
 
   hostOf(replicaId: ReplicaId): NodeId | undefined {
-    return this.#named.get(replicaId) ?? this.#strangers.get(replicaId);
+    return this.#configured.get(replicaId) ?? this.#strangers.get(replicaId);
   }
 
   /** The members of `configuration` that `nodeId` hosts. */

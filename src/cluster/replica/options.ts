@@ -1,4 +1,4 @@
-/** What a replica is made of, and what comes of what it is asked. */
+/** The options of a replica, and the outcomes of its requests. */
 import type { Quotas } from '../../base/quotas.ts';
 import type { TransactionRecord } from '../../core/kv/intents.ts';
 import type { LeaseRecord } from '../../core/kv/leases.ts';
@@ -14,25 +14,25 @@ import type { LeaderHint, NodeId, PartitionId, ReplicaDescriptor } from '../../c
 import type { Storage } from '../../core/ports/storage.ts';
 
 export interface ReplicaLimits extends RaftLimits, CompactionLimits, SweepLimits, JoinLimits {
-  /** A sweep that was not applied within this time is given up, and what it names is looked for anew. */
+  /** A sweep that is not applied within this time is abandoned, and its items are looked up again. */
   readonly sweepTimeoutMs: number;
-  /** Results kept for repeats beyond which new requests with an idempotency key are refused. */
+  /** With this many idempotency records, new requests with an idempotency key are refused. */
   readonly idempotencyEntriesMax: number;
   readonly tickMs: number;
   readonly mailboxMessagesMax: number;
   readonly pendingRequestsMax: number;
-  /** Ranges that are being read from storage; more are refused. */
+  /** The number of concurrent range reads from storage. */
   readonly rangeReadsMax: number;
   readonly readiesPerTurnMax: number;
-  /** Staged and not yet durable bytes of the whole node above which proposals are refused. */
+  /** Proposals are refused while the node has more staged bytes than this that are not durable yet. */
   readonly pendingBytesMax: number;
   readonly earlyCampaignDelayMs: number;
   readonly compactEntriesMax: number;
 }
 
-/** Takes its turn when it has mail: a replica, above all. */
+/** A participant in the node's drive loop, usually a replica. */
 export interface Driven {
-  /** Kept by the node: whether it waits for its turn. */
+  /** Owned by the drive loop: whether it is queued for a turn. */
   isWaiting: boolean;
   drive(): void;
 }
@@ -41,7 +41,7 @@ export interface ReplicaOptions {
   readonly partition: PartitionId;
   readonly epoch: number;
   readonly self: ReplicaDescriptor;
-  /** All members, `self` among them. */
+  /** All members, including `self`. */
   readonly members: readonly ReplicaDescriptor[];
   readonly storage: Storage;
   readonly transport: { send(to: NodeId, partition: PartitionId, message: Message): void };
@@ -49,61 +49,66 @@ export interface ReplicaOptions {
   /** Uniform in [0, 1). */
   readonly random: () => number;
   readonly limits: ReplicaLimits;
-  /** True for the one that campaigns at once, instead of waiting, until a first leader is known. */
+  /** True for the preferred leader, which campaigns without a timeout until a first leader is known. */
   readonly campaignsFirst: boolean;
-  /** Asks the node for a `drive` in this or the next loop turn. The same for all of a node: one for each would be one more object to look into at each turn. */
+  /**
+   * Requests a `drive` in this or the next loop turn. All replicas share one function, because a closure for each would
+   * cost another object access per turn.
+   */
   readonly wake: (replica: Driven) => void;
   readonly onLeader: (hint: LeaderHint | undefined) => void;
-  /** Its role, or the term of it, has changed: heard before `onLeader`. */
+  /** Called before `onLeader` when the role or its term has changed. */
   readonly onRole?: ((role: RoleName) => void) | undefined;
-  /** A follower needs what the log no longer has: to be sent a snapshot, and reported by `snapshotEnded`. */
+  /** A follower needs compacted entries. The node must send it a snapshot and then call `snapshotEnded`. */
   readonly onSnapshotDue: (due: SnapshotDue) => void;
-  /** Asks the node to expire, clean up or check these records of a partition that is led here. Called again if needed. */
+  /**
+   * Asks the node to expire, clean up or check these records of a partition that is led here. Called again if needed.
+   */
   readonly onLeasesDue: (partition: PartitionId, records: readonly LeaseRecord[]) => Promise<void>;
   /** Asks the node to finish or abort a transaction whose coordinator is overdue. Called again if needed. */
   readonly onTransactionOverdue: (partition: PartitionId, record: TransactionRecord) => Promise<void>;
   /** A request has to wait for a key that a transaction has locked. */
   readonly onLockWait: () => void;
-  /** Where the oldest snapshot of the partition that is being sent ends: the log is kept from there on. */
+  /** The index of the partition's oldest outgoing snapshot. The entries after it are retained. */
   readonly pinnedIndex: (partition: PartitionId) => LogIndex | undefined;
-  /** Something broke below that is no answer to anybody: the node has to stop. */
+  /** Receives an error that cannot be returned to a client. The node must stop. */
   readonly onFailure: (error: unknown) => void;
-  /** A committed configuration has left this replica out. */
+  /** A committed configuration excludes this replica. */
   readonly onRemoved: () => void;
-  /** Nodes that take in nothing that needs more room on their disks, as far as is known now, and for people what is the matter. */
+  /** Nodes that are known to be low on disk space, each with a message for the client. */
   readonly lowDisks: ReadonlyMap<NodeId, string>;
   /** Without it, tokens have no quotas. */
   readonly quotas?: Quotas | undefined;
-  /** Who follows what is applied here. */
+  /** Observes the applied writes. */
   readonly observer: StateObserver | undefined;
-  /** Undefined: each read is confirmed by a round of its own group. */
+  /** If undefined, each read is confirmed by a heartbeat round of its own group. */
   readonly stamps: SharedConfirmations | undefined;
 }
 
-/** What waits for a replica: messages not looked at, writes not committed, reads not confirmed. */
+/** A replica's backlog: unprocessed messages, uncommitted writes and unconfirmed reads. */
 export interface ReplicaQueues {
   readonly messages: number;
   readonly writes: number;
   readonly reads: number;
 }
 
-/** How a leader learns that it still leads, for all groups of its node together: see `server/node/groups/term-stamps.ts`. */
+/** Confirms leadership for all groups of a node at once. See `server/node/groups/term-stamps.ts`. */
 export interface SharedConfirmations {
   /** This node's term stamp, never 0. */
   readonly current: number;
-  /** A replica of this node has entered a new term, or is no more. */
+  /** A replica of this node has entered a new term or stopped. */
   termEntered(): void;
   /**
-   * Asks whether the term stamp of `nodeId` is still `termStamp`. `settle` hears once, never at once: true when it was so after this call. Returns false,
-   * and asks nothing, where no answer is to be expected.
+   * Asks whether the term stamp of `nodeId` is still `termStamp`. Calls `settle` once, never synchronously, with true
+   * if the stamp matched at some time after this call. Returns false without asking if no response can be expected.
    */
   ask(nodeId: NodeId, termStamp: number, settle: (isSame: boolean) => void): boolean;
 }
 
 export interface StateObserver {
-  /** What one entry has written, entry by entry. */
+  /** Called with the writes of each entry, in order. */
   applied(writes: readonly StateWrite[]): void;
-  /** The state was replaced by a snapshot's. */
+  /** A snapshot has replaced the state. */
   replaced(): void;
 }
 
@@ -114,13 +119,16 @@ export interface SnapshotDue {
   readonly term: Term;
 }
 
-/** What came of a request on this replica. All but `unknown`, `in_progress` and the four answers mean: certainly not applied. */
+/**
+ * The outcome of a request on this replica. Except for the first four, `unknown` and `in_progress`, it means that the
+ * request was certainly not applied.
+ */
 export type ReplicaOutcome =
   | {
       readonly type: 'value';
       readonly term: number;
       readonly record: ValueRecord | undefined;
-      /** Of the answer, ms. */
+      /** The log time of the read, in ms. */
       readonly logTime: number;
     }
   | {
@@ -145,22 +153,22 @@ export type ReplicaOutcome =
   | { readonly type: 'overloaded'; readonly detail: string }
   | { readonly type: 'disk_full'; readonly detail: string }
   | { readonly type: 'unknown'; readonly detail: string }
-  /** As `unknown`, of a repeat: the request that it repeats is under way here. */
+  /** Like `unknown`, for a retry whose original request is still in flight here. */
   | { readonly type: 'in_progress'; readonly detail: string };
 
-/** What a replica read of its own state. */
+/** The result of reading a replica's local state. */
 export interface StaleRead {
   readonly term: number;
   readonly record: ValueRecord | undefined;
   readonly logTime: number;
-  /** Everything that was committed so long ago is in it, ms. */
+  /** The state includes everything that was committed at least this long ago. */
   readonly stalenessMs: number;
-  /** It has not heard of a leader since it started: the age is by wall clocks, and of no use to whoever needs to be sure. */
+  /** The replica has not heard from a leader since it started, so the age comes from wall clocks and is no bound. */
   readonly estimated: boolean;
 }
 
 /**
- * Of a transfer of leadership: `given_up` means that certainly nothing comes of it. `in_doubt`: the target was told to take
- * over and may yet, or this replica leads no more in the term in which it began.
+ * The state of a leadership transfer. `given_up`: it certainly has no effect. `in_doubt`: the transferee was sent
+ * TimeoutNow and may still take over, or this replica no longer leads the term in which the transfer began.
  */
 export type TransferStanding = 'under_way' | 'given_up' | 'in_doubt';

@@ -1,4 +1,4 @@
-/** Who waits for an answer: proposals by their place in the log, reads by the round that confirms them. */
+/** Requests that await a response: proposals by log index, and reads by the round that confirms them. */
 import { appended, emptyList } from '../../base/lists.ts';
 import type { KeyBounds } from '../../core/kv/key-bounds.ts';
 import type { LeaseQuery } from '../../core/kv/leases.ts';
@@ -6,14 +6,14 @@ import type { KeyRange } from '../../core/kv/types.ts';
 import type { LogIndex, Term } from '../../core/raft/types.ts';
 
 export interface Waiting<Outcome> {
-  /** Monotonic ms; answered by then, whatever happens. */
+  /** Monotonic ms. The request gets a response by then in any case. */
   readonly deadlineAt: number;
   readonly answer: (outcome: Outcome) => void;
   /** Does not wait for the locks of a stalled transaction. */
   readonly failOnStall?: boolean | undefined;
 }
 
-/** Of an entry, for which several may wait. */
+/** The writes that share one log entry. */
 export interface WaitingWrites<Outcome> extends Waiting<Outcome> {
   readonly requests: number;
 }
@@ -24,20 +24,20 @@ interface Proposal<Outcome> {
   readonly waiting: WaitingWrites<Outcome>;
 }
 
-/** Proposals appended here and not yet answered. */
+/** Proposals that were appended here and have no response yet. */
 export class PendingProposals<Outcome> {
-  /** By their indexes, ascending. They come at the end and are taken from the front, but for what is truncated and given up. */
+  /** In ascending order of index. Except after a truncation or timeout, this is a FIFO queue. */
   #proposals: Proposal<Outcome>[] = emptyList();
   #requests = 0;
 
-  /** Requests that wait. */
+  /** Counts requests, not entries. */
   get size(): number {
     return this.#requests;
   }
 
   /**
-   * Returns whom this displaces: an older proposal for the same index, truncated here by a later leader. It may still
-   * stand in another log and be committed by a third leader, so its outcome is unknown, not "not applied".
+   * Returns the older proposal for the same index, if any, whose entry a later leader truncated here. That entry may
+   * survive in another log and be committed by a third leader, so its outcome is unknown, not "not applied".
    */
   add(index: LogIndex, term: Term, waiting: WaitingWrites<Outcome>): Waiting<Outcome> | undefined {
     const replaced = this.#take(index)?.waiting;
@@ -50,33 +50,32 @@ export class PendingProposals<Outcome> {
   }
 
   /**
-   * The entry at `index` is committed in `term`. Whoever waited there is returned: `own` when it is their entry; when not,
-   * another leader's entry took the place, and by state machine safety (paper 5.4.3) theirs can never be applied.
+   * An entry of `term` is committed at `index`. Removes and returns the proposal for that index. If `own` is false, the
+   * entry is another leader's, and by state machine safety (paper 5.4.3) the proposal can never be applied.
    */
   settle(index: LogIndex, term: Term): { readonly waiting: Waiting<Outcome>; readonly own: boolean } | undefined {
     const taken = this.#take(index);
     return taken && { waiting: taken.waiting, own: taken.term === term };
   }
 
-  /** Takes out everyone who waits for an entry up to and with `index`. */
+  /** Removes the proposals up to and including `index`. */
   takeUpTo(index: LogIndex): readonly Waiting<Outcome>[] {
     return this.#takeAll((proposal) => proposal.index <= index);
   }
 
-  /** Takes out everyone whose deadline has passed. */
+  /** Removes the proposals whose deadline has passed. */
   expire(nowMs: number): readonly Waiting<Outcome>[] {
     return this.#takeAll(({ waiting }) => waiting.deadlineAt <= nowMs);
   }
 
-  /** Takes out everyone. */
   drain(): readonly Waiting<Outcome>[] {
     return this.#takeAll(() => true);
   }
 
-  #takeAll(isMeant: (proposal: Proposal<Outcome>) => boolean): readonly Waiting<Outcome>[] {
-    if (!this.#proposals.some(isMeant)) return emptyList();
-    const taken = this.#proposals.filter(isMeant).map(({ waiting }) => waiting);
-    this.#proposals = this.#proposals.filter((proposal) => !isMeant(proposal));
+  #takeAll(matches: (proposal: Proposal<Outcome>) => boolean): readonly Waiting<Outcome>[] {
+    if (!this.#proposals.some(matches)) return emptyList();
+    const taken = this.#proposals.filter(matches).map(({ waiting }) => waiting);
+    this.#proposals = this.#proposals.filter((proposal) => !matches(proposal));
     for (const { requests } of taken) this.#requests -= requests;
     return taken;
   }
@@ -92,7 +91,7 @@ export class PendingProposals<Outcome> {
     return proposal;
   }
 
-  /** Of the first proposal at or behind `index`. */
+  /** The position of the first proposal at or after `index`. */
   #position(index: LogIndex): number {
     const proposals = this.#proposals;
     const last = proposals.at(-1);
@@ -103,7 +102,6 @@ export class PendingProposals<Outcome> {
   }
 }
 
-/** What is read. */
 export type ReadQuery =
   | { readonly type: 'key'; readonly key: Uint8Array }
   | { readonly type: 'range'; readonly range: KeyRange }
@@ -132,12 +130,12 @@ interface Unconfirmed<Outcome> {
   readonly reads: readonly WaitingRead<Outcome>[];
 }
 
-/** Reads: first gathered, then all of a turn share one ReadIndex context, then they wait for apply. */
+/** The reads of one turn are gathered, share one ReadIndex context, and then wait for their index to be applied. */
 export class PendingReads<Outcome> {
   #gathered: WaitingRead<Outcome>[] = [];
   #context = 0;
   #size = 0;
-  /** Few, in the order of their contexts. No map: what one has held may outlive it for long, with the answers. */
+  /** A short list, in order of context. A `Map` could keep removed entries, and their responses, alive for long. */
   #unconfirmed: Unconfirmed<Outcome>[] = [];
   #confirmed: { readonly index: LogIndex; readonly reads: readonly WaitingRead<Outcome>[] }[] = [];
 
@@ -150,7 +148,7 @@ export class PendingReads<Outcome> {
     this.#gathered.push(read);
   }
 
-  /** The context under which all gathered reads now wait; undefined when none was gathered. A context is never used twice. */
+  /** Assigns the gathered reads a context that was never used before. Undefined if there are none. */
   seal(): number | undefined {
     if (this.#gathered.length === 0) return undefined;
     this.#context += 1;
@@ -162,7 +160,7 @@ export class PendingReads<Outcome> {
   /** Leadership was confirmed for `context`: its reads may be answered once `index` is applied. */
   confirm(context: number, index: LogIndex): void {
     const reads = this.#takeUnconfirmed(context);
-    // Otherwise all of them met their deadline.
+    // Empty if all of them have timed out.
     if (reads.length > 0) this.#confirmed.push({ index, reads });
   }
 
@@ -172,7 +170,7 @@ export class PendingReads<Outcome> {
     return reads;
   }
 
-  /** Takes out the confirmed reads that `appliedIndex` satisfies. */
+  /** Removes the confirmed reads whose index is applied. */
   takeAnswerable(appliedIndex: number): readonly WaitingRead<Outcome>[] {
     if (this.#confirmed.length === 0) return [];
     const answerable: WaitingRead<Outcome>[] = [];
@@ -185,7 +183,7 @@ export class PendingReads<Outcome> {
     return answerable;
   }
 
-  /** Takes out every read whose deadline has passed. */
+  /** Removes the reads whose deadline has passed. */
   expire(nowMs: number): readonly WaitingRead<Outcome>[] {
     if (this.#size === 0) return [];
     const expired: WaitingRead<Outcome>[] = [];

@@ -141,7 +141,9 @@ export class Replica implements Driven {
     return this.#parts.readStale(key);
   }
 
-  /** Reads the applied state without confirming the leadership. Undefined unless this replica believes that it leads. */
+  /**
+   * Reads the applied state without confirming the leadership. Undefined unless this replica believes that it leads.
+   */
   appliedRead(key: Uint8Array, lease: LeaseId): (AppliedRead & { readonly term: number }) | undefined {
     const { leadership, readApplied } = this.#parts;
     const found = !this.#stopped && leadership.leads ? readApplied(key, lease) : undefined;

@@ -1,7 +1,7 @@
 /**
- * Runs on a partition's leader and finds the lease records that need work: leases past their deadline, ended records whose
- * cleanup is unfinished, and stubs that are due for a check with their home. The work involves other partitions, so the
- * node does it (`server/service/leases/reaper.ts`). It also drops obsolete attachments.
+ * Runs on a partition's leader and finds the lease records that need work: leases past their deadline, ended records
+ * whose cleanup is unfinished, and stubs that are due for a check with their home. The work involves other partitions,
+ * so the node does it (`server/service/leases/reaper.ts`). It also drops obsolete attachments.
  *
  * Nothing here is needed for safety: every step is checked again when it is applied.
  */
@@ -38,7 +38,7 @@ interface Timer {
   busy: boolean;
 }
 
-/** What a leader knows. It is discarded when the leadership ends. */
+/** State that only a leader keeps. It is discarded when the leadership ends. */
 interface LeaderState {
   /** When the first record was seen. Reading the log clock of an unused partition would start it. */
   since: number | undefined;
@@ -109,7 +109,7 @@ export class LeaseTimers {
     const leading = this.#leading;
     if (leading === undefined || leading.timers.size === 0) return;
     const now = this.#options.now();
-    if (now >= leading.nextAt) this.#handOut(leading, now);
+    if (now >= leading.nextAt) this.#dispatchDue(leading, now);
     if (now < leading.pruneAt) return;
     leading.pruneAt = Infinity;
     this.#run(leading, () => this.#prune(leading, now));
@@ -158,7 +158,7 @@ export class LeaseTimers {
     leading.nextAt = Math.min(leading.nextAt, timer.dueAt);
   }
 
-  #handOut(leading: LeaderState, now: number): void {
+  #dispatchDue(leading: LeaderState, now: number): void {
     const overdue: Timer[] = [];
     const others: Timer[] = [];
     leading.nextAt = Infinity;

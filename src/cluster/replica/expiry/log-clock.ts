@@ -9,8 +9,9 @@
  * reading wins. Votes carry readings, so time is lost only if all voters of a candidate restarted. Lost time may be
  * recovered from a replica that kept it, as long as no command of the later term was written.
  *
- * Since the higher reading wins, a follower with a fast clock would gain on its leader for a whole term, and then expire
- * keys and leases early as the next leader. Followers therefore count time slightly slowly, and catch up with each reading.
+ * Since the higher reading wins, a follower with a fast clock would gain on its leader for a whole term, and then
+ * expire keys and leases early as the next leader. Followers therefore count time slightly slowly, and catch up with
+ * each reading.
  *
  * Only the first leader of a new partition starts from wall time.
  */
@@ -19,13 +20,13 @@ import type { MachineState } from '../../../core/kv/types.ts';
 import { EntryKind, type Entry, type LogIndex, type LogReader, type Term } from '../../../core/raft/types.ts';
 import type { Clock } from '../../../base/clock.ts';
 
-/** What is read at once of a log. */
+/** The size of one read from the log. */
 const readBytesMax = 1024 * 1024;
 
 /** A follower skips 1 ms in this many. That is 500 ppm, ten times the error of an ordinary quartz clock. */
 const followerSkipEveryMs = 2000;
 
-/** A log time, ms, and the term of the leader that went by it; 0 where it is not known. */
+/** A log time in ms, or 0 if unknown, and the term of the leader that it came from. */
 export interface TermTime {
   readonly timeTerm: Term;
   readonly logTime: number;
@@ -39,17 +40,18 @@ export function timeOf({ appliedTerm, logTime }: MachineState): TermTime {
 export class LogClock {
   readonly #clock: Clock;
   #timeTerm: Term;
-  // Numbers from the beginning: V8 then changes them in place. Of a field that was ever undefined, each time written would be an object of its own.
-  /** 0: not known. */
+  // These fields start as numbers, so V8 updates them in place. A field that was ever undefined would allocate an
+  // object for every write.
+  /** 0 if unknown. */
   #logTime = 0;
   #receivedAt = 0;
-  /** The last reading: it is no earlier now. */
+  /** The last reading, a lower bound on the current time. */
   #latest = 0;
-  /** Of the newest command that was applied here: never less than this. */
+  /** The time of the newest applied command. Log time never falls below it. */
   #appliedTime = 0;
   #leads = false;
 
-  /** `applied`: of the newest applied entry; `logTime` 0 when no command was applied. */
+  /** Takes the time of the newest applied entry. `logTime` is 0 if no command has been applied. */
   constructor(clock: Clock, { timeTerm, logTime }: TermTime) {
     this.#clock = clock;
     this.#timeTerm = timeTerm;
@@ -59,7 +61,7 @@ export class LogClock {
     this.#receivedAt = clock.monotonicMs();
   }
 
-  /** Log time now, whole ms. On a leader it never goes back. */
+  /** The current log time in whole ms. On a leader it never decreases. */
   now(): number {
     if (this.#logTime === 0) this.#take(Math.floor(this.#clock.wallMs()));
     const elapsedMs = Math.floor(this.#clock.monotonicMs() - this.#receivedAt);
@@ -67,44 +69,44 @@ export class LogClock {
     return this.#latest;
   }
 
-  /** Whether it is that time by now. Mostly the last reading says so. */
-  #hasCome(logTime: number): boolean {
+  /** The last reading usually decides this, which saves reading the clock. */
+  #hasReached(logTime: number): boolean {
     return logTime <= this.#latest || logTime <= this.now();
   }
 
-  /** What a candidate is told. */
+  /** The reading that is sent to a candidate. */
   reading(): TermTime {
     return { timeTerm: this.#timeTerm, logTime: this.#logTime === 0 ? 0 : this.now() };
   }
 
-  /** Takes over what was heard, unless what is known here goes before it. */
+  /** Adopts a reading from a later term, or a higher one from the same term. */
   follow({ timeTerm, logTime }: TermTime): void {
     if (logTime === 0) return;
     const known = this.#logTime !== 0;
     if (known && timeTerm < this.#timeTerm) return;
-    if (known && timeTerm === this.#timeTerm && this.#hasCome(logTime)) return;
+    if (known && timeTerm === this.#timeTerm && this.#hasReached(logTime)) return;
     if (timeTerm > this.#timeTerm) this.#leads = false;
     this.#timeTerm = timeTerm;
     this.#take(Math.max(logTime, this.#appliedTime));
   }
 
-  /** This replica leads: its time is that of the term. */
+  /** This replica has become the leader, so its clock defines the time of `term`. */
   lead(term: Term): void {
     if (this.#logTime !== 0) this.#take(this.now());
     this.#leads = true;
     this.#timeTerm = term;
   }
 
-  /** A command was applied, or a snapshot of the state installed. */
+  /** Called after applying a command or installing a snapshot. */
   applied(point: TermTime): void {
     this.#appliedTime = Math.max(this.#appliedTime, point.logTime);
-    // As it is for nearly every entry: then neither of the following would do anything.
-    if (this.#logTime !== 0 && point.timeTerm <= this.#timeTerm && this.#hasCome(this.#appliedTime)) return;
+    // The usual case, in which neither step below would have an effect.
+    if (this.#logTime !== 0 && point.timeTerm <= this.#timeTerm && this.#hasReached(this.#appliedTime)) return;
     this.follow(point);
-    if (this.#logTime !== 0 && !this.#hasCome(this.#appliedTime)) this.#take(this.#appliedTime);
+    if (this.#logTime !== 0 && !this.#hasReached(this.#appliedTime)) this.#take(this.#appliedTime);
   }
 
-  /** Entries were stored here: each was stamped by the leader of its term. */
+  /** Learns from entries that were appended here. Each was stamped by the leader of its term. */
   stored(entries: readonly Entry[]): void {
     for (const { kind, term: timeTerm, body } of entries) {
       if (kind === EntryKind.command && timeTerm >= this.#timeTerm) {
@@ -113,7 +115,7 @@ export class LogClock {
     }
   }
 
-  /** At a start: what a log holds beyond what was applied. */
+  /** At startup, learns from the entries that are in the log but not applied. */
   storedIn(log: LogReader, appliedIndex: number): void {
     const last = log.lastIndex();
     for (let next = Math.max(log.firstIndex(), appliedIndex + 1) as LogIndex; next <= last;) {

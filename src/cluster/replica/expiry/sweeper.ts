@@ -33,16 +33,16 @@ export interface SweeperOptions {
   readonly storage: Pick<Storage, 'dueKeys' | 'rememberedResults'>;
   readonly clock: Pick<Clock, 'monotonicMs'>;
   readonly limits: SweepLimits;
-  /** Hands a command to the leader that this replica is; answers like `Replica.propose`. */
+  /** Proposes on this replica, like `Replica.propose`. */
   readonly propose: (body: Buffer, answer: (outcome: ReplicaOutcome) => void) => void;
   readonly hasLeases: () => boolean;
   readonly onFailure: (error: unknown) => void;
 }
 
 /**
- * Only commands make log time durable, so restarting all replicas loses the time since the last command. While a key
- * or lease can expire, the leader proposes an empty sweep after this long without a command, which bounds the loss. Idempotency
- * records need no checkpoints: their retention is only a minimum.
+ * Only commands make log time durable, so restarting all replicas loses the time since the last command. While a key or
+ * lease can expire, the leader proposes an empty sweep after this long without a command, which bounds the loss.
+ * Idempotency records need no checkpoints: their retention is only a minimum.
  *
  * Safety: a checkpoint is stamped like any write, with time that has really elapsed, so no key expires early.
  */
@@ -50,31 +50,31 @@ const clockCheckpointMs = 5000;
 
 export class Sweeper {
   readonly #options: SweeperOptions;
-  readonly #due = new Order();
-  readonly #remembered = new Order();
+  readonly #expiringKeys = new SweepCursor();
+  readonly #idempotencyRecords = new SweepCursor();
   /** The intents whose expired keys were passed over, each with the earliest of their expiry times. */
   readonly #skipped = new Map<Intent, number>();
   #busy = false;
   #stopped = false;
-  /** Monotonic, ms: unless there is hurry. */
+  /** Monotonic ms. Ignored while items are long overdue. */
   #restsUntil = -Infinity;
 
   constructor(options: SweeperOptions) {
     this.#options = options;
   }
 
-  /** What an entry has changed: something may be due earlier than anything before. */
+  /** An entry may add an item that expires before all known ones. */
   applied(writes: readonly StateWrite[]): void {
     for (const write of writes) {
-      if (write.type === 'put' && write.record.expiresAt !== 0) this.#due.added(write.record.expiresAt);
-      else if (write.type === 'remember') this.#remembered.added(write.remembered.at);
+      if (write.type === 'put' && write.record.expiresAt !== 0) this.#expiringKeys.added(write.record.expiresAt);
+      else if (write.type === 'remember') this.#idempotencyRecords.added(write.remembered.at);
     }
   }
 
-  /** Another state took the place of the one that it knew. */
+  /** A snapshot has replaced the state. */
   installed(): void {
-    this.#due.forget();
-    this.#remembered.forget();
+    this.#expiringKeys.forget();
+    this.#idempotencyRecords.forget();
   }
 
   stop(): void {
@@ -94,7 +94,7 @@ export class Sweeper {
     for (const [intent, expiresAt] of this.#skipped) {
       if (table.find(intent.id)?.record === intent) continue;
       this.#skipped.delete(intent);
-      this.#due.added(expiresAt);
+      this.#expiringKeys.added(expiresAt);
     }
   }
 
@@ -106,25 +106,27 @@ export class Sweeper {
 
   #hasItemsToSweep(state: MachineState, logTime: number): boolean {
     const lateMs = this.#lateMs(state, logTime);
-    return lateMs >= 0 && (this.#hurries(lateMs) || this.#options.clock.monotonicMs() >= this.#restsUntil);
+    return lateMs >= 0 && (this.#isUrgent(lateMs) || this.#options.clock.monotonicMs() >= this.#restsUntil);
   }
 
-  /** For how long the first has been due, ms; below 0 when nothing is. */
+  /** How long the oldest item has been expired, in ms. Negative if none has. */
   #lateMs({ expiring, remembered }: MachineState, logTime: number): number {
-    const ofKeys = expiring > 0 ? this.#due.lateMs(logTime) : -1;
+    const ofKeys = expiring > 0 ? this.#expiringKeys.lateMs(logTime) : -1;
     const { idempotencyRetentionMs } = this.#options.limits;
-    return remembered > 0 ? Math.max(ofKeys, this.#remembered.lateMs(logTime - idempotencyRetentionMs)) : ofKeys;
+    return remembered > 0
+      ? Math.max(ofKeys, this.#idempotencyRecords.lateMs(logTime - idempotencyRetentionMs))
+      : ofKeys;
   }
 
-  #hurries(lateMs: number): boolean {
+  #isUrgent(lateMs: number): boolean {
     return lateMs >= this.#options.limits.sweepLateMs;
   }
 
-  /** On a leader, when something `isDue`. */
+  /** Call it on a leader when `isDue` is true. */
   sweep(state: MachineState, logTime: number): void {
     if (!this.#hasItemsToSweep(state, logTime)) return this.#checkpointClock();
     const { sweepItemsMax, sweepItemsUnhurried } = this.#options.limits;
-    const limit = this.#hurries(this.#lateMs(state, logTime)) ? sweepItemsMax : sweepItemsUnhurried;
+    const limit = this.#isUrgent(this.#lateMs(state, logTime)) ? sweepItemsMax : sweepItemsUnhurried;
     this.#busy = true;
     this.#sweep(logTime, Math.min(limit, sweepItemsMax)).catch((error: unknown) => {
       this.#busy = false;
@@ -142,19 +144,19 @@ export class Sweeper {
     const { partition, storage, clock, limits, propose } = this.#options;
     const { idempotencyRetentionMs, sweepPercent } = limits;
     const startedAt = clock.monotonicMs();
-    const due = await this.#due.look((range) => storage.dueKeys(partition, range), {
+    const due = await this.#expiringKeys.scan((range) => storage.dueKeys(partition, range), {
       through: logTime,
       limit,
       placeOf: placeOfDue,
     });
-    const old = await this.#remembered.look((range) => storage.rememberedResults(partition, range), {
+    const old = await this.#idempotencyRecords.scan((range) => storage.rememberedResults(partition, range), {
       through: logTime - idempotencyRetentionMs,
       limit: limit - due.length,
       placeOf: placeOfRemembered,
     });
     const unlocked = this.#stopped ? [] : due.filter((item) => !this.#maybeSkip(item));
     if (this.#stopped || unlocked.length + old.length === 0) {
-      this.#due.gone(due.map(placeOfDue));
+      this.#expiringKeys.swept(due.map(placeOfDue));
       this.#busy = false;
       return;
     }
@@ -162,32 +164,32 @@ export class Sweeper {
       this.#busy = false;
       const now = clock.monotonicMs();
       this.#restsUntil = now + (now - startedAt) * (100 / sweepPercent - 1);
-      // Whatever else became of it: what is left is found again by the next look.
+      // After any other outcome, the next scan finds the remaining items again.
       if (outcome.type !== 'result') return;
       // A key that was locked in the meantime is still there, and must be found again.
       if (outcome.result.type === 'swept' && outcome.result.expired === unlocked.length)
-        this.#due.gone(due.map(placeOfDue));
-      this.#remembered.gone(old.map(placeOfRemembered));
+        this.#expiringKeys.swept(due.map(placeOfDue));
+      this.#idempotencyRecords.swept(old.map(placeOfRemembered));
     });
   }
 }
 
-interface Look<Item> {
+interface ScanOptions<Item> {
   readonly through: number;
   readonly limit: number;
   readonly placeOf: (item: Item) => TimePlace;
 }
 
-/** One order by time: how far all is gone, and when there is something again. */
-class Order {
-  /** Nothing is left at or before it. */
-  #goneThrough: TimePlace | undefined;
-  /** Log time, ms: nothing is earlier. 0: it is not known what there is. */
+/** A cursor over one time index: how far it has been swept, and when its next item expires. */
+class SweepCursor {
+  /** No item remains at or before this position. */
+  #sweptThrough: TimePlace | undefined;
+  /** No item is earlier than this log time. 0 if unknown. */
   #nextAt = 0;
-  /** The earliest that was added since the last look began. */
+  /** The time of the earliest item added since the last scan began. */
   #addedAt = Infinity;
 
-  /** For how long the first has been due by `logTime`, ms; 0 while it is not known when that was, below 0 when nothing is due. */
+  /** How long the first item has been expired at `logTime`, in ms. 0 if unknown, negative if none has. */
   lateMs(logTime: number): number {
     return this.#nextAt === 0 ? 0 : logTime - this.#nextAt;
   }
@@ -195,36 +197,36 @@ class Order {
   added(at: number): void {
     this.#nextAt = Math.min(this.#nextAt, at);
     this.#addedAt = Math.min(this.#addedAt, at);
-    // Later than what is gone, mostly: time goes on. A place right before it, as names begin with nothing.
-    if (this.#goneThrough !== undefined && at <= this.#goneThrough.at) this.#goneThrough = { at, name: noName };
+    // Rarely, an item is added in the swept range. The empty name sorts first, so this moves the cursor before it.
+    if (this.#sweptThrough !== undefined && at <= this.#sweptThrough.at) this.#sweptThrough = { at, name: noName };
   }
 
-  gone(places: readonly TimePlace[]): void {
+  swept(places: readonly TimePlace[]): void {
     const last = places.at(-1);
     if (last === undefined) return;
-    // What was added meanwhile may have its place before it.
-    this.#goneThrough = this.#addedAt <= last.at ? { at: this.#addedAt, name: noName } : last;
+    // An item that was added in the meantime may sort before `last`.
+    this.#sweptThrough = this.#addedAt <= last.at ? { at: this.#addedAt, name: noName } : last;
   }
 
   forget(): void {
-    this.#goneThrough = undefined;
+    this.#sweptThrough = undefined;
     this.#nextAt = 0;
   }
 
-  /** What there is up to a time; and if that is all, notes when the next one comes. */
-  async look<Item>(
+  /** Returns up to `limit` items that have expired by `through`, and updates `#nextAt`. */
+  async scan<Item>(
     read: (range: TimeRange) => Promise<readonly Item[]>,
-    { through, limit, placeOf }: Look<Item>,
+    { through, limit, placeOf }: ScanOptions<Item>,
   ): Promise<readonly Item[]> {
     if (this.#nextAt > through || limit === 0) return [];
-    const after = this.#goneThrough;
-    // From here on what is added counts, also what the read does not see.
+    const after = this.#sweptThrough;
+    // Reset before the read, so that `added` records the items that the read may miss.
     this.#nextAt = Infinity;
     this.#addedAt = Infinity;
     const found = await read({ after, through: Infinity, limit: limit + 1 });
     const due = found.filter((item) => placeOf(item).at <= through).slice(0, limit);
     const next = found[due.length];
-    // What is due stays so until it is gone.
+    // An expired item stays due until it is removed.
     const first = due[0] ?? next;
     if (first !== undefined) this.#nextAt = Math.min(this.#nextAt, placeOf(first).at);
     return due;

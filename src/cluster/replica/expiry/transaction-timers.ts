@@ -1,6 +1,7 @@
 /**
  * Runs on a partition's leader and finds the transaction records whose coordinator has not come back in time. The node
- * resolves them (`server/service/transactions/resolver.ts`). That is safe at any moment, so the timeout affects only progress.
+ * resolves them (`server/service/transactions/resolver.ts`). That is safe at any moment, so the timeout affects only
+ * progress.
  */
 import type { TransactionRecord } from '../../../core/kv/intents.ts';
 import type { StateReader } from '../../../core/kv/types.ts';

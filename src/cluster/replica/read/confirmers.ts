@@ -1,8 +1,8 @@
-/** By whom a leader's reads can be confirmed together with those of other groups: see `server/node/groups/term-stamps.ts`. */
+/** The followers whose nodes can confirm a leader's reads by term stamp. See `server/node/groups/term-stamps.ts`. */
 import type { ReplicaId } from '../../../core/raft/types.ts';
 import type { NodeId } from '../../../core/ports/ids.ts';
 
-/** Another replica, and the term stamp of its node when it last said that it is in this leader's term. */
+/** A follower, and the term stamp that its node had when the follower last responded in this leader's term. */
 export interface Confirmer {
   readonly replicaId: ReplicaId;
   readonly nodeId: NodeId;
@@ -17,32 +17,32 @@ export class Confirmers {
     this.#self = self;
   }
 
-  /** All groups that a node leads ask the same one first, the next by name: so every node is asked by as many. */
+  /** Starts at the next node by name. All groups led here thus ask the same peer, and all nodes are asked equally. */
   get inOrder(): readonly Confirmer[] {
     return this.#inOrder;
   }
 
-  /** A replica lives on one node as long as it lives: the stamp is that node's. 0 is none. */
+  /** A replica never moves to another node, so its stamps all come from one. A stamp of 0 means none. */
   heard(confirmer: Confirmer): void {
     const { replicaId: id, nodeId: node, termStamp: stamp } = confirmer;
-    // Nearly always nothing has changed.
+    // The usual case: nothing has changed.
     if (this.#inOrder.some((one) => one.replicaId === id && one.nodeId === node && one.termStamp === stamp)) return;
     const others = this.#inOrder.filter(({ replicaId }) => replicaId !== confirmer.replicaId);
     const known = confirmer.termStamp === 0 ? others : [...others, confirmer];
-    this.#inOrder = known.toSorted((one, other) => (this.#place(one) < this.#place(other) ? -1 : 1));
+    this.#inOrder = known.toSorted((one, other) => (this.#sortKey(one) < this.#sortKey(other) ? -1 : 1));
   }
 
-  /** It was started anew: what it had said does not bind it. */
+  /** The node has restarted, so its stamps are no longer valid. */
   forget(nodeId: NodeId): void {
     this.#inOrder = this.#inOrder.filter((confirmer) => confirmer.nodeId !== nodeId);
   }
 
-  /** What was said to another leadership says nothing to this one. */
+  /** A stamp is valid only for the leadership that received it. */
   clear(): void {
     this.#inOrder = [];
   }
 
-  #place({ nodeId }: Confirmer): string {
+  #sortKey({ nodeId }: Confirmer): string {
     return `${nodeId > this.#self ? 0 : 1}${nodeId}`;
   }
 }

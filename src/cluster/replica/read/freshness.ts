@@ -1,108 +1,112 @@
 /**
- * How old a replica's state is: until when it certainly has everything that was committed. It knows that from its entries and from heartbeats, which come
- * only while there are no entries.
+ * Bounds the age of a replica's state: it finds a log time such that everything committed by then is applied here. The
+ * evidence comes from entries and from heartbeats, which are sent only while there are no entries.
  *
- * A leader stamps each command with the log time at which it appends it. Whoever has applied that command has all that was committed by then. Safety: what the
- * same leader had committed stands before it in the log. Had a later leader committed anything by then, it was elected without the command, which its sender
- * appended only afterwards, and so the command is in no later leader's log and never committed (leader completeness, paper 5.4.3).
+ * Entries. A leader stamps each command with the log time at which it appends it. A replica that has applied the
+ * command has everything that was committed by then. Safety: the entries that this leader had committed precede the
+ * command in the log. If a later leader had committed anything by then, it was elected before the command was appended.
+ * The command would then be in no later leader's log, and never be committed (leader completeness, paper 5.4.3).
  *
- * A leader also notes with each heartbeat, at that log time, the index at or below which all lies that was committed by then, if it still
- * led: its commit index, and before that has come to its term's no-op, the no-op's. Once a quorum has answered that heartbeat in its term, nobody
- * else had committed anything by then (as with ReadIndex, thesis 6.4). The next heartbeats carry this pair, and whoever has applied up
- * to the index is as fresh as the time.
+ * Heartbeats. With each one, a leader records the log time and an index that covers everything committed by then,
+ * provided that it still leads: its commit index, or its no-op's index if that is higher. Once a quorum has
+ * acknowledged the heartbeat in this term, no other leader can have committed anything by then (as in ReadIndex, thesis
+ * 6.4). Later heartbeats carry the pair, and a replica that has applied the index is as fresh as the time.
  *
- * Both are times of the log: how long ago that was is told by the log's time here, which lags by what the quickest heartbeat took to come.
+ * The age is measured with the local log clock, which lags by the transit time of the fastest heartbeat.
  */
 import { quorumValue } from '../../../core/raft/quorum.ts';
 import type { Configuration, LogIndex, ReplicaId } from '../../../core/raft/types.ts';
 
-/** Everything that was committed by `freshTime` (log time, ms) lies at or below `freshIndex`. Both 0: nothing is known. */
+/** Everything committed by `freshTime` (log time, ms) is at or below `freshIndex`. Both are 0 if unknown. */
 export interface FreshPoint {
   readonly freshIndex: LogIndex;
   readonly freshTime: number;
 }
 
-/** Heartbeats come ten times a second and more, and an answer takes milliseconds: more are never of use. */
+/** Ample, since heartbeats go out ten or more times a second and a response takes milliseconds. */
 const pointsMax = 64;
 const nothing: FreshPoint = { freshIndex: 0 as LogIndex, freshTime: 0 };
 
 export class Freshness {
   readonly #self: ReplicaId;
   readonly #appliedIndex: () => number;
-  /** Of this leadership: sent with heartbeats, not yet known to be answered by a quorum. */
+  /** The points recorded with this leadership's heartbeats that no quorum has acknowledged yet. */
   #sent: FreshPoint[] = [];
-  readonly #answered = new Map<ReplicaId, number>();
-  /** True, but perhaps beyond what is applied here; oldest first. */
+  readonly #acknowledgedAt = new Map<ReplicaId, number>();
+  /** Confirmed points whose index may not be applied here yet, oldest first. */
   #known: FreshPoint[] = [];
-  #reached = nothing;
-  /** Log time goes on here as elsewhere: before a leader was heard of, an entry's time would be compared with that of the last start. */
+  #applied = nothing;
+  /** False until a leader is heard. Before that, the local log clock lacks the time for which the node was down. */
   #knowsTime = false;
 
-  /** `appliedIndex`: up to where the state is now; it only grows. */
+  /** `appliedIndex` must never decrease. */
   constructor(self: ReplicaId, appliedIndex: () => number) {
     this.#self = self;
     this.#appliedIndex = appliedIndex;
   }
 
-  /** What was learned of an earlier leadership's heartbeats says nothing of the next one's. */
+  /** Acknowledgements of an earlier leadership's heartbeats confirm nothing in the next one. */
   leadershipChanged(): void {
     this.#sent = [];
-    this.#answered.clear();
+    this.#acknowledgedAt.clear();
   }
 
-  /** A heartbeat leaves; returns what it carries. `committedBound`: the leader's own; undefined once it leads no more. */
+  /** Records an outgoing heartbeat and returns the point to send with it. A former leader has no `committedBound`. */
   heartbeat(logTime: number, committedBound: LogIndex | undefined, configuration: Configuration): FreshPoint {
     const last = this.#sent.at(-1);
     if (committedBound !== undefined && (last === undefined || last.freshTime < logTime)) {
       push(this.#sent, { freshIndex: committedBound, freshTime: logTime });
     }
-    // Alone, it is its own quorum.
+    // A single voter is its own quorum.
     this.#confirm(configuration);
-    return this.#known.at(-1) ?? this.#reached;
+    return this.#known.at(-1) ?? this.#applied;
   }
 
-  /** A voter has answered, in this leader's term, the heartbeat that left at `logTime`. */
+  /** A voter has acknowledged, in this leader's term, the heartbeat that was sent at `logTime`. */
   heartbeatAnswered(by: ReplicaId, logTime: number, configuration: Configuration): void {
-    if (logTime <= (this.#answered.get(by) ?? 0)) return;
-    this.#answered.set(by, logTime);
+    if (logTime <= (this.#acknowledgedAt.get(by) ?? 0)) return;
+    this.#acknowledgedAt.set(by, logTime);
     this.#confirm(configuration);
   }
 
-  /** From a leader's heartbeat. True whatever became of that leader since. */
+  /** Takes a confirmed point from a heartbeat. It stays true even if that leader has been deposed since. */
   heard({ freshIndex, freshTime }: FreshPoint): void {
     this.#knowsTime = true;
-    // A point for each heartbeat would be a lot to keep for each of many replicas.
-    this.#reach();
-    const newest = this.#known.at(-1) ?? this.#reached;
+    // Drop the applied points first. Keeping one per heartbeat would add up over many replicas.
+    this.#dropApplied();
+    const newest = this.#known.at(-1) ?? this.#applied;
     if (freshTime > newest.freshTime) push(this.#known, { freshIndex, freshTime });
   }
 
-  /** Log time, ms, by which this replica has all that was committed; undefined when it does not know of any. `logTime`: of the newest command applied. */
+  /**
+   * The log time in ms by which all committed entries are applied here, or undefined if none is known. `logTime` is
+   * that of the newest applied command.
+   */
   freshAt(logTime: number): number | undefined {
-    this.#reach();
-    const freshTime = this.#knowsTime ? Math.max(this.#reached.freshTime, logTime) : 0;
+    this.#dropApplied();
+    const freshTime = this.#knowsTime ? Math.max(this.#applied.freshTime, logTime) : 0;
     return freshTime === 0 ? undefined : freshTime;
   }
 
-  #reach(): void {
+  #dropApplied(): void {
     const appliedIndex = this.#appliedIndex();
     while (this.#known[0] !== undefined && this.#known[0].freshIndex <= appliedIndex) {
-      this.#reached = this.#known.shift() as FreshPoint;
+      this.#applied = this.#known.shift() as FreshPoint;
     }
   }
 
   #confirm(configuration: Configuration): void {
     if (this.#sent.length === 0) return;
-    const answeredAt = quorumValue(configuration, (id) =>
-      id === this.#self ? Infinity : (this.#answered.get(id) ?? 0),
+    const quorumTime = quorumValue(configuration, (id) =>
+      id === this.#self ? Infinity : (this.#acknowledgedAt.get(id) ?? 0),
     );
-    const waiting = this.#sent.findIndex(({ freshTime }) => freshTime > answeredAt);
+    const waiting = this.#sent.findIndex(({ freshTime }) => freshTime > quorumTime);
     const confirmed = this.#sent.splice(0, waiting < 0 ? this.#sent.length : waiting).at(-1);
     if (confirmed !== undefined) this.heard(confirmed);
   }
 }
 
-/** Beyond so many the oldest but one goes: the next one says as much of what came before. */
+/** Drops the second oldest point when the list is full. The next one covers the same entries. */
 function push(points: FreshPoint[], point: FreshPoint): void {
   points.push(point);
   if (points.length > pointsMax) points.splice(1, 1);

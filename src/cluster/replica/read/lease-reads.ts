@@ -42,8 +42,9 @@ export async function listRecords(
 }
 
 /**
- * A cleanup, which asks with `includeObsolete`, deletes each page in one command, and that waits for every locked key in
- * it. Locked keys therefore come last, in one page per transaction. The newest is first, as the least likely to be stalled.
+ * A cleanup, which asks with `includeObsolete`, deletes each page in one command, and that waits for every locked key
+ * in it. Locked keys therefore come last, in one page per transaction. The newest is first, as the least likely to be
+ * stalled.
  */
 async function readKeys(
   tables: LeaseTables,

@@ -1,9 +1,9 @@
 /**
- * A replica's linearizable reads, from the request to its turn to be answered. They wait for two things: the word of another voter that came after the
- * read did, that this replica still leads; and everything committed before to be applied here (ReadIndex, thesis 6.4).
+ * Holds a replica's linearizable reads until they may be served (ReadIndex, thesis 6.4). A read needs a quorum to
+ * confirm, after its arrival, that this replica still leads. Everything committed before it must also be applied here.
  *
- * Where one other voter's word is enough, a read is confirmed with those of other groups, by one question to that voter's node. All other reads of a turn
- * share one round of their own group.
+ * If one follower completes the quorum, a single request to its node confirms the reads of many groups. All other reads
+ * of a turn share one heartbeat round of their own group.
  */
 import type { Raft } from '../../../core/raft/raft.ts';
 import type { LogIndex, ReadState } from '../../../core/raft/types.ts';
@@ -20,7 +20,7 @@ export interface LinearizableReadsOptions {
   readonly leads: () => boolean;
   readonly appliedIndex: () => number;
   readonly wake: () => void;
-  /** Its turn has come. */
+  /** The read may be served now. */
   readonly onDue: (read: WaitingRead<ReplicaOutcome>) => void;
 }
 
@@ -30,8 +30,8 @@ export class LinearizableReads {
   readonly #options: LinearizableReadsOptions;
   readonly #pending = new PendingReads<ReplicaOutcome>();
   readonly #confirmers: Confirmers;
-  /** Reads that wait for a confirmer's node. */
-  #asking = 0;
+  /** The number of reads that wait for a term stamp. */
+  #awaitingStamp = 0;
   #stopped = false;
 
   constructor(options: LinearizableReadsOptions) {
@@ -39,9 +39,9 @@ export class LinearizableReads {
     this.#confirmers = new Confirmers(options.self);
   }
 
-  /** All that were not answered yet. */
+  /** Reads that await a response. */
   get size(): number {
-    return this.#pending.size + this.#asking;
+    return this.#pending.size + this.#awaitingStamp;
   }
 
   /** Whether this replica leads and has not stopped. */
@@ -49,12 +49,12 @@ export class LinearizableReads {
     return !this.#stopped && this.#options.leads();
   }
 
-  /** Whether any waits for this group, whose ticks then watch over its deadline. */
+  /** Whether any read waits in this group, whose ticks must then enforce its deadline. */
   get hasPending(): boolean {
     return this.#pending.size > 0;
   }
 
-  /** The read is answered exactly once, by its deadline (give or take a tick). */
+  /** The read gets exactly one response, within about a tick of its deadline. */
   add(read: WaitingRead<ReplicaOutcome>): void {
     if (!this.#options.leads()) return read.answer(notLeader);
     const { pendingRequestsMax } = this.#options.limits;
@@ -64,7 +64,7 @@ export class LinearizableReads {
         detail: `${pendingRequestsMax} reads are already waiting for this partition`,
       });
     }
-    if (!this.#isAskedTogether(read)) this.#addToGroup(read);
+    if (!this.#maybeConfirmByStamp(read)) this.#addToGroup(read);
   }
 
   #addToGroup(read: WaitingRead<ReplicaOutcome>): void {
@@ -72,38 +72,38 @@ export class LinearizableReads {
     this.#options.wake();
   }
 
-  /** Has the read confirmed with those of other groups. False where that can't be. */
-  #isAskedTogether(read: WaitingRead<ReplicaOutcome>): boolean {
+  /** Starts confirming the read by term stamp. Returns false if no follower qualifies. */
+  #maybeConfirmByStamp(read: WaitingRead<ReplicaOutcome>): boolean {
     const { raft, stamps } = this.#options;
     for (const { replicaId, nodeId, termStamp } of this.#confirmers.inOrder) {
       const index = raft.readIndexWith(replicaId);
       if (index === undefined) continue;
-      const settle = (isSame: boolean): void => this.#settleTogether(read, { index, isSame });
+      const settle = (isSame: boolean): void => this.#settleByStamp(read, { index, isSame });
       if (stamps?.ask(nodeId, termStamp, settle) !== true) continue;
-      this.#asking += 1;
+      this.#awaitingStamp += 1;
       return true;
     }
     return false;
   }
 
-  #settleTogether(
+  #settleByStamp(
     read: WaitingRead<ReplicaOutcome>,
     { index, isSame }: { readonly index: LogIndex; readonly isSame: boolean },
   ): void {
     const { leads, appliedIndex, onDue } = this.#options;
-    this.#asking -= 1;
+    this.#awaitingStamp -= 1;
     if (this.#stopped) return read.answer(notLeader);
     if (isSame && leads() && index <= appliedIndex()) return onDue(read);
-    // Something has changed: its own group finds out what that means here.
+    // The shortcut did not succeed, so fall back to a round of this group.
     this.#addToGroup(read);
   }
 
-  /** Another replica said that it is in this leader's term. */
+  /** A follower has responded in this leader's term. */
   heard(confirmer: Confirmer): void {
     this.#confirmers.heard(confirmer);
   }
 
-  /** A node was started anew: what it had said does not bind it. */
+  /** The node has restarted, so its stamps are no longer valid. */
   forget(nodeId: NodeId): void {
     this.#confirmers.forget(nodeId);
   }
@@ -112,24 +112,24 @@ export class LinearizableReads {
     this.#confirmers.clear();
   }
 
-  /** Begins the round that all reads of this turn share. */
+  /** Starts the round that all reads of this turn share. */
   seal(): void {
     const context = this.#pending.seal();
     if (context !== undefined && !this.#options.raft.readIndex(context)) this.#refuse(context);
   }
 
-  /** What became of earlier rounds. */
+  /** Takes the results of earlier rounds. */
   settle(confirmed: readonly ReadState[], refused: readonly number[]): void {
     for (const { context, index } of confirmed) this.#pending.confirm(context, index);
     for (const context of refused) this.#refuse(context);
   }
 
-  /** ReadIndex, last step: leadership was confirmed after the read came, and everything committed before it is applied. */
+  /** The last step of ReadIndex: serves the confirmed reads whose index is applied. */
   answerDue(): void {
     for (const read of this.#pending.takeAnswerable(this.#options.appliedIndex())) this.#options.onDue(read);
   }
 
-  /** Nothing has happened for a read that was not answered: it may be asked again anywhere. */
+  /** A read has no effect, so one that timed out may be retried on any node. */
   expire(nowMs: number): void {
     for (const read of this.#pending.expire(nowMs)) read.answer(notLeader);
   }

@@ -84,8 +84,9 @@ export class RangeReads {
   }
 
   /**
-   * Returns the range as it was at one applied index. Safety: a page with expired keys is read again after their removal.
-   * Leaving them out instead would be wrong if an entry in flight still saw or renewed one and also changed another key.
+   * Returns the range as it was at one applied index. Safety: a page with expired keys is read again after their
+   * removal. Leaving them out instead would be wrong if an entry in flight still saw or renewed one and also changed
+   * another key.
    *
    * Removals end: entries after the first are stamped at `logTime` or later, so they add no key that expires by then,
    * and the range shrinks to the first page.
@@ -107,8 +108,8 @@ export class RangeReads {
   /**
    * Reads up to `last`, or else up to the first key that a stalled transaction has locked.
    *
-   * Safety: locks are checked in the same turn in which storage takes its snapshot, so no key in the part that is read is
-   * locked. A page says nothing about the keys beyond its end, so their locks do not matter.
+   * Safety: locks are checked in the same turn in which storage takes its snapshot, so no key in the part that is read
+   * is locked. A page says nothing about the keys beyond its end, so their locks do not matter.
    */
   async #readPage(
     requested: KeyRange,

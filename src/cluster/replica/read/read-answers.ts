@@ -1,11 +1,11 @@
 /**
  * Answers linearizable reads once leadership is confirmed and everything committed before them is applied.
  *
- * Safety: a read reports an expired key as absent only after a log entry has removed it. Otherwise a later leader with a
- * slower clock could return the key again, or a write that was stamped earlier could still find it.
+ * Safety: a read reports an expired key as absent only after a log entry has removed it. Otherwise a later leader with
+ * a slower clock could return the key again, or a write that was stamped earlier could still find it.
  *
- * Safety: a read waits for the locks on its keys, and a log position waits for or reports them. Their transactions
- * may already be acknowledged, and visible in other partitions.
+ * Safety: a read waits for the locks on its keys, and a log position waits for or reports them. Their transactions may
+ * already be acknowledged, and visible in other partitions.
  */
 import { lockedRanges } from '../../../core/kv/key-bounds.ts';
 import { isRestoring } from '../../../core/kv/restore-record.ts';
@@ -18,7 +18,7 @@ import { removeExpired } from './expired-keys.ts';
 import { RangeReads, type RangeReadsOptions } from './range-reads.ts';
 
 export interface ReadAnswersOptions extends RangeReadsOptions {
-  /** Up to where everything is applied here. */
+  /** The applied position. */
   readonly point: () => ChangePoint;
   readonly locks: LockQueue;
 }

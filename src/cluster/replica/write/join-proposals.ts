@@ -1,9 +1,9 @@
 /**
- * Writes that came to a partition in the same turn of the loop, as few entries. An entry costs each replica a record in its log and its
- * deletion, a checksum, a message's share and a step of the state machine, whatever it holds.
+ * Batches the writes that reach a partition in one event loop turn into few entries. Regardless of its size, an entry
+ * costs each replica a log record and its deletion, a checksum, part of a message and a state machine step.
  *
- * Safety: each write is applied by itself, in the order in which they came, and has its own result. All that one entry writes has one revision, so
- * none holds two writes of a key: the second would have the first one's ETag.
+ * Safety: the writes are applied one by one, in order of arrival, and each has its own result. An entry has a single
+ * revision, so it never holds two writes of one key: they would get the same ETag.
  */
 import { joinCommands, loneKey } from '../../../core/kv/joined.ts';
 import type { ReplicaOutcome } from '../options.ts';
@@ -13,18 +13,18 @@ export interface Proposed {
   /** Monotonic ms. */
   readonly deadlineAt: number;
   readonly answer: (outcome: ReplicaOutcome) => void;
-  /** How many wait for its answer. */
+  /** The number of requests that wait for its outcome. */
   readonly requests: number;
 }
 
 export interface JoinLimits {
-  /** Of an entry that holds several. */
+  /** The size of an entry that holds several writes. */
   readonly joinedBytesMax: number;
-  /** Those whose deadlines lie further apart do not share one. */
+  /** Writes whose deadlines differ by more than this do not share an entry. */
   readonly tickMs: number;
 }
 
-/** More are not copied: then the entry is cheap beside its content. */
+/** A write above 1/16 of `joinedBytesMax` is not copied into a batch: its own entry costs little by comparison. */
 const joinedSharesMin = 16;
 
 export function joinProposals(
@@ -38,7 +38,7 @@ export function joinProposals(
   let bytes = 0;
   const close = (): void => {
     const [first] = group;
-    if (first !== undefined) entries.push(group.length === 1 ? first : asOne(group));
+    if (first !== undefined) entries.push(group.length === 1 ? first : joinGroup(group));
     group = [];
     keys.clear();
     bytes = 0;
@@ -60,7 +60,7 @@ export function joinProposals(
   return entries;
 }
 
-function asOne(group: readonly Proposed[]): Proposed {
+function joinGroup(group: readonly Proposed[]): Proposed {
   return {
     body: joinCommands(group.map(({ body }) => body)),
     deadlineAt: Math.max(...group.map(({ deadlineAt }) => deadlineAt)),

@@ -1,13 +1,13 @@
 /**
  * Holds the requests on a leader that need keys which a transaction has locked, and resumes them in order of arrival.
  *
- * Locks are checked when a command is applied, so this queue is not what keeps writes safe. It keeps them fair: a waiting
- * request claims its keys, and later writes of those keys queue behind it. A request that waits for a stalled transaction
- * claims nothing, so that one unavailable partition does not block keys that no transaction has locked.
+ * Locks are checked when a command is applied, so this queue is not what keeps writes safe. It keeps them fair: a
+ * waiting request claims its keys, and later writes of those keys queue behind it. A request that waits for a stalled
+ * transaction claims nothing, so that one unavailable partition does not block keys that no transaction has locked.
  *
  * It also keeps a hot key productive. The first waiter of a long queue is the one with the least time left, and a
- * transaction that locks the key too late to finish wastes the turn. So a write resumes only with enough time left, and is
- * refused on arrival if the queue ahead of it would use that time up.
+ * transaction that locks the key too late to finish wastes the turn. So a write resumes only with enough time left, and
+ * is refused on arrival if the queue ahead of it would use that time up.
  */
 import { decodeCommand, encodeCommand, settlesTransaction } from '../../../core/kv/command.ts';
 import { anyCommand } from '../../../core/kv/commands/table.ts';
@@ -87,7 +87,10 @@ interface Entry extends WaitLimits {
 
 /** A transaction that has held its locks this long counts as stalled, and this long after its timeout as stuck. */
 export const stalledMs = 500;
-/** A stuck transaction may last for hours, and each waiter also occupies a request slot of HTTP and of the peer transport. */
+/**
+ * A stuck transaction may last for hours, and each waiter also occupies a request slot of HTTP and of the peer
+ * transport.
+ */
 const stuckSlotsMax = 256;
 
 /** The share of its time that a write keeps in reserve in a moving queue, for steps that are slower than usual. */
@@ -136,7 +139,9 @@ export class LockQueue {
     this.#read(request, { resume, locks: (table) => locksIn(table, range), range });
   }
 
-  /** Waits for the intents that exist now, but not for later ones. With `keys`, only for those that lock one of them. */
+  /**
+   * Waits for the intents that exist now, but not for later ones. With `keys`, only for those that lock one of them.
+   */
   afterIntents(request: Request, resume: () => void, keys?: KeyBounds): void {
     const range = keys === undefined ? { from: '', to: undefined } : nameRange(keys);
     const existing = locksIn(this.#options.state.transactions(), range);

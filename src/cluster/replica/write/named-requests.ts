@@ -1,8 +1,11 @@
 /**
- * Requests with idempotency keys that were proposed here and not yet answered. A repeat of one is proposed like the first: applied
- * behind it, it comes to the same result. Here it is only told apart, so that a client whose repeat runs out of time hears that the
- * request itself is still under way; and nothing new is begun once no more results can be kept (safety: none is ever
- * forgotten early, as its repeat would be applied a second time).
+ * Tracks the requests with idempotency keys that were proposed here and have no response yet.
+ *
+ * A retry is proposed like the original, and gets the same result because it is applied after it. Retries are
+ * recognized here only so that one that times out can report that the original is still in flight.
+ *
+ * Safety: new requests are refused once the table of records is full. Evicting a record early would let a retry be
+ * applied a second time.
  */
 import { asBuffer } from '../../../base/bytes.ts';
 import { decodeCommand, requestNames } from '../../../core/kv/command.ts';
@@ -14,7 +17,7 @@ import type { Waiting } from '../pending.ts';
 
 export interface NamedRequestsOptions {
   readonly state: Pick<StateReader, 'remembered' | 'sessionHorizon'>;
-  /** Results that are kept now. */
+  /** The number of stored idempotency records. */
   readonly kept: () => number;
   readonly limits: {
     readonly idempotencyEntriesMax: number;
@@ -24,19 +27,19 @@ export interface NamedRequestsOptions {
 
 export type WriteRefusal = Extract<ReplicaOutcome, { type: 'overloaded' | 'disk_full' }>;
 
-type Answered = Waiting<ReplicaOutcome>;
+type Waiter = Waiting<ReplicaOutcome>;
 
 export class NamedRequests {
   readonly #options: NamedRequestsOptions;
-  /** How often each name is under way. */
-  readonly #underWay = new Map<string, number>();
+  /** The number of attempts in flight, by request name. */
+  readonly #inFlight = new Map<string, number>();
 
   constructor(options: NamedRequestsOptions) {
     this.#options = options;
   }
 
-  /** What is to wait for the answer to `body`, or why it is not taken. The answer of what it returns must be called in the end. */
-  admit(body: Buffer, waiting: Answered): Answered | { readonly refused: string } {
+  /** Returns the waiter to use for `body`, or the reason to refuse it. The waiter's `answer` must be called. */
+  admit(body: Buffer, waiting: Waiter): Waiter | { readonly refused: string } {
     const names = requestNames(body);
     if (names.length === 0) return waiting;
     if (this.#isFull(names)) {
@@ -46,11 +49,11 @@ export class NamedRequests {
       };
     }
     const texts = names.map(text);
-    const isRepeat = texts.map((name) => this.#enter(name)).some((before) => before > 0);
+    const isRetry = texts.map((name) => this.#enter(name)).some((before) => before > 0);
     const leave = (): void => texts.forEach((name) => this.#leave(name));
-    if (!isRepeat) return { ...waiting, answer: (outcome) => (leave(), waiting.answer(outcome)) };
+    if (!isRetry) return { ...waiting, answer: (outcome) => (leave(), waiting.answer(outcome)) };
     return {
-      // Whoever asked this replica gives up by itself at the deadline, and knows less.
+      // Respond before the deadline, at which the caller would give up with a less precise outcome.
       deadlineAt: waiting.deadlineAt - 2 * this.#options.limits.tickMs,
       answer: (outcome) => {
         leave();
@@ -82,7 +85,7 @@ export class NamedRequests {
         ? { type: 'result', result: { type: 'batch', results: recorded }, replayed: false, ...now }
         : { type: 'unknown', detail: `an earlier attempt applied part of this batch; retry later: ${refusal.detail}` };
     }
-    const inFlight = names.some((name) => this.#underWay.has(text(name)));
+    const inFlight = names.some((name) => this.#inFlight.has(text(name)));
     return inFlight ? { type: 'in_progress', detail: refusal.detail } : refusal;
   }
 
@@ -90,24 +93,24 @@ export class NamedRequests {
     return dedup && earlierResult(this.#options.state, dedup);
   }
 
-  /** As long as there is room for all that is under way, nothing is looked up. */
+  /** Storage is consulted only if the table could not hold all requests in flight. */
   #isFull(names: readonly RequestName[]): boolean {
     const { state, kept, limits } = this.#options;
-    if (kept() + this.#underWay.size + names.length <= limits.idempotencyEntriesMax) return false;
-    return names.some((name) => !this.#underWay.has(text(name)) && state.remembered(recordNameOf(name)) === undefined);
+    if (kept() + this.#inFlight.size + names.length <= limits.idempotencyEntriesMax) return false;
+    return names.some((name) => !this.#inFlight.has(text(name)) && state.remembered(recordNameOf(name)) === undefined);
   }
 
-  /** How often it was under way before. */
+  /** Returns how many attempts were already in flight. */
   #enter(name: string): number {
-    const before = this.#underWay.get(name) ?? 0;
-    this.#underWay.set(name, before + 1);
+    const before = this.#inFlight.get(name) ?? 0;
+    this.#inFlight.set(name, before + 1);
     return before;
   }
 
   #leave(name: string): void {
-    const left = (this.#underWay.get(name) ?? 0) - 1;
-    if (left > 0) this.#underWay.set(name, left);
-    else this.#underWay.delete(name);
+    const left = (this.#inFlight.get(name) ?? 0) - 1;
+    if (left > 0) this.#inFlight.set(name, left);
+    else this.#inFlight.delete(name);
   }
 }
 

@@ -2,8 +2,8 @@
  * Enforces the quotas of tokens (`base/quotas.ts`) on a partition's leases and idempotency records.
  *
  * Only the leader checks, before it proposes, so applying an entry stays the same on every replica. All writes of a
- * partition pass its leader, and each reserves its records until it is applied, so a burst cannot overrun a quota. A new
- * leader does not know the reservations of its predecessor, and may admit that many records too many, once.
+ * partition pass its leader, and each reserves its records until it is applied, so a burst cannot overrun a quota. A
+ * new leader does not know the reservations of its predecessor, and may admit that many records too many, once.
  */
 import { asBuffer } from '../../../base/bytes.ts';
 import { Usage, type Quotas } from '../../../base/quotas.ts';
@@ -35,7 +35,7 @@ const uncountedFill = 0.95;
 type Table = 'leases' | 'idempotency_records';
 type Answer = (outcome: ReplicaOutcome) => void;
 
-/** What a leader knows. It is discarded when the leadership ends. */
+/** State that only a leader keeps. It is discarded when the leadership ends. */
 class LeaderState {
   readonly reserved: Record<Table, Usage> = { leases: new Usage(), idempotency_records: new Usage() };
   /** The reservations of writes that timed out in the log, each with an index that is at or after its entry. */

@@ -1,7 +1,7 @@
 /**
- * Pauses a leader's writes so that its state is unchanged for a cut (`server/service/backup/cut.ts`). Writes are queued, not
- * refused. A hold guarantees nothing: membership changes and a new leader still add entries, so the cut checks later
- * whether the state has moved.
+ * Pauses a leader's writes so that its state is unchanged for a cut (`server/service/backup/cut.ts`). Writes are
+ * queued, not refused. A hold guarantees nothing: membership changes and a new leader still add entries, so the cut
+ * checks later whether the state has moved.
  */
 import { encodeCommand, stampCommand } from '../../../core/kv/command.ts';
 import type { Commit } from '../../../core/kv/intents.ts';
@@ -22,8 +22,8 @@ export interface HeldState {
   /** The transactions that this partition has committed as their home, and not yet forgotten. */
   readonly commits: readonly Commit[];
   /**
-   * Makes `view` show these transactions as finished, and returns the machine state that they would leave. The replica's
-   * own state must not have moved since the capture, and does not change.
+   * Makes `view` show these transactions as finished, and returns the machine state that they would leave. The
+   * replica's own state must not have moved since the capture, and does not change.
    */
   readonly finish: (steps: readonly Finish[]) => MachineState;
 }
@@ -66,7 +66,9 @@ export class WriteHold {
     };
   }
 
-  /** Called at the end of every turn. A hold starts only here, so writes queued by the previous one have been proposed. */
+  /**
+   * Called at the end of every turn. A hold starts only here, so writes queued by the previous one have been proposed.
+   */
   advance(): void {
     const hold = this.#hold;
     if (hold?.onHeld === undefined) return;
