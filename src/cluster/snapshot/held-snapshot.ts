@@ -1,11 +1,10 @@
-/** A storage snapshot that is held open over the attempts to carry it. */
 import { assert } from '../../base/assert.ts';
 import type { Scratch } from '../../base/bytes.ts';
 import type { MachineState } from '../../core/kv/types.ts';
 import type { LogIndex } from '../../core/raft/types.ts';
 import type { StateSnapshot, StoredConfiguration } from '../../core/ports/storage.ts';
 
-/** Closes the storage snapshot exactly once, and never under a read. */
+/** A storage snapshot that stays open across transfer attempts. It is closed exactly once, and never during a read. */
 export class HeldSnapshot {
   readonly #snapshot: StateSnapshot;
   #reading = false;
@@ -15,7 +14,7 @@ export class HeldSnapshot {
   readonly closed: Promise<void>;
   /** Bytes of records that the receiver has staged. */
   bytesSent = 0;
-  /** When the receiver last said that it holds a part of it, monotonic ms; undefined: there is nothing to go on from. */
+  /** When the receiver last reported staged data, in monotonic ms. Undefined if there is nothing to resume. */
   stagedAt: number | undefined;
 
   constructor(snapshot: StateSnapshot) {
@@ -49,7 +48,7 @@ export class HeldSnapshot {
     }
   }
 
-  /** Nobody needs it any more: it is closed now, or behind the read that is under way. */
+  /** Closes the snapshot now, or after the read in flight. */
   release(): void {
     if (this.#released) return;
     this.#released = true;

@@ -1,11 +1,11 @@
-/** Storage snapshots of transfers that broke off: open for as long as their receiver keeps what it has of them. */
+/** Keeps the storage snapshots of interrupted transfers open for as long as their receivers keep the staged data. */
 import type { ReplicaId } from '../../core/raft/types.ts';
 import type { HeldSnapshot } from './held-snapshot.ts';
 import type { Clock } from '../../base/clock.ts';
 import type { PartitionId } from '../../core/ports/ids.ts';
 import type { SnapshotTarget } from './snapshot-transfer.ts';
 
-/** A replica among those of all groups. */
+/** Identifies a replica across all groups. */
 interface Receiver {
   readonly partition: PartitionId;
   readonly to: { readonly replicaId: ReplicaId };
@@ -28,7 +28,7 @@ export class KeptSnapshots {
     this.#resumeMs = resumeMs;
   }
 
-  /** Takes `held` over, and releases it `resumeMs` after the last sign that the receiver holds a part of it. */
+  /** Takes ownership of `held`, and releases it `resumeMs` after the receiver last reported staged data. */
   keep(target: SnapshotTarget, held: HeldSnapshot): void {
     this.drop(target);
     const leftMs = held.stagedAt === undefined ? 0 : held.stagedAt + this.#resumeMs - this.#clock.monotonicMs();
@@ -37,7 +37,7 @@ export class KeptSnapshots {
     this.#byReplica.set(keyOf(target), { target, held, cancelTimer });
   }
 
-  /** Hands back what is kept for the very same sender, term and receiver; what is kept for another is released. */
+  /** Returns the snapshot kept for the same sender, term and receiver. One that does not match is released. */
   take(target: SnapshotTarget): HeldSnapshot | undefined {
     const kept = this.#byReplica.get(keyOf(target));
     if (kept === undefined) return undefined;
@@ -52,7 +52,6 @@ export class KeptSnapshots {
     return undefined;
   }
 
-  /** Releases what is kept for this replica. */
   drop(receiver: Receiver): void {
     const kept = this.#byReplica.get(keyOf(receiver));
     if (kept === undefined) return;

@@ -1,34 +1,35 @@
-/** One thing at a time for each partition. */
+/** Allows one operation at a time for each partition. */
 import { AssertionError, assert } from '../../base/assert.ts';
+import { errorMessage } from '../../base/errors.ts';
 import type { PartitionId } from '../../core/ports/ids.ts';
 
 export class OneAtATime {
-  readonly #underWay = new Map<PartitionId, Promise<void>>();
+  readonly #inFlight = new Map<PartitionId, Promise<void>>();
 
   has(partition: PartitionId): boolean {
-    return this.#underWay.has(partition);
+    return this.#inFlight.has(partition);
   }
 
-  /** Resolves, and never rejects, once what is under way has settled; undefined when nothing is. */
+  /** Resolves when the operation in flight has settled, and never rejects. Undefined if there is none. */
   settled(partition: PartitionId): Promise<void> | undefined {
-    return this.#underWay.get(partition);
+    return this.#inFlight.get(partition);
   }
 
   /**
-   * Runs `work`, and `failed` with the reason if it rejects; whoever waits comes after both. Nothing else may be under way.
-   * A broken assertion is no failure: it is passed on.
+   * Runs `work`, and then `failed` if it rejects. `settled` resolves after both. The partition must be idle. A failed
+   * assertion is rethrown instead.
    */
   async run<T>(partition: PartitionId, work: () => Promise<T>, failed: (reason: string) => T): Promise<T> {
-    assert(!this.#underWay.has(partition), () => `partition ${partition}: two things are asked for at once`);
+    assert(!this.#inFlight.has(partition), () => `partition ${partition}: another operation is in flight`);
     let settle: () => void = () => undefined;
-    this.#underWay.set(partition, new Promise<void>((resolve) => (settle = resolve)));
+    this.#inFlight.set(partition, new Promise<void>((resolve) => (settle = resolve)));
     try {
       return await work();
     } catch (error) {
       if (error instanceof AssertionError) throw error;
-      return failed(error instanceof Error ? error.message : String(error));
+      return failed(errorMessage(error));
     } finally {
-      this.#underWay.delete(partition);
+      this.#inFlight.delete(partition);
       settle();
     }
   }

@@ -1,4 +1,4 @@
-/** Snapshots between this node and others: which replica needs one, which is sent one, and what is kept for them. */
+/** Connects a node's replicas to its snapshot sender and receiver. */
 import type { Config } from '../../config/config.ts';
 import type { Logger } from '../../base/logger.ts';
 import type { SnapshotReadings } from '../../core/ports/meters.ts';
@@ -28,7 +28,7 @@ export interface SnapshotHostOptions {
   readonly replica: (partition: PartitionId) => Replica | undefined;
   /** `refusal` says why the disk cannot take this many more bytes, or returns undefined if it can. */
   readonly disks: { refusal(bytes: number): string | undefined };
-  /** A record of this node's own could not be believed. */
+  /** Called if the local state cannot be read, for example because a record is corrupt. */
   readonly onFailure: (error: unknown) => void;
 }
 
@@ -40,7 +40,7 @@ export class SnapshotHost {
   readonly #sender: SnapshotSender;
   readonly #receiver: SnapshotReceiver;
   readonly #failures: TransferFailures;
-  /** Transfers from here that came to an end, by what came of them. */
+  /** The number of finished outgoing transfers, by outcome. */
   readonly #ended = { installed: 0, not_needed: 0, busy: 0, refused: 0, failed: 0, unreadable: 0, cancelled: 0 };
   #installed = 0;
 
@@ -72,7 +72,7 @@ export class SnapshotHost {
     });
   }
 
-  /** A follower needs what the log of a leader here no longer has. */
+  /** A follower of a local leader needs entries that were compacted. */
   due(due: SnapshotDue): void {
     const { replica, onFailure } = this.#options;
     const { partition, to } = due;
@@ -94,19 +94,19 @@ export class SnapshotHost {
     this.#receiver.register(server);
   }
 
-  /** Leadership was lost: the next leader sends what is needed. */
+  /** Cancels the outgoing transfers. The next leader sends its own. */
   leadershipLost(partition: PartitionId): void {
     this.#failures.forget(partition);
     this.#sender.cancelPartition(partition);
   }
 
-  /** The replica here is no more. Resolves once storage is asked for nothing of its partition any more; undefined when nothing is under way. */
+  /** The local replica has ended. Resolves once its transfers no longer use storage; undefined if none does. */
   end(partition: PartitionId): Promise<void> | undefined {
     this.leadershipLost(partition);
     return this.#receiver.end(partition);
   }
 
-  /** Partitions whose state is on its way here. A transfer that broke off is kept for a while: it counts as long as it is of use. */
+  /** The partitions that are receiving a snapshot. An interrupted transfer counts while the replica still needs it. */
   receiving(): ReadonlySet<PartitionId> {
     const wanted = this.#receiver
       .status()

@@ -1,9 +1,8 @@
 /**
- * What the two ends of a snapshot transfer say to each other, and its checks: nothing has vouched yet for the shape of
- * what a peer sends.
+ * The messages of a snapshot transfer, and the validation of what a peer sends.
  *
- * Safety: a snapshot is known by (from, term, index). One leader's state at one index is one sequence of records, so a
- * part that was staged under the same three can be gone on from, and nothing else can.
+ * Safety: a snapshot is identified by (from, term, index). One leader's state at one index is a fixed sequence of
+ * records, so a transfer may resume from data staged under the same three values, and from no other.
  */
 import type { MachineState } from '../../core/kv/types.ts';
 import type { SnapshotId } from '../../core/ports/snapshot.ts';
@@ -14,31 +13,31 @@ import type { Rpc } from '../../network/rpc/rpc.ts';
 
 /** 'snapshot.begin'. */
 export interface SnapshotBegin extends SnapshotId {
-  /** Of the entry at `index`; not above `term`. */
+  /** The term of the entry at `index`. At most `term`. */
   readonly snapshotTerm: Term;
-  /** The configuration in force at `index`, and the entry that brought it: 0 for the one that the group was founded with. */
+  /** The index of the entry with the configuration in force at `index`. 0 for the bootstrap configuration. */
   readonly configurationIndex: LogIndex;
   readonly configuration: Uint8Array;
   readonly machineState: MachineState;
 }
 
-/** 'snapshot.chunk'. The next one is sent when this one is answered. */
+/** 'snapshot.chunk'. The next chunk is sent only after the response to this one. */
 export interface SnapshotChunk extends SnapshotId {
-  /** Counts the chunks of this snapshot from 0; goes on where `go` said. */
+  /** Numbers the chunks of a snapshot from 0. A resumed transfer continues at the number in the `go` response. */
   readonly sequence: number;
-  /** The last key of the chunk before; null for the first. */
+  /** The last key of the previous chunk, or null for the first. */
   readonly after: Uint8Array | null;
-  /** The last key of this one. */
+  /** The last key of this chunk. */
   readonly last: Uint8Array;
-  /** How many bytes of the records came before, in fragments. */
+  /** How many bytes of the records were already sent in fragments. */
   readonly offset?: number;
-  /** Made, checksummed and read by storage alone. Stands last: so the bulk lane does not copy it. */
+  /** Opaque: storage encodes, checksums and decodes it. Last, so that the bulk lane does not copy it. */
   readonly records: Uint8Array;
 }
 
 /**
- * 'snapshot.fragment': leading bytes of a chunk that exceeds a frame, because one record does. The chunk follows with the
- * rest. Nodes of an earlier version fail this call, and could not receive such a chunk either.
+ * 'snapshot.fragment': leading bytes of a chunk that exceeds a frame, because one record does. The chunk follows with
+ * the rest. Nodes of an earlier version fail this call, and could not receive such a chunk either.
  */
 export interface SnapshotFragment extends SnapshotId {
   /** The chunk's sequence number. */
@@ -48,27 +47,27 @@ export interface SnapshotFragment extends SnapshotId {
   readonly records: Uint8Array;
 }
 
-/** 'snapshot.end': all of it was staged. */
+/** 'snapshot.end': all chunks are staged. */
 export interface SnapshotEnd extends SnapshotId {
-  /** The last key of the last chunk, null when the state is empty: a late one finds another there and ends nothing. */
+  /** The last key of the last chunk, or null for an empty state. A delayed message with another key is refused. */
   readonly last: Uint8Array | null;
-  /** As the machine state has them. */
+  /** The totals of the machine state. */
   readonly keys: number;
   readonly bytes: number;
 }
 
-/** Nothing was taken; `reason` is for people. */
+/** The request had no effect. `reason` is human-readable. */
 export interface SnapshotRefused {
   readonly type: 'refused';
   readonly reason: string;
 }
 
 export type BeginAnswer =
-  /** Chunks are to follow from `sequence` on, with the records after the key `after`; null: from the first. */
+  /** Continue with chunk `sequence` and the records after the key `after`. Null means from the start. */
   | { readonly type: 'go'; readonly after: Uint8Array | null; readonly sequence: number }
-  /** The receiver's replica has got so far by itself. */
+  /** The receiving replica has caught up by itself. */
   | { readonly type: 'not_needed' }
-  /** The receiver takes as many transfers as it may: ask again later. */
+  /** The receiver is at its limit of concurrent transfers. Retry later. */
   | { readonly type: 'busy' }
   | SnapshotRefused;
 
@@ -77,7 +76,7 @@ export type ChunkAnswer = { readonly type: 'staged' } | SnapshotRefused;
 
 export type EndAnswer = { readonly type: 'installed' } | { readonly type: 'not_needed' } | SnapshotRefused;
 
-/** A configuration names each member in a few dozen bytes: room for more than a thousand. */
+/** A configuration takes a few dozen bytes per member, so this allows more than a thousand. */
 const configurationBytesMax = 64 * 1024;
 const reasonCharactersMax = 500;
 
@@ -101,7 +100,7 @@ function snapshotRpc<Request, Response>(
   };
 }
 
-export function decodeBegin(payload: unknown): SnapshotBegin | undefined {
+function decodeBegin(payload: unknown): SnapshotBegin | undefined {
   if (!isFields(payload) || !isBetweenReplicas(payload)) return undefined;
   const { snapshotTerm, configurationIndex, configuration, machineState } = payload as Fields;
   if (!isCount(snapshotTerm) || snapshotTerm > payload.term) return undefined;
@@ -154,7 +153,7 @@ function decodeEnd(payload: unknown): SnapshotEnd | undefined {
   return { ...idOf(payload), last, keys, bytes };
 }
 
-export function decodeBeginAnswer(answer: unknown): BeginAnswer | undefined {
+function decodeBeginAnswer(answer: unknown): BeginAnswer | undefined {
   if (!isFields(answer)) return undefined;
   const { type, after, sequence } = answer;
   if (type === 'not_needed' || type === 'busy') return { type };
@@ -163,12 +162,12 @@ export function decodeBeginAnswer(answer: unknown): BeginAnswer | undefined {
   return { type, after, sequence };
 }
 
-export function decodeChunkAnswer(answer: unknown): ChunkAnswer | undefined {
+function decodeChunkAnswer(answer: unknown): ChunkAnswer | undefined {
   if (!isFields(answer)) return undefined;
   return answer['type'] === 'staged' ? { type: 'staged' } : decodeRefused(answer);
 }
 
-export function decodeEndAnswer(answer: unknown): EndAnswer | undefined {
+function decodeEndAnswer(answer: unknown): EndAnswer | undefined {
   if (!isFields(answer)) return undefined;
   const { type } = answer;
   return type === 'installed' || type === 'not_needed' ? { type } : decodeRefused(answer);

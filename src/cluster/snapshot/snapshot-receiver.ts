@@ -1,9 +1,9 @@
 /**
- * The receiving side of a node's snapshot transfers: takes chunks in order, has each staged durably beside the live
- * state, and at the end has the replica install the whole.
+ * The receiving side of a node's snapshot transfers. It takes chunks in order, stages each durably beside the live
+ * state, and finally has the replica install the snapshot.
  *
- * Safety: storage is asked for one thing at a time for each partition, and everything else waits or is refused: a chunk
- * that is staged late never lands in the staging area of the transfer that came after it.
+ * Safety: each partition has at most one storage operation in flight, and other requests wait or are refused. Otherwise
+ * a slow chunk could land in the staging area of the next transfer.
  */
 import { unreachable } from '../../base/assert.ts';
 import type { SnapshotConfig } from '../../config/config.ts';
@@ -38,12 +38,13 @@ export interface SnapshotReceiverOptions {
   readonly clock: Clock;
   readonly limits: SnapshotConfig & ChunkLimits;
   readonly storage: SnapshotStaging;
-  /** Why no more than so many bytes can be taken in now; undefined when they can. */
+  /** Why the disk cannot take this many more bytes, or undefined if it can. */
   readonly noRoom: (bytes: number) => string | undefined;
   readonly wants: (snapshot: SnapshotId & { readonly node: NodeId }) => SnapshotWanted;
   /**
-   * Everything is staged and durable. Safety: settles only once storage no longer needs what is staged, so with
-   * `installed` when the log write that installs it is durable; until then no other snapshot of the partition is begun.
+   * Called when the whole snapshot is durably staged. Safety: it must settle only once storage no longer needs the
+   * staged data, so with `installed` only when the installing log write is durable. No other snapshot of the partition
+   * begins until then.
    */
   readonly install: (snapshot: StagedSnapshot) => Promise<InstallOutcome>;
 }
@@ -51,7 +52,7 @@ export interface SnapshotReceiverOptions {
 export class SnapshotReceiver {
   readonly #options: SnapshotReceiverOptions;
   readonly #receptions = new Map<PartitionId, SnapshotReception>();
-  /** What storage, or the replica at the end, was asked for. */
+  /** The storage operations and installations in flight. */
   readonly #busy = new OneAtATime();
   #stopped = false;
 
@@ -77,12 +78,12 @@ export class SnapshotReceiver {
     });
   }
 
-  /** For metrics and for people. `bytesStaged`: of records, as they travel. */
+  /** For metrics and status reports. `bytesStaged` counts records in their wire format. */
   status(): readonly { readonly snapshot: SnapshotId; readonly node: NodeId; readonly bytesStaged: number }[] {
     return [...this.#receptions.values()].map(({ id, node, bytesStaged }) => ({ snapshot: id, node, bytesStaged }));
   }
 
-  /** The replica is no more. Resolves once storage is asked for nothing of its partition any more; undefined when nothing is under way. */
+  /** The replica has ended. Resolves once its transfer no longer uses storage; undefined if it does not now. */
   end(partition: PartitionId): Promise<void> | undefined {
     const reception = this.#receptions.get(partition);
     if (reception !== undefined) this.#forget(reception);
@@ -102,24 +103,24 @@ export class SnapshotReceiver {
     if (configuration === undefined) return refused('unsupported configuration version');
     for (;;) {
       const older = this.#receptions.get(partition);
-      const settled = this.#judge(node, begin, older);
+      const settled = this.#maybeDecline(node, begin, older);
       if (settled !== undefined) return settled;
       const busy = this.#busy.settled(partition);
       if (busy !== undefined) {
-        // Then all is asked anew: what was under way, or another begin that waited, may have changed the answer.
+        // Check everything again: that operation, or another waiting begin, may have changed the outcome.
         await busy;
         continue;
       }
-      if (this.#full(partition)) return { type: 'busy' };
+      if (this.#isFull(partition)) return { type: 'busy' };
       const noRoom = this.#options.noRoom(this.#outstandingBytes(node, begin));
       if (noRoom !== undefined) return refused(noRoom);
       if (older?.is(node, begin)) return older.touched().go();
-      return this.#take(node, begin, configuration);
+      return this.#startReception(node, begin, configuration);
     }
   }
 
-  /** The answer, when nothing is to be staged. */
-  #judge(node: NodeId, begin: SnapshotBegin, older: SnapshotReception | undefined): BeginAnswer | undefined {
+  /** The response if the snapshot should not be staged, and otherwise undefined. */
+  #maybeDecline(node: NodeId, begin: SnapshotBegin, older: SnapshotReception | undefined): BeginAnswer | undefined {
     if (this.#stopped) return shuttingDown();
     if (older?.supersedes(node, begin)) return refused('a snapshot of a later term or index is being received');
     const wanted = this.#options.wants({ ...idOf(begin), node });
@@ -137,8 +138,8 @@ export class SnapshotReceiver {
     }
   }
 
-  /** Starts from nothing; an older transfer of the partition is forgotten. */
-  async #take(node: NodeId, begin: SnapshotBegin, configuration: Configuration): Promise<BeginAnswer> {
+  /** Starts a transfer from the beginning, and discards any earlier one of the partition. */
+  async #startReception(node: NodeId, begin: SnapshotBegin, configuration: Configuration): Promise<BeginAnswer> {
     const { clock, limits, storage } = this.#options;
     const { partition } = begin;
     this.#receptions.get(partition)?.cancelExpiry();
@@ -152,7 +153,7 @@ export class SnapshotReceiver {
     return this.#busy.run(partition, started, (reason) => this.#fail(reception, reason));
   }
 
-  /** Not an async function: a repeated chunk is let go of while the first one is being staged. */
+  /** Not async, so that a duplicate chunk can be freed while the original is being staged. */
   #chunk(node: NodeId, chunk: SnapshotChunk): Promise<ChunkAnswer> {
     const { partition, sequence, after, last } = chunk;
     const reception = this.#receptions.get(partition);
@@ -162,7 +163,7 @@ export class SnapshotReceiver {
     if (this.#busy.has(partition)) return Promise.resolve(refused('the previous chunk is not staged yet'));
     if (!reception.continuesAt(sequence, after))
       return Promise.resolve(refused('the chunk is out of order: restart the transfer'));
-    if (this.#full(partition))
+    if (this.#isFull(partition))
       return Promise.resolve(refused('too many other snapshots are being received: restart the transfer'));
     const noRoom = this.#options.noRoom(0);
     if (noRoom !== undefined) return Promise.resolve(refused(noRoom));
@@ -199,7 +200,7 @@ export class SnapshotReceiver {
     const completed = async (): Promise<EndAnswer> => {
       await storage.completeSnapshot(partition, machineState, { index: configurationIndex, body: configuration });
       const type = await install(reception.stagedSnapshot());
-      // What is staged stays: there may be no time to empty it, and the next begin does.
+      // There may be no time to clear the staged data, so it is left for the next begin.
       if (type === 'stopped') return this.#fail(reception, 'the replica has stopped');
       if (type === 'not_needed') await storage.beginSnapshot(partition);
       this.#forget(reception);
@@ -208,7 +209,7 @@ export class SnapshotReceiver {
     return this.#busy.run(partition, completed, (reason) => this.#fail(reception, reason));
   }
 
-  /** What is staged may lack the chunk, or hold a part of it: the next begin starts over. */
+  /** The staging area may hold none or part of the chunk, so the next begin starts over. */
   #fail(reception: SnapshotReception, reason: string): SnapshotRefused {
     this.#forget(reception);
     return refused(`staging failed: ${reason}`);
@@ -220,11 +221,11 @@ export class SnapshotReceiver {
     if (this.#receptions.get(partition) === reception) this.#receptions.delete(partition);
   }
 
-  /** Forgets it, and empties what it has staged on disk. */
+  /** Forgets the transfer and clears its staging area. */
   #drop(reception: SnapshotReception): void {
     const { partition } = reception.begin;
     this.#forget(reception);
-    // If it fails, the next begin empties it.
+    // If this fails, the next begin clears it.
     void this.#busy.run(
       partition,
       () => this.#options.storage.beginSnapshot(partition),
@@ -239,7 +240,7 @@ export class SnapshotReceiver {
     else this.#drop(reception);
   }
 
-  /** What is still to come, of this one and all that are being received. */
+  /** The bytes still to be received, for this snapshot and all others in progress. */
   #outstandingBytes(node: NodeId, begin: SnapshotBegin): number {
     const isOther = (one: SnapshotReception): boolean => one.begin.partition !== begin.partition;
     const older = this.#receptions.get(begin.partition);
@@ -248,10 +249,10 @@ export class SnapshotReceiver {
   }
 
   /**
-   * Whether as many other transfers are taken as may be. One of which nothing was heard for longer than a sender waits for
-   * a chunk has broken off: it can be gone on from, and holds nobody up.
+   * Whether other partitions use all transfer slots. A transfer that has been idle for longer than the sender's chunk
+   * timeout is interrupted: it can be resumed, but holds no slot.
    */
-  #full(partition: PartitionId): boolean {
+  #isFull(partition: PartitionId): boolean {
     const { chunkTimeoutMs, transfersMax } = this.#options.limits;
     let taken = 0;
     for (const [other, reception] of this.#receptions) {

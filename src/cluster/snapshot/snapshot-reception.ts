@@ -1,4 +1,4 @@
-/** One snapshot being received: what of it is staged. Memory only, so a new start of the node begins anew. */
+/** The progress of one incoming snapshot. It is kept only in memory, so a transfer starts over after a restart. */
 import { asBuffer } from '../../base/bytes.ts';
 import { ConfigurationFormatError, decodeConfiguration } from '../../core/raft/configuration.ts';
 import type { Configuration, InstallSnapshot } from '../../core/raft/types.ts';
@@ -19,14 +19,13 @@ import {
 } from './snapshot-messages.ts';
 
 export interface ReceptionOptions {
-  /** That sends it. */
+  /** The sender. */
   readonly node: NodeId;
   readonly begin: SnapshotBegin;
   /** `begin.configuration`, decoded. */
   readonly configuration: Configuration;
 }
 
-/** The part of `Storage` that stages. */
 export type SnapshotStaging = Pick<Storage, 'beginSnapshot' | 'stageSnapshotChunk' | 'completeSnapshot'>;
 
 /** Earlier versions let a session's record hold a thousand transaction results of 2 MiB. */
@@ -38,28 +37,28 @@ export class SnapshotReception {
   readonly #configuration: Configuration;
   readonly #clock: Clock;
   #nextSequence = 0;
-  /** Of the last chunk that is staged. A copy, since the chunk is only lent. */
+  /** The last key of the last staged chunk. A copy, because the chunk's buffer is borrowed. */
   #last: Uint8Array | null = null;
   /** Copies of the leading bytes of the next chunk. */
   #fragments: Buffer[] = [];
   #fragmentBytes = 0;
   #touchedAt: number;
-  #underWay: { readonly last: Uint8Array; readonly answer: Promise<ChunkAnswer> } | undefined;
+  #inFlight: { readonly last: Uint8Array; readonly answer: Promise<ChunkAnswer> } | undefined;
   #cancelExpiry: () => void = () => undefined;
-  /** The answer to the end, once that has come. */
+  /** The response to 'snapshot.end', once that has arrived. */
   ending: Promise<EndAnswer> | undefined;
   bytesStaged = 0;
 
   constructor(clock: Clock, { node, begin, configuration }: ReceptionOptions) {
     this.#clock = clock;
     this.node = node;
-    // What came on the bulk lane is only lent.
+    // Buffers from the bulk lane are borrowed.
     this.begin = { ...begin, configuration: new Uint8Array(begin.configuration) };
     this.#configuration = configuration;
     this.#touchedAt = clock.monotonicMs();
   }
 
-  /** Of keys and values, roughly. */
+  /** Approximate bytes of keys and values. */
   get outstandingBytes(): number {
     return Math.max(0, this.begin.machineState.bytes - this.bytesStaged);
   }
@@ -68,13 +67,13 @@ export class SnapshotReception {
     return idOf(this.begin);
   }
 
-  /** Whether this is the very same snapshot from the same sender to the same stay of the replica. */
+  /** Whether `other` is the same snapshot, from the same sender and for the same replica id. */
   is(node: NodeId, other: SnapshotId): boolean {
     const { from, to, term, index } = this.begin;
     return node === this.node && other.from === from && other.to === to && other.term === term && other.index === index;
   }
 
-  /** Whether `other` is older, so a late one or of a leader that was: or, for the same term and index, another sender's. */
+  /** Whether `other` has an older replica id, term or index, or the same ones but another sender. */
   supersedes(node: NodeId, other: SnapshotId): boolean {
     const { term, index, to } = this.begin;
     if (other.to !== to) return other.to < to;
@@ -86,13 +85,13 @@ export class SnapshotReception {
     return { type: 'go', after: this.#last, sequence: this.#nextSequence };
   }
 
-  /** The answer to a chunk that is staged or being staged; undefined for one that is neither. */
+  /** The response to a chunk that is already staged or being staged. Undefined for a new one. */
   known(sequence: number, last: Uint8Array): Promise<ChunkAnswer> | undefined {
-    if (sequence === this.#nextSequence && this.#underWay !== undefined) {
-      return sameKey(this.#underWay.last, last) ? this.#underWay.answer : otherContent();
+    if (sequence === this.#nextSequence && this.#inFlight !== undefined) {
+      return sameKey(this.#inFlight.last, last) ? this.#inFlight.answer : conflictingChunk();
     }
     if (sequence >= this.#nextSequence) return undefined;
-    if (sequence === this.#nextSequence - 1 && !sameKey(this.#last, last)) return otherContent();
+    if (sequence === this.#nextSequence - 1 && !sameKey(this.#last, last)) return conflictingChunk();
     return Promise.resolve({ type: 'staged' });
   }
 
@@ -120,15 +119,15 @@ export class SnapshotReception {
     return offset === this.#fragmentBytes ? Buffer.concat([...this.#fragments, records]) : undefined;
   }
 
-  /** `answer` settles with a call of `staged`, or the reception is over. */
+  /** Before `answer` settles, either `staged` is called or the reception ends. */
   staging({ last }: SnapshotChunk, answer: Promise<ChunkAnswer>): void {
-    this.#underWay = { last: new Uint8Array(last), answer };
+    this.#inFlight = { last: new Uint8Array(last), answer };
   }
 
   staged(last: Uint8Array, bytes: number): void {
     this.#nextSequence += 1;
     this.#last = new Uint8Array(last);
-    this.#underWay = undefined;
+    this.#inFlight = undefined;
     this.#fragments = [];
     this.#fragmentBytes = 0;
     this.bytesStaged += bytes;
@@ -140,7 +139,6 @@ export class SnapshotReception {
     return sameKey(this.#last, last) && keys === machineState.keys && bytes === machineState.bytes;
   }
 
-  /** For the replica to install. */
   stagedSnapshot(): StagedSnapshot {
     const { partition, from, to, term, index, snapshotTerm, configurationIndex, machineState } = this.begin;
     const configuration = { index: configurationIndex, configuration: this.#configuration };
@@ -153,7 +151,7 @@ export class SnapshotReception {
     return this;
   }
 
-  /** Since the sender was last heard of, or a chunk of it staged. */
+  /** The time since the last request from the sender or the last staged chunk. */
   idleMs(): number {
     return this.#clock.monotonicMs() - this.#touchedAt;
   }
@@ -168,7 +166,7 @@ export class SnapshotReception {
   }
 }
 
-/** Undefined for a version not known here, or for bytes that are none. */
+/** Undefined if the version is unknown or the bytes are malformed. */
 export function configurationOf({ configuration }: SnapshotBegin): Configuration | undefined {
   try {
     return decodeConfiguration(configuration);
@@ -178,7 +176,7 @@ export function configurationOf({ configuration }: SnapshotBegin): Configuration
   }
 }
 
-function otherContent(): Promise<ChunkAnswer> {
+function conflictingChunk(): Promise<ChunkAnswer> {
   return Promise.resolve(refused('another chunk was staged with this sequence number: restart the transfer'));
 }
 

@@ -1,6 +1,6 @@
 /**
- * The sending side of a node's snapshot transfers, all its groups together: which go on at a time, at what rate, and which
- * storage snapshots stay open for transfers that broke off.
+ * The sending side of a node's snapshot transfers. It limits their concurrency and rate across all groups, and keeps
+ * storage snapshots open so that interrupted transfers can resume.
  */
 import type { LogIndex, ReplicaId } from '../../core/raft/types.ts';
 import { unreachable } from '../../base/assert.ts';
@@ -17,20 +17,20 @@ import {
 } from './snapshot-transfer.ts';
 
 export interface SnapshotSenderOptions extends Omit<TransferPorts, 'rate' | 'onStaged'> {
-  /** A consistent view of the durable state; this class closes it. */
+  /** Opens a consistent view of the durable state. The sender closes it. */
   readonly openSnapshot: (partition: PartitionId) => StateSnapshot;
 }
 
-/** For metrics and for people. */
+/** For metrics and status reports. */
 export interface SnapshotSending {
   readonly target: SnapshotTarget;
-  /** `resumable`: broke off, and goes on where it was if it is asked for again in time. */
+  /** `resumable`: interrupted, but continues where it stopped if it is requested again in time. */
   readonly phase: 'queued' | 'sending' | 'pausing' | 'resumable';
-  /** The rest is undefined while no snapshot is open. */
+  /** This and the following fields are undefined while no snapshot is open. */
   readonly index: LogIndex | undefined;
-  /** Bytes of records that the receiver holds, as they travel. */
+  /** Bytes of records that the receiver has staged, in their wire format. */
   readonly bytesSent: number | undefined;
-  /** Of the whole state. */
+  /** The totals of the whole state. */
   readonly keys: number | undefined;
   readonly bytes: number | undefined;
 }
@@ -44,7 +44,7 @@ interface Sending {
 type SendingState =
   | { readonly type: 'queued' }
   | { readonly type: 'sending'; readonly held: HeldSnapshot; readonly transfer: SnapshotTransfer }
-  /** It came to nothing, which will be told in a while. */
+  /** The transfer has failed, which is reported after the retry delay. */
   | { readonly type: 'pausing'; readonly cancelTimer: () => void };
 
 const cancelled: SnapshotOutcome = { type: 'cancelled' };
@@ -52,10 +52,10 @@ const cancelled: SnapshotOutcome = { type: 'cancelled' };
 export class SnapshotSender {
   readonly #options: SnapshotSenderOptions;
   readonly #ports: TransferPorts;
-  /** In the order they were asked for; at most one for each replica. */
+  /** In order of request, and at most one per replica. */
   readonly #sendings = new Map<string, Sending>();
   readonly #kept: KeptSnapshots;
-  /** Released or not: until storage has closed them. */
+  /** Includes released snapshots until storage has closed them. */
   readonly #open = new Set<HeldSnapshot>();
   #bytesSent = 0;
   #stopped = false;
@@ -69,10 +69,11 @@ export class SnapshotSender {
   }
 
   /**
-   * Sends the state of a partition to a replica once there is room. `onEnded` is called exactly once, never from within
-   * this call; what came to nothing is told `retryDelayMs` later, so that whoever asks again at once does no harm. Returns
-   * false, and calls nothing, while this replica's snapshot is queued, under way or not yet told of, and after `stop`. One
-   * of an older term gives way.
+   * Sends a partition's state to a replica once a slot is free. `onEnded` is called exactly once, never synchronously.
+   * A failure is reported after `retryDelayMs`, so the caller may retry at once.
+   *
+   * Returns false, and never calls `onEnded`, after `stop` or while a transfer to this replica is queued, running or
+   * not yet reported. A transfer of an older term is cancelled instead.
    */
   send(target: SnapshotTarget, onEnded: (outcome: SnapshotOutcome) => void): boolean {
     const key = keyOf(target);
@@ -80,13 +81,13 @@ export class SnapshotSender {
     if (this.#stopped || (older !== undefined && older.target.term >= target.term)) return false;
     if (older !== undefined) this.#abandon(older);
     this.#sendings.set(key, { target, onEnded, state: { type: 'queued' } });
-    // Told last: it may ask for another, and finds this one.
+    // The callback may call `send`, so it must find the new transfer registered.
     older?.onEnded(cancelled);
     this.#startNext();
     return true;
   }
 
-  /** Ends what there is for this replica; it can't be gone on from. `onEnded` is called from within. */
+  /** Cancels the transfer to a replica, without a way to resume it. Calls `onEnded` synchronously. */
   cancel(partition: PartitionId, replicaId: ReplicaId): void {
     const receiver = { partition, to: { replicaId } };
     this.#kept.drop(receiver);
@@ -97,7 +98,7 @@ export class SnapshotSender {
     sending.onEnded(cancelled);
   }
 
-  /** This node leads the partition no more: ends everything there is for it. */
+  /** Cancels all transfers of a partition that this node no longer leads. */
   cancelPartition(partition: PartitionId): void {
     for (const { target } of [...this.#sendings.values(), ...this.#kept.all()]) {
       if (target.partition === partition) this.cancel(partition, target.to.replicaId);
@@ -105,8 +106,8 @@ export class SnapshotSender {
   }
 
   /**
-   * The lowest index at which a snapshot of the partition is under way or can be gone on from: its receiver will need the
-   * log from there on. Undefined when there is none.
+   * The lowest index of the partition's running or resumable snapshots, if any. The receiver will need the log entries
+   * after it.
    */
   pinnedIndex(partition: PartitionId): LogIndex | undefined {
     let lowest: LogIndex | undefined;
@@ -118,7 +119,7 @@ export class SnapshotSender {
     return lowest;
   }
 
-  /** For metrics and for people. `bytesSent`: staged by receivers, by all transfers since the start. */
+  /** For metrics and status reports. `bytesSent` is the total that receivers have staged since this node started. */
   status(): { readonly bytesSent: number; readonly transfers: readonly SnapshotSending[] } {
     const sendings = [...this.#sendings.values()].map(({ target, state }) =>
       describe(target, state.type, state.type === 'sending' ? state.held : undefined),
@@ -127,7 +128,7 @@ export class SnapshotSender {
     return { bytesSent: this.#bytesSent, transfers: [...sendings, ...kept] };
   }
 
-  /** Cancels everything. Resolves once all storage snapshots are closed: storage may be closed after it. */
+  /** Cancels all transfers. Resolves once their storage snapshots are closed, so that storage may be closed. */
   async stop(): Promise<void> {
     this.#stopped = true;
     for (const { target } of [...this.#sendings.values(), ...this.#kept.all()]) {
@@ -137,16 +138,16 @@ export class SnapshotSender {
   }
 
   #startNext(): void {
-    let underWay = 0;
-    for (const { state } of this.#sendings.values()) if (state.type === 'sending') underWay += 1;
+    let running = 0;
+    for (const { state } of this.#sendings.values()) if (state.type === 'sending') running += 1;
     for (const sending of this.#sendings.values()) {
-      if (this.#stopped || underWay >= this.#options.limits.transfersMax) return;
+      if (this.#stopped || running >= this.#options.limits.transfersMax) return;
       if (sending.state.type !== 'queued') continue;
-      if (this.#start(sending)) underWay += 1;
+      if (this.#start(sending)) running += 1;
     }
   }
 
-  /** Returns whether it is under way. */
+  /** Returns whether the transfer has started. */
   #start(sending: Sending): boolean {
     const { target } = sending;
     let held: HeldSnapshot;
@@ -159,7 +160,7 @@ export class SnapshotSender {
     const transfer = new SnapshotTransfer(this.#ports, target, held);
     sending.state = { type: 'sending', held, transfer };
     void transfer.run().then((outcome) => {
-      // Otherwise it was cancelled, and that was told.
+      // Otherwise it was cancelled, which has been reported already.
       if (this.#sendings.get(keyOf(target)) === sending) this.#ended(sending, held, outcome);
     });
     return true;
@@ -208,7 +209,7 @@ export class SnapshotSender {
     sending.state = { type: 'pausing', cancelTimer };
   }
 
-  /** Takes it out, wherever it stands; telling it is left to the caller. */
+  /** Removes the transfer in any phase. The caller must call `onEnded`. */
   #abandon(sending: Sending): void {
     const { target, state } = sending;
     this.#sendings.delete(keyOf(target));

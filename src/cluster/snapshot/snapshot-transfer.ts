@@ -1,4 +1,4 @@
-/** One attempt to carry one snapshot to one replica: begin, chunk after chunk, end. */
+/** One attempt to send one snapshot to one replica: a begin message, the chunks, and an end message. */
 import { assert, unreachable } from '../../base/assert.ts';
 import { Scratch } from '../../base/bytes.ts';
 import type { SnapshotConfig } from '../../config/config.ts';
@@ -20,7 +20,7 @@ import {
 } from './snapshot-messages.ts';
 import { call, type Caller, type Rpc } from '../../network/rpc/rpc.ts';
 
-/** Who needs a snapshot of what, and who leads and so sends it. */
+/** The replica that needs a snapshot, and the leader that sends it. */
 export interface SnapshotTarget {
   readonly partition: PartitionId;
   readonly from: ReplicaId;
@@ -30,41 +30,41 @@ export interface SnapshotTarget {
 
 export type SnapshotOutcome =
   | { readonly type: 'installed'; readonly index: LogIndex }
-  /** The replica has got so far by itself. */
+  /** The replica has caught up by itself. */
   | { readonly type: 'not_needed' }
-  /** Its node takes as many transfers as it may. */
+  /** The receiving node is at its limit of concurrent transfers. */
   | { readonly type: 'busy' }
   | { readonly type: 'refused'; readonly reason: string }
-  /** No answer, or none that makes sense. */
+  /** The response was missing or malformed. */
   | { readonly type: 'failed'; readonly reason: string }
-  /** This node's own storage could not be read: what that means for the node is for its owner to say. */
+  /** Local storage could not be read. The caller decides what that means for the node. */
   | { readonly type: 'unreadable'; readonly error: unknown }
   | { readonly type: 'cancelled' };
 
 export interface TransferPorts extends Caller {
   readonly clock: Clock;
   readonly limits: SnapshotConfig & {
-    /** Of all transfers of this node together. */
+    /** Shared by all transfers of this node. */
     readonly bytesPerSecondMax: number;
     /** The size of one peer message. Default: unlimited. */
     readonly frameBytesMax?: number;
   };
   readonly rate: ByteRate;
-  /** Body of the configuration that the group was founded with: a newcomer can't know it. */
+  /** The group's encoded bootstrap configuration, which a new member cannot know. */
   readonly foundingConfiguration: (partition: PartitionId) => Uint8Array;
-  /** Hears how many bytes of records a receiver has staged. */
+  /** Called with the size of each chunk that the receiver has staged. */
   readonly onStaged: (bytes: number) => void;
 }
 
-/** What a step came to when the attempt is not over by it. */
+/** The result of a step: either the attempt continues, or it is over. */
 type Step<Next> =
   | { readonly type: 'next'; readonly next: Next }
   | { readonly type: 'over'; readonly outcome: SnapshotOutcome };
 
-type Unanswered = Extract<SnapshotOutcome, { type: 'failed' | 'cancelled' }>;
+type NoResponse = Extract<SnapshotOutcome, { type: 'failed' | 'cancelled' }>;
 
-/** Where the next chunk begins; `done`: nothing is left for one. */
-interface Place {
+/** Where the next chunk starts. `done` means that no records are left. */
+interface ChunkPosition {
   readonly sequence: number;
   readonly after: Uint8Array | null;
   readonly done: boolean;
@@ -81,13 +81,15 @@ export class SnapshotTransfer {
   readonly #held: HeldSnapshot;
   readonly #id: SnapshotId;
   /**
-   * Each chunk is put together here, and sent from here without another copy. Safety: when the next one is, this one has been
-   * answered, so none of its bytes is still to be sent (who answers what it has not read gets a frame with a wrong checksum). One that
-   * was not answered in time may be sent for long: it ends this attempt, and with it the use of this memory.
+   * Each chunk is assembled here and sent without a copy.
+   *
+   * Safety: the buffer is reused only after the response to the previous chunk, so none of its bytes still waits to be
+   * sent. A peer that responded without reading the chunk would get a frame with a wrong checksum. A chunk that timed
+   * out may stay queued for long, but a timeout ends this attempt, and with it the use of this buffer.
    */
   readonly #chunkMemory = new Scratch(0);
   #cancelled = false;
-  /** Before the next chunk. */
+  /** The pause before the next chunk. */
   #pauseMs = 0;
   #endWait: () => void = () => undefined;
 
@@ -99,30 +101,30 @@ export class SnapshotTransfer {
     this.#id = { partition, from, to: to.replicaId, term, index: held.index };
   }
 
-  /** Nothing is read or sent any more; `run` returns once what it waits for has settled. */
+  /** Stops reading and sending. `run` returns once the operation that it awaits has settled. */
   cancel(): void {
     this.#cancelled = true;
     this.#endWait();
   }
 
-  /** Holds one chunk at a time. Called once; rejects only for a bug. */
+  /** Call it once. Holds one chunk in memory at a time, and rejects only on a bug. */
   async run(): Promise<SnapshotOutcome> {
     const begun = await this.#begin();
     if (begun.type === 'over') return begun.outcome;
-    let place = begun.next;
-    while (!place.done) {
-      const sent = await this.#sendChunk(place);
+    let position = begun.next;
+    while (!position.done) {
+      const sent = await this.#sendChunk(position);
       if (sent.type === 'over') return sent.outcome;
-      place = sent.next;
+      position = sent.next;
     }
-    return this.#end(place.after);
+    return this.#end(position.after);
   }
 
   #isCancelled(): boolean {
     return this.#cancelled;
   }
 
-  async #begin(): Promise<Step<Place>> {
+  async #begin(): Promise<Step<ChunkPosition>> {
     const { machineState, configuration } = this.#held;
     const begin: SnapshotBegin = {
       ...this.#id,
@@ -131,10 +133,10 @@ export class SnapshotTransfer {
       configuration: configuration?.body ?? this.#ports.foundingConfiguration(this.#target.partition),
       machineState,
     };
-    const answer = await this.#ask(snapshotBeginRpc, begin);
+    const answer = await this.#call(snapshotBeginRpc, begin);
     switch (answer.type) {
       case 'go':
-        // The receiver may have been started anew, or hold a chunk whose answer was lost: it says what it has.
+        // The receiver knows where to resume: it may have restarted, or staged a chunk whose response was lost.
         this.#held.stagedAt = answer.after === null ? undefined : this.#ports.clock.monotonicMs();
         if (answer.after === null) this.#held.bytesSent = 0;
         return { type: 'next', next: { sequence: answer.sequence, after: answer.after, done: false } };
@@ -149,7 +151,7 @@ export class SnapshotTransfer {
     }
   }
 
-  async #sendChunk({ sequence, after }: Place): Promise<Step<Place>> {
+  async #sendChunk({ sequence, after }: ChunkPosition): Promise<Step<ChunkPosition>> {
     const { rate, limits, clock, onStaged } = this.#ports;
     await this.#pause();
     if (this.#isCancelled()) return { type: 'over', outcome: cancelled };
@@ -181,24 +183,24 @@ export class SnapshotTransfer {
   async #deliver(
     { sequence, after, last }: Pick<SnapshotChunk, 'sequence' | 'after' | 'last'>,
     records: Uint8Array,
-  ): Promise<ChunkAnswer | Unanswered> {
+  ): Promise<ChunkAnswer | NoResponse> {
     const { chunkBytes, frameBytesMax = Infinity } = this.#ports.limits;
     const head = { ...this.#id, sequence };
     if (records.length + (after?.length ?? 0) + last.length + chunkFieldsBytes <= frameBytesMax) {
-      return this.#ask(snapshotChunkRpc, { ...head, after, last, records });
+      return this.#call(snapshotChunkRpc, { ...head, after, last, records });
     }
     let offset = 0;
     for (; offset + chunkBytes < records.length; offset += chunkBytes) {
       const fragment = { ...head, offset, records: records.subarray(offset, offset + chunkBytes) };
-      const answer = await this.#ask(snapshotFragmentRpc, fragment);
+      const answer = await this.#call(snapshotFragmentRpc, fragment);
       if (answer.type !== 'staged') return answer;
     }
-    return this.#ask(snapshotChunkRpc, { ...head, after, last, offset, records: records.subarray(offset) });
+    return this.#call(snapshotChunkRpc, { ...head, after, last, offset, records: records.subarray(offset) });
   }
 
   /**
-   * Leaves the machines at both ends to the others for a while. What a chunk took grows with what else they have to do: so a transfer
-   * gives way by itself, as a scavenger does that goes by delay (LEDBAT, RFC 6817).
+   * Leaves time for other work on both nodes. A chunk takes longer on busy nodes, and the pause is proportional to
+   * that, so a transfer yields under load like a delay-based scavenger protocol (LEDBAT, RFC 6817).
    */
   async #pause(): Promise<void> {
     if (this.#pauseMs === 0) return;
@@ -214,11 +216,11 @@ export class SnapshotTransfer {
   async #end(last: Uint8Array | null): Promise<SnapshotOutcome> {
     const { keys, bytes } = this.#held.machineState;
     const end: SnapshotEnd = { ...this.#id, last, keys, bytes };
-    const answer = await this.#ask(snapshotEndRpc, end);
+    const answer = await this.#call(snapshotEndRpc, end);
     return answer.type === 'installed' ? { type: 'installed', index: this.#id.index } : answer;
   }
 
-  async #ask<Request, Answer>(rpc: Rpc<Request, Answer>, request: Request): Promise<Answer | Unanswered> {
+  async #call<Request, Answer>(rpc: Rpc<Request, Answer>, request: Request): Promise<Answer | NoResponse> {
     if (this.#isCancelled()) return { type: 'cancelled' };
     let answer: Answer | undefined;
     try {
