@@ -1,4 +1,4 @@
-/** Comparing the states of replicas, and reading them from the disk for it: this node's part in it, of all its groups. */
+/** A node's part in scrubbing, for all its groups: it computes digests of local state and compares replicas. */
 import type { Config } from '../../config/config.ts';
 import type { Logger } from '../../base/logger.ts';
 import type { Clock } from '../../base/clock.ts';
@@ -22,14 +22,14 @@ export interface DigestHostOptions {
   readonly logger: Logger;
   readonly replica: (partition: PartitionId) => Replica | undefined;
   readonly replicas: () => Iterable<Replica>;
-  /** The replica here holds something else than a majority, and leads no more if that could be had. */
+  /** The local replica differs from a majority. If it was the leader, a leadership transfer has been attempted. */
   readonly onDiffers: (partition: PartitionId, reason: string) => void;
   readonly onFailure: (error: unknown) => void;
 }
 
 export class DigestHost {
   readonly #options: DigestHostOptions;
-  readonly #takings: DigestTakings;
+  readonly #jobs: DigestTakings;
   readonly #rounds: DigestRounds;
   #stopped = false;
 
@@ -37,7 +37,7 @@ export class DigestHost {
     const { config, transport, nodeId, replicas } = options;
     const limits = config.scrub;
     this.#options = options;
-    this.#takings = new DigestTakings({
+    this.#jobs = new DigestTakings({
       ...options,
       limits,
       onCompared: (partition) => this.#rounds.compared(partition),
@@ -47,23 +47,23 @@ export class DigestHost {
       limits,
       request: (...request) => transport.request(...request),
       led: () => [...replicas()].filter((replica) => replica.leader()?.nodeId === nodeId),
-      takeOwn: (replica, index) => this.#takings.take(replica, index),
+      takeOwn: (replica, index) => this.#jobs.take(replica, index),
       onLeaderDiffers: (replica, heirs, reason) => this.#leaderDiffers(replica, heirs, reason),
     });
   }
 
-  /** Raft has begun. */
+  /** Call it once Raft has started. */
   start(): void {
     this.#rounds.start();
   }
 
   register(server: RpcRegistry): void {
-    this.#takings.register(server);
+    this.#jobs.register(server);
   }
 
-  /** The replica here is no more. */
+  /** The local replica has ended. */
   end(partition: PartitionId): void {
-    this.#takings.end(partition);
+    this.#jobs.end(partition);
     this.#rounds.forget(partition);
   }
 
@@ -71,16 +71,16 @@ export class DigestHost {
   async stop(): Promise<void> {
     this.#stopped = true;
     this.#rounds.stop();
-    await this.#takings.stop();
+    await this.#jobs.stop();
   }
 
   async #leaderDiffers(replica: Replica, heirs: readonly NodeId[], reason: string): Promise<void> {
     const { clock, config, logger, onDiffers } = this.#options;
     const { partition } = replica;
     const attemptMs = config.raft.electionTicksMin * config.raft.tickMs;
-    const gone = await stepDown({ clock, replica, heirs, attemptMs });
-    if (!gone) logger.warn({ partition, heirs }, 'could not transfer leadership away from a diverged replica');
-    // Another one may live here by now.
+    const steppedDown = await stepDown({ clock, replica, heirs, attemptMs });
+    if (!steppedDown) logger.warn({ partition, heirs }, 'could not transfer leadership away from a diverged replica');
+    // The partition may have another replica here by now.
     if (!this.#stopped && this.#options.replica(partition) === replica) onDiffers(partition, reason);
   }
 }

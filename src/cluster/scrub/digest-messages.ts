@@ -1,6 +1,6 @@
 /**
- * What a leader and its members say to each other when they compare their states, and its checks.
- * None of it is Raft: nothing is decided by it but that a replica doubts itself.
+ * The messages with which a leader and its members compare their states, and their validation. They are not part of
+ * Raft. Their only possible effect is that a replica quarantines itself.
  */
 import type { ReplicaId } from '../../core/raft/types.ts';
 import type { BetweenReplicas } from '../../core/ports/ids.ts';
@@ -9,24 +9,24 @@ import { idOf, isBetweenReplicas, isBytesUpTo, isReplicaId } from '../../network
 import type { StateDigest } from '../../core/ports/storage.ts';
 import type { Rpc } from '../../network/rpc/rpc.ts';
 
-/** Stands in every request. `index`: at which all are compared. It is all of 'digest.begin' and 'digest.result'. */
+/** Part of every request, and all of 'digest.begin' and 'digest.result'. States are compared at `index`. */
 export type DigestId = BetweenReplicas;
 
-/** 'digest.end': the leader wants nothing more of this round. */
+/** 'digest.end': the round is over. */
 export interface DigestEnd extends DigestId {
-  /** It came to its end, and need not be done again soon. */
+  /** The round was completed, so it need not be repeated soon. */
   readonly compared: boolean;
 }
 
-/** 'digest.differs', to a replica that is alone against a majority. */
+/** 'digest.differs': sent to a replica whose digest differs from the majority's. */
 export interface DigestDiffers extends DigestId {
   readonly version: number;
   readonly sum: Uint8Array;
-  /** All voters that hold it. */
+  /** The voters whose digest is `sum`. */
   readonly holders: readonly ReplicaId[];
 }
 
-/** Nothing was done; `reason` is for people. */
+/** The request had no effect. `reason` is human-readable. */
 export interface DigestRefused {
   readonly type: 'refused';
   readonly reason: string;
@@ -34,15 +34,15 @@ export interface DigestRefused {
 
 export type DigestBeginAnswer =
   | { readonly type: 'begun' }
-  /** The node reads the state of another partition: ask again later. */
+  /** The node is computing another digest. Retry later. */
   | { readonly type: 'busy' }
-  /** The replica is beyond the index. */
+  /** The replica has applied past the index. */
   | { readonly type: 'passed' }
   | DigestRefused;
 
 export type DigestResultAnswer =
   | { readonly type: 'reading' }
-  /** `term`: the newest that the replica knows. */
+  /** `term` is the replica's current term. */
   | ({ readonly type: 'taken'; readonly term: number } & StateDigest)
   | DigestRefused;
 
@@ -50,9 +50,9 @@ export type DigestEndAnswer = { readonly type: 'ended' } | DigestRefused;
 
 export type DigestDiffersAnswer = { readonly type: 'believed' } | DigestRefused;
 
-/** SHA-256 has 32; room for another one. */
+/** SHA-256 needs 32. The rest allows for another hash. */
 const sumBytesMax = 64;
-/** More than a group ever has. */
+/** Far more than any group has. */
 const holdersMax = 1000;
 const textCharactersMax = 500;
 

@@ -1,10 +1,12 @@
 /**
- * One comparison of all replicas of a group, led by its leader. The index at which they are compared is the last one of the leader's log: nobody
- * can be beyond it when the leader asks, as nothing behind it exists, and in a group at rest everybody is there already. Each member opens its
- * state of exactly that index and reads it in its own time; the leader asks now and then who is done.
+ * One comparison of all replicas of a group, run by its leader.
  *
- * The state at an index is the same in all replicas, whoever leads. So neither a change of leaders nor of members could make a false
- * alarm; a round over either is given up all the same, since then it is not clear any more who is a majority.
+ * States are compared at the last index of the leader's log. No member can be past it when the round starts, and in an
+ * idle group all are there already. Each member captures its state at exactly that index and reads it at its own pace,
+ * while the leader polls for the results.
+ *
+ * The state at an index is the same on all replicas under any leader, so a change of leader or membership cannot cause
+ * a false alarm. The round is still abandoned after either, because it is then unclear which replicas are a majority.
  */
 import { unreachable } from '../../base/assert.ts';
 import type { ScrubConfig } from '../../config/config.ts';
@@ -24,15 +26,15 @@ import type { NodeId, PartitionId } from '../../core/ports/ids.ts';
 import type { StateDigest } from '../../core/ports/storage.ts';
 import { tryCall, type Caller, type Rpc } from '../../network/rpc/rpc.ts';
 
-/** A group as its leader has it. */
+/** The leader's view of a group. */
 export interface LedGroup {
   readonly self: ReplicaId;
   readonly term: Term;
   readonly lastIndex: LogIndex;
   readonly configuration: Configuration;
-  /** Of the entry that brought the configuration. */
+  /** The index of the configuration's entry. */
   readonly configurationIndex: LogIndex;
-  /** The configuration is committed, and no change of it is under way. */
+  /** The configuration is committed and not joint. */
   readonly settled: boolean;
 }
 
@@ -45,22 +47,22 @@ export interface RoundPorts {
   readonly clock: Clock;
   readonly limits: Pick<ScrubConfig, 'timeoutMs' | 'askEveryMs' | 'askTimeoutMs' | 'silenceMs'>;
   readonly request: Caller['request'];
-  /** Undefined when this node does not lead it. */
+  /** Undefined if this node does not lead the group. */
   readonly group: () => LedGroup | undefined;
   readonly takeOwn: (index: LogIndex) => OwnTaking | 'busy' | 'passed';
 }
 
 export type RoundOutcome =
-  /** Nothing was compared. */
+  /** The round was abandoned. */
   | { readonly type: 'void'; readonly reason: string }
   | {
       readonly type: 'compared';
       readonly verdict: Verdict;
       readonly group: LedGroup;
-      /** Of this replica. */
+      /** The leader's own digest. */
       readonly digest: StateDigest;
       readonly digests: readonly TakenDigest[];
-      /** Members that did not take part to the end, and why. */
+      /** The members that were not compared, each with the reason. */
       readonly leftOut: ReadonlyMap<ReplicaId, string>;
       readonly tookMs: number;
     };
@@ -68,7 +70,7 @@ export type RoundOutcome =
 interface Member {
   readonly id: DigestId;
   readonly node: NodeId;
-  heardAt: number;
+  respondedAt: number;
   standing: DigestResultAnswer | { readonly type: 'left_out'; readonly reason: string };
 }
 
@@ -85,49 +87,49 @@ export class DigestRound {
     this.#startedAt = ports.clock.monotonicMs();
   }
 
-  /** Whoever waits for `run` learns soon that it came to nothing. */
+  /** Makes `run` resolve soon with `void`. */
   cancel(): void {
     this.#cancelled = true;
     this.#endWait();
   }
 
-  /** Called once. */
+  /** Call it once. */
   async run(): Promise<RoundOutcome> {
     const group = this.#ports.group();
-    if (group === undefined || !group.settled) return nothing('a membership change is in progress');
+    if (group === undefined || !group.settled) return abandoned('a membership change is in progress');
     const own = this.#ports.takeOwn(group.lastIndex);
-    if (own === 'busy' || own === 'passed') return nothing(`this node: ${own}`);
+    if (own === 'busy' || own === 'passed') return abandoned(`this node: ${own}`);
     const members = this.#membersOf(group);
-    const outcome = await this.#led(group, own, members);
+    const outcome = await this.#coordinate(group, own, members);
     own.cancel();
-    this.#tellEnd(members, outcome.type === 'compared');
+    this.#notifyEnd(members, outcome.type === 'compared');
     return outcome;
   }
 
-  async #led(group: LedGroup, own: OwnTaking, members: readonly Member[]): Promise<RoundOutcome> {
+  async #coordinate(group: LedGroup, own: OwnTaking, members: readonly Member[]): Promise<RoundOutcome> {
     const { limits } = this.#ports;
     const answers = await Promise.all(members.map((member) => this.#begin(member)));
-    if (answers.includes('later')) return nothing('a member is busy or has already applied past the index');
+    if (answers.includes('later')) return abandoned('a member is busy or has already applied past the index');
     for (;;) {
-      const standing = this.#standing(group, own, members);
+      const standing = this.#progress(group, own, members);
       if (standing !== 'waiting') return standing;
       if (this.#now() - this.#startedAt > limits.timeoutMs)
-        return nothing(`not all members finished within ${limits.timeoutMs} ms`);
+        return abandoned(`not all members finished within ${limits.timeoutMs} ms`);
       await this.#pause(limits.askEveryMs);
-      await Promise.all(members.filter(isReading).map((member) => this.#ask(member)));
+      await Promise.all(members.filter(isReading).map((member) => this.#poll(member)));
     }
   }
 
-  #standing(group: LedGroup, own: OwnTaking, members: readonly Member[]): RoundOutcome | 'waiting' {
-    if (this.#cancelled) return nothing('cancelled');
-    if (!isSame(group, this.#ports.group())) return nothing('the leader or the membership changed');
+  #progress(group: LedGroup, own: OwnTaking, members: readonly Member[]): RoundOutcome | 'waiting' {
+    if (this.#cancelled) return abandoned('cancelled');
+    if (!isSame(group, this.#ports.group())) return abandoned('the leader or the membership changed');
     const newest = Math.max(...members.map(({ standing }) => (standing.type === 'taken' ? standing.term : 0)));
-    if (newest > group.term) return nothing(`a member is already in term ${newest}`);
-    if (own.standing.type === 'failed') return nothing(`this node: ${own.standing.reason}`);
+    if (newest > group.term) return abandoned(`a member is already in term ${newest}`);
+    if (own.standing.type === 'failed') return abandoned(`this node: ${own.standing.reason}`);
     const { voters } = group.configuration;
     const present = members.filter(({ standing }) => standing.type === 'reading' || standing.type === 'taken');
     const presentVoters = [group.self, ...present.map(({ id }) => id.to)].filter((id) => voters.includes(id));
-    if (!isMajority(presentVoters.length, voters.length)) return nothing('too few members are participating');
+    if (!isMajority(presentVoters.length, voters.length)) return abandoned('too few members are participating');
     if (own.standing.type === 'reading' || members.some(isReading)) return 'waiting';
     return this.#compare(group, own.standing.digest, members);
   }
@@ -147,8 +149,8 @@ export class DigestRound {
 
   async #begin(member: Member): Promise<'begun' | 'later' | 'left_out'> {
     const answer = await this.#request(member, digestBeginRpc, member.id);
-    if (answer === undefined) return this.#leaveOut(member, 'the digest request failed');
-    member.heardAt = this.#now();
+    if (answer === undefined) return this.#exclude(member, 'the digest request failed');
+    member.respondedAt = this.#now();
     switch (answer.type) {
       case 'begun':
         return 'begun';
@@ -156,29 +158,29 @@ export class DigestRound {
       case 'passed':
         return 'later';
       case 'refused':
-        return this.#leaveOut(member, answer.reason);
+        return this.#exclude(member, answer.reason);
       default:
         return unreachable(answer);
     }
   }
 
-  async #ask(member: Member): Promise<void> {
+  async #poll(member: Member): Promise<void> {
     const { silenceMs } = this.#ports.limits;
     const answer = await this.#request(member, digestResultRpc, member.id);
     if (answer !== undefined) {
-      member.heardAt = this.#now();
+      member.respondedAt = this.#now();
       member.standing = answer;
-    } else if (this.#now() - member.heardAt > silenceMs) {
-      this.#leaveOut(member, 'it stopped responding');
+    } else if (this.#now() - member.respondedAt > silenceMs) {
+      this.#exclude(member, 'it stopped responding');
     }
   }
 
-  #leaveOut(member: Member, reason: string): 'left_out' {
+  #exclude(member: Member, reason: string): 'left_out' {
     member.standing = { type: 'left_out', reason };
     return 'left_out';
   }
 
-  /** Undefined when there is no answer, or none that makes sense. */
+  /** Undefined if the response is missing or malformed. */
   #request<Request, Answer>(
     { node }: Member,
     rpc: Rpc<Request, Answer>,
@@ -187,8 +189,8 @@ export class DigestRound {
     return tryCall(this.#ports, node, rpc, request, this.#ports.limits.askTimeoutMs);
   }
 
-  /** Who is not told of it ends by itself after a while. */
-  #tellEnd(members: readonly Member[], compared: boolean): void {
+  /** Best effort: a member that misses this cancels its job after `silenceMs`. */
+  #notifyEnd(members: readonly Member[], compared: boolean): void {
     for (const member of members) void this.#request(member, digestEndRpc, { ...member.id, compared });
   }
 
@@ -198,7 +200,7 @@ export class DigestRound {
       .map((to) => ({
         id: { partition: this.#partition, from: self, to, term, index: lastIndex },
         node: configuration.hosts.get(to) as NodeId,
-        heardAt: this.#now(),
+        respondedAt: this.#now(),
         standing: { type: 'reading' },
       }));
   }
@@ -223,11 +225,11 @@ function isReading({ standing }: Member): boolean {
   return standing.type === 'reading';
 }
 
-/** The same leader in the same term, with the same members. */
+/** Whether the term and the membership are unchanged. */
 function isSame(group: LedGroup, now: LedGroup | undefined): boolean {
   return now?.settled === true && now.term === group.term && now.configurationIndex === group.configurationIndex;
 }
 
-function nothing(reason: string): RoundOutcome {
+function abandoned(reason: string): RoundOutcome {
   return { type: 'void', reason };
 }

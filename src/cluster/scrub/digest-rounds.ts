@@ -1,6 +1,6 @@
 /**
- * When this node compares the replicas of the groups that it leads, and what follows from it. One round at a time, of the partition that is due
- * longest. A group's silence is left alone: nothing is asked of Raft.
+ * Schedules the comparisons of the groups that this node leads, and acts on their results. One round runs at a time,
+ * for the partition that is most overdue. Rounds do not involve Raft, so a quiesced group stays quiesced.
  */
 import { unreachable } from '../../base/assert.ts';
 import type { ScrubConfig } from '../../config/config.ts';
@@ -21,12 +21,12 @@ export interface DigestRoundsOptions {
   readonly limits: ScrubConfig;
   readonly logger: Logger;
   readonly request: Caller['request'];
-  /** Those that this node leads, as far as it knows. */
+  /** The replicas on this node that believe that they lead. */
   readonly led: () => readonly Replica[];
   readonly takeOwn: (replica: Replica, index: LogIndex) => OwnTaking | 'busy' | 'passed';
-  /** The replica here is alone against a majority, some of which live on `heirs`, and leads. */
-  readonly onLeaderDiffers: (replica: Replica, heirs: readonly NodeId[], reason: string) => Promise<void>;
-  /** A bug. */
+  /** The local leader differs from a majority. `transferees` are the nodes of that majority. */
+  readonly onLeaderDiffers: (replica: Replica, transferees: readonly NodeId[], reason: string) => Promise<void>;
+  /** Called on a bug. */
   readonly onFailure: (error: unknown) => void;
 }
 
@@ -38,16 +38,16 @@ interface Due {
 
 type Compared = Extract<RoundOutcome, { type: 'compared' }>;
 
-/** Between two looks for partitions that this node has begun to lead, as a part of `everyMs`. */
-const lookPart = 1 / 20;
-/** A round in which not all took part is done again after this part of `everyMs`. */
-const incompletePart = 1 / 8;
+/** The interval between checks for newly led partitions, as a fraction of `everyMs`. */
+const checkFraction = 1 / 20;
+/** A round that missed some members is repeated after this fraction of `everyMs`. */
+const incompleteFraction = 1 / 8;
 
 export class DigestRounds {
   readonly #options: DigestRoundsOptions;
   readonly #due = new Map<PartitionId, Due>();
   #round: DigestRound | undefined;
-  #cancelLook: () => void = () => undefined;
+  #cancelCheck: () => void = () => undefined;
   #stopped = false;
 
   constructor(options: DigestRoundsOptions) {
@@ -55,17 +55,17 @@ export class DigestRounds {
   }
 
   start(): void {
-    if (this.#options.limits.everyMs > 0) this.#lookAfter(0);
+    if (this.#options.limits.everyMs > 0) this.#checkAfter(0);
   }
 
-  /** A round that is under way comes to nothing. */
+  /** Abandons the round in progress. */
   stop(): void {
     this.#stopped = true;
-    this.#cancelLook();
+    this.#cancelCheck();
     this.#round?.cancel();
   }
 
-  /** By whoever led it: so who comes to lead it does not begin at once. */
+  /** Records a round completed by any leader, so that a new leader does not repeat it at once. */
   compared(partition: PartitionId): void {
     this.#due.set(partition, { comparedAt: this.#options.clock.monotonicMs(), notBefore: -Infinity });
   }
@@ -74,12 +74,12 @@ export class DigestRounds {
     this.#due.delete(partition);
   }
 
-  #lookAfter(delayMs: number): void {
+  #checkAfter(delayMs: number): void {
     if (this.#stopped) return;
-    this.#cancelLook = this.#options.clock.after(delayMs, () => this.#look());
+    this.#cancelCheck = this.#options.clock.after(delayMs, () => this.#check());
   }
 
-  #look(): void {
+  #check(): void {
     const { clock, limits, led } = this.#options;
     const now = clock.monotonicMs();
     let next: { readonly replica: Replica; readonly at: number } | undefined;
@@ -89,13 +89,13 @@ export class DigestRounds {
       if (next === undefined || at < next.at) next = { replica, at };
     }
     if (next !== undefined && next.at <= now) {
-      this.#compare(next.replica).then(() => this.#lookAfter(0), this.#options.onFailure);
+      this.#compare(next.replica).then(() => this.#checkAfter(0), this.#options.onFailure);
       return;
     }
-    this.#lookAfter(Math.min(limits.everyMs * lookPart, (next?.at ?? Infinity) - now));
+    this.#checkAfter(Math.min(limits.everyMs * checkFraction, (next?.at ?? Infinity) - now));
   }
 
-  /** Nobody knows when it was compared last: somewhere within the last `everyMs`, so that not all are due at once. */
+  /** An unknown last comparison is placed at random within the last `everyMs`, so that not all are due at once. */
   #dueOf(partition: PartitionId, now: number): Due {
     const known = this.#due.get(partition);
     if (known !== undefined) return known;
@@ -122,8 +122,8 @@ export class DigestRounds {
         return;
       case 'compared':
         this.compared(partition);
-        if (outcome.leftOut.size > 0) this.#postpone(partition, limits.everyMs * incompletePart);
-        this.#tell(partition, outcome);
+        if (outcome.leftOut.size > 0) this.#postpone(partition, limits.everyMs * incompleteFraction);
+        this.#log(partition, outcome);
         await this.#act(replica, outcome);
         return;
       default:
@@ -131,14 +131,14 @@ export class DigestRounds {
     }
   }
 
-  /** By half more or less, so that two nodes that were in each other's way do not meet again. */
+  /** Adds jitter of ±50%, so that two nodes whose rounds collided do not collide again. */
   #postpone(partition: PartitionId, delayMs: number): void {
     const { clock, random, limits } = this.#options;
     const notBefore = clock.monotonicMs() + delayMs * (0.5 + random());
     this.#due.set(partition, { comparedAt: notBefore - limits.everyMs, notBefore });
   }
 
-  #tell(partition: PartitionId, { verdict, group, digest, digests, leftOut, tookMs }: Compared): void {
+  #log(partition: PartitionId, { verdict, group, digest, digests, leftOut, tookMs }: Compared): void {
     const { logger } = this.#options;
     const { records, bytes } = digest;
     const round = { partition, index: group.lastIndex, records, bytes, ms: tookMs, replicas: digests.length };
@@ -169,7 +169,7 @@ export class DigestRounds {
     }
   }
 
-  /** All others are told first: a leader that is in doubt itself has to go. */
+  /** Notifies the other diverged replicas first, because a leader that has diverged itself must step down. */
   async #act(replica: Replica, { verdict, group, digest }: Compared): Promise<void> {
     if (verdict.type !== 'differ') return;
     const { partition } = replica;
@@ -177,20 +177,22 @@ export class DigestRounds {
     const { sum, holders, odd } = verdict;
     const differs = { partition, from: self, term, index, version: digest.version, sum, holders };
     const others = odd.filter((to) => to !== self);
-    await Promise.all(others.map((to) => this.#tellOdd(configuration.hosts.get(to) as NodeId, { ...differs, to })));
+    await Promise.all(
+      others.map((to) => this.#notifyDiverged(configuration.hosts.get(to) as NodeId, { ...differs, to })),
+    );
     if (!odd.includes(self)) return;
-    const heirs = holders.map((holder: ReplicaId) => configuration.hosts.get(holder) as NodeId);
-    await this.#options.onLeaderDiffers(replica, heirs, reasonOf(index, holders, digest.miscounted));
+    const transferees = holders.map((holder: ReplicaId) => configuration.hosts.get(holder) as NodeId);
+    await this.#options.onLeaderDiffers(replica, transferees, reasonOf(index, holders, digest.miscounted));
   }
 
-  async #tellOdd(to: NodeId, differs: DigestDiffers): Promise<void> {
+  async #notifyDiverged(to: NodeId, differs: DigestDiffers): Promise<void> {
     const { limits, logger } = this.#options;
     const answer = await tryCall(this.#options, to, digestDiffersRpc, differs, limits.askTimeoutMs);
     if (answer?.type === 'believed') return;
     const { partition, to: replicaId } = differs;
     const reason = answer?.reason ?? 'no response';
     logger.warn({ partition, replicaId, reason }, 'a diverged replica did not confirm its quarantine');
-    // It is found again.
+    // The next round will find it again.
     this.#postpone(partition, limits.retryMs);
   }
 }

@@ -1,8 +1,9 @@
-/** One replica's state of one index is waited for, read from the disk at a bounded rate, verified and summed up. */
+/** A digest job: waits for a replica's state at one index, then reads, verifies and hashes it at a limited rate. */
 import type { ScrubConfig } from '../../config/config.ts';
 import type { LogIndex } from '../../core/raft/types.ts';
 import type { ByteRate } from '../../base/byte-rate.ts';
 import type { Clock } from '../../base/clock.ts';
+import { errorMessage } from '../../base/errors.ts';
 import type { StateDigest, StateReading, StateTrap } from '../../core/ports/storage.ts';
 
 export type TakingStanding =
@@ -13,26 +14,26 @@ export type TakingStanding =
 export interface TakingPorts {
   readonly clock: Clock;
   readonly limits: Pick<ScrubConfig, 'pieceBytes' | 'trapTimeoutMs'>;
-  /** Of all readings of this node. */
+  /** Shared by all digest jobs of this node. */
   readonly rate: ByteRate;
-  /** A record could not be believed, or the disk not be read. */
+  /** Called on a corrupt record or a read error. */
   readonly onFailure: (error: unknown) => void;
 }
 
 export class DigestTaking {
   readonly index: LogIndex;
-  /** Resolves, and never rejects, once it has ended, well or not, and storage is asked for nothing any more. */
+  /** Resolves once the job has ended in any way and no longer uses storage. Never rejects. */
   readonly ended: Promise<void>;
   readonly #ports: TakingPorts;
-  readonly #trap: StateTrap;
+  readonly #barrier: StateTrap;
   #standing: TakingStanding = { type: 'reading' };
   #cancelled = false;
   #endWait: () => void = () => undefined;
 
-  constructor(ports: TakingPorts, index: LogIndex, trap: StateTrap) {
+  constructor(ports: TakingPorts, index: LogIndex, barrier: StateTrap) {
     this.index = index;
     this.#ports = ports;
-    this.#trap = trap;
+    this.#barrier = barrier;
     this.ended = this.#run();
   }
 
@@ -42,7 +43,7 @@ export class DigestTaking {
 
   cancel(): void {
     this.#cancelled = true;
-    this.#trap.takeBack();
+    this.#barrier.takeBack();
     this.#endWait();
   }
 
@@ -52,7 +53,7 @@ export class DigestTaking {
 
   async #run(): Promise<void> {
     try {
-      const digest = await this.#take();
+      const digest = await this.#compute();
       this.#standing =
         digest === undefined
           ? {
@@ -61,18 +62,18 @@ export class DigestTaking {
             }
           : { type: 'taken', digest };
     } catch (error) {
-      this.#standing = { type: 'failed', reason: error instanceof Error ? error.message : String(error) };
+      this.#standing = { type: 'failed', reason: errorMessage(error) };
       if (!this.#isCancelled()) this.#ports.onFailure(error);
     }
   }
 
-  /** Undefined when it comes to nothing. */
-  async #take(): Promise<StateDigest | undefined> {
+  /** Undefined if the job was cancelled or the state was not captured in time. */
+  async #compute(): Promise<StateDigest | undefined> {
     const { clock, limits } = this.#ports;
-    const cancelTimer = clock.after(limits.trapTimeoutMs, () => this.#trap.takeBack());
+    const cancelTimer = clock.after(limits.trapTimeoutMs, () => this.#barrier.takeBack());
     let reading: StateReading | undefined;
     try {
-      reading = await this.#trap.sprung;
+      reading = await this.#barrier.sprung;
     } finally {
       cancelTimer();
     }

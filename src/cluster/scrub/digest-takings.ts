@@ -1,7 +1,7 @@
 /**
- * Digests that this node takes of its replicas' states, for itself or for a leader elsewhere: one at a time, as each holds back LevelDB's merging
- * and shares one rate. What came of the last one of each partition is kept: a replica that is told that it differs believes that only of
- * a digest which it took itself.
+ * Runs a node's digest jobs, for its own rounds and for remote leaders. One runs at a time, because each holds back
+ * LevelDB's compaction and all share one rate limit. The latest job of each partition is kept: a replica accepts that
+ * it differs only after checking the claim against a digest that it computed itself.
  */
 import { unreachable } from '../../base/assert.ts';
 import type { ScrubConfig } from '../../config/config.ts';
@@ -37,28 +37,28 @@ export interface DigestTakingsOptions {
   readonly replica: (partition: PartitionId) => Replica | undefined;
   /** A leader has compared all replicas of the partition. */
   readonly onCompared: (partition: PartitionId) => void;
-  /** The replica here holds something else than a majority. */
+  /** The local replica differs from a majority. */
   readonly onDiffers: (partition: PartitionId, reason: string) => void;
   readonly onFailure: (error: unknown) => void;
 }
 
-interface Taken {
+interface LatestJob {
   readonly replicaId: ReplicaId;
   readonly taking: DigestTaking;
 }
 
-interface UnderWay {
+interface RunningJob {
   readonly partition: PartitionId;
   readonly taking: DigestTaking;
-  /** Nobody has asked for it for a while. */
+  /** Cancels the timer that ends the job when its leader stops polling. */
   cancelTimer: () => void;
 }
 
 export class DigestTakings {
   readonly #options: DigestTakingsOptions;
   readonly #rate: ByteRate;
-  readonly #newest = new Map<PartitionId, Taken>();
-  #underWay: UnderWay | undefined;
+  readonly #newest = new Map<PartitionId, LatestJob>();
+  #running: RunningJob | undefined;
   #stopped = false;
 
   constructor(options: DigestTakingsOptions) {
@@ -67,18 +67,18 @@ export class DigestTakings {
     this.#rate = new ByteRate(clock, { bytesPerSecondMax: limits.bytesPerSecondMax, burstBytes: limits.pieceBytes });
   }
 
-  /** For a round of this node. */
+  /** Starts a job, unless one is running or the replica has applied past `index`. */
   take(replica: Pick<Replica, 'partition' | 'replicaId'>, index: LogIndex): DigestTaking | 'busy' | 'passed' {
     const { clock, limits, storage, onFailure } = this.#options;
     const { partition, replicaId } = replica;
-    if (this.#underWay !== undefined || this.#stopped) return 'busy';
-    const trap = storage.trapState(partition, index);
-    if (trap === undefined) return 'passed';
-    const taking = new DigestTaking({ clock, limits, rate: this.#rate, onFailure }, index, trap);
-    const underWay = { partition, taking, cancelTimer: () => undefined };
-    this.#underWay = underWay;
+    if (this.#running !== undefined || this.#stopped) return 'busy';
+    const barrier = storage.trapState(partition, index);
+    if (barrier === undefined) return 'passed';
+    const taking = new DigestTaking({ clock, limits, rate: this.#rate, onFailure }, index, barrier);
+    const running = { partition, taking, cancelTimer: () => undefined };
+    this.#running = running;
     this.#newest.set(partition, { replicaId, taking });
-    void taking.ended.then(() => this.#ended(underWay));
+    void taking.ended.then(() => this.#ended(running));
     return taking;
   }
 
@@ -89,16 +89,16 @@ export class DigestTakings {
     server.register(digestDiffersRpc, (differs, from) => this.#refusal(differs, from) ?? this.#differs(differs));
   }
 
-  /** The replica here is no more. */
+  /** The local replica has ended. */
   end(partition: PartitionId): void {
-    if (this.#underWay?.partition === partition) this.#underWay.taking.cancel();
+    if (this.#running?.partition === partition) this.#running.taking.cancel();
     this.#newest.delete(partition);
   }
 
-  /** Resolves once storage is asked for nothing any more. */
+  /** Resolves once no job uses storage. */
   async stop(): Promise<void> {
     this.#stopped = true;
-    const taking = this.#underWay?.taking;
+    const taking = this.#running?.taking;
     taking?.cancel();
     await taking?.ended;
   }
@@ -116,20 +116,20 @@ export class DigestTakings {
 
   #begin(id: DigestId): DigestBeginAnswer {
     const { partition, to: replicaId, index } = id;
-    const known = this.#takingOf(id);
-    if (known !== undefined && known === this.#underWay?.taking) return { type: 'begun' };
-    // Of a round that its leader has given up: the word of that was lost.
-    if (this.#underWay?.partition === partition) this.#underWay.taking.cancel();
+    const known = this.#jobOf(id);
+    if (known !== undefined && known === this.#running?.taking) return { type: 'begun' };
+    // That job belongs to an abandoned round whose 'digest.end' was lost.
+    if (this.#running?.partition === partition) this.#running.taking.cancel();
     const taking = this.take({ partition, replicaId }, index);
     if (taking === 'busy' || taking === 'passed') return { type: taking };
-    this.#asked(taking);
+    this.#keepAlive(taking);
     return { type: 'begun' };
   }
 
   #result(id: DigestId): DigestResultAnswer {
-    const taking = this.#takingOf(id);
+    const taking = this.#jobOf(id);
     if (taking === undefined) return refusedDigest(`no digest job for index ${id.index} on this node`);
-    this.#asked(taking);
+    this.#keepAlive(taking);
     const { standing } = taking;
     switch (standing.type) {
       case 'reading':
@@ -144,14 +144,14 @@ export class DigestTakings {
   }
 
   #end(end: DigestEnd): DigestEndAnswer {
-    this.#takingOf(end)?.cancel();
+    this.#jobOf(end)?.cancel();
     if (end.compared) this.#options.onCompared(end.partition);
     return { type: 'ended' };
   }
 
   #differs(differs: DigestDiffers): DigestDiffersAnswer {
     const { partition, to, index, sum, version, holders } = differs;
-    const standing = this.#takingOf(differs)?.standing;
+    const standing = this.#jobOf(differs)?.standing;
     if (standing?.type !== 'taken') return refusedDigest(`this replica has no digest of index ${index}`);
     const { digest } = standing;
     if (digest.version !== version) return refusedDigest(`this node uses digest version ${digest.version}`);
@@ -165,27 +165,27 @@ export class DigestTakings {
     return { type: 'believed' };
   }
 
-  #takingOf({ partition, to, index }: DigestId): DigestTaking | undefined {
-    const taken = this.#newest.get(partition);
-    return taken?.replicaId === to && taken.taking.index === index ? taken.taking : undefined;
+  #jobOf({ partition, to, index }: DigestId): DigestTaking | undefined {
+    const latest = this.#newest.get(partition);
+    return latest?.replicaId === to && latest.taking.index === index ? latest.taking : undefined;
   }
 
-  /** Somebody wants it still. */
-  #asked(taking: DigestTaking): void {
-    const underWay = this.#underWay;
-    if (underWay?.taking !== taking) return;
-    underWay.cancelTimer();
+  /** The leader still wants the result, so restart the idle timer. */
+  #keepAlive(taking: DigestTaking): void {
+    const running = this.#running;
+    if (running?.taking !== taking) return;
+    running.cancelTimer();
     const { clock, limits } = this.#options;
-    underWay.cancelTimer = clock.after(limits.silenceMs, () => taking.cancel());
+    running.cancelTimer = clock.after(limits.silenceMs, () => taking.cancel());
   }
 
-  #ended(underWay: UnderWay): void {
-    underWay.cancelTimer();
-    if (this.#underWay === underWay) this.#underWay = undefined;
+  #ended(running: RunningJob): void {
+    running.cancelTimer();
+    if (this.#running === running) this.#running = undefined;
   }
 }
 
-/** For people. */
+/** The human-readable reason for a quarantine. */
 export function reasonOf(index: LogIndex, holders: readonly ReplicaId[], miscounted: string | undefined): string {
   const counted = miscounted === undefined ? '' : `; ${miscounted}`;
   return `its state at index ${index} differs from that of replicas ${holders.join(', ')}, which agree${counted}`;

@@ -1,6 +1,6 @@
 /**
- * What the digests of a group's replicas say. Safety: a replica is only ever doubted against a majority of all voters that hold the very same.
- * With fewer that answer, or more than one that differs, nobody can tell who is right.
+ * Compares the digests of a group's replicas. Safety: a replica is reported as diverged only if a majority of all
+ * voters agrees on another digest. Without such a majority, there is no way to tell which state is right.
  */
 import type { ReplicaId } from '../../core/raft/types.ts';
 
@@ -10,18 +10,18 @@ export interface TakenDigest {
 }
 
 export type Verdict =
-  /** All that answered hold the same. */
+  /** All digests are equal. */
   | { readonly type: 'agree' }
   | {
       readonly type: 'differ';
-      /** Of the majority. */
+      /** The majority's digest. */
       readonly sum: Uint8Array;
-      /** Voters that hold it. */
+      /** The voters that have it. */
       readonly holders: readonly ReplicaId[];
-      /** Voters and learners that do not. */
+      /** The voters and learners that have another. */
       readonly odd: readonly ReplicaId[];
     }
-  /** They differ, and no majority holds the same. */
+  /** The digests differ, and none has a majority. */
   | { readonly type: 'split' };
 
 export function verdictOf(voters: readonly ReplicaId[], digests: readonly TakenDigest[]): Verdict {

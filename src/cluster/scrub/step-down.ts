@@ -1,5 +1,5 @@
-/** A leader whose own state is in doubt goes: somebody whose state is not leads instead. */
-import type { Clock } from '../../base/clock.ts';
+/** Transfers leadership away from a diverged replica, to one that agrees with the majority. */
+import { sleep, type Clock } from '../../base/clock.ts';
 import type { NodeId } from '../../core/ports/ids.ts';
 import type { Replica } from '../replica/replica.ts';
 
@@ -7,22 +7,22 @@ export interface StepDownOptions {
   readonly clock: Clock;
   readonly replica: Pick<Replica, 'status'> & { readonly leadership: Pick<Replica['leadership'], 'transfer'> };
   readonly heirs: readonly NodeId[];
-  /** For each of them. */
+  /** The time allowed for each transferee. */
   readonly attemptMs: number;
 }
 
-/** Looks so often whether the leadership has moved: a transfer takes a few messages and fsyncs. */
-const lookEveryMs = 5;
+/** A transfer takes only a few messages and fsyncs. */
+const pollMs = 5;
 
-/** Resolves once this replica leads no more, or none of them has taken it over in time. Returns which. */
+/** Tries each transferee in turn. Resolves with whether this replica has stopped leading. */
 export async function stepDown({ clock, replica, heirs, attemptMs }: StepDownOptions): Promise<boolean> {
   const leads = (): boolean => replica.status().role === 'leader';
-  for (const heir of heirs) {
+  for (const transferee of heirs) {
     if (!leads()) break;
     const endsAt = clock.monotonicMs() + attemptMs;
-    const begun = replica.leadership.transfer(heir);
+    const begun = replica.leadership.transfer(transferee);
     while (begun.type === 'started' && leads() && clock.monotonicMs() < endsAt) {
-      await new Promise<void>((resolve) => void clock.after(lookEveryMs, resolve));
+      await sleep(clock, pollMs);
     }
   }
   return !leads();
