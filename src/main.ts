@@ -1,7 +1,9 @@
 /**
- * The entry of every process: `dist/main.js <command>`. It hands the command line what runs one node, so that only a
- * node loads what a node needs. Exit codes: 0 asked to stop, 1 could not start, 2 wrong usage or configuration, 70 a
- * bug, 74 the disk failed, 128 + n stopped at once by signal n.
+ * The entry point: `dist/main.js <command>`. It passes the command line a function that runs a node, so that other
+ * commands do not load the node's modules.
+ *
+ * Exit codes: 0 stopped on request, 1 failed to start, 2 wrong usage or configuration, 70 bug, 74 disk failure, 128 + n
+ * stopped immediately by signal n.
  */
 import { runCommandLine, type NodeStart } from './cli/program.ts';
 import { onStopRequest } from './cli/terminal/stop-signals.ts';
@@ -23,7 +25,7 @@ import { processFigures } from './server/node/process-figures.ts';
 
 const exitCodes = { startFailed: 1, bug: 70, diskFailed: 74 } as const;
 
-/** Beyond handing over and draining, for what the disk still has to take. */
+/** The time for the final disk writes, in addition to leadership transfer and draining. */
 const closeTimeoutMs = 5000;
 
 ignoreBrokenPipes();
@@ -34,20 +36,20 @@ await runCommandLine(process.argv.slice(2), (start) => {
   return runNode({ ...start, config, notices: [...start.notices, ...fitted.notices, ...notices] });
 });
 
-/** The process lives until it is asked to stop, or the node can't go on. */
+/** Runs until the process is asked to stop or the node cannot continue. */
 async function runNode({ config, advertiseOrigins, notices }: NodeStart): Promise<void> {
-  const nodePart = import('./server/node/node.ts');
-  const joinPart = import('./cli/cluster/join.ts');
+  const nodeModule = import('./server/node/node.ts');
+  const joinModule = import('./cli/cluster/join.ts');
   const ask =
     (onRemoved: () => void): NodeOptions['askToJoin'] =>
     async (addresses, { http, peer }) => {
       const own = { ...config, http: { ...config.http, advertise: http }, peer: { ...config.peer, advertise: peer } };
       const onWaiting = (reason: string): void => (findRemovalNotice(reason) ? onRemoved() : logger.info(reason));
-      await (await joinPart).askToJoin({ config: own, addresses, onWaiting });
+      await (await joinModule).askToJoin({ config: own, addresses, onWaiting });
     };
   const startNode = (joinAt: readonly string[] | undefined): Promise<RunningNode> =>
     reportingWaits({ config, certificates, logger }, async (onWaiting) =>
-      (await nodePart).startNode({
+      (await nodeModule).startNode({
         config,
         advertiseOrigins,
         certificates,
@@ -64,16 +66,16 @@ async function runNode({ config, advertiseOrigins, notices }: NodeStart): Promis
   const logger = createLogger({ nodeId: config.nodeId, level: config.logLevel, pretty: process.stderr.isTTY });
   const auditLogger = createLogger({ nodeId: config.nodeId, level: 'info', pretty: process.stderr.isTTY });
   stopOnBugs(logger);
-  // What it is made of is loaded while the node reads its disk; nothing that is written before is worth a later start.
+  // The metrics load while the node reads its disk. Counting earlier writes is not worth a slower start.
   let metrics: Metrics | undefined;
   const meter: StorageMeter = {
     batchBegun: (database, batch) => metrics?.storage.batchBegun(database, batch) ?? ((): void => undefined),
   };
   for (const notice of notices) logger.warn(notice);
-  void joinPart.then(({ warnOfBadJoinToken }) => warnOfBadJoinToken(config, (problem) => logger.warn(problem)));
-  // Until it serves there is nothing to finish: all that matters is on disk already, or was never promised.
+  void joinModule.then(({ warnOfBadJoinToken }) => warnOfBadJoinToken(config, (problem) => logger.warn(problem)));
+  // Until the node serves, there is nothing to finish: everything that it has acknowledged is on disk.
   let stopServing = (): Promise<void> => Promise.resolve();
-  const stopInOrder = (exitCode: number): void => {
+  const stopGracefully = (exitCode: number): void => {
     const { drainIdleMs, drainTimeoutMs } = config.limits;
     // Clients are drained first, then peers.
     const timeoutMs = config.raft.handOverTimeoutMs + drainIdleMs + 2 * drainTimeoutMs + closeTimeoutMs;
@@ -82,15 +84,15 @@ async function runNode({ config, advertiseOrigins, notices }: NodeStart): Promis
   onStopRequest({
     stop: (reason) => {
       logger.info({ reason }, 'stopping');
-      stopInOrder(0);
+      stopGracefully(0);
     },
     stopAtOnce: (exitCode) => process.exit(exitCode),
   });
   const certificates = await openCertificates(config, logger).catch(exitForFailedStart);
   let joinAt = config.bootstrap === undefined ? (config.join ?? []) : undefined;
-  for (let isSaid = false; ;) {
+  for (let hasPrintedReady = false; ;) {
     const starting = startNode(joinAt);
-    // Loaded while the node reads its disk. A failed start is heard below.
+    // The modules load while the node reads its disk. A failed start is handled below.
     starting.catch(() => undefined);
     const [{ startHttp }, { Metrics }] = await Promise.all([
       import('./server/http/server/server.ts'),
@@ -107,21 +109,21 @@ async function runNode({ config, advertiseOrigins, notices }: NodeStart): Promis
       await http.close(config.limits.drainTimeoutMs);
       await node.close();
     };
-    // Ended once, whoever comes first: a stop that was asked for, or a directory in doubt.
+    // The node is closed once, by a stop request or a quarantine, whichever comes first.
     const ending: { ended?: Promise<void> } = {};
     stopServing = () => (ending.ended ??= leave());
-    // Nothing has failed yet: it takes its leave, and whatever fails meanwhile still ends it at once.
+    // Nothing has failed yet, so shut down cleanly. A failure during the shutdown still exits at once.
     void node.full.then((reason) => {
       logger.fatal({ err: reason }, `stopping the node: ${reason.message}`);
-      stopInOrder(exitCodes.diskFailed);
+      stopGracefully(exitCodes.diskFailed);
     });
     let failure = await Promise.race([node.ready, node.failed]);
     if (failure === undefined) {
-      if (!isSaid) process.stdout.write(`ready nodeId=${config.nodeId} http=${node.advertised.http}\n`);
-      isSaid = true;
+      if (!hasPrintedReady) process.stdout.write(`ready nodeId=${config.nodeId} http=${node.advertised.http}\n`);
+      hasPrintedReady = true;
       failure = await node.failed;
     } else if (!(failure instanceof NodeRemoved) && node.comesBack(failure) === undefined) {
-      // Until it is ready a failure is a reason not to start: a founder of another cluster, say.
+      // Before the node is ready, a failure counts as a failed start, such as an initial member of another cluster.
       exitForFailedStart(failure);
     }
     if (failure instanceof NodeRemoved) {
@@ -130,11 +132,13 @@ async function runNode({ config, advertiseOrigins, notices }: NodeStart): Promis
       continue;
     }
     joinAt = node.comesBack(failure);
-    if (joinAt === undefined || joinAt.length === 0) stopForGood(failure, logger);
+    if (joinAt === undefined || joinAt.length === 0) exitOnFailure(failure, logger);
     logger.error({ reason: failure.message }, 'stopped serving from this data directory; rejoining the cluster');
-    // What is under way is of no use: nobody is answered any more.
+    // The node has halted, so there is no point in draining requests.
     ending.ended ??= http.close(0).then(() => node.close());
-    await within(config.limits.drainTimeoutMs + closeTimeoutMs, ending.ended).catch(() => stopForGood(failure, logger));
+    await within(config.limits.drainTimeoutMs + closeTimeoutMs, ending.ended).catch(() =>
+      exitOnFailure(failure, logger),
+    );
   }
 }
 
@@ -162,7 +166,7 @@ async function reportingWaits(
   return node;
 }
 
-/** One line; only a bug shows its stack, because its message alone would lead nobody to it. */
+/** Prints one line. Only a bug gets a stack trace, because its message alone would not locate it. */
 function exitForFailedStart(error: unknown): never {
   const isBug = error instanceof AssertionError || error instanceof TypeError || error instanceof ReferenceError;
   const message = error instanceof Error ? error.message.replaceAll(/\s+/g, ' ') : String(error);
@@ -189,8 +193,8 @@ function closeWithin(
   timer.unref();
 }
 
-/** A node that must not go on answers nothing more: no draining. */
-function stopForGood(error: Error, logger: Logger): never {
+/** Exits without draining, because a failed node must not send any more responses. */
+function exitOnFailure(error: Error, logger: Logger): never {
   logger.fatal({ err: error }, `stopping the node: ${error.message}`);
   process.exit(exitCodes.diskFailed);
 }
@@ -203,7 +207,7 @@ async function within(timeoutMs: number, work: Promise<void>): Promise<void> {
   await Promise.race([work, tooLate]).finally(() => clearTimeout(timer));
 }
 
-/** What nobody caught is a bug; a process in an unknown state must not vote or answer. */
+/** An uncaught error is a bug, and a process in an unknown state must not vote or respond. */
 function stopOnBugs(logger: Logger): void {
   const stop = (error: unknown): void => {
     logger.fatal({ err: error }, 'stopping on an unexpected error');
@@ -213,7 +217,7 @@ function stopOnBugs(logger: Logger): void {
   process.on('unhandledRejection', stop);
 }
 
-/** Whoever read our output may go away; that is no reason to stop serving. */
+/** A closed stdout or stderr is no reason to stop serving. */
 function ignoreBrokenPipes(): void {
   for (const stream of [process.stdout, process.stderr]) {
     stream.on('error', (error: NodeJS.ErrnoException) => {

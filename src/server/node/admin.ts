@@ -35,7 +35,9 @@ import type { UpgradeStatus } from '../../cluster/features/upgrade-status.ts';
 
 export interface NodeAdminOptions {
   readonly map: LiveMap;
-  /** What keeps the node from being ready apart from leaders: data that it has not rebuilt, or an unconfirmed policy. */
+  /**
+   * What keeps the node from being ready apart from leaders: data that it has not rebuilt, or an unconfirmed policy.
+   */
   readonly missing: () => readonly string[];
   /** Problems with peer connections. They explain a node that is not ready, but do not make it so. */
   readonly connectivity: () => readonly string[];
@@ -61,7 +63,7 @@ export class NodeAdmin implements AdminBackend {
   readonly nodeId: NodeId;
   readonly #options: NodeAdminOptions;
   #clusterId: string | undefined;
-  /** Why the node is not ready for good. */
+  /** Why the node will not become ready again. */
   #leaving: string | undefined;
   #shuttingDown = false;
 

@@ -1,6 +1,6 @@
 /**
- * Fits the caches into the memory limit, because the kernel kills a container that exceeds it without a word in the log.
- * Node.js sizes the JavaScript heap from the container's limit by itself, so that is only checked.
+ * Fits the caches into the memory limit, because the kernel kills a container that exceeds it without a word in the
+ * log. Node.js sizes the JavaScript heap from the container's limit by itself, so that is only checked.
  */
 import { getHeapStatistics } from 'node:v8';
 import { defaults, type Config, type StorageConfig } from '../../config/config.ts';

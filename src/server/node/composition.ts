@@ -1,7 +1,6 @@
 /**
- * A node put together from its parts: transport, the founding of the cluster, and a replica of every group that the
- * partition map gives it. Everything below the HTTP front is joined here and nowhere else, for real nodes
- * (`node.ts`) and for those of the simulator alike.
+ * Assembles a node: the transport, cluster bootstrap, and a replica of every group that the partition map assigns to
+ * it. Everything below the HTTP server is connected here, both for real nodes (`node.ts`) and for simulated ones.
  */
 import { hostAndPort } from '../../base/addresses.ts';
 import { assert } from '../../base/assert.ts';
@@ -64,15 +63,15 @@ import { isSuperseded, Rebuilding } from './quarantine/rebuilding.ts';
 import type { WriteAdmission } from './admission/write-admission.ts';
 import { NodeLevels } from '../../cluster/features/node-levels.ts';
 
-/** A transport that learns whom to connect to, and as whom. */
+/** A transport whose peers and cluster id can be set while it runs. */
 export interface NodeTransport extends Transport {
-  /** The cluster is formed: from now on connections name it. */
+  /** Call it once the cluster is bootstrapped. Later connections carry the id. */
   setClusterId(clusterId: string): void;
   setPeers(peers: readonly DialTarget[]): void;
   /** Closes the connections that the binding's `exclusions` would refuse now. */
   dropExcluded?(): void;
   close(): Promise<void>;
-  /** The connections to the other nodes, as far as there are any. */
+  /** The state of the connections to other nodes. */
   statistics?(): readonly PeerStatistics[];
 }
 
@@ -83,12 +82,12 @@ export interface TransportBinding {
   readonly verifyHello: (hello: Hello) => string | undefined;
 }
 
-/** This founder's directory is empty, and the cluster was formed: it has to be let in anew. */
+/** This initial member's directory is empty although the cluster exists, so the node must rejoin. */
 export class EmptiedDirectory extends Error {
   override readonly name = 'EmptiedDirectory';
 }
 
-/** What a node stands on: a machine's, or a simulated one's. */
+/** The environment of a node, real or simulated. */
 export interface NodeParts {
   readonly config: Config;
   /** Undefined in the simulator, whose network has no addresses. */
@@ -99,31 +98,31 @@ export interface NodeParts {
   readonly clock: Clock;
   /** Uniform in [0, 1). */
   readonly random: () => number;
-  /** Runs its callback once, after the I/O that is due now was taken in. */
+  /** Runs its callback once, after pending I/O has been processed. */
   readonly schedule: (turn: () => void) => void;
   /** The highest feature level of this build. Tests pass a lower one to stand in for an older build. */
   readonly supportedLevel: number;
   readonly identity: IdentityStore;
   readonly storage: Storage;
   readonly disk: DiskSpace;
-  /** Undefined where nothing is merged. */
+  /** Absent if storage has no compactions. */
   readonly mergeCycle?: MergeCycle;
   /** Measures the process. Absent in the simulator. */
   readonly figures?: (() => NodeFigures | undefined) | undefined;
-  /** Hears of each batch of the storage's log. */
+  /** The owner must report each flush of the log to it. */
   readonly admission: WriteAdmission;
-  /** The disk has little room left, or again enough: what deleted records take is worth more than usual, or no longer. */
+  /** The disk has become low on space, or has recovered. While it is low, storage should reclaim space eagerly. */
   readonly onDiskChange?: (isLow: boolean) => void;
-  /** So little room is left that the node must stop before anything fails. Default: `onFailure`. */
+  /** The disk is nearly full, so the node must stop before a write fails. Default: `onFailure`. */
   readonly onDiskFull?: (error: Error) => void;
   readonly startTransport: (binding: TransportBinding) => Promise<NodeTransport>;
-  /** 32 lower-case hex digits that nobody can foresee. */
+  /** Returns 32 unpredictable lower-case hex digits. */
   readonly drawClusterId: () => string;
-  /** The node must stop: a record is damaged, an invariant broke, or the founders disagree. */
+  /** The node must stop: a record is corrupt, an invariant is broken, or the initial members disagree. */
   readonly onFailure: (error: unknown) => void;
-  /** It came in anew, as its disk could not be believed. */
+  /** Set if the node joined with an empty directory, for example after a quarantine. */
   readonly rebuild?: RebuildNote | undefined;
-  /** Called once all that was lost with that disk is held again. */
+  /** Called once the replicas that were lost with the old directory have been rebuilt. */
   readonly onWhole?: () => void;
   /** See `isSuperseded`. May be called more than once. */
   readonly onSuperseded?: () => void;
@@ -134,36 +133,36 @@ export interface NodeParts {
   readonly doubts: ReplicaDoubts;
   /** Absent in the simulator. */
   readonly knownTokens?: KnownTokensStore;
-  /** Hears of each replica of this node that is in doubt from now on. */
+  /** Called for each local replica that is quarantined from now on. */
   readonly onReplicaInDoubt?: (partition: PartitionId, reason: string) => void;
 }
 
 export interface ComposedNode {
   readonly services: Services;
-  /** `services.kv`, what `services.admin` runs on and what `kv` runs on, for the simulator and tests. */
+  /** `services.kv`, and the backends of `services.admin` and `services.kv`. For the simulator and tests. */
   readonly kv: KvService;
   readonly admin: AdminBackend;
   readonly servicePorts: ServicePorts;
   /** Every partition hosted here knows its leader, and tokens can be verified if they are required. */
   readonly ready: Promise<void>;
-  /** The replica of a partition that lives here. */
+  /** The local replica of a partition. */
   replica(partition: PartitionId): Replica | undefined;
-  /** For metrics: what is known here, at once. */
+  /** Local readings for metrics. */
   readings(): NodeReadings;
-  /** Others lead what this node leads, as far as there are others; it goes on answering. */
+  /** Transfers this node's leaderships where possible. The node keeps serving requests. */
   handOver(): Promise<void>;
-  /** From now on nothing that this node has stored decides anything: no replica of it votes, acknowledges or answers. */
+  /** Stops relying on the stored data: no replica votes, acknowledges or responds again. */
   halt(): void;
-  /** Answers who still waits, and closes the transport. Storage and identity stay with their owner. */
+  /** Responds to waiting requests and closes the transport. The caller still owns storage and identity. */
   close(): Promise<void>;
 }
 
-/** Lets the response to the removal or revocation itself leave first, in case the excluded node forwarded that request. */
+/** Lets the response to a removal or revocation leave first, in case the excluded node forwarded that request. */
 const dropExcludedAfterMs = 50;
 
 const notAMember: RequestFailure = { type: 'request_failure', sent: false, reason: 'this node is not a member yet' };
 
-/** Resolves before the cluster is formed or has leaders. Rejects when the transport can't listen. */
+/** Resolves before the cluster is bootstrapped or has leaders. Rejects if the transport cannot listen. */
 export async function composeNode(parts: NodeParts): Promise<ComposedNode> {
   const { config, logger, clock, random, schedule, identity, storage, supportedLevel, onFailure } = parts;
   const { nodeId, formation: formed, incarnation, nonce } = identity.identity();
@@ -174,7 +173,7 @@ export async function composeNode(parts: NodeParts): Promise<ComposedNode> {
   const levels = new NodeLevels({ identity, supportedLevel, logger });
   const events = new EventLog({ nodeId, map, clock });
 
-  // The transport calls into what is made from it; nothing can arrive before all of it stands.
+  // The transport calls into components that are built on it. No event arrives before they all exist.
   let host: GroupHost | undefined;
   let requests: RpcServer | undefined;
   let metadata: MetadataHost | undefined;
@@ -191,7 +190,7 @@ export async function composeNode(parts: NodeParts): Promise<ComposedNode> {
       onMessage: (from, partition, message) => host?.receive(from, partition, message),
       onRequest: (from, kind, payload, lane) =>
         requests?.onRequest(from, kind, payload, lane) ?? Promise.reject(new Error('the node is starting')),
-      // Hints only: what Raft relies on is answers and silence.
+      // These are only hints. Raft relies on responses and timeouts.
       onPeerUp: (peer) => {
         logger.info({ peer }, 'peer connected');
         events.peerUp(peer);
@@ -284,7 +283,7 @@ export async function composeNode(parts: NodeParts): Promise<ComposedNode> {
     quotas,
     cluster: () => {
       const { formation } = identity.identity();
-      // Who is prepared for an id is formed with no other.
+      // A node that has prepared a cluster id never bootstraps with another one.
       return formation.phase === 'unformed' ? undefined : clusterTag(formation.clusterId);
     },
     point: (partition, deadlineAt, keys) => {
@@ -432,7 +431,7 @@ export async function composeNode(parts: NodeParts): Promise<ComposedNode> {
     backend.shutDown();
     services.backups.stop();
     cuts.stop();
-    // Whoever asks from now on hears that nothing is begun here; nobody waits for what is under way.
+    // Refuse new peer requests, without waiting for those in flight.
     void server.drain();
     hosted.halt();
   };
@@ -505,7 +504,7 @@ export async function composeNode(parts: NodeParts): Promise<ComposedNode> {
       announcements?.stop();
       formation.stop();
       metadataHost.stop();
-      // Nobody is answered any more: who waits has to ask others.
+      // A halted node responds to nothing, so its peers have to retry elsewhere.
       if (!halted) await drained(server, clock, config.limits.drainTimeoutMs);
       await hosted.stop();
       disks.stop();
@@ -514,7 +513,7 @@ export async function composeNode(parts: NodeParts): Promise<ComposedNode> {
   };
 }
 
-/** What peers asked is answered, and the answers are on their way. */
+/** Waits until the peer requests in flight have completed and their responses are sent. */
 async function drained(requests: RpcServer, clock: Clock, timeoutMs: number): Promise<void> {
   const pause = (ms: number): Promise<void> => new Promise((resolve) => void clock.after(ms, resolve));
   await Promise.race([requests.drain(), pause(timeoutMs)]);
@@ -528,7 +527,7 @@ interface Founded {
   readonly onFailure: (error: unknown) => void;
 }
 
-/** Only a formed cluster starts Raft (the safety of founding rests on it). */
+/** Safety: Raft starts only in a bootstrapped cluster. The bootstrap protocol depends on that. */
 function begin(result: FormationResult, { transport, host, metadata, onFailure }: Founded): void {
   switch (result.type) {
     case 'formed':
@@ -548,7 +547,7 @@ function begin(result: FormationResult, { transport, host, metadata, onFailure }
 }
 
 function foundingOf({ bootstrap }: Config): string {
-  assert(bootstrap !== undefined, 'a node that was not let in has bootstrap, as the configuration check sees to');
+  assert(bootstrap !== undefined, 'a node that has not joined a cluster has a bootstrap configuration');
   return canonicalFounding(bootstrap);
 }
 

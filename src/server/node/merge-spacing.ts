@@ -1,12 +1,15 @@
 /**
- * Keeps the nodes' merges apart. Nodes that hold the same data fill up alike, and were often started together, so LevelDB merges on all of them at the same moment, and half a
- * minute long a put finds no majority whose disks and processors are free. But two nodes whose merges begin at different points of their cycles stay that far apart, as equal data
- * come to them at equal rates. So one early merge on one of them, once, is enough.
+ * Staggers LevelDB compactions across nodes.
  *
- * Each node tells the others when a merge begins. Whoever hears it notes where it stands in its own cycle. Of nodes that are in step the one with the highest
- * name moves to the middle of the widest gap between the others, and the next of them follows a cycle later.
+ * Nodes that hold the same data fill up at the same rate and often start together, so they all compact at the same
+ * time. For half a minute, a put then finds no majority with idle disks and CPUs. But nodes whose cycles are offset
+ * stay offset, because they receive the same data at the same rate. One early compaction on one node is enough.
  *
- * Nothing but speed depends on it: a word that is lost or late costs a cycle.
+ * Each node announces the start of a compaction, and its peers record their position in their own cycles. Of the nodes
+ * that are in step, the one with the highest name moves to the middle of the widest gap between the others. The next
+ * one follows a cycle later.
+ *
+ * Only performance depends on this. A lost or late announcement costs one cycle.
  */
 import type { Logger } from '../../base/logger.ts';
 import type { NodeId } from '../../core/ports/ids.ts';
@@ -19,60 +22,65 @@ export interface MergeSpacingOptions {
   readonly nodeId: NodeId;
   readonly cycle: Pick<MergeCycle, 'position' | 'onBegan' | 'mergeEarlyAt'>;
   readonly transport: Pick<Transport, 'request' | 'connected'>;
-  /** Who is told. */
+  /** The nodes to notify. */
   readonly members: () => readonly NodeId[];
   readonly logger: Logger;
 }
 
 /** Announces the start of a compaction. */
-const mergeRpc = notification('merge', () => ({}));
+const compactionRpc = notification('merge', () => ({}));
 
-/** Whose merges begin within this part of a cycle of each other are in step. */
-const inStep = 1 / 8;
+/** Nodes are in step if their compactions start within this fraction of a cycle. */
+const inStepFraction = 1 / 8;
 /**
- * Nodes whose data differ fill up at different rates, so that each comes to be in step with each now and then, and leaves it again. An early merge takes fewer tables at a time, so
- * more is written for each byte in all: one in so many cycles costs next to nothing.
+ * The minimum number of cycles between moves. Nodes with different data fill up at different rates, so they drift in
+ * and out of step. An early compaction takes fewer tables and so raises write amplification, but negligibly at this
+ * frequency.
  */
 const restCycles = 8;
-/** Whoever was not heard for longer does not merge any more. */
-const heardCyclesMax = 2;
-/** Nobody waits for the answer. */
+/** A peer that has announced nothing for longer is assumed to have stopped compacting. */
+const silentCyclesMax = 2;
+/** The response is ignored. */
 const requestTimeoutMs = 3000;
 
 export class MergeSpacing {
   readonly #options: MergeSpacingOptions;
-  /** Where this node stood when the others' last merges began: position, and in which cycle that was. */
-  readonly #heard = new Map<NodeId, { readonly position: number; readonly cycle: number }>();
+  /** This node's position and cycle when each peer's latest compaction started. */
+  readonly #peerPositions = new Map<NodeId, { readonly position: number; readonly cycle: number }>();
   #cycle = 0;
   #movesFrom = 0;
 
   constructor(options: MergeSpacingOptions) {
     this.#options = options;
-    options.cycle.onBegan(() => this.#begun());
+    options.cycle.onBegan(() => this.#compactionStarted());
   }
 
   register(server: RpcRegistry): void {
-    server.register(mergeRpc, (_request, from) => {
+    server.register(compactionRpc, (_request, from) => {
       const position = this.#options.cycle.position();
       // Beyond 1, this node's own compaction is late and about to begin.
-      if (position !== undefined) this.#heard.set(from, { position: Math.min(position, 1), cycle: this.#cycle });
+      if (position !== undefined)
+        this.#peerPositions.set(from, { position: Math.min(position, 1), cycle: this.#cycle });
       return null;
     });
   }
 
-  #begun(): void {
+  #compactionStarted(): void {
     this.#cycle += 1;
-    this.#tell();
-    for (const [peer, { cycle }] of this.#heard) if (this.#cycle - cycle > heardCyclesMax) this.#heard.delete(peer);
+    this.#announce();
+    for (const [peer, { cycle }] of this.#peerPositions)
+      if (this.#cycle - cycle > silentCyclesMax) this.#peerPositions.delete(peer);
     if (this.#cycle >= this.#movesFrom) this.#maybeMove();
   }
 
   #maybeMove(): void {
     const { nodeId, cycle, logger } = this.#options;
-    const together = [...this.#heard].filter(([, { position }]) => Math.min(position, 1 - position) < inStep);
+    const together = [...this.#peerPositions].filter(
+      ([, { position }]) => Math.min(position, 1 - position) < inStepFraction,
+    );
     if (together.length === 0 || together.some(([peer]) => peer > nodeId)) return;
-    const { middle, width } = widestGap([...this.#heard.values()].map(({ position }) => position));
-    if (width / 2 < inStep) return;
+    const { middle, width } = widestGap([...this.#peerPositions.values()].map(({ position }) => position));
+    if (width / 2 < inStepFraction) return;
     const peers = together.map(([peer]) => peer);
     logger.info(
       { peers, position: middle },
@@ -82,16 +90,16 @@ export class MergeSpacing {
     this.#movesFrom = this.#cycle + restCycles;
   }
 
-  #tell(): void {
+  #announce(): void {
     const { nodeId, members, transport } = this.#options;
     for (const peer of members()) {
       if (peer === nodeId || !transport.connected(peer)) continue;
-      void tryCall(transport, peer, mergeRpc, {}, requestTimeoutMs);
+      void tryCall(transport, peer, compactionRpc, {}, requestTimeoutMs);
     }
   }
 }
 
-/** Between positions on a circle, from 0 to 1. Of equal ones the last: the more tables there are by then, the less an early merge costs. */
+/** Positions are on a circle from 0 to 1. A tie goes to the last gap, where an early compaction has more tables. */
 function widestGap(positions: readonly number[]): { readonly middle: number; readonly width: number } {
   const sorted = positions.toSorted((one, other) => one - other);
   let widest = { middle: 0, width: 0 };

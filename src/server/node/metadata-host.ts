@@ -1,4 +1,4 @@
-/** What this node has to do with the cluster's map: its copy of it, what it is told and tells of it, and the controller, where it leads. */
+/** A node's part in cluster metadata: it stores and exchanges the map, and runs the controller while it leads. */
 import type { Config } from '../../config/config.ts';
 import type { Logger } from '../../base/logger.ts';
 import { GroupMembers, type LocalGroups } from '../../cluster/admin/group-members.ts';
@@ -47,13 +47,13 @@ export interface MetadataHostOptions {
   readonly clock: Clock;
   readonly logger: Logger;
   readonly onFailure: (error: unknown) => void;
-  /** Replicas here that the map places elsewhere find out what they are. */
+  /** Makes the local replicas that the map places elsewhere check whether they were removed. */
   readonly lookAround: () => void;
-  /** Its disk has little room left, as far as is known. */
+  /** Whether the node is known to be low on disk space. */
   readonly isLow: (nodeId: NodeId) => boolean;
   /** The serial number of the certificate that this node presents to peers. */
   readonly ownSerial: () => string | undefined;
-  /** Connects to a node that the map does not have yet; `undefined` lets go of it. */
+  /** Connects to a node that is not in the map yet. An undefined address drops that contact. */
   readonly contact: (nodeId: NodeId, peer: string | undefined) => void;
 }
 
@@ -191,9 +191,9 @@ export class MetadataHost {
 }
 
 /**
- * What must be saved without delay. The factor keeps the last copy of a shrinking group from being quarantined. A new
- * member may take over the metadata group, after which this node deletes its only other record of that member. Removals
- * and revocations must hold from the first handshake after a restart.
+ * The parts of the map that are saved without delay. The factor keeps the last copy of a shrinking group from being
+ * quarantined. A new member may take over the metadata group, after which this node deletes its only other record of
+ * that member. Removals and revocations must hold from the first handshake after a restart.
  */
 function essentialsOf(map: LiveMap): string {
   const members = memberNodes(map).map(({ nodeId }) => nodeId);

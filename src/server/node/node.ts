@@ -42,6 +42,7 @@ import { tellOfRecoveries } from './lifecycle/recoveries.ts';
 import { planJoin, reviewQuarantined, unquarantineCommand, warnIfOnlyInitialMember } from './lifecycle/rejoin.ts';
 import { WriteAdmission } from './admission/write-admission.ts';
 import { supportedLevel } from '../../base/feature-levels.ts';
+import { asError } from '../../base/errors.ts';
 
 export interface NodeOptions {
   readonly config: Config;
@@ -51,16 +52,13 @@ export interface NodeOptions {
   readonly auditLogger: Logger;
   /** Required unless `tls.peer` is off. */
   readonly certificates?: Certificates | undefined;
-  /**
-   * HTTP addresses of members: with an empty directory it waits to be let into the cluster that is there. Undefined: it is one of the
-   * founders.
-   */
+  /** HTTP addresses of members, through which a node with an empty directory joins. Undefined for an initial member. */
   readonly joinAt: readonly string[] | undefined;
-  /** It listens, and waits to be let in by the cluster at these addresses. Rejects when they never will. */
+  /** Asks the members at these addresses to admit this node, which is listening. Rejects on a final refusal. */
   readonly askToJoin: (addresses: readonly string[], own: NodeAddresses) => Promise<void>;
   /** A former member cannot start until its peers or an operator act. `reason` says what to do. */
   readonly onWaiting: (reason: string) => void;
-  /** Hears of each batch that is written. */
+  /** Observes each batch that storage writes. */
   readonly meter?: StorageMeter;
   readonly figures?: NodeParts['figures'];
 }
@@ -69,32 +67,33 @@ export interface RunningNode {
   /** May differ from the `advertise` settings: see `lifecycle/advertised.ts`. */
   readonly advertised: NodeAddresses;
   readonly services: Services;
-  /** For metrics: what is known here, at once. */
+  /** Local readings for metrics. */
   readings(): NodeReadings;
   /** Every partition hosted here knows its leader. */
   readonly ready: Promise<void>;
-  /** Resolves when the node must stop: its disk failed, a record is damaged, or an invariant broke. From then on nothing leaves it. */
+  /** Resolves when the node must stop for a disk failure, corruption or a broken invariant. It has halted by then. */
   readonly failed: Promise<Error>;
-  /** The failure is one that another `startNode` mends, with these addresses to join at: it has lost its data, not its place. */
+  /** If another `startNode` can recover from the failure by rejoining without data, the addresses to join at. */
   comesBack(error: Error): readonly string[] | undefined;
-  /** Resolves when its disk is nearly full: it must stop, but nothing has failed yet, so that it can hand over and close. */
+  /** Resolves when the disk is nearly full. Nothing has failed yet, so the node can still shut down cleanly. */
   readonly full: Promise<Error>;
-  /** Others lead what this node leads, as far as there are others; it goes on answering. */
+  /** Transfers this node's leaderships where possible. The node keeps serving requests. */
   handOver(): Promise<void>;
-  /** Answers who still waits, writes what waits for the disk, closes. */
+  /** Responds to waiting requests, flushes pending writes and closes. */
   close(): Promise<void>;
 }
 
 /**
- * Opens the data directory, listens for peers and starts to take part. Resolves before the cluster is formed or has
- * leaders: see `ready`. A directory that can't be believed is set aside, and the node comes in anew, as one that was emptied (`doubt.ts`).
- * Rejects with one clear line when the directory or a port can't be used. Never settles for a removed node.
+ * Opens the data directory, listens for peers and starts the node. Resolves before the cluster is bootstrapped or has
+ * leaders: see `ready`. A corrupt or stale directory is quarantined, and the node rejoins empty
+ * (`quarantine/doubt.ts`). Rejects with a one-line message if the directory or a port cannot be used. Never settles for
+ * a removed node.
  */
 export function startNode(options: NodeOptions): Promise<RunningNode> {
   return startOrQuarantine(options, { listeners: [] });
 }
 
-/** What a new data directory takes over from the quarantined one. */
+/** The state that a new data directory takes over from the quarantined one. */
 interface Inherited {
   listeners: readonly Listeners[];
 }
@@ -129,7 +128,7 @@ async function startOn(options: NodeOptions, inherited: Inherited): Promise<Runn
   const disk = diskSpaceOf(config.dataDir);
   await roomToStart(disk, { directory: config.dataDir, freeBytesStop: config.storage.diskFreeBytesStop });
   const opened: { identity?: OpenIdentity; storage?: Storage } = {};
-  const inDoubt = (doubt: Doubt): DirectoryInDoubt =>
+  const quarantineError = (doubt: Doubt): DirectoryInDoubt =>
     new DirectoryInDoubt(doubt, rebuildSources({ config, identity: opened.identity, joinAt }));
   const admission = new WriteAdmission({ limits: config.limits, now: () => clock.monotonicMs() });
   try {
@@ -145,7 +144,7 @@ async function startOn(options: NodeOptions, inherited: Inherited): Promise<Runn
     inherited.listeners = withListeners(earlier, config);
     tellOfRecoveries(config.dataDir, logger, identity.authPromised());
     const marked = markedDoubt(config.dataDir);
-    if (marked !== undefined) throw inDoubt(marked);
+    if (marked !== undefined) throw quarantineError(marked);
     if (identity.identity().formation.phase === 'formed') expectDatabases(config.dataDir);
     identity.saveListeners(inherited.listeners);
     const doubts = openReplicaDoubts(config.dataDir);
@@ -157,7 +156,7 @@ async function startOn(options: NodeOptions, inherited: Inherited): Promise<Runn
       logger,
       meter: meterOf(admission, options.meter),
     });
-    // Loaded while the disk is read. A storage that does not open is heard below.
+    // The modules load while the disk is read. A failure to open is handled below.
     opening.catch(() => undefined);
     const [{ composeNode, EmptiedDirectory }, { startTransport }] = await Promise.all([
       import('./composition.ts'),
@@ -166,11 +165,11 @@ async function startOn(options: NodeOptions, inherited: Inherited): Promise<Runn
     const tls = peerTlsOf(options);
     const listen = (binding: TransportBinding): Promise<NodeTransport> =>
       startTransport({ ...binding, listen: config.peer, config: config.transport, tls, clock, random, logger });
-    // Behind the opening: a start that ends there, as a disk is damaged, is one that nobody has seen.
+    // Storage opens before any connection, so no peer sees a start that fails on a corrupt disk.
     const storage = await opening;
     opened.storage = storage;
     const stale = await checkStale(options, { identity, listen });
-    if (stale !== undefined) throw inDoubt(stale);
+    if (stale !== undefined) throw quarantineError(stale);
     if (isRemoved(storedMap(identity), identity)) return await stayRemoved(options, storage);
     await joinIfNeeded(options, { identity, storage, listen });
     reviewQuarantined(config.dataDir, identity, logger);
@@ -185,7 +184,7 @@ async function startOn(options: NodeOptions, inherited: Inherited): Promise<Runn
       auditLogger: options.auditLogger,
       clock,
       random,
-      // `setImmediate` runs after the sockets of this loop turn were read: one turn takes in all that has arrived.
+      // `setImmediate` runs after this iteration's socket reads, so one turn sees everything that has arrived.
       schedule: (turn) => void setImmediate(turn),
       supportedLevel,
       identity,
@@ -206,7 +205,7 @@ async function startOn(options: NodeOptions, inherited: Inherited): Promise<Runn
       knownTokens: openKnownTokens(config.dataDir, logger),
       rebuild: rebuildNote(config.dataDir),
       onSuperseded: () =>
-        failure.report(inDoubt({ kind: 'old copy', reason: 'the cluster has replaced its replicas' })),
+        failure.report(quarantineError({ kind: 'old copy', reason: 'the cluster has replaced its replicas' })),
       onRemoved: () => failure.report(new NodeRemoved(removalAdvice(nodeId))),
       ownSerial: tls && (() => canonicalSerial(tls.certificates.current.certificate.serialNumber)),
       onWhole: () => forgetRebuild(config.dataDir),
@@ -214,7 +213,7 @@ async function startOn(options: NodeOptions, inherited: Inherited): Promise<Runn
     let isMarked = false;
     failure.onReport((error) => {
       node.halt();
-      const doubt = doubtOf(error);
+      const doubt = quarantineCauseOf(error);
       // The only copy of the data is never quarantined.
       if (doubt === undefined || rebuildSources({ config, identity, joinAt }).length === 0) return;
       isMarked = mark(config.dataDir, doubt, logger);
@@ -240,7 +239,9 @@ async function startOn(options: NodeOptions, inherited: Inherited): Promise<Runn
     };
   } catch (error) {
     const doubt =
-      error instanceof StorageDamage ? inDoubt({ kind: 'damaged', reason: error.message, atStartup: true }) : error;
+      error instanceof StorageDamage
+        ? quarantineError({ kind: 'damaged', reason: error.message, atStartup: true })
+        : error;
     await opened.storage?.close();
     await opened.identity?.close();
     throw doubt;
@@ -320,7 +321,7 @@ async function joinIfNeeded(options: NodeOptions, { identity, storage, listen }:
 }
 
 /** The failures of a running node that call for quarantine. After any other, the node exits and its data stays. */
-function doubtOf(error: Error): Doubt | undefined {
+function quarantineCauseOf(error: Error): Doubt | undefined {
   if (error instanceof DirectoryInDoubt) return error.doubt;
   // Rebuilding only a diverged replica would delete what may be the last copy of acknowledged writes.
   const isCorrupt = error instanceof StorageDamage || error instanceof LogDivergence;
@@ -336,7 +337,7 @@ function recordCleanStop(identity: OpenIdentity, logger: Logger): void {
   }
 }
 
-/** Hears of batches for both. */
+/** Reports batches both to `meter` and to write admission. */
 function meterOf(admission: WriteAdmission, meter: StorageMeter | undefined): StorageMeter {
   return {
     batchBegun(database, batch) {
@@ -350,7 +351,7 @@ function meterOf(admission: WriteAdmission, meter: StorageMeter | undefined): St
   };
 }
 
-/** Whether the next start will know. A disk that does not take it is one to stop for. */
+/** Writes the quarantine marker for the next start. Returns false if that fails, in which case the node must exit. */
 function mark(directory: string, doubt: Doubt, logger: Logger): boolean {
   try {
     markInDoubt(directory, doubt);
@@ -364,7 +365,7 @@ function mark(directory: string, doubt: Doubt, logger: Logger): boolean {
 interface Failure {
   readonly failed: Promise<Error>;
   readonly report: (error: unknown) => void;
-  /** `listener` is called with the first failure, before anything else happens; at once if there was one. */
+  /** Calls `listener` synchronously with the first failure, or at once if there has been one. */
   readonly onReport: (listener: (error: Error) => void) => void;
 }
 
@@ -377,7 +378,7 @@ function createFailure(): Failure {
   });
   const report = (reported: unknown): void => {
     if (first !== undefined) return;
-    first = reported instanceof Error ? reported : new Error(String(reported));
+    first = asError(reported);
     listener(first);
     resolve(first);
   };

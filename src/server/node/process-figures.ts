@@ -1,6 +1,6 @@
 /**
- * Measures this process for `GET /v1/cluster/stats`. It is synchronous: the thread pool may be blocked by a stalled disk,
- * which is when the figures are needed most.
+ * Measures this process for `GET /v1/cluster/stats`. It is synchronous: the thread pool may be blocked by a stalled
+ * disk, which is when the figures are needed most.
  */
 import { readdirSync } from 'node:fs';
 import { certificateTrust } from '../../base/certificate-trust.ts';

@@ -1,4 +1,4 @@
-/** Takes the calls of a restore to the partition leaders, and serves them where this node is the leader. */
+/** Routes the calls of a restore to the partition leaders, and serves them where this node is the leader. */
 import { generationMax } from '../../api/limits.ts';
 import { asBuffer } from '../../base/bytes.ts';
 import type { LiveMap } from '../../cluster/map/live-map.ts';
@@ -127,7 +127,7 @@ export class RestoreHost implements RestoreBackend {
   }
 
   async #propose(partition: PartitionId, body: Uint8Array, deadlineAt: number): Promise<Applied | Blocked | undefined> {
-    // The log stamps and keeps the body, and the question may be asked again.
+    // The log stamps and keeps the body, and the request may be retried.
     const request = { type: 'write', partition, body: Buffer.from(body) } as const;
     const outcome = await this.#ports.replicas.execute(partition, request, deadlineAt);
     if (outcome.type === 'done') return { type: 'applied', result: encodeResult(outcome.result) };

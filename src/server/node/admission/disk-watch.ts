@@ -1,12 +1,13 @@
 /**
- * Which nodes have little room left on their disks: this one by its own measure, others by their word.
+ * Tracks which nodes are low on disk space. It measures the local disk, and peers announce theirs.
  *
- * A full disk is foreseen, not hit: after one failed write nobody knows what LevelDB goes on to acknowledge. So there are two bounds. Below
- * the first, a node says that it is low, and no partition with a voter on it takes anything that needs more room: its log is one
- * sequence, so a follower that left out what it has no room for would not get at the deletes behind it either. What is kept free until
- * the second is for these, for votes, and for what was under way. Below the second it stops, in order; the others go on without it.
+ * The disk must never fill up, because after one failed write LevelDB's acknowledgements cannot be trusted. There are
+ * two thresholds. Below `diskFreeBytesMin` a node announces that it is low, and partitions with a voter on it reject
+ * writes that need space. A follower cannot just skip those writes: the log is sequential, so it would never reach the
+ * deletes after them. The remaining space is for deletes, votes and writes in flight. Below `diskFreeBytesStop` the
+ * node shuts down cleanly, and the others continue without it.
  *
- * A word that is not repeated is forgotten: whoever is dead, or cannot be heard and so acknowledges nothing either, holds up nobody.
+ * An announcement expires unless it is repeated, so a dead or unreachable node blocks no writes.
  */
 import { fieldsOf, isCount } from '../../../base/shapes.ts';
 import type { StorageConfig } from '../../../config/config.ts';
@@ -29,9 +30,9 @@ export interface DiskWatchOptions {
   >;
   readonly clock: Clock;
   readonly transport: Pick<Transport, 'request' | 'connected'>;
-  /** Who is told. */
+  /** The nodes to notify. */
   readonly members: () => readonly NodeId[];
-  /** This node's own disk has come to be low, or has room again. */
+  /** The local disk has become low on space, or has recovered. */
   readonly onChange: (isLow: boolean) => void;
   /** The node must stop. Called once. */
   readonly onFull: (error: Error) => void;
@@ -47,8 +48,8 @@ const diskRpc = notification('disk', (payload) => {
 export class DiskWatch {
   readonly #options: DiskWatchOptions;
   readonly #low = new Map<NodeId, string>();
-  /** When each of the others said so last, on the monotonic clock. */
-  readonly #toldAt = new Map<NodeId, number>();
+  /** When each peer last announced low space, in monotonic ms. */
+  readonly #announcedAt = new Map<NodeId, number>();
   #freeBytes: number | undefined;
   #space: { readonly freeBytes: number; readonly totalBytes: number } | undefined;
   #isUnknown = false;
@@ -60,7 +61,7 @@ export class DiskWatch {
     this.#options = options;
   }
 
-  /** Nodes with too little room, and for people what is the matter. Changes as it becomes known. */
+  /** A live view of the nodes that are low on space, each with a message for the client. */
   get low(): ReadonlyMap<NodeId, string> {
     return this.#low;
   }
@@ -70,9 +71,9 @@ export class DiskWatch {
     return this.#space;
   }
 
-  /** Resolves once this node's own disk was looked at. */
+  /** Resolves after the first measurement. */
   start(): Promise<void> {
-    return new Promise((resolve) => this.#look(resolve));
+    return new Promise((resolve) => this.#check(resolve));
   }
 
   stop(): void {
@@ -82,16 +83,16 @@ export class DiskWatch {
 
   register(server: RpcRegistry): void {
     server.register(diskRpc, ({ freeBytes }, from) => {
-      if (freeBytes === null) this.#setWell(from);
+      if (freeBytes === null) this.#clearLow(from);
       else {
-        this.#toldAt.set(from, this.#options.clock.monotonicMs());
+        this.#announcedAt.set(from, this.#options.clock.monotonicMs());
         this.#setLow(from, freeBytes);
       }
       return null;
     });
   }
 
-  /** Why so many bytes of another node's are not taken in; undefined when this one will not be low behind them. */
+  /** Why this node cannot receive `bytes` from a peer. Undefined if it would still have enough space afterwards. */
   refusal(bytes: number): string | undefined {
     const { nodeId, limits } = this.#options;
     const low = this.#low.get(nodeId);
@@ -100,13 +101,13 @@ export class DiskWatch {
     return `${nodeId} has ${inMiB(this.#freeBytes)} left on its disk, too little to receive ${inMiB(bytes)}`;
   }
 
-  #look(then: () => void = () => undefined): void {
+  #check(then: () => void = () => undefined): void {
     const { disk, clock, limits } = this.#options;
     disk.measure((freeBytes, totalBytes) => {
       if (this.#stopped) return then();
       this.#space = freeBytes === undefined || totalBytes === undefined ? undefined : { freeBytes, totalBytes };
-      this.#cancel = clock.after(limits.diskCheckMs, () => this.#look());
-      this.#forgetOld();
+      this.#cancel = clock.after(limits.diskCheckMs, () => this.#check());
+      this.#expireAnnouncements();
       this.#measured(freeBytes);
       then();
     });
@@ -117,54 +118,54 @@ export class DiskWatch {
     if (freeBytes === undefined) {
       if (!this.#isUnknown) logger.warn({ dataDir }, 'cannot determine the free disk space');
       this.#isUnknown = true;
-      if (this.#low.has(nodeId)) this.#tell(this.#freeBytes ?? 0);
+      if (this.#low.has(nodeId)) this.#announce(this.#freeBytes ?? 0);
       return;
     }
     this.#isUnknown = false;
     this.#freeBytes = freeBytes;
     const { diskFreeBytesMin, diskFreeBytesMargin, diskFreeBytesStop } = limits;
     if (freeBytes < diskFreeBytesStop && !this.#isFull) {
-      // Until it has closed it goes on telling the others: what they send it still has to fit.
+      // The announcements continue until the node has closed, because the entries that peers send must still fit.
       this.#isFull = true;
       onFull(new DiskFullError({ directory: dataDir, freeBytes, freeBytesStop: diskFreeBytesStop }));
     }
     const wasLow = this.#low.has(nodeId);
     const isLow = freeBytes < diskFreeBytesMin + (wasLow ? diskFreeBytesMargin : 0);
     if (isLow) this.#setLow(nodeId, freeBytes);
-    else this.#setWell(nodeId);
-    if (isLow || wasLow) this.#tell(isLow ? freeBytes : null);
+    else this.#clearLow(nodeId);
+    if (isLow || wasLow) this.#announce(isLow ? freeBytes : null);
     if (isLow !== wasLow) this.#options.onChange(isLow);
   }
 
-  #tell(freeBytes: number | null): void {
+  #announce(freeBytes: number | null): void {
     const { nodeId, members, transport, limits } = this.#options;
     for (const peer of members()) {
       if (peer === nodeId || !transport.connected(peer)) continue;
-      // Whoever did not hear it hears the next one, or forgets the last.
+      // If this is lost, the peer gets the next announcement or lets the last one expire.
       void tryCall(transport, peer, diskRpc, { freeBytes }, limits.diskToldMs);
     }
   }
 
   #setLow(nodeId: NodeId, freeBytes: number): void {
-    const what =
+    const message =
       `${nodeId} has ${inMiB(freeBytes)} left on its disk, so writes that need space there are rejected. Reads and ` +
       'deletes still work. Delete keys or free disk space; writes then resume automatically.';
     if (!this.#low.has(nodeId)) {
       this.#options.logger.warn({ disk: nodeId, freeBytes }, 'low disk space: rejecting writes that need more space');
     }
-    this.#low.set(nodeId, what);
+    this.#low.set(nodeId, message);
   }
 
-  #setWell(nodeId: NodeId): void {
-    this.#toldAt.delete(nodeId);
+  #clearLow(nodeId: NodeId): void {
+    this.#announcedAt.delete(nodeId);
     if (this.#low.delete(nodeId))
       this.#options.logger.info({ disk: nodeId }, 'no longer rejecting writes for low space on this disk');
   }
 
-  #forgetOld(): void {
+  #expireAnnouncements(): void {
     const now = this.#options.clock.monotonicMs();
-    for (const [nodeId, at] of this.#toldAt) {
-      if (now - at >= this.#options.limits.diskToldMs) this.#setWell(nodeId);
+    for (const [nodeId, at] of this.#announcedAt) {
+      if (now - at >= this.#options.limits.diskToldMs) this.#clearLow(nodeId);
     }
   }
 }

@@ -1,15 +1,15 @@
-/** Clients' writes that came while the log's disk stood still for a moment: they wait for it, where those that come to a slow disk are refused. */
+/** Queues client writes while the log's disk stalls briefly. Writes to a disk that is slow are refused instead. */
 import type { LimitsConfig } from '../../../config/config.ts';
 import { longFlushUnderWayMin, type WriteAdmission } from './write-admission.ts';
 
-/** Of the two exactly one is called, once. */
+/** Exactly one of `start` and `refuse` is called, once. */
 export interface StalledWrite {
   readonly bytes: number;
-  /** Monotonic, ms. */
+  /** Monotonic ms. */
   readonly deadlineAt: number;
-  /** It was taken on (`WriteAdmission.begin`). */
+  /** The write was admitted by `WriteAdmission.begin`. */
   readonly start: () => void;
-  /** Nothing was done for it. */
+  /** The write had no effect. */
   readonly refuse: (reason: string) => void;
 }
 
@@ -19,32 +19,33 @@ export interface StalledWritesOptions {
     'begin' | 'isDiskQuick' | 'isStalled' | 'reason' | 'underWay' | 'underWayMax'
   >;
   readonly limits: Pick<LimitsConfig, 'stallWaitMs' | 'stalledBytesMax'>;
-  /** Monotonic, ms. */
+  /** Monotonic ms. */
   readonly now: () => number;
 }
 
 interface Waiting {
   readonly write: StalledWrite;
-  /** Unless it was taken on by then. */
+  /** When the write is refused if it is still waiting. */
   readonly refusedAt: number;
 }
 
-/** What the node keeps for a request beside its body: its connection's state, closures, headers. */
+/** The memory of a request apart from its body: connection state, closures and headers. */
 const bytesPerWrite = 1024;
 
 /**
- * While a flush of the log lasts, a node takes on no more than 128 writes (`WriteAdmission`): on a disk that just became slow, more would make
- * the next flush so long that leaders seem to be stuck. Most such flushes are stalls, though, of a tenth of a second or a few: whoever is refused then
- * has to ask again for nothing. So what comes in a stall waits in line, ahead of the log, and is taken on as that has room:
+ * During a long log flush, `WriteAdmission` admits only 128 writes. If the disk has just become slow, more would make
+ * the next flush so long that leaders would seem stuck. But most long flushes are stalls of a few hundred ms, and
+ * refusing writes then only causes retries. So writes that arrive in a stall wait in a queue before the log:
  *
- * - No flush gets larger by it: while somebody waits, no more than 128 writes are under way. A quick disk writes as many in some milliseconds.
- * - Nobody overtakes: as long as there is a line, who comes joins it.
- * - If the disk turns out to be slow, those for whom there is no room are refused, the last first.
+ * - The queue makes no flush larger. It admits writes only while fewer than 128 are in flight, which a fast disk writes
+ *   in a few ms.
+ * - Order is kept. While the queue is not empty, new writes join it.
+ * - If the disk turns out to be slow, the writes that exceed the admission limit are refused, newest first.
  */
 export class StalledWrites {
   readonly #options: StalledWritesOptions;
-  /** In the order in which they came. */
-  readonly #line: Waiting[] = [];
+  /** In order of arrival. */
+  readonly #queue: Waiting[] = [];
   #bytes = 0;
 
   constructor(options: StalledWritesOptions) {
@@ -52,45 +53,46 @@ export class StalledWrites {
   }
 
   get size(): number {
-    return this.#line.length;
+    return this.#queue.length;
   }
 
-  /** Whether one that came now might wait. */
+  /** Whether a write that arrived now could be queued. */
   get isOpen(): boolean {
     const { admission, limits } = this.#options;
     return (this.size > 0 ? admission.isDiskQuick : admission.isStalled) && this.#bytes < limits.stalledBytesMax;
   }
 
-  /** Either it waits from now on or it is refused, as is one whose client would not wait out a stall. */
+  /** Queues or refuses the write. During a stall, it is refused if its deadline is within `stallWaitMs`. */
   add(write: StalledWrite): void {
     const { admission, limits, now } = this.#options;
     const refusedAt = now() + limits.stallWaitMs;
-    // Once the disk goes on, a line is gone within milliseconds.
-    const outwaits = write.deadlineAt > refusedAt || !admission.isStalled;
-    if (!this.isOpen || !outwaits) return write.refuse(admission.reason());
-    this.#line.push({ write, refusedAt });
+    // Once the stall ends, the queue drains within milliseconds.
+    const canWait = write.deadlineAt > refusedAt || !admission.isStalled;
+    if (!this.isOpen || !canWait) return write.refuse(admission.reason());
+    this.#queue.push({ write, refusedAt });
     this.#bytes += write.bytes + bytesPerWrite;
   }
 
-  /** A turn of the event loop begins. Takes on those for whom there is room, and refuses those for whom there won't be. */
+  /** Called at the start of each turn. Admits the writes that fit, and refuses those that will not in time. */
   turn(): void {
     if (this.size === 0) return;
     const { admission, now } = this.#options;
     while (this.size > 0 && admission.underWay < longFlushUnderWayMin && admission.begin() === undefined) {
-      this.#left(this.#line.shift())?.start();
+      this.#dequeued(this.#queue.shift())?.start();
     }
-    const room = admission.isDiskQuick ? Infinity : Math.max(0, admission.underWayMax - admission.underWay);
-    while (this.size > room) this.#left(this.#line.pop())?.refuse(admission.reason());
+    const capacity = admission.isDiskQuick ? Infinity : Math.max(0, admission.underWayMax - admission.underWay);
+    while (this.size > capacity) this.#dequeued(this.#queue.pop())?.refuse(admission.reason());
     const at = now();
-    while ((this.#line[0]?.refusedAt ?? Infinity) <= at) this.#left(this.#line.shift())?.refuse(admission.reason());
+    while ((this.#queue[0]?.refusedAt ?? Infinity) <= at)
+      this.#dequeued(this.#queue.shift())?.refuse(admission.reason());
   }
 
-  /** Nothing is taken on any more. */
+  /** Refuses all queued writes. */
   stop(): void {
-    while (this.size > 0) this.#left(this.#line.shift())?.refuse('the node stopped before the write started');
+    while (this.size > 0) this.#dequeued(this.#queue.shift())?.refuse('the node stopped before the write started');
   }
 
-  #left(waiting: Waiting | undefined): StalledWrite | undefined {
+  #dequeued(waiting: Waiting | undefined): StalledWrite | undefined {
     if (waiting !== undefined) this.#bytes -= waiting.write.bytes + bytesPerWrite;
     return waiting?.write;
   }

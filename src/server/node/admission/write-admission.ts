@@ -2,181 +2,184 @@ import type { LimitsConfig } from '../../../config/config.ts';
 
 export interface WriteAdmissionOptions {
   readonly limits: Pick<LimitsConfig, 'writesUnderWayMin' | 'writeWaitMs'>;
-  /** Monotonic, ms. */
+  /** Monotonic ms. */
   readonly now: () => number;
 }
 
-/** Fewer writes say little of what one costs: a batch of two may have waited for the disk's other work. */
+/** Fewer writes say little about the cost of one: a batch of two may have waited for other disk work. */
 const sampleWrites = 16;
-/** What is committed together is answered together: so a sample takes in as many answers as writes were under way, or so many. */
+/** Writes that commit together complete together, so a sample spans all writes in flight, up to this many. */
 const sampleRoundMax = 128;
-/** Their median counts: a single stall of the disk changes nothing. */
+/** The estimate is their median, so a single disk stall has no effect. */
 const samplesKept = 9;
-/** One by itself may have been that stall. Of two, the smaller is the median. */
+/** A single sample may be a stall. With two, the lower one is the median. */
 const samplesMin = 2;
-/** A flush that lasts longer than this part of `writeWaitMs` is a sign by itself that writes will have to wait. */
-const longFlush = 1 / 3;
-/** Fewer writes than this say nothing of what one of them takes, however long their flush lasts. */
+/** A flush that takes longer than this fraction of `writeWaitMs` shows by itself that writes will have to wait. */
+const longFlushFraction = 1 / 3;
+/** A long flush is divided by at least this many writes. With fewer, it says nothing about the cost of one. */
 const longFlushWrites = 64;
-/** So many are taken on even so: one flush that lasts may be a stall, in which nobody gains by asking again. */
+/** A long flush alone never lowers the limit below this. It may be a stall, in which retries gain nothing. */
 export const longFlushUnderWayMin = 128;
 
 interface Sample {
-  /** Of flushes. */
+  /** The total duration of its flushes. */
   ms: number;
-  /** `#answered` when it began, and when it is to end. */
-  readonly answeredBefore: number;
-  readonly answeredAfter: number;
+  /** The values of `#completed` at which the sample starts and ends. */
+  readonly completedAtStart: number;
+  readonly completedAtEnd: number;
 }
 
 /**
- * How many client writes a node takes on at a time. What waits for the log's disk is served in order and at the disk's pace, so that whoever
- * comes last waits as long as all before him need: once that is longer than `limits.writeWaitMs`, a write is refused before anything was done
- * for it. (Little's law; a queue bounded by how long one waits in it, as CoDel bounds it, RFC 8289.)
+ * Limits the client writes that a node has in flight. The log's disk serves writes in order, so a new one waits for all
+ * earlier ones. If that would take longer than `limits.writeWaitMs`, it is refused before it has any effect. (Little's
+ * law; like CoDel, RFC 8289, this bounds a queue by its waiting time.)
  *
- * All groups of a node share one disk, hence one count for all. What a write costs is measured only while writes queue, as flushes of the log
- * divided by writes answered meanwhile: then the disk is never idle for want of work. Before that nothing is known and nothing refused.
+ * All groups of a node share one disk, and so one limit. The cost of a write is flush time divided by completed writes.
+ * It is measured only while writes queue, because the disk is then never idle. Nothing is refused until there is a
+ * measurement.
  *
- * A flood on a disk that just became slow is not to wait for its median: when that is known, the flush that tells of it has made the next one so long
- * that leaders seem to be stuck, and stand down. So while a flush is under way for long, it counts itself, and so does the last sample.
+ * A flood on a disk that has just become slow cannot wait for the median. By then the next flush would be so long that
+ * leaders would seem stuck and step down. So while a long flush is in flight, its own duration and the latest sample
+ * count too.
  *
- * A disk must not be held slow because this process was: the end of a flush is heard of when the event loop gets to it. So a flush is taken
- * to have lasted only until the turn before the last one began. Had it ended before that, the last turn had already known.
+ * A slow process must not look like a slow disk, but a flush's completion is seen only when the event loop gets to it.
+ * A flush is therefore counted only until the start of the turn before the latest one. Had it ended earlier, the latest
+ * turn would have seen that.
  */
 export class WriteAdmission {
   readonly #options: WriteAdmissionOptions;
-  #underWay = 0;
-  #answered = 0;
-  /** When the last turn of the event loop began, and the one before. */
+  #inFlight = 0;
+  #completed = 0;
+  /** The start times of the latest event loop turn and the one before it. */
   #turnAt = -Infinity;
   #turnBeforeAt = -Infinity;
-  /** Undefined: no writes queue. */
+  /** Undefined while writes do not queue. */
   #sample: Sample | undefined;
-  /** ms of flush for one write, oldest first. */
+  /** Flush time per write in ms, oldest first. */
   readonly #samples: number[] = [];
   #medianMs = 0;
-  /** Of the flush under way: since when, and how many writes were then. */
+  /** The flush in flight: its start time, and the number of writes in flight then. */
   #flush: { readonly begunAt: number; readonly writes: number } | undefined;
 
   constructor(options: WriteAdmissionOptions) {
     this.#options = options;
   }
 
-  /** Client writes taken on here and not answered. */
+  /** Client writes that were admitted and have no response yet. */
   get underWay(): number {
-    return this.#underWay;
+    return this.#inFlight;
   }
 
-  /** So many at most; Infinity as long as the disk was never seen to be slow. */
+  /** The limit on writes in flight. Infinity until the disk has been measured or a flush takes long. */
   get underWayMax(): number {
     const { writesUnderWayMin, writeWaitMs } = this.#options.limits;
     return Math.max(writesUnderWayMin, Math.floor(writeWaitMs / this.#msPerWrite()));
   }
 
   /**
-   * Whether the disk, as it mostly was, writes in less than a long flush what one leaves room for. A flush that lasts on such a disk is a stall by all
-   * that is known; on another it is what the next will be like, too.
+   * Whether, at its median speed, the disk writes `longFlushUnderWayMin` writes in less than a long flush. A long flush
+   * on such a disk is presumably a stall. On any other, it predicts the next flush.
    */
   get isDiskQuick(): boolean {
     return !this.#isLong(this.#medianMs * longFlushUnderWayMin);
   }
 
-  /** Whether a flush of a quick disk lasts. */
+  /** Whether a fast disk is in a long flush. */
   get isStalled(): boolean {
-    return this.isDiskQuick && this.#flush !== undefined && this.#isLong(this.#lasted(this.#flush.begunAt));
+    return this.isDiskQuick && this.#flush !== undefined && this.#isLong(this.#flushMsAtLeast(this.#flush.begunAt));
   }
 
-  /** For how long what waits now keeps the disk busy, ms. */
+  /** The disk time that the writes in flight need. */
   get waitMs(): number {
-    return this.#underWay * this.#msPerWrite();
+    return this.#inFlight * this.#msPerWrite();
   }
 
-  /** Whether a client's write that came now would be refused. */
+  /** Whether a client write would be refused now. */
   get isFull(): boolean {
-    return this.#underWay >= this.underWayMax;
+    return this.#inFlight >= this.underWayMax;
   }
 
-  /** A client's write came in: why it is refused, or undefined. Then `end` is called once it is answered. */
+  /** Admits a client write, or returns the reason to refuse it. Call `end` when an admitted write completes. */
   begin(): string | undefined {
     if (this.isFull) return this.reason();
-    this.#underWay += 1;
+    this.#inFlight += 1;
     return undefined;
   }
 
-  /** Why it is full, for people. */
+  /** The human-readable reason for a refusal. */
   reason(): string {
     const ms = this.#msPerWrite();
-    // Who waited out a stall in vain may hear so when it has just ended, and before the disk was ever measured.
+    // A queued write can time out just after a stall has ended, before the disk was ever measured.
     const pace = ms === 0 ? 'stalled' : `takes ${ms.toPrecision(2)} ms per write`;
-    return `${this.#underWay} writes are waiting for this node's disk, which ${pace}`;
+    return `${this.#inFlight} writes are waiting for this node's disk, which ${pace}`;
   }
 
   end(): void {
-    this.#underWay -= 1;
-    this.#answered += 1;
+    this.#inFlight -= 1;
+    this.#completed += 1;
   }
 
   /** An admitted write starts to wait for a locked key, which costs the disk nothing. */
   suspend(): void {
-    this.#underWay -= 1;
+    this.#inFlight -= 1;
   }
 
   /** Its wait has ended. Call it before `end`. */
   resume(): void {
-    this.#underWay += 1;
+    this.#inFlight += 1;
   }
 
-  /** A turn of the event loop begins. */
+  /** Called at the start of each event loop turn. */
   turn(): void {
     this.#turnBeforeAt = this.#turnAt;
     this.#turnAt = this.#options.now();
   }
 
-  /** A batch of the log begins to be written. Returns what to call once it is durable. */
+  /** Called when a log batch starts. Returns the function to call once it is durable. */
   flushBegun(): () => void {
-    const flush = { begunAt: this.#options.now(), writes: this.#underWay };
+    const flush = { begunAt: this.#options.now(), writes: this.#inFlight };
     this.#flush = flush;
-    const isQueue = this.#underWay >= sampleWrites;
+    const isQueue = this.#inFlight >= sampleWrites;
     if (!isQueue) this.#sample = undefined;
     return () => {
       this.#flush = undefined;
       if (!isQueue) return;
-      // It begins with the end of a flush: what that one made durable is answered behind it.
+      // A sample starts at the end of a flush, because the writes that it made durable complete afterwards.
       if (this.#sample === undefined) return this.#beginSample();
-      this.#sample.ms += this.#lasted(flush.begunAt);
-      this.#maybeConclude(this.#sample);
+      this.#sample.ms += this.#flushMsAtLeast(flush.begunAt);
+      this.#maybeEndSample(this.#sample);
     };
   }
 
-  /** At least, ms: as far as is known that it had not ended. */
-  #lasted(begunAt: number): number {
+  /** A lower bound on the duration of a flush, in ms. */
+  #flushMsAtLeast(begunAt: number): number {
     return Math.max(0, this.#turnBeforeAt - begunAt);
   }
 
   #isLong(ms: number): boolean {
-    return ms > this.#options.limits.writeWaitMs * longFlush;
+    return ms > this.#options.limits.writeWaitMs * longFlushFraction;
   }
 
-  /** What the disk takes for one write as far as is known now. */
+  /** The current estimate of the disk time per write. */
   #msPerWrite(): number {
     if (this.#flush === undefined) return this.#medianMs;
     const { begunAt, writes } = this.#flush;
-    const lasted = this.#lasted(begunAt);
+    const flushMs = this.#flushMsAtLeast(begunAt);
     const { writeWaitMs } = this.#options.limits;
-    if (!this.#isLong(lasted)) return this.#medianMs;
-    const byItself = Math.min(lasted / Math.max(writes, longFlushWrites), writeWaitMs / longFlushUnderWayMin);
-    return Math.max(this.#medianMs, byItself, this.#samples.at(-1) ?? 0);
+    if (!this.#isLong(flushMs)) return this.#medianMs;
+    const fromThisFlush = Math.min(flushMs / Math.max(writes, longFlushWrites), writeWaitMs / longFlushUnderWayMin);
+    return Math.max(this.#medianMs, fromThisFlush, this.#samples.at(-1) ?? 0);
   }
 
   #beginSample(): void {
-    const writes = Math.max(sampleWrites, Math.min(this.#underWay, sampleRoundMax));
-    this.#sample = { ms: 0, answeredBefore: this.#answered, answeredAfter: this.#answered + writes };
+    const writes = Math.max(sampleWrites, Math.min(this.#inFlight, sampleRoundMax));
+    this.#sample = { ms: 0, completedAtStart: this.#completed, completedAtEnd: this.#completed + writes };
   }
 
-  #maybeConclude({ ms, answeredBefore, answeredAfter }: Sample): void {
-    if (this.#answered < answeredAfter) return;
+  #maybeEndSample({ ms, completedAtStart, completedAtEnd }: Sample): void {
+    if (this.#completed < completedAtEnd) return;
     this.#beginSample();
-    this.#samples.push(ms / (this.#answered - answeredBefore));
+    this.#samples.push(ms / (this.#completed - completedAtStart));
     if (this.#samples.length > samplesKept) this.#samples.shift();
     if (this.#samples.length < samplesMin) return;
     this.#medianMs = this.#samples.toSorted((one, other) => one - other)[(this.#samples.length - 1) >> 1] ?? 0;

@@ -1,6 +1,6 @@
 /**
- * Drives every replica that has mail, once in a turn of the event loop, and then flushes for all of them together: what
- * many groups have to say to one peer leaves in one write, and what they have to store shares one fsync.
+ * Drives every replica that has input, once per event loop turn, and then flushes for all of them together. The
+ * messages of many groups to one peer thus leave in one write, and their log writes share one fsync.
  */
 import type { Driven } from '../../../cluster/replica/options.ts';
 import type { Storage } from '../../../core/ports/storage.ts';
@@ -9,20 +9,20 @@ import type { Transport } from '../../../core/ports/transport.ts';
 export interface DriveLoopOptions {
   readonly transport: Pick<Transport, 'flush'>;
   readonly storage: Pick<Storage, 'flush'>;
-  /** Runs its callback after the I/O that is due now was taken in, so that one turn sees all of it. */
+  /** Runs its callback after pending I/O has been processed, so that one turn sees all of it. */
   readonly schedule: (turn: () => void) => void;
-  /** A turn begins. What it throws is taken as a replica's. */
+  /** Called at the start of each turn. Its errors are handled like a replica's. */
   readonly onTurn: () => void;
   /** Returns true if the error ended only one replica, so that the others can continue. */
   readonly contain: (error: unknown) => boolean;
-  /** What a replica threw is not one replica's matter: a broken invariant, say. The node must stop. */
+  /** Receives an error that is not confined to one replica, such as a broken invariant. The node must stop. */
   readonly onFailure: (error: unknown) => void;
 }
 
 export class DriveLoop {
   readonly #options: DriveLoopOptions;
   readonly #turn = () => this.#run();
-  readonly #beginning: Driven = { isWaiting: false, drive: () => this.#options.onTurn() };
+  readonly #turnStart: Driven = { isWaiting: false, drive: () => this.#options.onTurn() };
   #waiting: Driven[] = [];
   #scheduled = false;
   #stopped = false;
@@ -31,7 +31,7 @@ export class DriveLoop {
     this.#options = options;
   }
 
-  /** `driven` has mail. Called while a turn runs, it is driven in the next one, unless it still has its turn in this one. */
+  /** Queues `driven`. During a turn it is queued for the next one, unless it is still to run in this one. */
   wake(driven: Driven): void {
     if (driven.isWaiting) return;
     driven.isWaiting = true;
@@ -49,7 +49,7 @@ export class DriveLoop {
     this.#scheduled = false;
     if (this.#stopped) return;
     try {
-      this.#drive(this.#beginning);
+      this.#drive(this.#turnStart);
       const turn = this.#waiting;
       this.#waiting = [];
       for (const driven of turn) {
@@ -61,7 +61,7 @@ export class DriveLoop {
       this.#options.onFailure(error);
       return;
     }
-    // Messages leave first: the followers' fsyncs run while the leader's own does.
+    // Messages leave first, so that the followers' fsyncs overlap with the leader's.
     this.#options.transport.flush();
     this.#options.storage.flush();
   }

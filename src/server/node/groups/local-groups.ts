@@ -1,4 +1,4 @@
-/** The groups that this node leads: who is in them, and changes of that. */
+/** Reads and changes the membership of the groups that this node leads. */
 import type { ChangeResult, ConfigurationChange, LogIndex } from '../../../core/raft/types.ts';
 import type { GroupView, LocalGroups } from '../../../cluster/admin/group-members.ts';
 import type { NodeId, PartitionId } from '../../../core/ports/ids.ts';

@@ -1,4 +1,4 @@
-/** The end of replicas that a committed configuration has left out: what becomes of their data, and what is answered in their name. */
+/** Deletes the data of replicas that a committed configuration excludes, and responds to messages sent to them. */
 import type { ReplicaStatus } from '../../../cluster/admin/status-types.ts';
 import type { Logger } from '../../../base/logger.ts';
 import { decodeConfiguration } from '../../../core/raft/configuration.ts';
@@ -13,7 +13,7 @@ import { silentStatus } from './silent-status.ts';
 export interface RemovedReplicasOptions {
   readonly storage: Pick<Storage, 'dead' | 'destroyGroup'>;
   readonly transport: Pick<Transport, 'send' | 'flush'>;
-  /** Resolves once storage is asked for nothing of the partition any more; undefined when nothing is under way. */
+  /** Resolves once the partition's snapshot transfers no longer use storage. Undefined if none does. */
   readonly endSnapshots: (partition: PartitionId) => Promise<void> | undefined;
   readonly logger: Logger;
 }
@@ -21,73 +21,74 @@ export interface RemovedReplicasOptions {
 export interface LeftOut {
   readonly partition: PartitionId;
   readonly replicaId: ReplicaId;
-  /** Body of the newest committed configuration that is known. */
+  /** The newest configuration that is known to be committed, encoded. */
   readonly configuration: Uint8Array;
 }
 
-interface Asked {
+interface Recipient {
   readonly partition: PartitionId;
-  /** Who lives here by now. */
+  /** The partition's current replica on this node. */
   readonly successor: Pick<Replica, 'committedConfiguration'> | undefined;
 }
 
 export class RemovedReplicas {
   readonly #options: RemovedReplicasOptions;
-  /** Stopped, and their ids not dead in storage yet, or their data not gone. */
-  readonly #leaving = new Map<PartitionId, ReplicaId>();
+  /** Stopped replicas whose tombstone is not durable yet, or whose data is still being deleted. */
+  readonly #deleting = new Map<PartitionId, ReplicaId>();
   #stopped = false;
 
   constructor(options: RemovedReplicasOptions) {
     this.#options = options;
   }
 
-  /** It lived here and never does again, or another one after it does. */
+  /** Whether this id or a later one was removed from this node, so that it must never run here again. */
   isDead(partition: PartitionId, replicaId: ReplicaId): boolean {
-    const leaving = this.#leaving.get(partition);
+    const deleting = this.#deleting.get(partition);
     return (
-      replicaId <= this.#options.storage.dead(partition).through || (leaving !== undefined && replicaId <= leaving)
+      replicaId <= this.#options.storage.dead(partition).through || (deleting !== undefined && replicaId <= deleting)
     );
   }
 
-  /** Whether one that is not dead may come into being, where no other lives. */
+  /** Whether the previous replica's data is gone, so that a new replica may be created. */
   isRoom(partition: PartitionId): boolean {
-    return !this.#leaving.has(partition) && !this.#options.storage.dead(partition).remains;
+    return !this.#deleting.has(partition) && !this.#options.storage.dead(partition).remains;
   }
 
   /**
-   * Of those whose data are not gone. Until the tombstone is durable a restart brings back the whole replica, which has to be told anew
-   * that it was left out: so the node has to be a member until then, or nobody tells it.
+   * Reports the replicas whose data is not deleted yet. Until its tombstone is durable, a restart brings a replica
+   * back, and it must learn of its removal again. The node has to stay a member until then, or no peer would tell it.
    */
   statuses(nodeId: NodeId): ReplicaStatus[] {
-    return [...this.#leaving.keys()].map((partition) => silentStatus('stopped', partition, nodeId));
+    return [...this.#deleting.keys()].map((partition) => silentStatus('stopped', partition, nodeId));
   }
 
   /**
-   * It was stopped, and a committed configuration is known that leaves it out. If the node stops before its id is dead, that is learnt again.
-   * `gone`: nothing of it is stored any more.
+   * Deletes a stopped replica that a committed configuration excludes, and then calls `gone`. If the node stops before
+   * the tombstone is durable, the replica learns of its removal again.
    */
   destroy(removed: LeftOut, gone: () => void = () => undefined): void {
     const { partition, replicaId } = removed;
     const { logger } = this.#options;
-    this.#leaving.set(partition, replicaId);
+    this.#deleting.set(partition, replicaId);
     this.#destroy(removed).then(
       () => {
-        this.#leaving.delete(partition);
+        this.#deleting.delete(partition);
         logger.info({ partition, replicaId }, 'deleted the data of a removed replica');
         gone();
       },
-      // A storage that failed has said so itself; one that was closed goes on at its next opening.
+      // Failed storage reports its own error. Closed storage resumes the deletion when it is next opened.
       (error: unknown) =>
         logger.info({ partition, replicaId, error }, 'could not delete the data of a removed replica yet'),
     );
   }
 
   /**
-   * A message to a dead id. Who asks it for a vote may be one that was removed as well, and whose voters are all dead by now: it is
-   * told so, from the configuration that the dead one knew to be committed, or that its `successor` on this node does. A newcomer
-   * that was removed before it heard anything knows nobody but founders. Nothing else is ever said in a dead one's name.
+   * Handles a message to a removed replica. A candidate may have been removed too, along with all the voters it knows.
+   * For example, a new member that was removed before it received anything knows only the initial members. It gets
+   * `ReplicaRemoved` if the tombstone's configuration, or the committed one of `successor`, excludes it. No other
+   * message is ever sent on behalf of a removed replica.
    */
-  answer(sender: NodeId, { type, from, to, term }: Message, { partition, successor }: Asked): void {
+  answer(sender: NodeId, { type, from, to, term }: Message, { partition, successor }: Recipient): void {
     if (type !== 'PreVoteRequest' && type !== 'VoteRequest') return;
     const { storage, transport } = this.#options;
     const { configuration } = storage.dead(partition);

@@ -1,7 +1,7 @@
 import type { ReplicaStatus } from '../../../cluster/admin/status-types.ts';
 import type { NodeId, PartitionId } from '../../../core/ports/ids.ts';
 
-/** What is left to say of a replica that says nothing itself. */
+/** The status of a replica that is not running. */
 export function silentStatus(
   state: Extract<ReplicaStatus['state'], 'in_doubt' | 'stopped'>,
   partition: PartitionId,

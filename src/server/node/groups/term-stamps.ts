@@ -1,18 +1,21 @@
 /**
- * Gets of all groups that a node leads, confirmed by one question to another node.
+ * Confirms the reads of all groups that a node leads with one request to another node.
  *
- * ReadIndex asks a quorum of each group whether its leader still leads. Of three voters one other makes the quorum, and nodes that lead many groups ask
- * the same few nodes over and over. So a node has a **term stamp**: a number that changes whenever one of its replicas enters a new term, and is never used
- * again. With each HeartbeatResponse a follower's node says its stamp, and while that is the same, that follower has entered no other term. One answer then
- * confirms the reads of all groups that have a follower there; where it has changed, each group asks for itself, and hears the new stamp with the answers.
+ * ReadIndex asks a quorum of each group whether its leader still leads. With three voters one follower completes the
+ * quorum, and a node that leads many groups asks the same few peers over and over. So each node has a **term stamp**: a
+ * number that changes whenever one of its replicas enters a new term, and is never reused. Every HeartbeatResponse
+ * carries it, and while it is unchanged, that follower has entered no other term. One response thus confirms the reads
+ * of all groups with a follower on that node. If the stamp has changed, each group runs its own round, which also
+ * delivers the new stamp.
  *
- * Safety, in the words of `core/raft/reads.ts`: the commit index is noted first, then the node is asked, and its answer says that the follower was in this
- * leader's term after the read began. So no voter of that follower's kind had helped to elect a later leader before, and none had committed anything.
- * It rests on three things:
- * - Terms never fall, and the stamp changes in the same step of the event loop in which a replica enters one, before anything can be said of it.
- * - What is late from an earlier start of either node means nothing: a stamp has the incarnation in it, and an answer names the start that had asked. Besides, a
- *   leader forgets the stamps of a node that was started anew.
- * - Answers may be lost or late, and then an answer to a later round speaks for those before it. None speaks for a later one.
+ * Safety (compare `core/raft/reads.ts`): the commit index is recorded before the request is sent, and the response
+ * proves that the follower was still in this leader's term after the read began. The two form a quorum, so no later
+ * leader had been elected by then, and none had committed anything. This depends on three rules:
+ * - Terms never decrease, and the stamp changes in the same event loop step as the term, before the replica can send a
+ *   message in it.
+ * - Delayed messages from an earlier process of either node do not count. A stamp includes its node's incarnation, and
+ *   a response echoes the caller's. A leader also forgets the stamps of a node that has restarted.
+ * - Responses may be lost or late. A response confirms its own round and earlier ones, never a later one.
  */
 import { unreachable } from '../../../base/assert.ts';
 import type { NodeId, PartitionId } from '../../../core/ports/ids.ts';
@@ -20,39 +23,39 @@ import type { NodeMessage, TermStampRequest, TermStampResponse, Transport } from
 import type { Driven, SharedConfirmations } from '../../../cluster/replica/options.ts';
 
 export interface TermStampsOptions {
-  /** Of this start of the node: higher than all before. */
+  /** The node's start counter. */
   readonly incarnation: number;
   readonly transport: Pick<Transport, 'send' | 'flush' | 'connected'>;
-  /** So many ticks after a question its reads are confirmed otherwise. */
+  /** Reads fall back to their own group's round if no response arrives within this many ticks. */
   readonly answerTicksMax: number;
-  /** Asks for a `drive`. */
+  /** Requests a `drive`. */
   readonly wake: () => void;
 }
 
-interface Ask {
+interface StampCheck {
   readonly termStamp: number;
   readonly settle: (isSame: boolean) => void;
 }
 
 interface Round {
   readonly number: number;
-  readonly asks: readonly Ask[];
+  readonly asks: readonly StampCheck[];
   ticks: number;
 }
 
 interface Peer {
-  /** Since the last question. */
-  gathered: Ask[];
+  /** The checks that were added since the last request. */
+  gathered: StampCheck[];
   /** Oldest first. */
   rounds: Round[];
-  /** It has left a question without an answer for too long, and answered none since. */
+  /** A request to this peer has timed out, and no response has arrived since. */
   isLate: boolean;
 }
 
-/** So many terms may be entered in one start of a node, and so many starts are told apart: together what a number holds exactly, 53 bits. */
+/** A stamp has 24 bits for term changes and 29 for the incarnation: the 53 bits that a number holds exactly. */
 const termsPerStart = 2 ** 24;
-const startsToldApart = 2 ** 29;
-/** A question to a node is no partition's: nobody looks at the number. */
+const incarnationsMax = 2 ** 29;
+/** These messages are addressed to a node, so their partition is ignored. */
 const noPartition = 0 as PartitionId;
 
 export class TermStamps implements SharedConfirmations, Driven {
@@ -62,12 +65,12 @@ export class TermStamps implements SharedConfirmations, Driven {
   readonly #peers = new Map<NodeId, Peer>();
   #current: number;
   #round = 0;
-  #settled: { readonly ask: Ask; readonly isSame: boolean }[] = [];
+  #settled: { readonly ask: StampCheck; readonly isSame: boolean }[] = [];
 
   constructor(options: TermStampsOptions) {
     this.#options = options;
-    // 0 is no stamp.
-    this.#current = (options.incarnation % startsToldApart) * termsPerStart + 1;
+    // 0 means no stamp.
+    this.#current = (options.incarnation % incarnationsMax) * termsPerStart + 1;
   }
 
   get current(): number {
@@ -89,16 +92,16 @@ export class TermStamps implements SharedConfirmations, Driven {
   receive(from: NodeId, message: NodeMessage): void {
     switch (message.type) {
       case 'TermStampRequest':
-        return this.#answer(from, message);
+        return this.#respond(from, message);
       case 'TermStampResponse':
-        if (message.incarnation === this.#options.incarnation) this.#answered(this.#peer(from), message);
+        if (message.incarnation === this.#options.incarnation) this.#takeResponse(this.#peer(from), message);
         return;
       default:
         return unreachable(message);
     }
   }
 
-  /** Asks, and hands over what was confirmed, once for all that came in this turn. */
+  /** Sends one request per peer for this turn's checks, and reports the settled ones. */
   drive(): void {
     for (const [nodeId, peer] of this.#peers) if (peer.gathered.length > 0) this.#sendRound(nodeId, peer);
     const settled = this.#settled;
@@ -110,7 +113,7 @@ export class TermStamps implements SharedConfirmations, Driven {
         ask.settle(isSame);
       }
     } finally {
-      // A damaged record ends one replica: the reads of all others are still answered.
+      // If a corrupt record ends one replica, the reads of the others must still be served.
       if (count < settled.length) {
         this.#settled = [...settled.slice(count), ...this.#settled];
         this.#options.wake();
@@ -125,19 +128,19 @@ export class TermStamps implements SharedConfirmations, Driven {
         peer.isLate = true;
         this.#giveUp(peer);
       }
-      // Asked on, it shows when it is back.
+      // Keep probing, to notice when the peer is back.
       if (peer.isLate) this.#sendRound(nodeId, peer);
     }
   }
 
-  /** The connection to it was made or lost: with it what was on its way. */
+  /** The connection to the peer was made or lost, so the messages in flight may be lost. */
   peerChanged(nodeId: NodeId): void {
     const peer = this.#peer(nodeId);
     peer.isLate = false;
     this.#giveUp(peer);
   }
 
-  /** Nobody is asked any more. */
+  /** Fails all outstanding checks. */
   stop(): void {
     for (const peer of this.#peers.values()) this.#giveUp(peer);
     const settled = this.#settled;
@@ -151,8 +154,8 @@ export class TermStamps implements SharedConfirmations, Driven {
     return peer;
   }
 
-  /** At once: all gets of a turn of the other node wait for it, and this one may have many requests to read before its own turn. */
-  #answer(from: NodeId, { incarnation, round }: TermStampRequest): void {
+  /** Responds at once. A whole turn of the peer's reads is waiting, and this node's next turn may be far off. */
+  #respond(from: NodeId, { incarnation, round }: TermStampRequest): void {
     const { transport } = this.#options;
     transport.send(from, noPartition, { type: 'TermStampResponse', incarnation, round, termStamp: this.#current });
     transport.flush();
@@ -166,7 +169,7 @@ export class TermStamps implements SharedConfirmations, Driven {
     transport.send(nodeId, noPartition, { type: 'TermStampRequest', incarnation, round: this.#round });
   }
 
-  #answered(peer: Peer, { round, termStamp }: TermStampResponse): void {
+  #takeResponse(peer: Peer, { round, termStamp }: TermStampResponse): void {
     peer.isLate = false;
     let count = 0;
     for (const { number, asks } of peer.rounds) {

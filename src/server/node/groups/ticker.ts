@@ -1,6 +1,7 @@
 /**
- * One timer for all groups of a node. When it fires, replicas learn about unreachable leaders and event loop stalls, and
- * they tick in the next turn of the drive loop. Ticks missed in a stall are dropped: no message could arrive in that time.
+ * One timer for all groups of a node. When it fires, replicas learn about unreachable leaders and event loop stalls,
+ * and they tick in the next turn of the drive loop. Ticks missed in a stall are dropped: no message could arrive in
+ * that time.
  */
 import type { RaftConfig } from '../../../config/config.ts';
 import type { Clock } from '../../../base/clock.ts';

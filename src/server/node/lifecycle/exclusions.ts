@@ -1,9 +1,9 @@
 /**
  * Keeps removed nodes and revoked certificates out, and lets a removed node find out that it is one.
  *
- * Each member decides by its own map, which it stores without delay when either list changes. A member whose map is stale
- * may refuse a node that was admitted again. That lasts only until it has fetched the map from another member, and the
- * node ignores the notice because its own record is newer.
+ * Each member decides by its own map, which it stores without delay when either list changes. A member whose map is
+ * stale may refuse a node that was admitted again. That lasts only until it has fetched the map from another member,
+ * and the node ignores the notice because its own record is newer.
  */
 import { findRemovalNotice, removalNotice } from '../../../base/removal-notice.ts';
 import type { LiveMap } from '../../../cluster/map/live-map.ts';

@@ -1,10 +1,11 @@
 /**
- * Before a node stops it hands over what it leads, so that nobody waits for an election timeout. First it tells the others
- * that it is leaving: from their answer on they send it no more requests, and ask it to lead nothing. A request that finds
- * no leader meanwhile waits for the next one where it came in. Its own replicas stand back from elections (`Replica.standBack`), so
- * that nothing comes back.
+ * Transfers a node's leaderships before it stops, so that no group waits for an election timeout.
+ *
+ * The node first announces its shutdown. Once a peer has responded, it sends this node no more requests or leaderships.
+ * A request that finds no leader meanwhile waits for the next one on the node that received it. The local replicas
+ * avoid campaigning (`Replica.standBack`), so that no leadership returns.
  */
-import type { Clock } from '../../../base/clock.ts';
+import { sleep, type Clock } from '../../../base/clock.ts';
 import type { NodeId, PartitionId } from '../../../core/ports/ids.ts';
 import type { Transport } from '../../../core/ports/transport.ts';
 import type { Replica } from '../../../cluster/replica/replica.ts';
@@ -20,42 +21,42 @@ export interface HandOverOptions {
   readonly clock: Clock;
   readonly transport: Pick<Transport, 'request'>;
   readonly peers: readonly NodeId[];
-  /** Of this start of the node: the next one does not leave. */
+  /** Identifies this start of the node, so that the announcement does not apply to the next one. */
   readonly nonce: string;
-  /** Those replicas that lead now. */
+  /** The local replicas that lead now. */
   readonly leading: () => readonly LeadingReplica[];
-  /** Nodes that are leaving as well. */
+  /** Other nodes that are shutting down. */
   readonly leaving: ReadonlySet<NodeId>;
   readonly timeoutMs: number;
-  /** A transfer that is not through within this time is tried with another node. */
+  /** A transfer that takes longer is retried with another node. */
   readonly attemptMs: number;
 }
 
-/** Looks so often whether a leadership has moved: a transfer takes a few messages and fsyncs. */
-const lookEveryMs = 5;
+/** A transfer takes only a few messages and fsyncs. */
+const pollMs = 5;
 
-/** Resolves once nothing is led here any more, nobody is left to lead it, or the time is over. */
+/** Resolves when every leadership has moved or has no transferee, or after `timeoutMs`. */
 export async function handOver(options: HandOverOptions): Promise<void> {
   const { clock, timeoutMs, leading } = options;
   const endsAt = clock.monotonicMs() + timeoutMs;
-  const told = tellPeers(options);
+  const announced = announceShutdown(options);
   const attempts = new Map<PartitionId, Attempt>();
   while (clock.monotonicMs() < endsAt) {
     const waiting = leading().filter((replica) => maybeMove(replica, attempts, options));
     if (waiting.length === 0) break;
-    await new Promise<void>((resolve) => void clock.after(lookEveryMs, resolve));
+    await sleep(clock, pollMs);
   }
-  await told;
+  await announced;
 }
 
 interface Attempt {
   readonly to: NodeId;
   readonly startedAt: number;
-  /** Nodes that did not take it. */
+  /** The transferees of earlier, failed attempts. */
   readonly failed: ReadonlySet<NodeId>;
 }
 
-/** False when there is nobody to take it. */
+/** Returns false if there is no possible transferee. */
 function maybeMove(replica: LeadingReplica, attempts: Map<PartitionId, Attempt>, options: HandOverOptions): boolean {
   const { clock, leaving, attemptMs } = options;
   const now = clock.monotonicMs();
@@ -70,7 +71,7 @@ function maybeMove(replica: LeadingReplica, attempts: Map<PartitionId, Attempt>,
   return true;
 }
 
-/** A peer that does not answer soon is not there, or will notice by itself. */
-async function tellPeers({ transport, peers, nonce, attemptMs }: HandOverOptions): Promise<void> {
+/** A peer that does not respond soon is down, or will notice the shutdown by itself. */
+async function announceShutdown({ transport, peers, nonce, attemptMs }: HandOverOptions): Promise<void> {
   await Promise.all(peers.map((peer) => tryCall(transport, peer, leavingRpc, { nonce }, attemptMs)));
 }

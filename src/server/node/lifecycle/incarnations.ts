@@ -1,9 +1,9 @@
 /**
- * Who may talk to this node, by what it has seen of them before.
+ * Accepts or refuses a peer according to the starts of it that this node has seen.
  *
- * Safety: a node whose disk was put back to an older state has forgotten votes and acknowledged entries. Each start
- * writes a higher incarnation and a new nonce before it connects, and every peer remembers the highest durably, so an
- * old copy is told apart by its number, and two copies started from one state by their nonces.
+ * Safety: a node whose disk was rolled back has forgotten votes and acknowledged entries. Each start stores a higher
+ * incarnation and a new nonce before it connects, and every peer durably records the highest. A stale copy thus shows
+ * in its incarnation, and two copies started from the same state show in their nonces.
  */
 import { givenUpNonce } from '../../../cluster/map/records.ts';
 import { fieldsOf, isCount } from '../../../base/shapes.ts';
@@ -14,8 +14,8 @@ import type { OpenIdentity } from '../../../storage/directory/identity.ts';
 import type { Rpc } from '../../../network/rpc/rpc.ts';
 
 /**
- * Why the sender of `hello` is refused; undefined when it is who it was, or newer. A newer start is durable on return,
- * and `onRestart` was told.
+ * Returns the reason to refuse the sender of `hello`, or undefined if it is the known start or a newer one. On return,
+ * a newer start is durably recorded and `onRestart` has been called.
  */
 export function verifyIncarnation(
   identity: Witness & Pick<IdentityStore, 'savePeer'>,
@@ -23,11 +23,11 @@ export function verifyIncarnation(
   onRestart: (nodeId: NodeId) => void,
 ): string | undefined {
   const seen = identity.peer(hello.nodeId);
-  // It names no cluster: a node that was never let in, one that was emptied and counts its starts from 1 again, or one that asks first
-  // whether its disk is the newest. Such a connection never carries Raft. Nothing of it is kept: it is not known yet which start of the node
-  // comes to be a member, and the one that does must not be refused for one that never was.
+  // A node without a cluster id has never joined, was wiped and counts its starts from 1 again, or is checking whether
+  // its directory is stale. Such a connection never carries Raft. It is not recorded: this start may never become a
+  // member, and must not get the one that does refused.
   if (hello.clusterId === undefined) {
-    // What its earlier start had said is over all the same: that it is about to stop, for one.
+    // The state of its earlier start, such as an announced shutdown, is obsolete all the same.
     if (seen !== undefined && hello.nonce !== seen.nonce) onRestart(hello.nodeId);
     return undefined;
   }
@@ -85,7 +85,7 @@ export function seenAnswer(identity: Witness, from: NodeId): SeenAnswer {
   return identity.wasCopiedSinceMeeting?.(from) === true ? { seen, copied: true } : { seen };
 }
 
-/** In words, which start of this node `peer` has seen that this start does not come after; undefined when there is none. */
+/** Describes a start of this node that `peer` has seen and that does not precede `own`. Undefined if there is none. */
 export function laterStart(own: PeerIncarnation, peer: NodeId, { seen }: SeenAnswer): string | undefined {
   if (seen === null || seen.incarnation < own.incarnation) return undefined;
   const { incarnation, nonce } = seen;

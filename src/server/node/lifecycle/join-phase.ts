@@ -1,8 +1,9 @@
 /**
- * A node with an empty directory that is to be a member of a cluster which is there already: it listens, says that it waits, and is let in by
- * the cluster's controller. It takes part in nothing before; behind it the node starts as any member does.
+ * Joins a node with an empty directory to an existing cluster. The node listens, reports that it is joining, and is
+ * admitted by the cluster's controller. It takes part in nothing before that, and afterwards starts like any member.
  *
- * Safety: what it is told is durable before it says so, the tombstones first: whoever finds this node formed finds them, too.
+ * Safety: the admission is durable before it is acknowledged. The tombstones are written first, so a node that is
+ * recorded as a member always has them.
  */
 import type { Config } from '../../../config/config.ts';
 import type { Logger } from '../../../base/logger.ts';
@@ -16,7 +17,8 @@ import {
 } from '../../../cluster/metadata/join-messages.ts';
 import { encodeMapChange, incarnationOf } from '../../../cluster/map/records.ts';
 import { encodeConfiguration } from '../../../core/raft/configuration.ts';
-import type { Clock } from '../../../base/clock.ts';
+import { sleep, type Clock } from '../../../base/clock.ts';
+import { asError } from '../../../base/errors.ts';
 import type { IdentityStore } from '../../../core/ports/identity.ts';
 import type { Storage } from '../../../core/ports/storage.ts';
 import type { NodeTransport, TransportBinding } from '../composition.ts';
@@ -30,14 +32,14 @@ export interface JoinPhaseOptions {
   readonly startTransport: (binding: TransportBinding) => Promise<Pick<NodeTransport, 'close'>>;
   readonly clock: Clock;
   readonly logger: Logger;
-  /** It listens: whoever knows a member may ask it to let this node in. Rejects when the cluster refuses. */
+  /** Called once the node listens, to ask a member for admission. Rejects if the cluster refuses. */
   readonly onListening: () => Promise<void>;
 }
 
-/** The answer is on its way before the connection goes. */
-const farewellMs = 20;
+/** Lets the response leave before the connection closes. */
+const closeDelayMs = 20;
 
-/** Resolves once this node is a member, durably. Rejects when it can't listen, is refused, or its disk fails. */
+/** Resolves once this node is durably a member. Rejects if it cannot listen, is refused, or its disk fails. */
 export async function awaitAdmission(options: JoinPhaseOptions): Promise<void> {
   const { identity, startTransport, clock, onListening } = options;
   const { nodeId, incarnation, nonce } = identity.identity();
@@ -47,21 +49,21 @@ export async function awaitAdmission(options: JoinPhaseOptions): Promise<void> {
     admitted = resolve;
     failed = reject;
   });
-  const fail = (error: unknown): void => failed?.(error instanceof Error ? error : new Error(String(error)));
-  let underWay: { readonly asked: string; readonly answer: Promise<AdmissionAnswer> } | undefined;
+  const fail = (error: unknown): void => failed?.(asError(error));
+  let inFlight: { readonly name: string; readonly answer: Promise<AdmissionAnswer> } | undefined;
   const server = new RpcServer('this node is waiting to be added to the cluster');
   server.register(joinStateRpc, () => ownState(options));
   server.register(joinAdmitRpc, (admission) => {
-    // A repeat is answered as the first was, anything else as what it is not.
-    const asked = admissionName(admission);
-    if (underWay !== undefined && underWay.asked !== asked) return refused('another admission is already in progress');
-    underWay ??= {
-      asked,
+    // A retry shares the response of the first request. A different admission is refused.
+    const name = admissionName(admission);
+    if (inFlight !== undefined && inFlight.name !== name) return refused('another admission is already in progress');
+    inFlight ??= {
+      name,
       answer: admit(options, admission).then(
-        (answered) => {
-          if (answered.type === 'admitted') admitted?.();
-          else underWay = undefined;
-          return answered;
+        (response) => {
+          if (response.type === 'admitted') admitted?.();
+          else inFlight = undefined;
+          return response;
         },
         (error: unknown) => {
           fail(error);
@@ -69,7 +71,7 @@ export async function awaitAdmission(options: JoinPhaseOptions): Promise<void> {
         },
       ),
     };
-    return underWay.answer;
+    return inFlight.answer;
   });
   const transport = await startTransport({
     self: { nodeId, incarnation, nonce, clusterId: undefined, featureLevel: options.supportedLevel },
@@ -80,25 +82,26 @@ export async function awaitAdmission(options: JoinPhaseOptions): Promise<void> {
       onPeerDown: () => undefined,
       onPeerRefused: () => undefined,
     },
-    // It knows nobody yet, and tells everybody the same.
+    // The node knows no peers yet, and gives all of them the same responses.
     verifyHello: () => undefined,
   });
   try {
-    // Asked once more just as it is let in, a member refuses its name as taken: by then this node has said that it is in, and nothing fails.
+    // A request repeated just after the admission is refused because the name is taken. `done` has resolved by then, so
+    // that failure is ignored.
     onListening().catch(fail);
     await done;
-    await new Promise<void>((resolve) => void clock.after(farewellMs, resolve));
+    await sleep(clock, closeDelayMs);
   } finally {
     await transport.close();
   }
 }
 
-/** Who lets it in, into which stay. */
+/** Identifies an admission, so that its retries are recognized. */
 function admissionName({ nonce, clusterId, stay }: Admission): string {
   return [nonce, clusterId, stay].join(' ');
 }
 
-/** Let in, it still listens for a moment: whoever took it for one that waits would have it let in once more, as an emptied one. */
+/** An admitted node listens a little longer. If it still reported `joining`, it would be admitted again as wiped. */
 function ownState({ identity, supportedLevel }: JoinPhaseOptions): JoinState {
   const { nonce, clusterName, formation, incarnation } = identity.identity();
   const levels = { supported: supportedLevel, ...identity.levels() };
@@ -111,15 +114,15 @@ async function admit({ identity, storage, logger }: JoinPhaseOptions, admission:
   if (nonce !== identity.identity().nonce) return refused('the request was sent before this node restarted');
   const list = parseFounding(founding);
   if (list.type === 'unreadable') return refused(`invalid bootstrap member list: ${list.reason}`);
-  await bury(storage, admission);
+  await writeTombstones(storage, admission);
   identity.saveMap(encodeMapChange(map));
   identity.admit({ phase: 'formed', clusterId, founding }, incarnationOf(stay) + 1, levels, admission.authPromised);
   logger.info({ clusterId, stay }, 'added to the cluster');
   return { type: 'admitted' };
 }
 
-/** No replica comes into being here under an id that was given out before. */
-async function bury(storage: JoinPhaseOptions['storage'], { tombstones }: Admission): Promise<void> {
+/** Writes tombstones, so that no replica is ever created here under an id that was allocated earlier. */
+async function writeTombstones(storage: JoinPhaseOptions['storage'], { tombstones }: Admission): Promise<void> {
   for (const { partition, configuration } of tombstones) {
     const { replicaIdMax: replicaId } = configuration;
     if (storage.dead(partition).through >= replicaId) continue;

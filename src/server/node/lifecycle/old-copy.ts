@@ -17,7 +17,7 @@ import type { DialTarget } from '../../../cluster/addresses/dial-list.ts';
 import type { LiveMap } from '../../../cluster/map/live-map.ts';
 import { memberNodes, type MapNode } from '../../../cluster/map/partition-map.ts';
 import { storedMap } from '../../../cluster/map/stored-map.ts';
-import type { Clock } from '../../../base/clock.ts';
+import { sleep, type Clock } from '../../../base/clock.ts';
 import type { IdentityStore, PeerIncarnation } from '../../../core/ports/identity.ts';
 import type { NodeId } from '../../../core/ports/ids.ts';
 import type { NodeTransport, TransportBinding } from '../composition.ts';
@@ -46,12 +46,12 @@ export interface OldCopyOptions {
     | undefined;
 }
 
-/** A peer that is there and can't answer is itself about to start. */
+/** A connected peer that cannot respond yet is about to finish its own start. */
 const retryMs = 50;
 const startingReason = 'this node is about to start';
 const liveCopyReason = 'it was copied from a node that had not stopped cleanly, so it may lack acknowledged writes';
 
-/** All other members, as far as this node's disk knows; none before it has taken part in the founding. */
+/** The other members according to the stored map. Empty until the node has taken part in bootstrap. */
 export function otherMembers(identity: Pick<IdentityStore, 'identity' | 'map'>): readonly MapNode[] {
   const map = storedMap(identity);
   return map === undefined ? [] : memberNodes(map).filter(({ nodeId }) => nodeId !== identity.identity().nodeId);
@@ -121,7 +121,7 @@ export async function findOldCopy(options: OldCopyOptions): Promise<string | und
     while (!over && unheard.has(peer) && transport.connected(peer)) {
       const answer = await tryCall(transport, peer, memberSeenRpc, { clusterId }, limits.oldCopyWaitMs);
       if (answer === undefined) {
-        await new Promise<void>((resolve) => void clock.after(retryMs, resolve));
+        await sleep(clock, retryMs);
         continue;
       }
       unheard.delete(peer);

@@ -1,4 +1,4 @@
-/** What was begun anew by hand in this data directory is said at each start: whoever wonders about lost writes finds it in every log. */
+/** Logs this directory's forced recoveries at every start, so that any log explains the writes that they lost. */
 import type { Logger } from '../../../base/logger.ts';
 import { metadataPartition } from '../../../cluster/map/records.ts';
 import { auditFile, readAudit, unfinishedRecovery } from '../../../storage/directory/recovery-audit.ts';
@@ -8,7 +8,7 @@ export function tellOfRecoveries(directory: string, logger: Pick<Logger, 'warn'>
   for (const record of readAudit(directory)) {
     if (record.event !== 'begun') continue;
     const { at, decision, user, lost, partitions } = record;
-    const told = {
+    const fields = {
       at,
       decision,
       user,
@@ -16,8 +16,8 @@ export function tellOfRecoveries(directory: string, logger: Pick<Logger, 'warn'>
       partitions: partitions.map(({ partition }) => partition),
       audit: auditFile(directory),
     };
-    logger.warn(told, 'partitions on this node went through a forced recovery after losing their majority');
-    if (requiresTokens && told.partitions.includes(metadataPartition)) {
+    logger.warn(fields, 'partitions on this node went through a forced recovery after losing their majority');
+    if (requiresTokens && fields.partitions.includes(metadataPartition)) {
       logger.warn({ at, decision }, 'that recovery may have restored revoked tokens: review "flotilla token ls"');
     }
     if (record.at !== unfinished?.at) continue;

@@ -18,11 +18,11 @@ import { StorageDamage } from '../../../storage/damage.ts';
 import type { Doubt } from '../../../storage/directory/set-aside.ts';
 import { otherMembers } from '../lifecycle/old-copy.ts';
 
-/** Nothing of it is open any more. */
+/** The directory must be quarantined. It is closed by the time `startOn` throws this. */
 export class DirectoryInDoubt extends Error {
   override readonly name = 'DirectoryInDoubt';
   readonly doubt: Doubt;
-  /** HTTP addresses of those who may have what it has lost; empty: there are none. */
+  /** HTTP addresses of the members that can rebuild the node. May be empty. */
   readonly joinAt: readonly string[];
 
   constructor(doubt: Doubt, joinAt: readonly string[]) {
@@ -32,14 +32,14 @@ export class DirectoryInDoubt extends Error {
   }
 }
 
-/** For whom there is nobody to ask: what is there is all that is left, and not touched. */
+/** The error message for a directory that no peer can rebuild, and that is therefore left in place. */
 export function irreplaceable(directory: string, { reason }: Doubt): string {
   return `${reason}; data directory ${directory} was left in place because no other node can rebuild it: restore a backup, or move it elsewhere and try "flotilla unquarantine --data ${directory} --from <new path>"`;
 }
 
 export interface Known {
   readonly config: Pick<Config, 'bootstrap' | 'join' | 'nodeId'>;
-  /** Undefined when it could not be read. */
+  /** Undefined if it could not be read. */
   readonly identity: Pick<IdentityStore, 'identity' | 'map'> | undefined;
   readonly joinAt: readonly string[] | undefined;
 }

@@ -12,41 +12,41 @@ export interface RebuildingOptions {
   readonly nodeId: NodeId;
   readonly note: RebuildNote;
   readonly logger: Pick<Logger, 'info'>;
-  /** Called once: nobody has to know of it any more. */
+  /** Called once, when the rebuild is complete and its note can be deleted. */
   readonly onWhole: () => void;
 }
 
 /**
- * All partitions of the cluster have as many replicas as they should, by the directory, which names a replica once it votes: what was lost with the disk has
- * been made good, here or elsewhere. Until then the node is not ready, so that whoever restarts nodes one after the other waits: with disks that are lost
- * at each restart, the second one would else take a majority of what the first has not got again.
+ * The rebuild is complete when the map, which lists a replica once it votes, shows every partition at full strength, on
+ * this node or elsewhere. Until then the node is not ready, so that a rolling restart waits. Otherwise, with disks that
+ * are lost at each restart, restarting the next node would destroy a majority of some partition.
  */
 export class Rebuilding {
   readonly #options: RebuildingOptions;
-  #whole = false;
+  #isComplete = false;
 
   constructor(options: RebuildingOptions) {
     this.#options = options;
-    options.map.onChange(() => this.#look());
-    this.#look();
+    options.map.onChange(() => this.#check());
+    this.#check();
   }
 
-  /** Why the node is not ready; undefined once it is whole. */
+  /** Why the node is not ready. Undefined once the rebuild is complete. */
   reason(): string | undefined {
-    if (this.#whole) return undefined;
+    if (this.#isComplete) return undefined;
     const { map, nodeId, note } = this.#options;
     const lacking = this.#lacking();
-    const what =
+    const detail =
       map.node(nodeId)?.standing === 'up'
         ? `partitions ${lacking.join(', ')} lack a replica`
         : 'waiting to be added to the cluster';
-    return `rebuilding (${note.reason}): ${what}`;
+    return `rebuilding (${note.reason}): ${detail}`;
   }
 
-  #look(): void {
+  #check(): void {
     const { map, nodeId, note, logger, onWhole } = this.#options;
-    if (this.#whole || map.node(nodeId)?.standing !== 'up' || this.#lacking().length > 0) return;
-    this.#whole = true;
+    if (this.#isComplete || map.node(nodeId)?.standing !== 'up' || this.#lacking().length > 0) return;
+    this.#isComplete = true;
     onWhole();
     const rest = note.movedTo === undefined ? '' : ': delete the quarantined directory once you have checked the data';
     logger.info(note, `rebuild complete${rest}`);

@@ -1,11 +1,12 @@
 /**
- * Replicas of this node whose own records can't be believed, while the rest of the directory can: one has a damaged record, or holds another
- * state than a majority of its group. Each is kept from speaking, left out by its group, destroyed, and replaced.
+ * Quarantines single replicas while the rest of the directory stays in use. Such a replica has a corrupt record, or its
+ * state differs from a majority of its group. It is stopped, removed by its group, deleted and replaced.
  *
- * Safety: it may have forgotten votes and acknowledged entries. That it is in doubt is durable before anything else is done, and from that
- * moment on, over all starts, it neither votes nor acknowledges, campaigns or answers: it is not even made. Its group changes its members without it,
- * by a majority of the others, and only a committed configuration that leaves it out ends it. So two nodes of three may lose
- * records of different partitions, and each partition still has its majority. Whatever concerns the whole directory is a matter for `doubt.ts`.
+ * Safety: the replica may have forgotten votes and acknowledged entries. The quarantine is made durable first. From
+ * then on the replica is never started, even after a restart, so it cannot vote, acknowledge, campaign or respond. Its
+ * group changes the membership by a majority of the others, and the replica is deleted only once a committed
+ * configuration excludes it. Two of three nodes can thus lose records of different partitions, and each partition keeps
+ * its majority. `doubt.ts` quarantines whole directories.
  */
 import type { ReplicaStatus } from '../../../cluster/admin/status-types.ts';
 import type { LiveMap } from '../../../cluster/map/live-map.ts';
@@ -27,11 +28,11 @@ export interface ReplicasInDoubtOptions {
   readonly clock: Clock;
   readonly replicasInDoubtMax: number;
   readonly limits: { readonly stepTimeoutMs: number; readonly idleStepMs: number };
-  /** Asks whoever leads the metadata group. */
+  /** Asks the leader of the metadata group to remove the replica. */
   readonly leave: (request: LeaveRequest, deadlineAt: number) => Promise<EncodedLeaveAnswer>;
-  /** Its id is durably dead. */
+  /** Whether the replica id has been removed from this node. */
   readonly isDead: (partition: PartitionId, replicaId: ReplicaId) => boolean;
-  /** Ends what a committed configuration has left out. */
+  /** Deletes a replica that a committed configuration excludes. */
   readonly destroy: (removed: LeftOut, gone: () => void) => void;
   readonly logger: Logger;
   readonly onFailure: (error: unknown) => void;
@@ -39,40 +40,40 @@ export interface ReplicasInDoubtOptions {
 
 export class ReplicasInDoubt {
   readonly #options: ReplicasInDoubtOptions;
-  /** What each waits for, in words. */
+  /** A description of what each quarantined replica is waiting for. */
   readonly #waiting = new Map<PartitionId, string>();
   #stopped = false;
 
   constructor(options: ReplicasInDoubtOptions) {
     this.#options = options;
-    options.map.onChange(() => this.#look());
+    options.map.onChange(() => this.#forgetReplaced());
   }
 
-  /** Those of earlier starts go on. */
+  /** Resumes the quarantines of earlier starts. */
   start(): void {
     const { doubts, isDead } = this.#options;
     for (const doubt of this.#silent()) {
       if (isDead(doubt.partition, doubt.replicaId)) doubts.put({ ...doubt, isGone: true });
-      else this.#ask(doubt);
+      else this.#requestRemoval(doubt);
     }
-    this.#look();
+    this.#forgetReplaced();
   }
 
   stop(): void {
     this.#stopped = true;
   }
 
-  /** Whether a replica must not be made, or be listened to. */
+  /** Whether the partition's replica is quarantined, so that none may be started or receive messages. */
   has(partition: PartitionId): boolean {
     return this.#silent().some((doubt) => doubt.partition === partition);
   }
 
-  /** Whether one more is still no matter for the whole node. */
+  /** Whether another replica can be quarantined without giving up the whole directory. */
   hasRoom(): boolean {
     return this.#options.doubts.all().length < this.#options.replicasInDoubtMax;
   }
 
-  /** `replica` is to be stopped. Throws when that it is in doubt can't be made durable. */
+  /** The caller must then stop `replica`. Throws if the quarantine cannot be made durable. */
   add({ partition, replicaId }: Replica, reason: string): void {
     const doubt = { partition, replicaId, reason, isGone: false };
     this.#options.doubts.put(doubt);
@@ -80,28 +81,28 @@ export class ReplicasInDoubt {
       { partition, replicaId, reason },
       'quarantined a local replica; asking its group to remove and replace it',
     );
-    this.#ask(doubt);
+    this.#requestRemoval(doubt);
   }
 
   statuses(): ReplicaStatus[] {
     const { nodeId, isDead } = this.#options;
-    // Who is dead by now, and is being destroyed, is told of as that.
-    const undead = this.#silent().filter(({ partition, replicaId }) => !isDead(partition, replicaId));
-    return undead.map(({ partition }) => silentStatus('in_doubt', partition, nodeId));
+    // `RemovedReplicas` reports those that are already being deleted.
+    const retained = this.#silent().filter(({ partition, replicaId }) => !isDead(partition, replicaId));
+    return retained.map(({ partition }) => silentStatus('in_doubt', partition, nodeId));
   }
 
-  /** Why the node is not ready; undefined when nothing is missing. */
+  /** Why the node is not ready. Undefined if no replica is quarantined or awaits its replacement. */
   reason(): string | undefined {
     const doubts = this.#options.doubts.all();
     if (doubts.length === 0) return undefined;
-    return doubts.map((doubt) => this.#words(doubt)).join('; ');
+    return doubts.map((doubt) => this.#describe(doubt)).join('; ');
   }
 
   #isStopped(): boolean {
     return this.#stopped;
   }
 
-  #words({ partition, reason, isGone }: ReplicaDoubt): string {
+  #describe({ partition, reason, isGone }: ReplicaDoubt): string {
     const why = `partition ${partition}: the local replica was quarantined (${reason})`;
     return isGone
       ? `${why}, and its replacement is not ready yet`
@@ -112,39 +113,39 @@ export class ReplicasInDoubt {
     return this.#options.doubts.all().filter(({ isGone }) => !isGone);
   }
 
-  #ask(doubt: ReplicaDoubt): void {
-    this.#askOnce(doubt).catch(this.#options.onFailure);
+  #requestRemoval(doubt: ReplicaDoubt): void {
+    this.#requestRemovalOnce(doubt).catch(this.#options.onFailure);
   }
 
-  async #askOnce(doubt: ReplicaDoubt): Promise<void> {
+  async #requestRemovalOnce(doubt: ReplicaDoubt): Promise<void> {
     if (this.#isStopped()) return;
     const { nodeId, leave, clock, limits, logger } = this.#options;
     const { partition, replicaId } = doubt;
     const answer = await leave({ partition, nodeId, replicaId }, clock.monotonicMs() + limits.stepTimeoutMs);
     if (this.#isStopped()) return;
-    if (answer.type === 'left_out') return this.#leftOut(doubt, answer.configuration);
+    if (answer.type === 'left_out') return this.#removed(doubt, answer.configuration);
     if (this.#waiting.get(partition) !== answer.detail)
       logger.warn(
         { partition, replicaId, detail: answer.detail },
         'a quarantined replica has not been removed from its group yet',
       );
     this.#waiting.set(partition, answer.detail);
-    clock.after(limits.idleStepMs, () => this.#ask(doubt));
+    clock.after(limits.idleStepMs, () => this.#requestRemoval(doubt));
   }
 
-  #leftOut(doubt: ReplicaDoubt, configuration: Uint8Array): void {
+  #removed(doubt: ReplicaDoubt, configuration: Uint8Array): void {
     const { destroy, doubts } = this.#options;
     const { partition, replicaId } = doubt;
     this.#waiting.set(partition, 'it was removed from its group, and its data is being deleted');
     destroy({ partition, replicaId, configuration }, () => {
       if (this.#stopped) return;
       this.#save(() => doubts.put({ ...doubt, isGone: true }));
-      this.#look();
+      this.#forgetReplaced();
     });
   }
 
-  /** The directory names a replica once it votes. */
-  #look(): void {
+  /** Forgets the quarantines whose replica has been replaced. The map lists a replacement once it votes. */
+  #forgetReplaced(): void {
     const { doubts, map, logger } = this.#options;
     if (this.#stopped || doubts.all().length === 0) return;
     const lacking = lackingReplicas(map);
@@ -157,7 +158,7 @@ export class ReplicasInDoubt {
     }
   }
 
-  /** Called from where nobody could say that the disk has failed. */
+  /** The callers are callbacks, which have no way to report a disk failure. */
   #save(change: () => void): void {
     try {
       change();
