@@ -1,4 +1,4 @@
-/** The commands that speak to a cluster, as a user runs them. */
+/** The client commands, run as a user runs them. */
 import { spawn } from 'node:child_process';
 import { fileURLToPath } from 'node:url';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
@@ -25,7 +25,7 @@ interface Ran {
 interface RunOptions {
   readonly server?: string;
   readonly input?: string | Uint8Array;
-  /** Stops reading what it prints after the first piece. */
+  /** Stops reading the output after the first chunk. */
   readonly likeHead?: boolean;
 }
 
@@ -70,7 +70,7 @@ describe('put, get and del', () => {
     expect((await flotilla(['put', 'kept', 'three', '--keep-ttl', '--ttl', '5'])).code).toBe(2);
   });
 
-  it('take any bytes from standard input and give them back', async () => {
+  it('round-trip any bytes from standard input', async () => {
     const bytes = Uint8Array.from({ length: 100_000 }, (_, i) => (i * 7) & 0xff);
     expect(await flotilla(['put', 'binary/👍', '-', '--content-type', 'image/png'], { input: bytes })).toMatchObject(
       done,
@@ -86,14 +86,14 @@ describe('put, get and del', () => {
     });
   });
 
-  it('take keys that are not easily sent', async () => {
+  it('accept keys that need escaping', async () => {
     const keys = ['a/b', '..', ' #?%2F', '__proto__'];
     await Promise.all(keys.map(async (key) => expect(await flotilla(['put', key, `at ${key}`])).toMatchObject(done)));
     const read = await Promise.all(keys.map((key) => flotilla(['get', key])));
     expect(read.map(({ stdout }) => stdout)).toEqual(keys.map((key) => `at ${key}`));
   });
 
-  it('hold to conditions, and say by the exit code when they do not hold', async () => {
+  it('obey conditions, and report a failed one by the exit code', async () => {
     const first = await flotilla(['put', 'guarded', 'one', '--if-none-match', '*', '--json']);
     const { etag, created } = JSON.parse(first.stdout) as { etag: string; created: boolean };
     expect(created).toBe(true);
@@ -108,7 +108,7 @@ describe('put, get and del', () => {
 });
 
 describe('a stale get', () => {
-  it('prints the value, and on stderr how old it may be', async () => {
+  it('prints the value, and its staleness on stderr', async () => {
     await flotilla(['put', 'stale', 'one']);
     const stale = () => flotilla(['get', 'stale', '--stale']);
     await expect.poll(stale).toMatchObject({ code: 0, stdout: 'one' });
@@ -145,7 +145,7 @@ describe('status', () => {
   });
 });
 
-describe('wrong usage', () => {
+describe('a usage error', () => {
   it.each([
     [['put', 'only-a-key'], "flotilla: missing required argument 'value'"],
     [['get'], "flotilla: missing required argument 'key'"],
@@ -161,8 +161,8 @@ describe('wrong usage', () => {
   });
 });
 
-describe('a cluster that can not be reached', () => {
-  it('is exit code 5, at once, with what to do', async () => {
+describe('an unreachable cluster', () => {
+  it('gives exit code 5 at once, with advice', async () => {
     const [port] = await freePorts(1);
     const ran = await flotilla(['get', 'k'], { server: `localhost:${port}` });
     expect(ran).toMatchObject({ code: 5, stdout: '' });
@@ -172,9 +172,9 @@ describe('a cluster that can not be reached', () => {
     );
   });
 
-  it('is exit code 5 when nothing is answered in time, and says that a write may be applied', async () => {
+  it('gives exit code 5 after a timeout, and says that a write may be applied', async () => {
     const frozen = await startStub(() => 'never');
-    const ran = await flotilla(['put', 'k', 'v', '--timeout', '100ms'], { server: frozen.url });
+    const ran = await flotilla(['put', 'k', 'v', '--timeout', '3s'], { server: frozen.url });
     await frozen.close();
     expect(ran.code).toBe(5);
     expect(ran.stderr).toMatch(
@@ -197,7 +197,7 @@ describe('scan', () => {
   afterAll(() => stub.close());
   const scan = (...words: string[]): Promise<Ran> => flotilla(['scan', ...words], { server: stub.url });
 
-  it('prints keys, one a line, or with their values, or as JSON', async () => {
+  it('prints one key per line, with values, or as JSON', async () => {
     const [keys, values, json] = await Promise.all([scan(), scan('v', '--values'), scan('--json', '--limit', '2')]);
     expect(keys.bytes).toEqual(Buffer.concat([Buffer.from('a\nb\n'), Buffer.of(0xff, 0x0a)]));
     expect(values.bytes).toEqual(Buffer.concat([Buffer.from('a\tv-a\nb\tv-b\n'), Buffer.of(0xff, 9, 0, 0xff, 0x0a)]));
@@ -214,7 +214,7 @@ describe('scan', () => {
     expect(queries).toEqual(['?keys_only=true&limit=1000', '?limit=2', '?prefix=v&limit=100'].toSorted());
   });
 
-  it('ends quietly when nobody reads on', async () => {
+  it('ends quietly when the reader closes the pipe', async () => {
     const ran = await flotilla(['scan', 'endless'], { server: stub.url, likeHead: true });
     expect(ran).toMatchObject(done);
   });

@@ -1,4 +1,4 @@
-/** The commands on the cluster itself, as a user runs them, at a node that follows a script. */
+/** The cluster management commands, run as a user runs them against a scripted node. */
 import { afterEach, describe, expect, it } from 'vitest';
 import type { ErrorCode } from '../../src/api/errors.ts';
 import { startFront } from '../server/http/start-front.ts';
@@ -10,7 +10,7 @@ afterEach(async () => {
   for (const one of toClose.splice(0)) await one.close();
 });
 
-/** Runs the command at a node that answers so, and gives what was asked of it, too. */
+/** Runs the command against a node with this script, and also returns the node's requests. */
 async function flotilla(words: readonly string[], script: Script): Promise<Finished & { readonly asked: string[] }> {
   const node = await startStub(script);
   toClose.push(node);
@@ -43,7 +43,7 @@ const planned: Script = () => ({ ...ok({ plan }), status: 202 });
 const add = ['node', 'add', 'n4', '--http', 'http://h:1', '--peer', 'h:2'];
 
 describe('node add', () => {
-  it('asks for the node as it was described, prints the plan and says how to follow it', async () => {
+  it('sends the node as described, prints the plan and says how to follow it', async () => {
     const labelled = [...add, '--label', 'zone=a', '--label', 'note=x=y', '--weight', '0.5'];
     const ran = await flotilla(labelled, planned);
     expect(ran).toMatchObject(done);
@@ -54,7 +54,7 @@ describe('node add', () => {
     ]);
   });
 
-  it('only shows the plan when that is asked for', async () => {
+  it('only shows the plan in a dry run', async () => {
     const ran = await flotilla([...add, '--dry-run'], planned);
     expect(ran).toMatchObject(done);
     expect(ran.stdout).toBe(`${planText}Dry run: nothing was changed.\n`);
@@ -83,7 +83,7 @@ describe.each(['drain', 'remove'])('node %s', (name) => {
 });
 
 describe('rebalance', () => {
-  it('prints the plan, and what comes behind it', async () => {
+  it('prints the plan, and what follows it', async () => {
     const ran = await flotilla(['rebalance'], planned);
     expect(ran).toMatchObject(done);
     expect(ran.stdout).toBe(
@@ -92,7 +92,7 @@ describe('rebalance', () => {
     expect(ran.asked).toEqual(['POST /v1/cluster/rebalance']);
   });
 
-  it('only shows the plan when that is asked for', async () => {
+  it('only shows the plan in a dry run', async () => {
     const ran = await flotilla(['rebalance', '--dry-run'], planned);
     expect(ran.stdout).toBe(`${planText}Dry run: nothing was changed.\n`);
     expect(ran.asked).toEqual(['POST /v1/cluster/rebalance?dry_run=true']);
@@ -100,13 +100,13 @@ describe('rebalance', () => {
 });
 
 describe('a plan', () => {
-  it('says so where nothing moves', async () => {
+  it('says so if nothing moves', async () => {
     const nothing = { moves: [], replicas: 0, bytes: 0, fraction: 0, ideal: 0, risks: [] };
     const { stdout } = await flotilla(['node', 'drain', 'n2', '--dry-run'], () => ok({ plan: nothing }));
     expect(stdout).toBe('No replica moves.\nDry run: nothing was changed.\n');
   });
 
-  it('is cut short where it is long, and not as JSON', async () => {
+  it('is truncated if it is long, except as JSON', async () => {
     const moves = Array.from({ length: 42 }, (_, partition) => ({ partition, from: 'n1', to: 'n2', bytes: 1 }));
     const long: Script = () => ok({ plan: { ...plan, moves, replicas: 42, bytes: 42 } });
     const lines = (await flotilla(['node', 'drain', 'n1', '--dry-run'], long)).stdout.split('\n');
@@ -150,7 +150,7 @@ describe('the lists', () => {
     expect(JSON.parse((await flotilla(['node', 'ls', '--json'], cluster)).stdout)).toEqual(nodes);
   });
 
-  it('show the partitions, and who of them lags', async () => {
+  it('show the partitions and their lagging replicas', async () => {
     const ran = await flotilla(['partition', 'ls'], cluster);
     expect(ran).toMatchObject(done);
     const members = 'n1, n2 (4 behind), n3 (in doubt), n4 (learner)';
@@ -162,7 +162,7 @@ describe('the lists', () => {
     expect(JSON.parse((await flotilla(['partition', 'ls', '--json'], cluster)).stdout)).toEqual(partitions);
   });
 
-  it('show what moves, and what holds it up', async () => {
+  it('show replica moves and what blocks them', async () => {
     const since = '2026-01-02T03:04:05.006Z';
     const move = { partition: 3, reason: 'join', from: ['n1'], to: ['n4'], step: 'catch_up', progress: 0.999, lag: 12 };
     const held = { ...move, partition: 12, from: [], step: 'waiting', progress: 0, since, blockedBy: 'n4 is down' };
@@ -179,7 +179,7 @@ describe('the lists', () => {
   });
 });
 
-it('a node that has gone is shown, and is no member', async () => {
+it('a removed node is listed, but not counted as a member', async () => {
   const gone = { ...nodes[1], nodeId: 'n3', state: 'removed', replicas: 0 };
   const status: Script = ({ url }) =>
     ok(url.pathname === '/v1/cluster' ? { clusterId: 'c', name: 'x', nodes: [...nodes, gone] } : partitions);
@@ -188,7 +188,7 @@ it('a node that has gone is shown, and is no member', async () => {
   expect(stdout).toMatch(/^ {2}n3 +removed /m);
 });
 
-it('all of them are understood by a front, and understand it', async () => {
+it('all cluster commands work against the real HTTP server', async () => {
   const front = await startFront();
   const at = (...words: string[]): Promise<Finished> => run([...words, '--server', front.baseUrl]);
   const ran = await Promise.all([
@@ -213,7 +213,7 @@ it('all of them are understood by a front, and understand it', async () => {
 });
 
 describe('partition transfer', () => {
-  it('says who leads now', async () => {
+  it('prints the new leader', async () => {
     const moved: Script = () => ok({ id: 3, leader: 'n2', term: 8 });
     const ran = await flotilla(['partition', 'transfer', '3', 'n2'], moved);
     expect(ran).toMatchObject({ ...done, stdout: 'partition 3 is led by n2 in term 8\n' });
@@ -232,16 +232,17 @@ describe('a refusal', () => {
     [add, 'invalid_request', 2],
     [['partition', 'transfer', '77', 'n2'], 'not_found', 3],
     [['partition', 'transfer', '1', 'n9'], 'invalid_request', 2],
-    [['ops', '--timeout', '200ms'], 'no_leader', 5],
-    [[...drain, '--timeout', '200ms'], 'no_leader', 5],
-    [['partition', 'transfer', '1', 'n2', '--timeout', '200ms'], 'leader_not_moved', 5],
+    [['ops', '--timeout', '20s'], 'no_leader', 5],
+    [[...drain, '--timeout', '20s'], 'no_leader', 5],
+    [['partition', 'transfer', '1', 'n2', '--timeout', '20s'], 'leader_not_moved', 5],
   ];
-  it.each(cases)('of %j with %s is told by the exit code, and why', async (words, code, exitCode) => {
-    const ran = await flotilla(words, () => refusal(code, { 'Retry-After': '1' }));
+  it.each(cases)('of %j with %s gives its exit code and reason', async (words, code, exitCode) => {
+    // The wait exceeds the timeout, so the command gives up at once.
+    const ran = await flotilla(words, () => refusal(code, { 'Retry-After': '30' }));
     expect(ran).toMatchObject({ code: exitCode, stdout: '', stderr: `flotilla: The stub says ${code}.\n` });
   });
 
-  it('says where it may have been decided all the same', async () => {
+  it('says if the change may have been committed', async () => {
     for (const script of [() => refusal('outcome_unknown'), () => undefined]) {
       const ran = await flotilla(drain, script);
       expect(ran).toMatchObject({ code: 5, stdout: '' });
@@ -253,7 +254,7 @@ describe('a refusal', () => {
   });
 });
 
-describe('wrong usage of these', () => {
+describe('a usage error', () => {
   const wrong: readonly [readonly string[], string][] = [
     [['node', 'add', 'n4', '--peer', 'h:2'], "flotilla: required option '--http <url>' not specified"],
     [['node', 'add', 'n4', '--http', 'http://h:1'], "flotilla: required option '--peer <host:port>' not specified"],
@@ -266,7 +267,7 @@ describe('wrong usage of these', () => {
     [['partition', 'transfer', '1'], "flotilla: missing required argument 'nodeId'"],
     [['node', 'lss'], "flotilla: unknown command 'lss'"],
   ];
-  it.each(wrong)('is exit code 2, and nothing is asked: %j', async (words, message) => {
+  it.each(wrong)('gives exit code 2 and sends no request: %j', async (words, message) => {
     const ran = await flotilla(words, planned);
     expect(ran).toMatchObject({ code: 2, stdout: '', asked: [] });
     expect(ran.stderr.startsWith(message)).toBe(true);

@@ -1,4 +1,4 @@
-/** A node that asks to be let in: what it waits out, what it takes for an answer, and the call that it prints where it knows no member. */
+/** A node that asks to join: which failures it retries, and the command that it prints if it knows no member. */
 import { execFileSync } from 'node:child_process';
 import { afterEach, expect, test } from 'vitest';
 import { askToJoin } from '../../src/cli/cluster/join.ts';
@@ -29,24 +29,24 @@ async function join(script: Script): Promise<string[]> {
   return said;
 }
 
-test('a node that the cluster did not reach asks again, and says so once', async () => {
+test('a node that the cluster could not reach retries, and reports that once', async () => {
   const notReached = refusal('change_refused', {}, { retryable: true });
   const said = await join((_request, count) => (count <= 2 ? notReached : accepted));
   expect(said).toEqual(['waiting to join: The stub says change_refused.']);
   expect(member?.requests).toHaveLength(3);
 });
 
-test('a node that may not come in does not ask again', async () => {
+test('a node that is refused permanently does not retry', async () => {
   await expect(join(() => refusal('change_refused'))).rejects.toThrow('The stub says change_refused.');
   expect(member?.requests).toHaveLength(1);
 });
 
-test('a member takes the call that is printed', async () => {
+test('a member accepts the printed request', async () => {
   const labels = { rack: "the operator's" };
   let printed = '';
   await askToJoin({ config: { ...config, labels }, addresses: [], onWaiting: (reason) => (printed = reason) });
   const command = printed.replace('waiting to join; add this node with: ', '').replace('<any member>', 'http://member');
-  // Not every machine has curl; what it would be given is for the shell to say.
+  // Not every machine has curl, so the shell only reports the arguments that curl would get.
   const script = `curl() { printf '%s\\n' "$@"; }; ${command}`;
   const words = execFileSync('sh', ['-c', script], { encoding: 'utf8' }).trimEnd().split('\n');
   const [, method = '', url = '', , header = '', , body = ''] = words;

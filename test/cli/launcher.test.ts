@@ -28,7 +28,7 @@ beforeEach(() => {
   mkdirSync(join(project, 'src'));
   copyFileSync(launcher, join(project, 'src', 'flotilla.js'));
   writeFileSync(join(project, 'package.json'), '{ "type": "module" }');
-  // The least of libraries: the browser's alone would take longer to check than all else here.
+  // A minimal library, because the DOM's would take longer to check than everything else here.
   const libraries = { lib: ['es2023'], types: [], skipLibCheck: true };
   const compilerOptions = { outDir: 'dist', rootDir: 'src', module: 'nodenext', target: 'es2023', ...libraries };
   writeFileSync(join(project, 'tsconfig.json'), JSON.stringify({ compilerOptions, include: ['src/**/*.ts'] }));
@@ -41,7 +41,7 @@ afterEach(() => {
   rmSync(project, { recursive: true });
 });
 
-/** Takes what the launcher gives to the real one, and "compiles" in a moment what is JavaScript already. */
+/** Takes the real compiler's arguments, and quickly "compiles" sources that are already JavaScript. */
 const compilerStandIn = `
   const { cpSync, readFileSync } = require('node:fs');
   const [, , project, root, outDirectory, directory] = process.argv;
@@ -85,7 +85,7 @@ describe('the launcher', () => {
     rmSync(join(project, 'node_modules'));
   });
 
-  it('prefers what the bundler made of it, and makes it anew after a change of either', async () => {
+  it('prefers the bundle, and rebuilds it after the source or the bundler changes', async () => {
     mkdirSync(join(project, 'config'));
     const bundler = join(project, 'config', 'bundle.js');
     const bundles = (prefix: string): string => `
@@ -108,14 +108,14 @@ describe('the launcher', () => {
       expect(await launch()).toEqual(built('otherwise two'));
       expect(await launch()).toEqual(notBuilt('otherwise two'));
     }
-    // Compiled by hand and not bundled: what is bundled is behind.
+    // Compiled without bundling, so the bundle is stale.
     const later = new Date(Date.now() + 5000);
     utimesSync(join(project, 'src', 'main.ts'), later, later);
     utimesSync(join(project, 'dist', 'main.js'), later, later);
     expect((await launch()).stderr).toBe('building...\n');
   });
 
-  it('leaves the program that works when the next does not compile', async () => {
+  it('keeps the working program when a new one does not compile', async () => {
     await launch();
     source('main.ts', 'broken');
     const failed = await launch();
@@ -126,7 +126,7 @@ describe('the launcher', () => {
     expect(await launch()).toEqual(notBuilt('one'));
   });
 
-  it('lets two starts at once both find a whole program', async () => {
+  it('gives each of two concurrent starts a complete program', async () => {
     const both = await Promise.all([launch(), launch()]);
     expect(both.map(({ code, stdout }) => ({ code, stdout }))).toEqual([
       { code: 0, stdout: 'onea,b' },
@@ -173,7 +173,7 @@ it('starts with a POSIX shell alone, through a symbolic link, and passes argumen
   expect(finished).toMatchObject({ status: 0, stdout: 'onea b,$HOME,*', stderr: 'building...\n' });
 });
 
-it.each([['--version'], ['-v']])('the program says which one it is: %s', async (flag) => {
+it.each([['--version'], ['-v']])('the program prints its version: %s', async (flag) => {
   const { version } = JSON.parse(readFileSync(join(repository, 'package.json'), 'utf8')) as { version: string };
   expect(await run([flag])).toEqual({ code: 0, stdout: `${version}\n`, stderr: '' });
 });

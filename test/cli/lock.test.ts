@@ -116,7 +116,7 @@ describe('lock', () => {
 });
 
 describe('elect', () => {
-  it('hands the leadership to the next candidate, in sight of an observer', async () => {
+  it('hands the leadership to the next candidate, which an observer sees', async () => {
     expect(await ran('elect', 'vote')).toMatchObject({ code: 3 });
     const observer = flotilla('elect', 'vote', '--observe');
     await observer.prints(/^\n/);

@@ -16,7 +16,7 @@ export interface Running {
   readonly finished: Promise<Finished>;
   stdout(): string;
   stderr(): string;
-  /** Resolves with the match once what was printed to stdout has one; rejects when the program ends without. */
+  /** Resolves with the first match in stdout. Rejects if the program exits without one. */
   prints(pattern: RegExp): Promise<RegExpExecArray>;
 }
 
@@ -62,7 +62,7 @@ export function run(words: readonly string[], options: StartOptions = {}): Promi
   return start(words, options).finished;
 }
 
-/** What the program says to a person, without the logs. */
+/** The program's messages for the user, without the logs. */
 export function said(stderr: string): string[] {
   return stderr.split('\n').filter((line) => line !== '' && !line.startsWith('{'));
 }

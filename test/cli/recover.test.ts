@@ -1,4 +1,4 @@
-/** `flotilla recover` before it touches anything: what it takes, and the name that has to be typed. */
+/** `flotilla recover` before it changes anything: its arguments, and the confirmation of the cluster's name. */
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -13,7 +13,7 @@ beforeAll(() => {
 });
 afterAll(() => rmSync(directory, { recursive: true }));
 
-/** A person at a terminal who types this, and what is said to them. */
+/** A terminal with this input, and the output that it receives. */
 function person(typed: string, isTTY = true): Terminal & { readonly heard: () => string } {
   const input = Object.assign(new PassThrough(), { isTTY });
   const output = new PassThrough();
@@ -24,19 +24,19 @@ function person(typed: string, isTTY = true): Terminal & { readonly heard: () =>
 }
 
 describe('the name of the cluster', () => {
-  it('is asked for, and typed', async () => {
+  it('is prompted for at a terminal', async () => {
     const terminal = person('prod\n');
     expect(await confirm('prod', undefined, terminal)).toEqual({ how: 'typed' });
     expect(terminal.heard()).toContain("Type the cluster's name to continue: ");
   });
 
-  it.each(['dev\n', 'yes\n', '\n', 'PROD\n', ''])('is no other than this cluster has: %j is refused', async (typed) => {
+  it.each(['dev\n', 'yes\n', '\n', 'PROD\n', ''])('must be that of this cluster: %j is refused', async (typed) => {
     expect(await confirm('prod', undefined, person(typed))).toEqual({
       refused: `${JSON.stringify(typed.trim())} is not the name of this cluster`,
     });
   });
 
-  it('is not read from what is no terminal: a script says it on the command line', async () => {
+  it('is not read from a pipe, so a script must pass it as a flag', async () => {
     const refused = {
       refused: "confirmation needs the cluster's name typed at a terminal, or --cluster-name-is <name>",
     };
@@ -53,12 +53,12 @@ describe('on the command line', () => {
     [['--lost', 'n2'], "required option '--data <directory>' not specified"],
     [['--data', 'x'], "required option '--lost <nodeIds>' not specified"],
     [['--data', 'x', '--lost', 'n2,,n3'], 'Expected names like n2,n3.'],
-  ])('%j is wrong usage', async (words, problem) => {
+  ])('%j is a usage error', async (words, problem) => {
     const ran = await run(['recover', ...words]);
     expect(ran).toMatchObject({ code: 2, stdout: '', stderr: expect.stringContaining(problem) as string });
   });
 
-  it('a plan that is none is named, before the directory is opened', async () => {
+  it('an invalid plan file is reported before the directory is opened', async () => {
     const file = join(directory, 'plan.json');
     writeFileSync(file, '{}');
     const missing = join(directory, 'missing.json');

@@ -169,7 +169,7 @@ describe('import', () => {
     expect((await flotilla(['import', '-'], '\n')).stderr).toContain('The input is empty');
   });
 
-  it('says how far it came when the cluster fails', async () => {
+  it('reports its progress when the cluster fails', async () => {
     const script: Script = ({ method, headers }) => {
       if (method !== 'PUT') return refusal('route_not_found');
       return refusal(headers['if-match'] === undefined ? 'disk_full' : 'precondition_failed');
@@ -202,7 +202,7 @@ describe('export', () => {
     expect((await stubbed(script, ['export'])).stdout).not.toContain('"end"');
   });
 
-  it('goes on with gets when a page reaches a node of the first release', async () => {
+  it('continues with gets when a page reaches a node of the first release', async () => {
     const unknown = refusal('invalid_request');
     const body = unknown.body!.replace(/The stub says.*?\./, String.raw`Unknown query parameter \"metadata\".`);
     const script: Script = ({ url: { pathname, searchParams } }) => {

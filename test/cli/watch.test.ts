@@ -1,4 +1,4 @@
-/** `flotilla watch` as a user runs it, at a node that follows a script. */
+/** `flotilla watch`, run as a user runs it against a scripted node. */
 import type { ServerResponse } from 'node:http';
 import { afterEach, describe, expect, it } from 'vitest';
 import {
@@ -37,7 +37,7 @@ const changes = [
 ];
 
 describe('watch', () => {
-  it('prints a line for each change, none of which does more than that, until Ctrl-C', async () => {
+  it('prints exactly one line for each change, until Ctrl-C', async () => {
     const responses: ServerResponse[] = [];
     const node = await stub(watched(changes.slice(0, -1), (response) => responses.push(response)));
     const running = start(['watch', 'user/', '--server', node.url]);
@@ -56,7 +56,7 @@ describe('watch', () => {
     expect(node.requests[0]?.url.search).toBe('?prefix=user%2F');
   });
 
-  it('prints JSON as nodes do, bookmarks among it, of one key and from a cursor', async () => {
+  it("prints the API's JSON with bookmarks, for one key and from a cursor", async () => {
     const node = await stub(watched(changes));
     const running = start(['watch', '--key', 'a&b', '--from', 'c0', '--json', '--server', node.url]);
     await running.prints(/"c7"\}\n/);
@@ -75,7 +75,7 @@ describe('watch', () => {
     expect(node.requests[0]?.headers['last-event-id']).toBe('c0');
   });
 
-  it('says so when it can not go on', async () => {
+  it('reports an error if it cannot resume', async () => {
     const node = await stub(watched([...changes.slice(0, 2), ended('cursor_expired')]));
     const ran = await run(['watch', '--server', node.url]);
     const stderr = 'flotilla: The stub says cursor_expired.\n';
@@ -90,7 +90,7 @@ describe('watch', () => {
     });
   });
 
-  it('ends quietly when nobody reads on', async () => {
+  it('ends quietly when the reader closes the pipe', async () => {
     const endless = (response: ServerResponse): void => {
       const line = `${JSON.stringify(put('k', 'v'.repeat(1000), 'c1'))}\n`;
       const more = (): void => {

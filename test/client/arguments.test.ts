@@ -17,7 +17,7 @@ afterAll(async () => {
   await node.close();
 });
 
-/** What a caller without a compiler can pass. */
+/** Bypasses the types, as a JavaScript caller can. */
 const any = (value: unknown) => value as never;
 const first = (items: AsyncIterable<unknown>) => items[Symbol.asyncIterator]().next();
 const newNode = { nodeId: 'n4', http: 'http://127.0.0.1:1', peer: '127.0.0.1:2' };

@@ -133,7 +133,7 @@ describe('a write that a shared request leaves open', () => {
     ['a broken response', lines(() => undefined, 'break')],
     ['a response without its line', lines(() => undefined)],
     ['an unknown outcome', lines(() => failed('outcome_unknown'))],
-  ])('is retried under the same name after %s', async (_, script) => {
+  ])('is retried with the same idempotency key after %s', async (_, script) => {
     const { scripts, sent, setAll } = await started();
     scripts['/v1/batches'] = script;
     await Promise.all(setAll(keysIn(1, 2)));
@@ -207,7 +207,7 @@ describe('a key that a stalled transaction has locked', () => {
     const { store, sent, setAll } = await withLock({});
     const beganAtMs = performance.now();
     const calls = setAll(Array<string>(200).fill(locked)).map(errorOf);
-    await expect.poll(() => sent('/v1/kv').length, { timeout: 30_000 }).toBeGreaterThan(2);
+    await expect.poll(() => sent('/v1/kv').length).toBeGreaterThan(2);
     expect(sent('/v1/kv').length).toBeLessThan(5 + (performance.now() - beganAtMs) / clientLimits.stallPollMs);
     await store.close();
     expect(new Set((await Promise.all(calls)).map(({ code }) => code))).toEqual(new Set(['closed']));
@@ -229,7 +229,7 @@ describe('a key that a stalled transaction has locked', () => {
     const controller = new AbortController();
     const deletes = [locked, other].map((key) => ({ op: 'delete', key }) as const);
     const call = errorOf(store.batch(deletes, { signal: controller.signal }));
-    await expect.poll(() => sent('/v1/batch').length, { timeout: 30_000 }).toBeGreaterThan(1);
+    await expect.poll(() => sent('/v1/batch').length).toBeGreaterThan(1);
     controller.abort();
     expect(await call).toMatchObject({ code: 'aborted', outcome: 'unknown' });
     expect(new Set(sent('/v1/batch').map(keyOf)).size).toBe(1);
@@ -403,7 +403,7 @@ it('a call with the default timeout expires in the queue of a stalled partition'
   const { scripts, sent, setAll } = await started({});
   scripts['/v1/batches'] = () => 'never';
   const calls = setAll(keysIn(2, 100)).map(errorOf);
-  await expect.poll(() => sent('/v1/batches').length, { timeout: 30_000 }).toBe(1);
+  await expect.poll(() => sent('/v1/batches').length).toBe(1);
   const realNow = performance.now.bind(performance);
   const clock = vi.spyOn(performance, 'now').mockImplementation(() => realNow() + 5000);
   onTestFinished(() => clock.mockRestore());
@@ -422,7 +422,7 @@ it('calls that expire behind a call without a leader report that', async () => {
   scripts['other'] = () => (sent('/v1/kv').length <= clientLimits.laneRequestsMax ? refusal('no_leader') : 'never');
   // The timeouts are close enough to share a lane.
   for (const call of setAll(keys.slice(0, clientLimits.laneRequestsMax), { timeoutMs: 4000 })) void errorOf(call);
-  await expect.poll(() => sent('/v1/kv').length, { timeout: 30_000 }).toBeGreaterThan(clientLimits.laneRequestsMax);
+  await expect.poll(() => sent('/v1/kv').length).toBeGreaterThan(clientLimits.laneRequestsMax);
   expect(await errorOf(store.set(keys.at(-1)!, 'v', { timeoutMs: 2048 }))).toMatchObject({ code: 'no_leader' });
 });
 
@@ -430,7 +430,7 @@ it('close fails queued calls as not applied, and sent ones as unknown', async ()
   const { store, scripts, sent, setAll } = await started();
   scripts['/v1/batches'] = () => 'never';
   const inFlight = setAll(keysIn(1, 2)).map(errorOf);
-  await expect.poll(() => sent('/v1/batches').length, { timeout: 30_000 }).toBe(1);
+  await expect.poll(() => sent('/v1/batches').length).toBe(1);
   const queued = setAll(keysIn(2, 2)).map(errorOf);
   await store.close();
   const errors = await Promise.all([...inFlight, ...queued]);

@@ -1,4 +1,4 @@
-/** A burst of calls against a scripted node that takes time in proportion to the bytes in flight, on a controlled clock. */
+/** A burst of calls against a scripted node whose latency grows with the bytes in flight, on a controlled clock. */
 import { expect, it, onTestFinished, vi } from 'vitest';
 import { connect, type ConnectOptions, type FlotillaError, type Store } from '../../src/client/connect.ts';
 import { ok, refusal, startStub, written, type StubResponse, type StubRequest } from './stub-node.ts';

@@ -66,7 +66,7 @@ describe.each([
     for (let count = 1; count <= 2; count += 1) {
       const events = store.watch({ bookmarks: true })[Symbol.asyncIterator]();
       const next = events.next();
-      await expect.poll(() => ours.node.watches.length, { timeout: 5000 }).toBe(count);
+      await expect.poll(() => ours.node.watches.length).toBe(count);
       ours.node.watches.at(-1)!.sink.bookmark('ours');
       expect((await next).value).toMatchObject({ cursor: 'ours' });
       await events.return?.();

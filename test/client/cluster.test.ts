@@ -1,4 +1,4 @@
-/** What is asked of the cluster itself: how it is sent, and that a change is asked for once. */
+/** Cluster management calls: their requests, and that a change is sent at most once. */
 import { afterEach, describe, expect, it } from 'vitest';
 import { connect, FlotillaError, type Plan, type Store } from '../../src/client/connect.ts';
 import { freePorts } from '../../src/testing/ports.ts';
@@ -51,7 +51,7 @@ const changes: readonly [string, (store: Store, dryRun?: boolean) => Promise<Pla
 ];
 
 describe.each(changes)('%s', (name, change, method, path) => {
-  it('gives the plan', async () => {
+  it('returns the plan', async () => {
     const node = await stub(() => ({ ...ok({ plan }), status: 202 }));
     const store = storeOf(node.url);
     expect(await change(store)).toEqual(plan);
@@ -67,14 +67,14 @@ describe.each(changes)('%s', (name, change, method, path) => {
     ]);
   });
 
-  it('fails with the reason where it is refused, and is not asked again', async () => {
+  it('fails with the reason of a refusal, without a retry', async () => {
     const node = await stub(() => refusal('change_refused'));
     const error = await errorOf(change(storeOf(node.url)));
     expect(error).toMatchObject({ code: 'change_refused', status: 409, outcome: 'not_applied', retryable: false });
     expect(node.requests).toHaveLength(1);
   });
 
-  it('is asked again of who was not reached, and while nobody leads', async () => {
+  it('is retried if the node was not reached, and while there is no leader', async () => {
     const [port] = await freePorts(1);
     const node = await stub((_request, count) =>
       count < 3 ? refusal('no_leader', { 'Retry-After': '0' }) : { ...ok({ plan }), status: 202 },
@@ -88,7 +88,7 @@ describe.each(changes)('%s', (name, change, method, path) => {
     ['breaks off its answer', () => 'torn' as const, 'unreachable'],
     ['does not know', () => refusal('outcome_unknown'), 'outcome_unknown'],
     ['breaks inside', () => refusal('internal_error'), 'internal_error'],
-  ])('is not asked again of a node that %s: it may be decided', async (_what, script, code) => {
+  ])('is not retried after a node that %s, because it may be committed', async (_what, script, code) => {
     const nodes = await Promise.all([stub(script), stub(script)]);
     const error = await errorOf(change(storeOf(...nodes.map(({ url }) => url))));
     expect(error).toMatchObject({ code, outcome: 'unknown', retryable: false, idempotencyKey: undefined });
@@ -97,14 +97,14 @@ describe.each(changes)('%s', (name, change, method, path) => {
     expect(nodes.flatMap(({ requests }) => requests)[0]?.headers['idempotency-key']).toBeUndefined();
   });
 
-  it('is asked again where nothing would have changed', async () => {
+  it('is retried if the attempt had no effect', async () => {
     const node = await stub((_request, count) => (count === 1 ? undefined : ok({ plan })));
     expect(await change(storeOf(node.url), true)).toEqual(plan);
     expect(node.requests).toHaveLength(2);
   });
 });
 
-it('operations tells what moves', async () => {
+it('operations lists the replica moves', async () => {
   const move = { partition: 3, reason: 'join', from: ['n1'], to: ['n4'], step: 'catch_up', progress: 0.5, lag: 9 };
   const since = '2026-01-02T03:04:05.006Z';
   const node = await stub(() =>
@@ -121,7 +121,7 @@ it('operations tells what moves', async () => {
   ]);
 });
 
-it('moveLeader says who leads, and may be asked twice', async () => {
+it('moveLeader returns the leader, and may be retried', async () => {
   const node = await stub((_request, count) =>
     count === 1 ? undefined : ok({ id: 3, leader: 'n2', term: 8 }, { 'Flotilla-Leader': 'n2' }),
   );

@@ -1,8 +1,9 @@
-/** What goes wrong on the way, and what the caller is told of it. */
+/** Network and node failures, and the errors that the application gets. */
 import { createServer, type AddressInfo, type Socket } from 'node:net';
-import { afterEach, describe, expect, it, vi } from 'vitest';
+import { afterEach, describe, expect, it } from 'vitest';
 import { connect, FlotillaError, type ConnectOptions, type Store } from '../../src/client/connect.ts';
 import { freePorts } from '../../src/testing/ports.ts';
+import { useFakeTimersInSteps } from './stepped-clock.ts';
 import { ok, refusal, startStub, written, type Script, type StubNode } from './stub-node.ts';
 
 const toClose: { close(): Promise<void> }[] = [];
@@ -35,6 +36,7 @@ const idempotencyKeys = ({ requests }: StubNode) => new Set(requests.map(({ head
 
 describe('a wrong address', () => {
   it('is named with the reason, once the deadline has passed', async () => {
+    useFakeTimersInSteps();
     const [port] = await freePorts(1);
     const store = storeOf(`127.0.0.1:${port}`, { timeoutMs: 200 });
     const error = await errorOf(store.set('k', 'v'));
@@ -44,10 +46,11 @@ describe('a wrong address', () => {
     );
   });
 
-  it('is named with its reason, whatever little time the last attempt had', async () => {
+  it('is named with its reason, even if the last attempt was cut short', async () => {
+    useFakeTimersInSteps();
     const sockets: Socket[] = [];
     const server = createServer((socket) => {
-      // Late enough that the second attempt has less than others get, and early enough that there is one on a busy machine.
+      // Late enough that the second attempt has less than the usual time.
       if (sockets.push(socket) === 1) setTimeout(() => socket.destroy(), 650);
     });
     await new Promise<void>((resolve) => server.listen(0, '127.0.0.1', resolve));
@@ -62,7 +65,8 @@ describe('a wrong address', () => {
     expect(error.message).toContain(`127.0.0.1:${port}: connection lost`);
   });
 
-  it('is told at once when asked for', async () => {
+  it('fails at once with failFast', async () => {
+    useFakeTimersInSteps();
     const [one, two] = await freePorts(2);
     const beganAtMs = performance.now();
     const error = await errorOf(storeOf(`127.0.0.1:${one},127.0.0.1:${two}`, { failFast: true }).get('k'));
@@ -70,7 +74,7 @@ describe('a wrong address', () => {
     expect(error.message).toContain(`127.0.0.1:${one}: connection refused, 127.0.0.1:${two}: connection refused`);
   });
 
-  it('is told when something else answers there', async () => {
+  it('is reported if another kind of server responds', async () => {
     const other = await stub(() => ({ status: 200, body: '<html>' }));
     const error = await errorOf(storeOf(other.url).get('k'));
     expect(error).toMatchObject({ code: 'unexpected_answer', status: 200, outcome: 'not_applied' });
@@ -92,8 +96,8 @@ describe('a wrong address', () => {
   });
 });
 
-describe('a lost answer', () => {
-  it('is asked for again under the same idempotency key', async () => {
+describe('a lost response', () => {
+  it('is retried with the same idempotency key', async () => {
     const node = await stub((_, count) => (count === 1 ? undefined : written));
     expect(await storeOf(node.url).set('k', 'v')).toMatchObject({ revision: 7, etag: '"1-7"' });
     expect(node.requests).toHaveLength(2);
@@ -101,7 +105,7 @@ describe('a lost answer', () => {
     expect([...idempotencyKeys(node)][0]).toMatch(/^[\x21-\x7e]{1,128}$/);
   });
 
-  it('is asked for again when it breaks off in the middle', async () => {
+  it('is retried if it breaks in the middle', async () => {
     const node = await stub((_, count) => (count === 1 ? 'torn' : written));
     expect(await storeOf(node.url).set('k', 'v')).toMatchObject({ revision: 7 });
     expect(idempotencyKeys(node).size).toBe(1);
@@ -115,7 +119,8 @@ describe('a lost answer', () => {
     expect([one.requests.length, two.requests.length]).toEqual([4, 0]);
   });
 
-  it('leaves a write unknown when nothing better comes, with what it takes to repeat it', async () => {
+  it('leaves a write unknown if no retry settles it, and the error has its idempotency key', async () => {
+    useFakeTimersInSteps();
     const node = await stub(() => undefined);
     const error = await errorOf(storeOf(node.url, { timeoutMs: 300 }).set('k', 'v'));
     expect(error).toMatchObject({ code: 'unreachable', outcome: 'unknown', retryable: false });
@@ -123,19 +128,21 @@ describe('a lost answer', () => {
     expect(error.message).toContain('may have been applied, or may still be');
   });
 
-  it('stays unknown when all that comes later is that a node could not take it', async () => {
+  it('stays unknown if the retries are only refused', async () => {
+    useFakeTimersInSteps();
     const node = await stub((_, count) => (count === 1 ? undefined : refusal('no_leader')));
     const error = await errorOf(storeOf(node.url, { timeoutMs: 300 }).set('k', 'v'));
     expect(error).toMatchObject({ code: 'no_leader', status: 503, outcome: 'unknown', retryable: false });
   });
 
-  it('is settled by what the log says of the repeat', async () => {
+  it("is settled by the log's result for the retry", async () => {
     const node = await stub((_, count) => (count === 1 ? undefined : refusal('precondition_failed')));
     const error = await errorOf(storeOf(node.url).set('k', 'v', { ifNoneMatch: '*' }));
     expect(error).toMatchObject({ code: 'precondition_failed', outcome: 'not_applied' });
   });
 
-  it('leaves nothing unknown of a read', async () => {
+  it('never makes a read unknown', async () => {
+    useFakeTimersInSteps();
     const node = await stub(() => undefined);
     const error = await errorOf(storeOf(node.url, { timeoutMs: 200 }).get('k'));
     expect(error).toMatchObject({ outcome: 'not_applied', retryable: true, idempotencyKey: undefined });
@@ -143,7 +150,8 @@ describe('a lost answer', () => {
 });
 
 describe('a node that refuses', () => {
-  it('for lack of a leader is not asked again before another one', async () => {
+  it('for lack of a leader is not retried before another node', async () => {
+    useFakeTimersInSteps();
     const one = await stub(() => refusal('no_leader', { 'Retry-After': '1' }));
     const two = await stub(() => written);
     const beganAtMs = performance.now();
@@ -152,7 +160,7 @@ describe('a node that refuses', () => {
     expect([one.requests.length, two.requests.length]).toEqual([1, 1]);
   });
 
-  it('for too much work is left alone for as long as it asks', async () => {
+  it('because it is overloaded is retried after its Retry-After', async () => {
     const overloaded = refusal('overloaded', { 'Retry-After': '1' });
     const one = await stub((_, count) => (count === 1 ? overloaded : written));
     const two = await stub(() => written);
@@ -161,7 +169,8 @@ describe('a node that refuses', () => {
     expect(one.requests[1]!.atMs - one.requests[0]!.atMs).toBeGreaterThanOrEqual(990);
   });
 
-  it('for lack of room on a disk is asked again after a while, and nobody else: they would say the same', async () => {
+  it('because a disk is full is retried later, and no other node is tried', async () => {
+    useFakeTimersInSteps();
     const full = refusal('disk_full', { 'Retry-After': '1' });
     const one = await stub((_, count) => (count === 1 ? full : written));
     const two = await stub(() => written);
@@ -175,6 +184,7 @@ describe('a node that refuses', () => {
   });
 
   it('is not waited for beyond the deadline', async () => {
+    useFakeTimersInSteps();
     const node = await stub(() => refusal('overloaded', { 'Retry-After': '30' }));
     const beganAtMs = performance.now();
     const error = await errorOf(storeOf(node.url).set('k', 'v'));
@@ -183,7 +193,7 @@ describe('a node that refuses', () => {
     expect(error).toMatchObject({ retryable: true, requestId: 'r1', detail: 'The stub says overloaded.' });
   });
 
-  it('for good is asked once', async () => {
+  it('permanently is tried once', async () => {
     const node = await stub(() => refusal('value_too_large'));
     expect(await errorOf(storeOf(node.url).set('k', 'v'))).toMatchObject({ code: 'value_too_large', status: 413 });
     expect(node.requests).toHaveLength(1);
@@ -191,7 +201,7 @@ describe('a node that refuses', () => {
 });
 
 describe('a cluster without a quorum', () => {
-  it('is reported in the words of the node that is left, whichever node was tried last', async () => {
+  it('is reported with the error of the surviving node, whichever node was tried last', async () => {
     const dead = (await freePorts(2)).map((port) => `127.0.0.1:${port}`);
     const left = await stub((_, count) => (count === 1 ? refusal('no_leader') : 'never'));
     const error = await errorOf(storeOf([left.url, ...dead], { timeoutMs: 2000 }).get('k'));
@@ -203,7 +213,7 @@ describe('a cluster without a quorum', () => {
     const left = await stub((_, count) => (count === 1 ? refusal('no_leader') : 'never'));
     const store = storeOf(left.url, { connectionsPerNode: 1, timeoutMs: 60_000 });
     store.get('k').catch(() => undefined);
-    await vi.waitFor(() => expect(left.requests).toHaveLength(2), { timeout: 30_000 });
+    await expect.poll(() => left.requests).toHaveLength(2);
     expect(await errorOf(store.get('k', { timeoutMs: 50 }))).toMatchObject({ code: 'no_leader' });
   });
 
@@ -215,8 +225,9 @@ describe('a cluster without a quorum', () => {
   });
 });
 
-describe('a node that says nothing', () => {
-  it('uses up a part of the time only: another is asked', async () => {
+describe('an unresponsive node', () => {
+  it('gets only a part of the timeout before another is tried', async () => {
+    useFakeTimersInSteps();
     const frozen = await stub(() => 'never');
     const two = await stub(() => written);
     await storeOf([frozen.url, two.url], { timeoutMs: 1000 }).set('k', 'v');
@@ -234,6 +245,7 @@ describe('a node that says nothing', () => {
   });
 
   it('ends a call at its deadline', async () => {
+    useFakeTimersInSteps();
     const frozen = await stub(() => 'never');
     const beganAtMs = performance.now();
     const error = await errorOf(storeOf(frozen.url).set('k', 'v', { timeoutMs: 200 }));
@@ -242,12 +254,12 @@ describe('a node that says nothing', () => {
   });
 });
 
-describe('a process that is busy itself', () => {
-  it('for longer than its calls may take holds that against no node', async () => {
+describe('a busy client process', () => {
+  it('blames no node if it is blocked for longer than the timeout', async () => {
     const [one, two] = [await stub(() => written), await stub(() => written)];
     const store = storeOf([one.url, two.url], { timeoutMs: 500 });
     for (let n = 0; n < 2; n += 1) {
-      // The first is to open a connection, the second has one.
+      // The first call opens a connection, and the second reuses it.
       const call = store.set('k', 'v');
       const until = performance.now() + 700;
       while (performance.now() < until);
@@ -258,7 +270,7 @@ describe('a process that is busy itself', () => {
 });
 
 describe('a call that has to wait for a free connection', () => {
-  /** Answers nothing but what is let go. */
+  /** Holds each response until the test releases it. */
   function holding(): { readonly script: Script; readonly held: (() => void)[] } {
     const held: (() => void)[] = [];
     const script: Script = () => (response) => {
@@ -266,7 +278,7 @@ describe('a call that has to wait for a free connection', () => {
     };
     return { script, held };
   }
-  const until = (condition: () => boolean) => vi.waitFor(() => expect(condition()).toBe(true), { interval: 5 });
+  const until = (condition: () => boolean) => expect.poll(condition, { interval: 5 }).toBe(true);
 
   it('ends at its own deadline and says why; nothing was sent, and the node has not failed', async () => {
     const { script, held } = holding();
@@ -290,7 +302,8 @@ describe('a call that has to wait for a free connection', () => {
     expect([one.requests.length, two.requests.length]).toEqual([2, 0]);
   });
 
-  it('and had little time left behind that holds it against no node', async () => {
+  it('does not blame the node if it had little time left afterwards', async () => {
+    useFakeTimersInSteps();
     const { script, held } = holding();
     const [one, two] = [await stub(script), await stub(() => written)];
     const store = storeOf([one.url, two.url], { connectionsPerNode: 1, timeoutMs: 10_000 });
@@ -307,7 +320,8 @@ describe('a call that has to wait for a free connection', () => {
     expect(Number(one.requests[1]!.headers['flotilla-timeout-ms'])).toBeLessThanOrEqual(250);
   });
 
-  it('goes elsewhere once those before it have found that the node says nothing', async () => {
+  it('goes to another node once earlier calls have found this one unresponsive', async () => {
+    useFakeTimersInSteps();
     const [frozen, two] = [await stub(() => 'never'), await stub(() => written)];
     const store = storeOf([frozen.url, two.url], { connectionsPerNode: 1, timeoutMs: 1000 });
     await Promise.all(Array.from({ length: 20 }, () => store.set('k', 'v')));
@@ -317,7 +331,8 @@ describe('a call that has to wait for a free connection', () => {
 });
 
 describe('an address that works within the cluster only', () => {
-  it('is gone around: the node that named it fetches the answer', async () => {
+  it('is bypassed: the node that redirected forwards the request', async () => {
+    useFakeTimersInSteps();
     const [nowhere] = await freePorts(1);
     const elsewhere = refusal('not_leader', {
       Location: `http://127.0.0.1:${nowhere}/v1/kv/k`,
@@ -328,7 +343,8 @@ describe('an address that works within the cluster only', () => {
     expect(await storeOf(node.url).set('k', 'v', { timeoutMs: 1000 })).toMatchObject({ revision: 7 });
   });
 
-  it('does not keep two nodes that point at each other busy for ever', async () => {
+  it('does not cause an endless loop between two nodes that redirect to each other', async () => {
+    useFakeTimersInSteps();
     const urls: string[] = [];
     const pointAt =
       (index: number): Script =>
@@ -356,7 +372,7 @@ describe('a scan', () => {
   };
   const pageOf: Script = ({ url }) => ok(pages[url.searchParams.get('cursor') ?? 'first']);
 
-  it('follows cursors from page to page, and not before they are wanted', async () => {
+  it('follows cursors from page to page, on demand', async () => {
     const node = await stub(pageOf);
     const found = [];
     for await (const { key, text, value, expiresAt } of storeOf(node.url).scan({
@@ -377,12 +393,12 @@ describe('a scan', () => {
     expect(later.map(({ cursor }) => cursor)).toEqual(['c1', 'c2']);
   });
 
-  it('asks for no more than is wanted, and for keys alone when those are', async () => {
+  it('requests no more than the limit, and only keys with keysOnly', async () => {
     const node = await stub(() => ok({ items: [item('a'), item('b')], cursor: 'more' }));
     const found = [];
     for await (const entry of storeOf(node.url).scan({ limit: 3, pageSize: 2, reverse: true, keysOnly: true }))
       found.push(entry);
-    // The stub gives two where one was asked for: the limit holds all the same.
+    // The stub returns two items where one was requested, and the limit still holds.
     expect(found).toEqual(
       ['a', 'b', 'a'].map((key) => ({ key, keyText: key, revision: 1, etag: '"1-1"', expiresAt: undefined })),
     );
@@ -393,7 +409,7 @@ describe('a scan', () => {
     ]);
   });
 
-  it('goes on at another node when one breaks between pages', async () => {
+  it('continues on another node when one fails between pages', async () => {
     const one = await stub(() => undefined);
     const two = await stub(pageOf);
     const found = [];

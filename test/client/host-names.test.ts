@@ -34,13 +34,13 @@ describe.each([
   it('uses the one name that resolves late, and looks up each name once', async () => {
     const dns = FakeDns.install();
     const result = call(await storeAt(['late.test', ...dead], patient));
-    await expect.poll(() => new Set(dns.lookups).size, { timeout: 20_000 }).toBe(4);
+    await expect.poll(() => new Set(dns.lookups).size).toBe(4);
     dns.set('late.test', ['127.0.0.1']);
     await result;
     expect(dead.map((host) => dns.count(host))).toEqual([1, 1, 1]);
   });
 
-  it('passes over hanging names', async () => {
+  it('skips names whose lookup hangs', async () => {
     FakeDns.install({ 'good.test': ['127.0.0.1'] });
     const hanging = Array.from({ length: 40 }, (_item, at) => `n${at}.test`);
     await call(await storeAt([...hanging, 'good.test'], patient));
@@ -49,7 +49,7 @@ describe.each([
   it('outlasts a temporary failure, even with failFast', async () => {
     const dns = FakeDns.install({ 'a.test': 'EAI_AGAIN' });
     const result = call(await storeAt(['a.test'], patient));
-    await Promise.race([result, expect.poll(() => dns.count('a.test'), { timeout: 20_000 }).toBeGreaterThan(1)]);
+    await Promise.race([result, expect.poll(() => dns.count('a.test')).toBeGreaterThan(1)]);
     dns.set('a.test', ['127.0.0.1']);
     await result;
   });

@@ -1,4 +1,4 @@
-/** Renewal and loss of leases and locks, against scripted nodes and a clock that moves only when told to. */
+/** Renewal and loss of leases and locks, against scripted nodes and a manual clock. */
 import { once } from 'node:events';
 import type { ServerResponse } from 'node:http';
 import { performance } from 'node:perf_hooks';

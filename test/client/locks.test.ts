@@ -163,7 +163,7 @@ describe('a lock', () => {
 });
 
 describe('an election', () => {
-  it('passes the leadership on, in sight of an observer', async () => {
+  it('passes the leadership on, which an observer sees', async () => {
     const [a, b, watcher] = [1, 2, 3].map(() => store.namespace('app/').election('vote', { ttl }));
     const leaders = watcher!.observe()[Symbol.asyncIterator]();
     expect(await leaders.next()).toEqual({ done: false, value: undefined });

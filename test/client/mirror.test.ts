@@ -12,7 +12,7 @@ afterEach(async () => {
   await closeAll();
 });
 
-const until = <Value>(read: () => Value) => expect.poll(read, { timeout: 20_000 });
+const until = <Value>(read: () => Value) => expect.poll(read);
 const listing = (step: number): string => Buffer.of(listingCursorVersion, step).toString('base64url');
 const started = bookmark(listing(0));
 const synced = { event: 'synced', cursor: 'c1' };
@@ -55,7 +55,7 @@ describe('a watch with initial', () => {
     expect(await take(store.watch({ from: listing(1) }), 1)).toMatchObject([{ type: 'put' }]);
   });
 
-  it('passes over older nodes, and says so if there is no other', async () => {
+  it('skips older nodes, and reports an error if there is no other', async () => {
     const old = await watchStub(unknownParameter);
     const current = await watchStub((_, count) => (count === 1 ? refusal('no_leader') : watched([started, synced])));
     expect(await take(storeOf([old.url, current.url]).watch({ initial: true }), 1)).toMatchObject([{ type: 'synced' }]);

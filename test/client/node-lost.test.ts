@@ -1,4 +1,4 @@
-/** A node is killed in the middle of a run of writes: each is applied once, and the callers hear nothing of it. */
+/** A node is killed during a series of writes. Each is applied once, and the callers see no error. */
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { connect, FlotillaError, type Store } from '../../src/client/connect.ts';
 import { startCluster, type TestCluster } from '../../src/testing/cluster.ts';
@@ -15,7 +15,7 @@ afterAll(async () => {
 
 const counters = Array.from({ length: 6 }, (_, n) => `counter/${n}`);
 
-/** Reads, and writes one more if nobody else has since. Returns whether it did. */
+/** Reads the counter, and increments it unless another writer has changed it. Returns whether it did. */
 async function increment(key: string): Promise<boolean> {
   const entry = await store.get(key);
   const next = String(Number(entry?.text() ?? '0') + 1);
@@ -23,14 +23,14 @@ async function increment(key: string): Promise<boolean> {
     await store.set(key, next, entry === undefined ? { ifNoneMatch: '*' } : { ifMatch: entry.etag });
     return true;
   } catch (error) {
-    // Another of us was first.
+    // Another writer was first.
     if (error instanceof FlotillaError && error.code === 'precondition_failed') return false;
     throw error;
   }
 }
 
-describe('the node that leads most, killed under writes', () => {
-  it('costs no write and doubles none', async () => {
+describe('killing the node with the most leaderships during writes', () => {
+  it('loses no write and duplicates none', async () => {
     store = connect(cluster.nodes.map(({ url }) => url));
     const done = new Map(counters.map((key) => [key, 0]));
     const created = new Map<string, boolean>();
@@ -47,21 +47,21 @@ describe('the node that leads most, killed under writes', () => {
       }
     });
     const sum = (): number => [...done.values()].reduce((total, count) => total + count, 0);
-    await expect.poll(sum, { timeout: 10_000 }).toBeGreaterThan(40);
+    await expect.poll(sum).toBeGreaterThan(40);
     const victim = await cluster.mostLeading();
     await victim.kill();
     const before = sum();
-    await expect.poll(sum, { timeout: 10_000 }).toBeGreaterThan(before + 40);
+    await expect.poll(sum).toBeGreaterThan(before + 40);
     stopped = true;
     await Promise.all([...counting, ...creating]);
 
     for (const key of counters) expect([key, (await store.get(key))?.text()]).toEqual([key, String(done.get(key))]);
-    // Applied twice, the repeat would have found its own key.
+    // If it were applied twice, the retry would have found its own key.
     expect([...created].filter(([, was]) => !was)).toEqual([]);
     for (const key of created.keys()) expect((await store.get(key))?.text()).toBe(key);
   });
 
-  it('leaves errors that say so when no majority is left', async () => {
+  it('gives explanatory errors when no majority is left', async () => {
     const [other] = cluster.nodes.filter(({ state }) => state === 'running');
     await other!.kill();
     const results = await Promise.all(

@@ -1,11 +1,11 @@
-/** What `import … from 'flotilla'` finds: the built package, by its own name. */
+/** The built package, imported by its own name. */
 import { readFileSync } from 'node:fs';
 import { describe, expect, it } from 'vitest';
 
 const root = new URL('../../', import.meta.url);
 
 describe('the package', () => {
-  it('offers connect under its own name, with types, and loads nothing of a node or of other packages', async () => {
+  it('exports connect with types, and loads no server code or other package', async () => {
     const { exports } = JSON.parse(readFileSync(new URL('package.json', root), 'utf8')) as {
       exports: Record<string, { types: string; default: string }>;
     };

@@ -4,6 +4,7 @@ import { parseServers } from '../../src/client/routing/addresses.ts';
 import { connect, type ConnectOptions, type Store } from '../../src/client/connect.ts';
 import { freePorts } from '../../src/testing/ports.ts';
 import { startPrefixProxy } from './prefix-proxy.ts';
+import { useFakeTimersInSteps } from './stepped-clock.ts';
 import { put, refusal, startStub, watched, written, type Script } from './stub-node.ts';
 
 function storeOf(servers: string | string[], options: ConnectOptions = {}): Store {
@@ -63,6 +64,7 @@ it.each([
 });
 
 it.each([502, 503, 504])("reports %d as the proxy's, with and without a token", async (status) => {
+  useFakeTimersInSteps();
   const { proxy } = await proxied(() => written);
   proxy.refuse = () => status;
   const message = `responded ${status}: the proxy`;

@@ -1,4 +1,4 @@
-/** What is sent arrives as it was given, whatever proxies make of paths. */
+/** Keys and TTLs arrive unchanged, even through proxies that normalize paths. */
 import { describe, expect, it } from 'vitest';
 import { keyPath, ttlText } from '../../src/client/calls/request-parts.ts';
 
@@ -10,7 +10,7 @@ describe('the path of a key', () => {
     ['...', '/v1/kv/...'],
     ['\0', '/v1/kv/%00'],
     ['👍', '/v1/kv/%F0%9F%91%8D'],
-    // Names for the way through directories, which proxies walk.
+    // Dot segments, which proxies normalize.
     ['.', '/v1/kv64/Lg'],
     ['..', '/v1/kv64/Li4'],
     ['a/../b', '/v1/kv64/YS8uLi9i'],
@@ -20,13 +20,13 @@ describe('the path of a key', () => {
     expect(keyPath(Buffer.from(key))).toBe(path);
   });
 
-  it('of bytes that are no text is their base64url', () => {
+  it('is base64url for bytes that are not UTF-8', () => {
     expect(keyPath(Buffer.of(0xff, 0xfe, 0xfb))).toBe('/v1/kv64/__77');
   });
 });
 
-describe('a lifetime', () => {
-  it('is seconds as a number, and else a text', () => {
+describe('a TTL', () => {
+  it('is in seconds if it is a number, and otherwise unchanged', () => {
     expect([60, 1.5, '1h30m'].map(ttlText)).toEqual(['60s', '1.5s', '1h30m']);
   });
 });

@@ -1,4 +1,4 @@
-/** Which requests this process sends: Node's own report of them, so that the client needs no hook. */
+/** Records the requests of this process from Node's diagnostics, so that the client needs no hook. */
 import { channel, type ChannelListener } from 'node:diagnostics_channel';
 
 export interface SeenRequest {
@@ -33,7 +33,7 @@ export class RequestsSeen {
     finished.subscribe(this.#listener);
   }
 
-  /** Those under `/v1/kv`, and forgets all so far. */
+  /** Returns the requests under `/v1/kv`, and clears the record. */
   takeKeyRequests(): SeenRequest[] {
     return this.all.splice(0).filter(({ path }) => path.startsWith('/v1/kv'));
   }

@@ -1,4 +1,4 @@
-/** What answers as a node does, by a script: for what real nodes can't be made to do at will. */
+/** A scripted node, for behaviour that real nodes cannot produce on demand. */
 import { createServer, type IncomingMessage, type ServerResponse } from 'node:http';
 import { createServer as createTlsServer } from 'node:https';
 import type { AddressInfo } from 'node:net';
@@ -19,10 +19,10 @@ export interface StubResponse {
   readonly body?: string;
 }
 
-/** Answers bit by bit. */
+/** Streams a response. */
 export type StubStream = (response: ServerResponse) => void;
 
-/** Undefined: the connection is broken. `torn`: in the middle of the answer. `never`: nothing is answered. */
+/** Undefined breaks the connection, `torn` breaks it in the middle of the response, and `never` does not respond. */
 export type Script = (request: StubRequest, count: number) => StubResponse | StubStream | 'never' | 'torn' | undefined;
 
 export interface StubNode {
@@ -93,7 +93,7 @@ export function ok(body: unknown, headers: Record<string, string> = {}): StubRes
   return { status: 200, headers: { ...node, ETag: '"1-7"', ...headers }, body: JSON.stringify(body) };
 }
 
-/** A watch that tells these, and then does what it is to do: by default it stays open. */
+/** A watch stream that sends these lines and then calls `then`. By default it stays open. */
 export function watched(
   lines: readonly { readonly event: string; readonly cursor?: string; readonly data?: object }[],
   then: StubStream = () => undefined,

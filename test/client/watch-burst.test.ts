@@ -15,7 +15,7 @@ afterEach(async () => {
   await closeAll();
 });
 
-/** A node that starts a watch only when the test says so. Timers stand still. */
+/** A node that starts a watch only when the test says so. Timers are frozen. */
 async function slowNode() {
   const pending: { readonly key: string | null; readonly response: ServerResponse }[] = [];
   const node = await watchStub(

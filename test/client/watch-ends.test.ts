@@ -1,13 +1,14 @@
-/** How a watch ends, by an error or because nobody wants it any more, and what it holds until then. */
+/** How a watch ends, by an error or by cancellation, and the resources that it holds until then. */
 import type { ServerResponse } from 'node:http';
-import { afterEach, describe, expect, it, vi } from 'vitest';
+import { afterEach, describe, expect, it } from 'vitest';
 import { freePorts } from '../../src/testing/ports.ts';
+import { useFakeTimersInSteps } from './stepped-clock.ts';
 import { bookmark, ended, ok, put, refusal, startStub, watched, type Script } from './stub-node.ts';
 import { closeAll, errorOf, storeOf, take, toClose, watchStub } from './watch-stub.ts';
 
 afterEach(closeAll);
 
-describe('what can not be repeated is an error', () => {
+describe('a watch fails', () => {
   it.each(['cursor_expired', 'invalid_request', 'route_not_found'] as const)('when it is refused: %s', async (code) => {
     const node = await watchStub(() => refusal(code));
     const error = await errorOf(storeOf(node.url).watch({ from: 'c' }));
@@ -15,7 +16,7 @@ describe('what can not be repeated is an error', () => {
     expect(node.watches()).toHaveLength(1);
   });
 
-  it('when it is ended since what comes next is gone', async () => {
+  it('when its stream ends with an expired cursor', async () => {
     const node = await watchStub(() => watched([bookmark('c0'), ended('cursor_expired')]));
     expect(await errorOf(storeOf(node.url).watch())).toMatchObject({ code: 'cursor_expired', status: 410 });
     expect(node.watches()).toHaveLength(1);
@@ -25,13 +26,13 @@ describe('what can not be repeated is an error', () => {
     ['is not JSON', watched([], (response) => response.write('hello\n'))],
     ['comes from something else', { status: 200, body: '<html>' }],
     ['has no body to go with it', { status: 204, headers: { 'Flotilla-Node': 'stub' } }],
-  ])('when the answer %s', async (_, answer) => {
+  ])('when the response %s', async (_, answer) => {
     const node = await watchStub(() => answer);
     expect(await errorOf(storeOf(node.url).watch())).toMatchObject({ code: 'unexpected_answer' });
   });
 
   it.each([{ key: 'k', prefix: 'p' }, { key: '' }, { from: '' }, { from: 'a\r\nb' }])(
-    'when it is asked for so: %o',
+    'with invalid options: %o',
     async (options) => {
       const node = await watchStub(() => undefined);
       expect(await errorOf(storeOf(node.url).watch(options))).toMatchObject({ code: 'invalid_argument' });
@@ -39,7 +40,8 @@ describe('what can not be repeated is an error', () => {
     },
   );
 
-  it('when nobody is there to begin with', async () => {
+  it('when no node responds at its start', async () => {
+    useFakeTimersInSteps();
     const [port] = await freePorts(1);
     const store = storeOf(`127.0.0.1:${port}`, { timeoutMs: 200 });
     const error = await errorOf(store.watch());
@@ -56,7 +58,8 @@ describe('what can not be repeated is an error', () => {
     expect(error).toMatchObject({ code: 'no_leader' });
   });
 
-  it('with the reason that tells more than that the time for another attempt was short', async () => {
+  it('with the earlier reason if the last attempt was cut short', async () => {
+    useFakeTimersInSteps();
     const node = await watchStub((_, count) =>
       count === 1 ? (response) => void setTimeout(() => response.destroy(), 2000) : 'never',
     );
@@ -68,18 +71,18 @@ describe('what can not be repeated is an error', () => {
 });
 
 describe('a watch ends', () => {
-  /** One that stays open, and tells when its connection is closed. */
+  /** A watch that stays open. `closed` waits until its connection is closed. */
   async function open(options: { readonly signal?: AbortSignal } = {}) {
-    const told: ServerResponse[] = [];
+    const streams: ServerResponse[] = [];
     const node = await watchStub(() =>
-      watched([bookmark('c0'), put('k', '1', 'c1')], (response) => told.push(response)),
+      watched([bookmark('c0'), put('k', '1', 'c1')], (response) => streams.push(response)),
     );
     const store = storeOf(node.url);
-    const closed = (): Promise<void> => vi.waitFor(() => expect(told.map((one) => one.closed)).toEqual([true]));
+    const closed = (): Promise<void> => expect.poll(() => streams.map((one) => one.closed)).toEqual([true]);
     return { store, events: store.watch(options)[Symbol.asyncIterator](), closed };
   }
 
-  it('with its connection, when the loop is left', async () => {
+  it('and closes its connection when the loop exits', async () => {
     const { events, closed } = await open();
     await events.next();
     await events.return?.();
@@ -87,7 +90,7 @@ describe('a watch ends', () => {
     expect((await events.next()).done).toBe(true);
   });
 
-  it('though an event is being waited for', async () => {
+  it('while a read is pending', async () => {
     const { events, closed } = await open();
     await events.next();
     const waiting = events.next();
@@ -96,7 +99,7 @@ describe('a watch ends', () => {
     await closed();
   });
 
-  it('without an error when its signal is aborted, at once even if nobody waits for an event', async () => {
+  it('without an error when its signal is aborted, at once even if no read is pending', async () => {
     const abort = new AbortController();
     const { events, closed } = await open({ signal: abort.signal });
     await events.next();
@@ -105,7 +108,7 @@ describe('a watch ends', () => {
     expect((await events.next()).done).toBe(true);
   });
 
-  it('when its signal is aborted while it waits, in a pause, or before it began', async () => {
+  it('when its signal is aborted during a read, during a backoff, or before it starts', async () => {
     const abort = new AbortController();
     const { events, closed } = await open({ signal: abort.signal });
     await events.next();
@@ -117,7 +120,7 @@ describe('a watch ends', () => {
     const busy = await watchStub(() => refusal('overloaded', { 'Retry-After': '30' }));
     const later = storeOf(busy.url, { timeoutMs: 60_000 }).watch({ signal: pause.signal, timeoutMs: 60_000 });
     const taken = take(later, 1);
-    await vi.waitFor(() => expect(busy.watches()).toHaveLength(1));
+    await expect.poll(busy.watches).toHaveLength(1);
     pause.abort();
     expect(await taken).toEqual([]);
     expect(await take(storeOf(busy.url).watch({ signal: pause.signal }), 1)).toEqual([]);
@@ -135,7 +138,7 @@ describe('a watch ends', () => {
   });
 });
 
-describe('what is not taken', () => {
+describe('a watch that is not consumed', () => {
   it('is not read from the connection', async () => {
     const total = 500;
     const sent: number[] = [];
@@ -155,14 +158,14 @@ describe('what is not taken', () => {
     const store = storeOf(node.url);
     const held = store.watch()[Symbol.asyncIterator]();
     await held.next();
-    // A second one is read to its end meanwhile: by then the first had time for all of it too, if it were read.
+    // A second watch is read to its end meanwhile, so the first had enough time to receive everything.
     await take(store.watch(), total);
     expect(sent[2]).toBe(total);
     expect(sent[1]).toBeLessThan(total);
     await held.return?.();
   });
 
-  it('keeps no connection from the calls', async () => {
+  it('uses none of the connections for calls', async () => {
     const node = await startStub(({ url }) =>
       url.pathname === '/v1/watch' ? watched([put('k', '1', 'c1')]) : ok({ nodes: [] }),
     );

@@ -1,4 +1,4 @@
-/** Stores that watch nodes which follow a script, and what they are told. */
+/** Helpers for watches against scripted nodes. */
 import type { ServerResponse } from 'node:http';
 import { expect } from 'vitest';
 import { connect, FlotillaError, type ConnectOptions, type Store, type WatchEvent } from '../../src/client/connect.ts';
@@ -10,12 +10,12 @@ export async function closeAll(): Promise<void> {
 }
 
 export interface WatchedNode extends StubNode {
-  /** What it was asked to go on from, watch by watch. */
+  /** The cursor that each watch request resumed from. */
   readonly cursors: () => unknown[];
   readonly watches: () => StubNode['requests'];
 }
 
-/** The script is for watches only, and counts only them; it has no map. */
+/** The script sees and counts only watch requests. The node serves no partition map. */
 export async function watchStub(script: Script): Promise<WatchedNode> {
   let count = 0;
   const node = await startStub((request) =>
@@ -54,7 +54,7 @@ export async function errorOf(events: AsyncIterable<Event>): Promise<FlotillaErr
 export const breaks = (response: ServerResponse): void => void setTimeout(() => response.destroy(), 5);
 export const ends = (response: ServerResponse): void => void response.end();
 
-/** Two nodes; which of them is asked first is not said. `scripts`: of the first, second, … watch, whoever is asked. */
+/** Two nodes. `scripts` are the responses to successive watch requests, whichever node gets them. */
 export async function pair(
   ...scripts: readonly ReturnType<Script>[]
 ): Promise<{ store: Store; asked: () => unknown[] }> {

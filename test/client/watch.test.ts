@@ -1,7 +1,8 @@
-/** What a watch is told, whatever becomes of the nodes that tell it: each event once, and nothing left out. */
+/** A watch delivers each event exactly once, whatever happens to the nodes that serve it. */
 import type { ServerResponse } from 'node:http';
 import { setImmediate } from 'node:timers/promises';
 import { afterEach, describe, expect, it, vi } from 'vitest';
+import { useFakeTimersInSteps } from './stepped-clock.ts';
 import { bookmark, ended, ok, put, refusal, startStub, watched, type Script } from './stub-node.ts';
 import { breaks, closeAll, cursorsOf, ends, pair, storeOf, take, watchStub } from './watch-stub.ts';
 
@@ -10,7 +11,7 @@ afterEach(async () => {
   await closeAll();
 });
 
-describe('what is told', () => {
+describe('the events of a watch', () => {
   it('are puts, deletes and expiries, with keys and values of any bytes', async () => {
     const at = { revision: 8, etag: '"1-8"', partition: 2 };
     const node = await watchStub(() =>
@@ -55,7 +56,7 @@ describe('what is told', () => {
     expect(headers['last-event-id']).toBeUndefined();
   });
 
-  it('includes bookmarks when they are asked for, from the cursor that is given', async () => {
+  it('include bookmarks on request, and start at the given cursor', async () => {
     const node = await watchStub(() => watched([bookmark('c7'), put('k', 'v', 'c8'), bookmark('c9')]));
     const events = await take(storeOf(node.url).watch({ key: Buffer.of(0xff), from: 'c7', bookmarks: true }), 3);
     expect(events.map(({ type, cursor }) => `${type} ${cursor}`)).toEqual(['bookmark c7', 'put c8', 'bookmark c9']);
@@ -63,14 +64,14 @@ describe('what is told', () => {
     expect(node.watches()[0]?.url.search).toBe('?keyBase64=%2Fw%3D%3D');
   });
 
-  it('may come cut up in any way', async () => {
+  it('may arrive in chunks of any size', async () => {
     const text = [bookmark('c0'), put('k', 'wörd👍'.repeat(50_000), 'c1'), put('l', '', 'c2')]
       .map((line) => `${JSON.stringify(line)}\n`)
       .join('');
     const bytes = Buffer.from(text);
     const node = await watchStub(() =>
       watched([], (response) => {
-        // Pieces of a prime length: they end within characters, and at lines' ends only by chance.
+        // Chunks of a prime length end within characters, and at the end of a line only by chance.
         for (let from = 0; from < bytes.length; from += 997) response.write(bytes.subarray(from, from + 997));
       }),
     );
@@ -79,7 +80,7 @@ describe('what is told', () => {
   });
 });
 
-describe('a watch goes on by itself, at another node', () => {
+describe('a watch resumes on another node', () => {
   it.each<[string, ReturnType<Script>]>([
     ['breaks off', watched([bookmark('c0'), put('k', '1', 'c1')], breaks)],
     [
@@ -92,16 +93,16 @@ describe('a watch goes on by itself, at another node', () => {
       'is ended in the middle of a line',
       watched([put('k', '1', 'c1')], (response) => response.end('{"event":"put","cu')),
     ],
-    ['ends without a word', watched([bookmark('c0'), put('k', '1', 'c1')], ends)],
+    ['ends without an end event', watched([bookmark('c0'), put('k', '1', 'c1')], ends)],
     ['is ended by a node that stops', watched([put('k', '1', 'c1'), ended('shutting_down')], ends)],
-    ['is ended by a node that hears nothing', watched([put('k', '1', 'c1'), ended('no_leader')])],
+    ['is ended by a node without a leader', watched([put('k', '1', 'c1'), ended('no_leader')])],
   ])('when it %s', async (_, first) => {
     const { store, asked } = await pair(first, watched([bookmark('c1'), put('k', '2', 'c2'), put('k', '3', 'c3')]));
     expect(cursorsOf(await take(store.watch(), 3))).toEqual(['c1', 'c2', 'c3']);
     expect(asked()).toEqual([undefined, 'c1', '2 nodes']);
   });
 
-  it('from a bookmark, though nobody asked for those', async () => {
+  it('from a bookmark, even if bookmarks were not requested', async () => {
     const { store, asked } = await pair(
       watched([bookmark('c0'), put('k', '1', 'c1'), bookmark('c5')], breaks),
       watched([bookmark('c5'), put('k', '2', 'c6')]),
@@ -111,6 +112,7 @@ describe('a watch goes on by itself, at another node', () => {
   });
 
   it.each(['overloaded', 'no_leader', 'shutting_down'] as const)('when one refuses: %s', async (code) => {
+    useFakeTimersInSteps();
     const refuses = refusal(code, { 'Retry-After': '1' });
     const { store, asked } = await pair(refuses, watched([bookmark('c0'), put('k', '1', 'c1')]));
     const beganAtMs = performance.now();
@@ -119,24 +121,24 @@ describe('a watch goes on by itself, at another node', () => {
     expect(asked()).toEqual(['c', 'c', '2 nodes']);
   });
 
-  it('learned from the one that was named', async () => {
+  it('that it discovered through the configured one', async () => {
     const other = await watchStub(() => watched([bookmark('c1'), put('k', '2', 'c2')]));
-    const told: ServerResponse[] = [];
+    const streams: ServerResponse[] = [];
     const named = await startStub(({ url }) => {
-      if (url.pathname === '/v1/watch') return watched([put('k', '1', 'c1')], (response) => told.push(response));
+      if (url.pathname === '/v1/watch') return watched([put('k', '1', 'c1')], (response) => streams.push(response));
       if (url.pathname !== '/v1/cluster') return ok([]);
       return ok({ nodes: [{ nodeId: 'n2', http: other.url, state: 'up' }] });
     });
     const store = storeOf(named.url);
     const events = store.watch()[Symbol.asyncIterator]();
     expect((await events.next()).value).toMatchObject({ cursor: 'c1' });
-    await vi.waitFor(() => expect(named.requests).toHaveLength(3));
+    await expect.poll(() => named.requests).toHaveLength(3);
     await named.close();
     expect((await events.next()).value).toMatchObject({ cursor: 'c2' });
     await events.return?.();
   });
 
-  it('when nothing comes for fifteen seconds, of which none counts while nobody waits', async () => {
+  it('after fifteen seconds without data, counted only while a read is pending', async () => {
     const { store, asked } = await pair(
       watched([bookmark('c0'), put('k', '1', 'c1'), put('k', '2', 'c2')]),
       watched([bookmark('c2'), put('k', '3', 'c3')]),
@@ -160,7 +162,7 @@ describe('a watch goes on by itself, at another node', () => {
     await events.return?.();
   });
 
-  it('with longer and longer pauses where it is ended at once each time', async () => {
+  it('with a growing backoff if each stream ends at once', async () => {
     const node = await watchStub((_, count) =>
       count < 6 ? watched([bookmark('c0'), ended('no_leader')]) : watched([bookmark('c0'), put('k', '1', 'c1')]),
     );

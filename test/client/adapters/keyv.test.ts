@@ -1,4 +1,4 @@
-/** `flotilla/keyv` on three node processes: Keyv's own suite, and the cases that it leaves out. */
+/** `flotilla/keyv` on three node processes: Keyv's own suite, and the cases that it omits. */
 import keyvTestSuite, { keyvIteratorTests } from '@keyv/test-suite';
 import Keyv, { type KeyvStoreAdapter } from 'keyv';
 import * as vitest from 'vitest';
