@@ -108,7 +108,7 @@ export function dateHeader(headers: IncomingHttpHeaders, name: string): Date | u
   return typeof text === 'string' ? new Date(text) : undefined;
 }
 
-/** Parses the body. Throws a FlotillaError if it is not JSON, which means that it is not what a node sent. */
+/** Parses the body. Throws a FlotillaError if it is not JSON, as when a proxy has modified it. */
 export function jsonOf(response: HttpAnswer, outcome: Outcome): unknown {
   const value = parseJson(response.body);
   if (value !== undefined) return value;
@@ -149,7 +149,7 @@ function unrecognizedError(node: string, status: number): Verdict {
 
 /**
  * Returns only the origin. The rest is the request's own path, which a URL parser would normalize, although `a/../b` is
- * a valid key. If a proxy has rewritten the location to its own address, returns `requested`, which has the path prefix.
+ * a valid key. If a proxy has rewritten the location to its own address, returns `requested`, with its path prefix.
  */
 function originOf(location: string | undefined, requested: string): string | undefined {
   if (location === undefined || !URL.canParse(location, requested)) return undefined;

@@ -202,7 +202,7 @@ export class WatchLines {
     this.#last = moreInformative(this.#last, { code, detail: '', outcome: 'not_applied', retryable: true, cause });
   }
 
-  /** Always backs off, because many watches may have lost their node. `retryAfterMs` applies if no other node is left. */
+  /** Always waits, because many watches may have lost their node. `retryAfterMs` applies if no other node is left. */
   async #backOff(retryAfterMs: number): Promise<void> {
     const { nodes, failFast } = this.#parts;
     const hasUntried = nodes.hasRested(this.#refusedBy);
