@@ -28,6 +28,17 @@ describe.each(pages)('%s', (page) => {
     expect(links.filter((link) => !resolves(page, link))).toEqual([]);
   });
 
+  test('every link from a name into the source leads to its declaration', () => {
+    const links = [...prose(page).matchAll(/\[`([\w.]+)`\]\(([^)]+\/src\/[^)]+)\)/g)];
+    const broken = links.filter(([, name, path]) => !declares(read(join(dirname(page), path!)), name!));
+    expect(broken.map(([link]) => link)).toEqual([]);
+  });
+
+  test('every path into the source or the tests exists', () => {
+    const paths = captures(prose(page), /`((?:src|test)\/[\w./-]+)`/g);
+    expect(paths.filter((path) => !existsSync(join(root, path)))).toEqual([]);
+  });
+
   test('has no dated entries', () => {
     expect(captures(prose(page), /\b(20\d\d-\d\d-\d\d)/g)).toEqual([]);
   });
@@ -66,6 +77,16 @@ test('command-line.md lists every command', () => {
 function commandNames(command: Command): string[] {
   if (command.commands.length === 0) return [command.name()];
   return command.commands.flatMap(commandNames).map((name) => `${command.name()} ${name}`);
+}
+
+/** `name` is an exported name, or `Class.method`. */
+function declares(source: string, name: string): boolean {
+  const [owner, method] = name.split('.');
+  const exported = `^export (async )?(class|function|const|interface) ${owner}\\b`;
+  // The class ends at the first closing brace in the first column.
+  return new RegExp(method === undefined ? exported : `${exported}.*\n(( .*)?\n)*?  (async )?${method}\\(`, 'm').test(
+    source,
+  );
 }
 
 function resolves(page: string, link: string): boolean {
