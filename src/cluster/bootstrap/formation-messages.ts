@@ -1,12 +1,12 @@
-/** What founders tell each other, and its checks. */
+/** The peer messages of the bootstrap protocol, and their validation. */
 import { fieldsOf, isFields } from '../../base/shapes.ts';
 import type { Rpc } from '../../network/rpc/rpc.ts';
 import { decodeLevel, decodeLevelReport, type LevelReport } from '../features/level-report.ts';
 
-/** The answer to 'formation.state': what is durable at that founder. `clusterId` is null exactly when it is unformed. */
+/** The response to `formation.state`: an initial member's durable state. */
 export type FounderState = {
   readonly founding: string;
-  /** Of the founder's present start. */
+  /** Identifies the member's current start. */
   readonly nonce: string;
   readonly levels: LevelReport;
 } & (
@@ -18,7 +18,7 @@ export type FounderState = {
 export interface PrepareRequest {
   readonly clusterId: string;
   readonly founding: string;
-  /** Of the start that the request is meant for. */
+  /** Identifies the start of the receiver for which the request is meant. */
   readonly nonce: string;
   /** The feature level to promise. */
   readonly level: number;
@@ -33,19 +33,19 @@ export const formationStateRpc: Rpc<{ readonly founding: string | undefined }, F
     const { founding } = fieldsOf(payload);
     return { founding: typeof founding === 'string' ? founding : undefined };
   },
-  decodeResponse: decodeFounderState,
+  decodeResponse: decodeMemberState,
 };
 
 export const formationPrepareRpc: Rpc<PrepareRequest, PrepareAnswer> = {
   name: 'formation.prepare',
   decodeRequest: decodePrepare,
-  decodeResponse: decodePrepareAnswer,
+  decodeResponse: decodePrepareResponse,
   malformedReply: { type: 'refused', reason: 'malformed request' },
 };
 
 const hex32 = /^[0-9a-f]{32}$/;
 
-function decodeFounderState(payload: unknown): FounderState | undefined {
+function decodeMemberState(payload: unknown): FounderState | undefined {
   if (!isFields(payload)) return undefined;
   const { phase, clusterId, founding, nonce } = payload;
   if (typeof founding !== 'string' || !isHex32(nonce)) return undefined;
@@ -62,7 +62,7 @@ function decodePrepare(payload: unknown): PrepareRequest | undefined {
   return { clusterId, founding, nonce, level: decodeLevel(payload['level']) };
 }
 
-function decodePrepareAnswer(payload: unknown): PrepareAnswer | undefined {
+function decodePrepareResponse(payload: unknown): PrepareAnswer | undefined {
   if (!isFields(payload)) return undefined;
   const { type, reason } = payload;
   if (type === 'prepared') return { type };

@@ -1,4 +1,4 @@
-/** What a founder does next, from its own durable state and what the others say of theirs. The argument is in `formation.ts`. */
+/** Decides an initial member's next bootstrap step from all members' durable states. See `formation.ts` for safety. */
 import type { FormationState } from '../../core/ports/identity.ts';
 import type { NodeId } from '../../core/ports/ids.ts';
 import type { FounderState } from './formation-messages.ts';
@@ -6,13 +6,13 @@ import { foundingDifference, isSameApartFromScheme } from './founding.ts';
 import type { LevelReport } from '../features/level-report.ts';
 
 export type Verdict =
-  /** `mayJoin`: this disk is empty and the cluster is formed, so that it may come in anew. */
+  /** `mayJoin`: this data directory is empty and the cluster is formed, so the node may rejoin. */
   | { readonly type: 'in_doubt'; readonly message: string; readonly mayJoin: boolean }
   | { readonly type: 'refused'; readonly message: string }
   | { readonly type: 'wait'; readonly reason: string }
-  /** Draw an id and prepare for it. */
+  /** Generate a cluster id and become prepared for it. */
   | { readonly type: 'draw' }
-  /** Ask these founders, each in its present start, to prepare. */
+  /** Ask the current starts of these members to prepare. */
   | (Agreement & { readonly type: 'prepare'; readonly unprepared: readonly Unprepared[] })
   | (Agreement & { readonly type: 'form' });
 
@@ -28,31 +28,31 @@ interface Unprepared {
 
 export interface Situation {
   readonly own: FormationState;
-  /** This node's founders' list: the one on its disk once it is prepared. */
+  /** This node's bootstrap list. Once the node is prepared, it is the stored one. */
   readonly founding: string;
   readonly coordinates: boolean;
   readonly others: readonly NodeId[];
-  /** Of those that answered. */
+  /** The states of the members that responded. */
   readonly states: ReadonlyMap<NodeId, FounderState>;
 }
 
 export function judge(situation: Situation): Verdict {
   const { own, founding, coordinates, others, states } = situation;
   for (const [nodeId, state] of states) {
-    const doubt = findDoubt({ own, coordinates, nodeId, state });
+    const dataLoss = findDataLoss({ own, coordinates, nodeId, state });
     const difference = foundingDifference(founding, state.founding);
-    if (doubt !== undefined) {
-      // Another list may well mean another cluster: that is for people to look at.
-      // A node that joins takes the cluster's list, so the schemes in its own do not matter.
+    if (dataLoss !== undefined) {
+      // A different list may mean a different cluster, which an operator must resolve. A node that joins takes the
+      // cluster's list, so the schemes in its own do not matter.
       const isSameCluster = isSameApartFromScheme(founding, state.founding);
       const mayJoin = own.phase === 'unformed' && state.phase === 'formed' && isSameCluster;
-      return { type: 'in_doubt', message: difference ? `${doubt} (and ${difference})` : doubt, mayJoin };
+      return { type: 'in_doubt', message: difference ? `${dataLoss} (and ${difference})` : dataLoss, mayJoin };
     }
     if (difference === undefined) continue;
     return refusal(nodeId, difference);
   }
-  const answered = [...states.values()];
-  if (own.phase === 'prepared' && answered.some(({ phase }) => phase === 'formed')) return form(own);
+  const responses = [...states.values()];
+  if (own.phase === 'prepared' && responses.some(({ phase }) => phase === 'formed')) return form(own);
   const absent = others.filter((nodeId) => !states.has(nodeId));
   if (absent.length > 0) return { type: 'wait', reason: `waiting for the initial members ${absent.join(', ')}` };
   if (!coordinates) return { type: 'wait', reason: 'waiting for the coordinator to form the cluster' };
@@ -82,19 +82,19 @@ function form({ clusterId, founding }: Agreement): Verdict {
   return { type: 'form', clusterId, founding };
 }
 
-interface Meeting {
+interface StatePair {
   readonly own: FormationState;
   readonly coordinates: boolean;
   readonly nodeId: NodeId;
   readonly state: FounderState;
 }
 
-/** Says, in words, when one of the two disks has forgotten something. */
-function findDoubt({ own, coordinates, nodeId, state }: Meeting): string | undefined {
+/** Describes the problem if the two states prove that one of the data directories has lost data. */
+function findDataLoss({ own, coordinates, nodeId, state }: StatePair): string | undefined {
   if (state.phase === 'unformed') return undefined;
   const theirs = `${nodeId} is ${state.phase} for cluster ${state.clusterId}`;
   if (own.phase === 'unformed') {
-    // Another founder may be asked to prepare before this one; for a coordinator nothing begins but by itself.
+    // Another member may be asked to prepare before this one, but never before the coordinator is prepared.
     if (state.phase === 'prepared' && !coordinates) return undefined;
     return `${theirs}, but this node's data directory is empty: it was wiped or replaced`;
   }
@@ -104,7 +104,7 @@ function findDoubt({ own, coordinates, nodeId, state }: Meeting): string | undef
       'belongs to another cluster'
     );
   }
-  // The coordinator is the first to be formed: one that is not, while another is, has an old copy of its disk.
+  // The coordinator becomes formed first. If another member is formed and it is not, its directory is a stale copy.
   if (coordinates && own.phase === 'prepared' && state.phase === 'formed') {
     return `${theirs}, but this node, which formed it, is only prepared: its data directory is a stale copy`;
   }

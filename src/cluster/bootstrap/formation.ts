@@ -1,26 +1,26 @@
 /**
- * The founding of a cluster, once in its life: all founders agree on one random cluster id before any Raft group starts.
+ * Bootstraps a cluster: all initial members agree on one random cluster id before any Raft group starts.
  *
- * The founder with the lowest node id coordinates. It draws an id, makes `prepared` durable, and asks every other founder
- * to do the same. Once all are prepared it makes `formed` durable; the others learn that from whoever is formed.
+ * The member with the lowest node id coordinates. It generates an id, durably records `prepared`, and asks the others
+ * to do the same. Once all are prepared it records `formed`, and the others follow when they see any formed member.
  *
- * **Safety.** A founder whose disk was emptied has forgotten its votes and must not take part again under its old replica
- * ids. With F a founder of a cluster formed as X:
- * 1. At most one id is ever formed while one founder's disk survives: forming X needs every founder prepared for X, a
- *    prepared founder refuses any other id, and only the coordinator's own durable `prepared` makes it ask.
- * 2. The coordinator is never `prepared` after it was `formed`, and nobody is formed before the coordinator is: what it
- *    learns from "formed" is passed on, never made up. So whoever is asked to prepare *by a coordinator that is not yet
- *    formed* can't have voted in X, whatever became of its disk before.
- * 3. An emptied F becomes prepared only by such a request. One that was sent before X was formed and arrives late names
- *    the process it was meant for (its start's nonce), and F's new process has another: refused.
- * 4. So an F emptied after X was formed stays unformed, and founds nothing as soon as it meets a founder that is formed: it may
- *    come in anew, under other replica ids (`metadata/admission.ts`);
- *    an emptied coordinator stops as soon as it meets one that is prepared, before it draws another id.
- * 5. A prepared F that meets X formed was never emptied after preparing (3), and has not voted: Raft starts behind
- *    `formed`. It may become formed.
- * A crash at any point loses nothing but time: each start goes on from what is durable.
+ * Safety: a wiped member has forgotten its votes and must not take part again under its old replica ids. Let F be an
+ * initial member of a cluster that was formed with id X.
+ * 1. At most one id is formed as long as one member's disk survives. Forming X needs every member prepared for X, a
+ *    prepared member refuses any other id, and the coordinator proposes only the id that it has durably prepared.
+ * 2. The coordinator never returns from `formed` to `prepared`, and no member is formed before it is. So a member that
+ *    is asked to prepare *by a coordinator that is not yet formed* cannot have voted in X, even if it was wiped.
+ * 3. A wiped F becomes prepared only through such a request. A delayed request from before X was formed carries the
+ *    nonce of F's earlier start, so F refuses it.
+ * 4. So an F that is wiped after X was formed stays unformed, and gives up bootstrapping when it sees a formed member.
+ *    It may then rejoin under new replica ids (`metadata/admission.ts`). A wiped coordinator gives up when it sees a
+ *    prepared member, before it generates another id.
+ * 5. A prepared F that sees X formed has not been wiped since it prepared (3), and has not voted, because Raft starts
+ *    only after `formed`. It may become formed.
  *
- * The coordinator also picks the highest feature level that all founders support. Each promises it in the write that
+ * A crash at any point only causes a delay: each start resumes from the durable state.
+ *
+ * The coordinator also picks the highest feature level that all members support. Each promises it in the write that
  * makes it prepared, and activates it in the write that makes it formed, so it is active before Raft starts.
  */
 import type { LimitsConfig } from '../../config/config.ts';
@@ -45,26 +45,26 @@ export interface FormationPorts {
   readonly supportedLevel: number;
   readonly transport: Pick<Transport, 'request'>;
   readonly clock: Clock;
-  /** This node's founders' list as `canonicalFounding` writes it, and their node ids. */
+  /** This node's bootstrap list, encoded by `canonicalFounding`. */
   readonly founding: string;
   readonly founders: readonly NodeId[];
   /** 32 lower-case hex digits from a cryptographic source. */
   readonly drawClusterId: () => string;
   readonly limits: Pick<LimitsConfig, 'formationRetryDelayMs' | 'formationRequestTimeoutMs'>;
-  /** Hears, in words, what the node waits for; called when that changes. */
+  /** Called with a description of what the node is waiting for, whenever that changes. */
   readonly onWaiting: (reason: string) => void;
 }
 
 export type FormationResult =
-  /** `founding` is what the cluster was founded with, whatever the config says now. */
+  /** `founding` is the list that the cluster was bootstrapped with, even if the configuration has changed since. */
   | { readonly type: 'formed'; readonly clusterId: string; readonly founding: string }
-  /** This node's disk and the other founders' disagree: it must not take part. */
+  /** This node's data directory contradicts another member's, so the node must not take part. */
   | { readonly type: 'in_doubt'; readonly message: string; readonly mayJoin: boolean }
-  /** The founders' lists differ: nothing was founded. */
+  /** The members' bootstrap lists differ, so no cluster was formed. */
   | { readonly type: 'refused'; readonly message: string }
   | { readonly type: 'stopped' };
 
-/** After a round that settled nothing: look again at once, or after a pause. */
+/** After an inconclusive round: start the next one immediately, or after a pause. */
 type Next = 'again' | 'wait';
 
 export class Formation {
@@ -75,21 +75,21 @@ export class Formation {
   #stopped = false;
   #endPause: () => void = () => undefined;
   #lastWaiting = '';
-  /** Set when another founder asked with another list. */
+  /** Set when a request from another initial member carried a different bootstrap list. */
   #refused: FormationResult | undefined;
 
   constructor(ports: FormationPorts) {
     this.#ports = ports;
     this.#nodeId = ports.store.identity().nodeId;
-    const founders = ports.founders.toSorted();
-    this.#coordinator = founders[0] ?? this.#nodeId;
-    this.#others = founders.filter((nodeId) => nodeId !== this.#nodeId);
+    const members = ports.founders.toSorted();
+    this.#coordinator = members[0] ?? this.#nodeId;
+    this.#others = members.filter((nodeId) => nodeId !== this.#nodeId);
   }
 
-  /** Resolves once the cluster is formed, as far as this node is concerned, or can't be. Waits for absent founders without end. */
+  /** Resolves once this node is formed or cannot be. Waits indefinitely for absent members. */
   async start(): Promise<FormationResult> {
     while (!this.#stopped) {
-      const result = this.#settled() ?? (await this.#round());
+      const result = this.#formedResult() ?? (await this.#round());
       if (typeof result === 'object') return result;
       if (result === 'wait') await this.#pause();
     }
@@ -113,34 +113,34 @@ export class Formation {
     });
   }
 
-  /** One look at all founders, and whatever follows from it. */
+  /** Fetches the state of every initial member, and takes the next step. */
   async #round(): Promise<FormationResult | Next> {
     const states = new Map<NodeId, FounderState>();
-    const question = { founding: this.#ownState().founding };
+    const request = { founding: this.#ownState().founding };
     await Promise.all(
       this.#others.map(async (nodeId) => {
-        const state = await this.#ask(nodeId, formationStateRpc, question);
+        const state = await this.#call(nodeId, formationStateRpc, request);
         if (state !== undefined) states.set(nodeId, state);
       }),
     );
     if (this.#stopped) return 'wait';
     if (this.#refused !== undefined) return this.#refused;
-    // Our own state may have moved on meanwhile, by a coordinator's request: what counts is what it is now.
+    // A request from the coordinator may have changed this node's state during the await, so read it again.
     const own = this.#formation();
     const { founding } = this.#ownState();
     const coordinates = this.#nodeId === this.#coordinator;
-    return this.#follow(judge({ own, founding, coordinates, others: this.#others, states }), [...states.values()]);
+    return this.#execute(judge({ own, founding, coordinates, others: this.#others, states }), [...states.values()]);
   }
 
-  #follow(verdict: Verdict, others: readonly FounderState[]): Promise<Next> | FormationResult | Next {
+  #execute(decision: Verdict, others: readonly FounderState[]): Promise<Next> | FormationResult | Next {
     const { store, drawClusterId, founding } = this.#ports;
     const own = this.#ownState().levels;
-    switch (verdict.type) {
+    switch (decision.type) {
       case 'in_doubt':
       case 'refused':
-        return verdict;
+        return decision;
       case 'wait':
-        this.#report(verdict.reason);
+        this.#report(decision.reason);
         return 'wait';
       case 'draw': {
         const promised = Math.min(own.supported, ...others.map(({ levels }) => levels.supported));
@@ -151,39 +151,39 @@ export class Formation {
         return 'again';
       }
       case 'prepare':
-        return this.#prepareAll(verdict);
+        return this.#prepareAll(decision);
       case 'form':
         store.saveFormation(
-          { phase: 'formed', clusterId: verdict.clusterId, founding: verdict.founding },
+          { phase: 'formed', clusterId: decision.clusterId, founding: decision.founding },
           { promised: own.promised, active: initialLevel(own, others) },
         );
         return 'again';
     }
   }
 
-  /** Whether all are prepared is seen from their durable states, in the next round. */
+  /** The next round checks the members' durable states to see whether all are prepared. */
   async #prepareAll({ clusterId, founding, unprepared }: Extract<Verdict, { type: 'prepare' }>): Promise<Next> {
-    const answers = await Promise.all(
+    const responses = await Promise.all(
       unprepared.map(async ({ nodeId, nonce }) => {
         const request: PrepareRequest = { clusterId, founding, nonce, level: this.#ports.store.levels().promised };
-        return { nodeId, answer: await this.#ask(nodeId, formationPrepareRpc, request) };
+        return { nodeId, response: await this.#call(nodeId, formationPrepareRpc, request) };
       }),
     );
-    const missing = answers.find(({ answer }) => answer?.type !== 'prepared');
+    const missing = responses.find(({ response }) => response?.type !== 'prepared');
     if (missing === undefined) return 'again';
-    const reason = missing.answer?.type === 'refused' ? missing.answer.reason : 'no response';
+    const reason = missing.response?.type === 'refused' ? missing.response.reason : 'no response';
     this.#report(`waiting for ${missing.nodeId} to prepare: ${reason}`);
     return 'wait';
   }
 
-  /** Who asks says its list, too: of two founders that differ, the one that is asked first would not learn why the other left. */
+  /** Lets the receiver detect a mismatch too. Otherwise the caller would exit, and the receiver never learn why. */
   #compareLists(founding: string | undefined, from: NodeId): void {
     if (founding === undefined || !this.#others.includes(from)) return;
     const difference = foundingDifference(this.#ownState().founding, founding);
     if (difference !== undefined) this.#refused = refusal(from, difference);
   }
 
-  /** Makes this founder prepared when that is safe; returns why not otherwise. */
+  /** Makes this node prepared if that is safe. Otherwise returns the reason. */
   #maybePrepare(request: PrepareRequest, from: NodeId): string | undefined {
     if (from !== this.#coordinator) return `${from} is not the coordinator, ${this.#coordinator} is`;
     const { store, supportedLevel } = this.#ports;
@@ -203,13 +203,13 @@ export class Formation {
     return this.#ports.store.identity().formation;
   }
 
-  #settled(): FormationResult | undefined {
+  #formedResult(): FormationResult | undefined {
     const own = this.#formation();
     if (own.phase !== 'formed') return undefined;
     return { type: 'formed', clusterId: own.clusterId, founding: own.founding };
   }
 
-  /** Once prepared, the founding on disk counts, not the config's. */
+  /** Once the node is prepared, the stored bootstrap list overrides the configured one. */
   #ownState(): FounderState {
     const { store, founding, supportedLevel } = this.#ports;
     const { nonce, formation } = store.identity();
@@ -218,7 +218,7 @@ export class Formation {
     return { ...formation, nonce, levels };
   }
 
-  #ask<Request, Response>(to: NodeId, rpc: Rpc<Request, Response>, request: Request): Promise<Response | undefined> {
+  #call<Request, Response>(to: NodeId, rpc: Rpc<Request, Response>, request: Request): Promise<Response | undefined> {
     return tryCall(this.#ports.transport, to, rpc, request, this.#ports.limits.formationRequestTimeoutMs);
   }
 

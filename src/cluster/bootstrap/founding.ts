@@ -1,18 +1,18 @@
 /**
- * What the founders agree on, as one text. It is stored on every founder's disk and the partition map follows from it
- * alone, so its form is frozen: version 1 means exactly the placement of `partition-map.ts`.
+ * The bootstrap list in the canonical form that the initial members agree on. Each stores it, and it alone determines
+ * the initial partition map, so the format is frozen: version 1 means exactly the placement of `map/partition-map.ts`.
  */
 import { replicationFactors } from '../../base/replication.ts';
 import { withScheme } from '../../base/url-scheme.ts';
 import type { BootstrapConfig, FounderConfig } from '../../config/config.ts';
 import { compareText } from '../placement/ring.ts';
 
-const foundingVersion = 1;
+const formatVersion = 1;
 /** More would make a node host thousands of groups before the first key is stored. */
 const partitionsMax = 4096;
 const nodeIdPattern = /^[A-Za-z0-9._-]{1,64}$/;
 
-/** What is wrong with a bootstrap section, one line each; empty when nothing is. */
+/** Validates a bootstrap section, and returns one line per problem. */
 export function bootstrapProblems(bootstrap: BootstrapConfig): readonly string[] {
   const { partitions, replicationFactor, nodes } = bootstrap;
   const problems: string[] = [];
@@ -50,7 +50,7 @@ export function canonicalFounding(bootstrap: BootstrapConfig): string {
     .toSorted((a, b) => compareText(a.nodeId, b.nodeId))
     .map(({ nodeId, peer, http, labels }) => ({ nodeId, peer, http, labels: sortedLabels(labels ?? {}) }));
   return JSON.stringify({
-    version: foundingVersion,
+    version: formatVersion,
     partitions: bootstrap.partitions,
     replicationFactor: bootstrap.replicationFactor,
     nodes,
@@ -65,20 +65,20 @@ export type ParsedFounding =
   | { readonly type: 'founding'; readonly bootstrap: BootstrapConfig }
   | { readonly type: 'unreadable'; readonly reason: string };
 
-/** Reads what `canonicalFounding` wrote, and nothing else: a text that would not be written again the same is refused. */
+/** Accepts only the exact output of `canonicalFounding`. */
 export function parseFounding(text: string): ParsedFounding {
-  const founding = parseJson(text);
-  if (!isRecord(founding)) return unreadable('it is not a JSON object');
-  if (founding['version'] !== foundingVersion) {
-    return unreadable(`its version is ${String(founding['version'])}, but this node supports ${foundingVersion}`);
+  const fields = parseJson(text);
+  if (!isRecord(fields)) return unreadable('it is not a JSON object');
+  if (fields['version'] !== formatVersion) {
+    return unreadable(`its version is ${String(fields['version'])}, but this node supports ${formatVersion}`);
   }
-  const { partitions, replicationFactor, nodes } = founding;
+  const { partitions, replicationFactor, nodes } = fields;
   if (typeof partitions !== 'number' || typeof replicationFactor !== 'number' || !Array.isArray(nodes)) {
     return unreadable('partitions, replicationFactor or nodes is missing');
   }
-  const founders = nodes.map(parseFounder);
-  if (!founders.every((founder) => founder !== undefined)) return unreadable('a node in it is malformed');
-  const bootstrap = { partitions, replicationFactor, nodes: founders };
+  const members = nodes.map(parseMember);
+  if (!members.every((member) => member !== undefined)) return unreadable('a node in it is malformed');
+  const bootstrap = { partitions, replicationFactor, nodes: members };
   const problems = bootstrapProblems(bootstrap);
   if (problems.length > 0) return unreadable(problems.join('; '));
   if (canonicalFounding(bootstrap) !== text) return unreadable('it is not in canonical form');
@@ -97,7 +97,7 @@ function parseJson(text: string): unknown {
   }
 }
 
-function parseFounder(value: unknown): FounderConfig | undefined {
+function parseMember(value: unknown): FounderConfig | undefined {
   if (!isRecord(value)) return undefined;
   const { nodeId, peer, http, labels } = value;
   if (typeof nodeId !== 'string' || typeof peer !== 'string' || typeof http !== 'string') return undefined;
@@ -113,7 +113,7 @@ function isRecord(value: unknown): value is Record<string, unknown> {
   return typeof value === 'object' && value !== null && !Array.isArray(value);
 }
 
-/** The first difference between two founders' lists in words, `ours` being this node's; undefined when they agree. */
+/** Describes the first difference between two bootstrap lists. Undefined if they agree. */
 export function foundingDifference(ours: string, theirs: string): string | undefined {
   if (ours === theirs) return undefined;
   const [mine, other] = [parseFounding(ours), parseFounding(theirs)];
@@ -127,7 +127,7 @@ export function foundingDifference(ours: string, theirs: string): string | undef
   for (const node of a.nodes) {
     const twin = there.get(node.nodeId);
     if (twin === undefined) return `initial member ${node.nodeId} is listed here but not there`;
-    const difference = founderDifference(node, twin);
+    const difference = memberDifference(node, twin);
     if (difference !== undefined) return difference;
   }
   const here = new Set(a.nodes.map((node) => node.nodeId));
@@ -146,7 +146,7 @@ export function isSameApartFromScheme(ours: string, theirs: string): boolean {
   return mine === other;
 }
 
-function founderDifference(here: FounderConfig, there: FounderConfig): string | undefined {
+function memberDifference(here: FounderConfig, there: FounderConfig): string | undefined {
   for (const field of ['peer', 'http'] as const) {
     if (here[field] !== there[field])
       return `${field} of ${here.nodeId} is ${here[field]} here and ${there[field]} there`;

@@ -1,4 +1,4 @@
-/** The founding of a cluster: one id, whoever crashes when; and whoever forgot stays out. */
+/** Bootstrap agrees on one cluster id despite any crashes, and wiped members stay out. */
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { canonicalFounding } from '../../../src/cluster/bootstrap/founding.ts';
@@ -23,21 +23,21 @@ function messageOf(world: FoundingWorld, name: string): string {
 }
 
 describe('without faults', () => {
-  test('three founders form one cluster, with the founding they agreed on', async () => {
+  test('three initial members form one cluster with the agreed list', async () => {
     const world = await formed();
     expect(world.formedIds.size).toBe(1);
     const disks = world.founders.map(({ disk }) => JSON.stringify(disk));
     expect(new Set(disks).size).toBe(1);
   });
 
-  test('a single founder forms alone, at once', async () => {
+  test('a single initial member forms a cluster immediately', async () => {
     const world = new FoundingWorld(bootstrap(1));
     world.start('n1');
     await world.clock.advance(0);
     expect(world.results()).toEqual(['formed']);
   });
 
-  test('nothing is drawn, prepared or formed until every founder has been met', async () => {
+  test('no id is generated, prepared or formed until every initial member has responded', async () => {
     const world = new FoundingWorld(bootstrap(3));
     world.start('n1');
     world.start('n2');
@@ -53,7 +53,7 @@ describe('without faults', () => {
     expect(world.results()).toEqual(['formed', 'formed', 'formed']);
   });
 
-  test('a formed node starts again alone, whatever its config says by then', async () => {
+  test('a formed node restarts alone, even if its configuration has changed', async () => {
     const world = await formed();
     for (const founder of world.founders) world.crash(founder);
     world.start('n2', { ...bootstrap(3), partitions: 99 });
@@ -108,7 +108,7 @@ describe('crashes around every fsync', () => {
     return { world, forgot };
   }
 
-  test(`all ${plans.length} plans, in three orders of starting: always formed, with one id`, async () => {
+  test(`all ${plans.length} plans, in three start orders, form a cluster with one id`, async () => {
     for (const [i, plan] of plans.entries()) {
       const { world } = await run(plan, orders[i % orders.length] ?? orders[0]);
       expect(world.crashPoints, 'every planned crash happened').toEqual([]);
@@ -118,7 +118,7 @@ describe('crashes around every fsync', () => {
   });
 
   test.each(names)(
-    '%s also loses its disk in its first crash: one id, or in doubt; nobody who forgot takes part',
+    '%s also loses its disk in its first crash: at most one id is formed, and no wiped member takes part',
     async (emptied) => {
       let doubts = 0;
       for (const [i, plan] of plans.entries()) {
@@ -137,8 +137,8 @@ describe('crashes around every fsync', () => {
   );
 });
 
-describe('a disk that was emptied after the cluster was formed', () => {
-  test.each(names)('%s stops in doubt and says why; the others go on', async (name) => {
+describe('a disk that was wiped after the cluster was formed', () => {
+  test.each(names)('%s stops and reports why, while the others continue', async (name) => {
     const world = await formed();
     world.crash(world.founder(name));
     world.empty(world.founder(name));
@@ -149,7 +149,7 @@ describe('a disk that was emptied after the cluster was formed', () => {
     expect(world.formedIds.size).toBe(1);
   });
 
-  test('two of three emptied can’t found another cluster while the third is away, nor when it is back', async () => {
+  test('two wiped members of three cannot bootstrap another cluster, with or without the third', async () => {
     const world = await formed();
     for (const founder of world.founders) world.crash(founder);
     for (const name of ['n1', 'n2']) {
@@ -163,7 +163,7 @@ describe('a disk that was emptied after the cluster was formed', () => {
     expect(world.results()).toEqual(['in_doubt', 'in_doubt', 'formed']);
   });
 
-  test('an older copy of the coordinator’s disk is noticed', async () => {
+  test('a stale copy of the coordinator’s disk is detected', async () => {
     const world = await formed();
     const coordinator = world.founder('n1');
     world.crash(coordinator);
@@ -174,7 +174,7 @@ describe('a disk that was emptied after the cluster was formed', () => {
     expect(messageOf(world, 'n1')).toContain('its data directory is a stale copy');
   });
 
-  test('a coordinator that was emptied while the others are prepared does not draw again', async () => {
+  test('a coordinator that was wiped while the others are prepared does not generate another id', async () => {
     const world = new FoundingWorld(bootstrap(3));
     world.crashPoints.push({ nodeId: 'n1', phase: 'formed', when: 'before' });
     for (const name of names) world.start(name);
@@ -187,7 +187,7 @@ describe('a disk that was emptied after the cluster was formed', () => {
     expect(world.founders.map(({ disk }) => disk.phase)).toEqual(['unformed', 'prepared', 'prepared']);
   });
 
-  test('two founders prepared for different clusters are told apart, and nothing is formed', async () => {
+  test('members that are prepared for different clusters are detected, and nothing is formed', async () => {
     const world = new FoundingWorld(bootstrap(3));
     const founding = canonicalFounding(bootstrap(3));
     world.founder('n1').disk = { phase: 'prepared', clusterId: 'a'.repeat(32), founding };
@@ -201,7 +201,7 @@ describe('a disk that was emptied after the cluster was formed', () => {
     expect(world.formedIds.size).toBe(0);
   });
 
-  test('a directory of another cluster is noticed on both sides', async () => {
+  test('a directory of another cluster is detected on both sides', async () => {
     const world = new FoundingWorld(bootstrap(3));
     const other = await formed();
     const strayed = other.founder('n2').disk;
@@ -214,8 +214,8 @@ describe('a disk that was emptied after the cluster was formed', () => {
   });
 });
 
-describe('requests that arrive late', () => {
-  test('a prepare meant for an earlier start is refused: else an emptied founder would take part again', async () => {
+describe('delayed requests', () => {
+  test('a prepare for an earlier start is refused, so a wiped member cannot take part again', async () => {
     const world = new FoundingWorld(bootstrap(3));
     const late: (() => Promise<unknown>)[] = [];
     let deliveries = 0;
@@ -236,7 +236,7 @@ describe('requests that arrive late', () => {
     expect(founder.disk).toEqual({ phase: 'unformed' });
   });
 
-  test('over a slow, lossy, reordering network with crashes and emptied disks: one id, and nobody who forgot takes part', async () => {
+  test('a slow, lossy, reordering network with crashes and wipes yields one id, and no wiped member takes part', async () => {
     await fc.assert(
       fc.asyncProperty(fc.infiniteStream(fc.double({ min: 0, max: 0.999, noNaN: true })), async (stream) => {
         const random = (): number => Number(stream.next().value);
@@ -272,7 +272,7 @@ describe('requests that arrive late', () => {
   });
 });
 
-describe('founders’ lists that differ', () => {
+describe('members with different bootstrap lists', () => {
   test('refuse each other, and each names the difference', async () => {
     const world = new FoundingWorld(bootstrap(3));
     world.start('n1');
@@ -285,8 +285,8 @@ describe('founders’ lists that differ', () => {
   });
 });
 
-describe('what peers say is checked', () => {
-  test('a prepare that is malformed, from no coordinator, or with another list changes nothing', async () => {
+describe('peer messages are validated', () => {
+  test('a prepare that is malformed, not from the coordinator, or for another list changes nothing', async () => {
     const world = new FoundingWorld(bootstrap(3));
     world.start('n2');
     await world.clock.advance(10);

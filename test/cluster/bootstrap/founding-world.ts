@@ -1,4 +1,4 @@
-/** Founders with disks, processes that crash, and a network that a test may slow down, cut or play tricks with. */
+/** Initial members with disks, processes that crash, and a network that a test can delay, cut or tamper with. */
 import { decode, encode } from '@msgpack/msgpack';
 import { Formation, type FormationResult } from '../../../src/cluster/bootstrap/formation.ts';
 import { canonicalFounding } from '../../../src/cluster/bootstrap/founding.ts';

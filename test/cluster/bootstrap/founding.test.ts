@@ -1,4 +1,4 @@
-/** The founders' list as text: one text for one meaning, nothing wrong with it goes unsaid. */
+/** The canonical encoding and the validation of the bootstrap list. */
 import { expect, test } from 'vitest';
 import {
   bootstrapProblems,
@@ -26,7 +26,7 @@ test('the canonical text is frozen', () => {
   );
 });
 
-test('reading it back gives the same list; labels may be named like anything', () => {
+test('parsing returns the same list, with any label names', () => {
   const list = bootstrap(3, () => ({ zone: 'a', __proto__x: 'y', 7: 'seven' }));
   const parsed = parseFounding(canonicalFounding(list));
   expect(parsed).toEqual({ type: 'founding', bootstrap: list });
@@ -40,12 +40,12 @@ test.each([
   ['{"version":1,"partitions":1,"replicationFactor":1,"nodes":[{}]}', 'a node in it is malformed'],
   [canonicalFounding(bootstrap(3)).replace('"partitions":12', '"partitions":0'), 'partitions is 0: expected'],
   [` ${canonicalFounding(bootstrap(3))}`, 'it is not in canonical form'],
-])('%s is not taken for a founding', (text, reason) => {
+])('%s is not accepted as a bootstrap list', (text, reason) => {
   const parsed = parseFounding(text);
   expect(parsed.type === 'unreadable' && parsed.reason).toContain(reason);
 });
 
-test('what is wrong with a list is said, all of it', () => {
+test('all problems of a list are reported', () => {
   const [first, second] = bootstrap(2).nodes;
   if (!first || !second) throw new Error('two nodes expected');
   const wrong: BootstrapConfig = {
@@ -69,13 +69,13 @@ test.each([0, 2, 4, 9, 1.5])('a replication factor of %d is refused with the rea
   ]);
 });
 
-test('a node id named twice is refused', () => {
+test('a duplicate node id is refused', () => {
   const list = bootstrap(3);
   const nodes = list.nodes.map((node, i) => (i === 2 ? { ...node, nodeId: 'n1' } : node));
   expect(bootstrapProblems({ ...list, nodes })).toEqual(['nodeId n1 is listed 2 times']);
 });
 
-test('a difference between two lists is named', () => {
+test('a difference between two lists is described', () => {
   const ours = bootstrap(3);
   const changed = (change: Partial<BootstrapConfig['nodes'][number]>): BootstrapConfig => ({
     ...ours,
