@@ -109,8 +109,8 @@ export class Announcements {
     const { incarnation, nonce, formation } = identity.identity();
     // A node reconnects to all its peers once its cluster is formed.
     if (formation.phase !== 'formed' || !transport.connected(peer)) return;
-    const answer = await tryCall(transport, peer, announceRpc, { ...advertised, incarnation, nonce }, retryMs);
-    if (answer !== undefined || this.#stopped) return;
+    const response = await tryCall(transport, peer, announceRpc, { ...advertised, incarnation, nonce }, retryMs);
+    if (response !== undefined || this.#stopped) return;
     this.#cancelRetry.get(peer)?.();
     this.#cancelRetry.set(
       peer,

@@ -1,4 +1,4 @@
-/** Where a node dials the other members. */
+/** The addresses at which a node dials the other members. */
 import { hostAndPort, type HostAndPort } from '../../base/addresses.ts';
 import type { Config } from '../../config/config.ts';
 import type { NodeId } from '../../core/ports/ids.ts';

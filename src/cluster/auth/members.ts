@@ -13,9 +13,9 @@ import { areTexts } from './policy.ts';
 
 export interface MemberReport {
   readonly required: boolean;
-  /** It requires tokens durably, whatever its settings say. */
+  /** The member has durably promised to require tokens, regardless of its settings. */
   readonly promised: boolean;
-  /** How it accepts plaintext, each as the rest of a sentence that starts with its name. */
+  /** The ways in which the member accepts plaintext. Each completes a sentence that starts with its node id. */
   readonly plaintext: readonly string[];
 }
 

@@ -1,9 +1,10 @@
 /**
  * A node's copy of the policy, and whether the node requires tokens.
  *
- * Safety: the copy's age counts from when its confirmation was *sent*, on the monotonic clock, and only a leader that a
- * quorum confirmed afterwards answers. So the copy holds every revocation older than its age. Followers, including a
- * replica on this node, never renew it: two isolated nodes would otherwise accept a revoked token forever.
+ * Safety: the copy reflects every revocation older than its age. The age counts from when the confirmation request was
+ * *sent*, on the monotonic clock, and a leader responds only after a quorum has confirmed its leadership. Followers,
+ * including a replica on this node, never renew the copy: two isolated nodes would otherwise accept a revoked token
+ * forever.
  *
  * A node that has never seen a token sends nothing.
  */
@@ -105,7 +106,7 @@ export class PolicyCache {
     if (this.#phase === 'started') this.#tick();
   }
 
-  /** Makes this node require tokens, durably and for good. */
+  /** Makes this node require tokens, durably and permanently. */
   promise(): void {
     const { identity, logger } = this.#ports;
     if (identity.authPromised() || this.#phase === 'stopped') return;
@@ -124,11 +125,12 @@ export class PolicyCache {
     const before = this.#copy;
     const bootstrap = { tokens: this.#bootstrapTokens, promised: identity.authPromised() };
     const { nodeId } = identity.identity();
-    const answer = await confirm({ nodeId, revision: before.revision, bootstrap }, deadlineAt);
-    if (answer === undefined || this.#phase === 'stopped') return undefined;
-    // Responses can overtake each other. If none did, this one is the newest, even with a lower revision after recovery.
-    if (answer.policy !== null && (this.#copy === before || answer.revision > this.#copy.revision)) {
-      this.#copy = { record: answer.policy, revision: answer.revision };
+    const response = await confirm({ nodeId, revision: before.revision, bootstrap }, deadlineAt);
+    if (response === undefined || this.#phase === 'stopped') return undefined;
+    // Responses can be reordered. If the copy is unchanged, this is the newest, even with a lower revision after
+    // recovery.
+    if (response.policy !== null && (this.#copy === before || response.revision > this.#copy.revision)) {
+      this.#copy = { record: response.policy, revision: response.revision };
     }
     this.lastKnown.replace(this.#copy.record.tokens);
     const isFirst = this.#confirmedAt === undefined;

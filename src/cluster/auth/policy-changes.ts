@@ -1,4 +1,4 @@
-/** The changes of a policy and their rules. Pure. A change may arrive twice, so none does more when it is repeated. */
+/** Policy changes and their rules. Pure. A change may arrive twice, so every change is idempotent. */
 import { authLimits } from '../../api/limits.ts';
 import { unreachable } from '../../base/assert.ts';
 import { featureLevels } from '../../base/feature-levels.ts';
@@ -106,7 +106,7 @@ function putRole(policy: Policy, role: RoleRecord): Changed {
   return changedTo({ ...policy, roles }, roles.length > policy.roles.length);
 }
 
-/** Tokens lose the role for good, so that a later role of the same name grants them nothing. */
+/** Also removes the role from all tokens, so that a later role of the same name grants them nothing. */
 function deleteRole(policy: Policy, name: string): Changed {
   if (isBuiltIn(policy, name)) return builtIn(name);
   const roles = policy.roles.filter((role) => role.name !== name);
@@ -164,7 +164,7 @@ export function restoreSaved(policy: Policy, saved: Policy, wallMs: number): Cha
   return obstacle === undefined ? changedTo(merged) : refused('change_refused', obstacle);
 }
 
-/** What a node's own settings and identity ask of the policy. */
+/** The tokens and the promise that a node's settings and identity add to the policy. */
 export interface Bootstrap {
   readonly tokens: readonly { readonly hash: string; readonly role: 'admin' | 'join' }[];
   /** The node has durably promised to require tokens. */

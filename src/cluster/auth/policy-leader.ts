@@ -1,5 +1,5 @@
 /**
- * The metadata leader's part in authentication: it confirms the policy to the members, changes it, and completes enabling.
+ * The metadata leader's part in authentication: it confirms the policy to members, changes it, and completes enabling.
  *
  * Enabling follows the steps of a feature level (`features/level-raiser.ts`):
  * 1. The leader records `enabling`.
@@ -71,7 +71,7 @@ export interface ChangeRequest extends Fields {
 export type ChangeAnswer = Fields &
   ({ readonly type: 'changed'; readonly created: boolean } | { readonly type: 'unknown' } | ChangeRefusal);
 
-/** Any absent key does: reading it confirms leadership, and that everything committed before has been applied. */
+/** An arbitrary absent key. Reading it confirms leadership, and that all earlier commits have been applied. */
 const confirmingKey = Buffer.concat([policyKey, Buffer.from('?')]);
 /** Kept free in the largest command, for its header and for bootstrap tokens. */
 const reservedBytes = 16 * 1024;
@@ -93,7 +93,7 @@ export class PolicyLeader {
       const decoded = decodeChange(change);
       return decoded && (by === null || typeof by === 'string') ? { change: decoded, by } : undefined;
     },
-    decodeAnswer: decodeChangeAnswer,
+    decodeAnswer: decodeChangeResponse,
     answer: (_partition, request, deadlineAt) => this.#change(request, deadlineAt),
   };
 
@@ -122,7 +122,7 @@ export class PolicyLeader {
     const isMissing = current !== undefined && bootstrapPolicy(current.record, request.bootstrap, 0) !== current.record;
     if (isMissing && featureRefusal('auth', levels.active()) === undefined) {
       // The caller's first policy must hold its bootstrap tokens, or it would refuse them with 401.
-      if (!(await this.#inTurn(() => this.#bootstrap(request, deadlineAt)))) return undefined;
+      if (!(await this.#serialized(() => this.#bootstrap(request, deadlineAt)))) return undefined;
       current = await this.#read(deadlineAt);
     }
     if (current === undefined) return undefined;
@@ -142,7 +142,7 @@ export class PolicyLeader {
   }
 
   async #change({ change, by }: ChangeRequest, deadlineAt: number): Promise<ChangeAnswer | undefined> {
-    const answer = await this.#inTurn(async (): Promise<ChangeAnswer | undefined> => {
+    const response = await this.#serialized(async (): Promise<ChangeAnswer | undefined> => {
       const current = await this.#read(deadlineAt);
       if (current === undefined) return undefined;
       const bytesMax = Math.min(authLimits.policyBytesMax, this.#ports.limits.commandBytesMax - reservedBytes);
@@ -152,8 +152,8 @@ export class PolicyLeader {
       const written = await this.#write(current, changed.policy, deadlineAt);
       return written ? { type: 'changed', created: changed.created } : { type: 'unknown' };
     });
-    if (change.type === 'enable' && answer?.type === 'changed') await this.#completeEnabling();
-    return answer;
+    if (change.type === 'enable' && response?.type === 'changed') await this.#completeEnabling();
+    return response;
   }
 
   #completeEnabling(): Promise<void> {
@@ -165,7 +165,7 @@ export class PolicyLeader {
     const { map, members, clock, limits } = this.#ports;
     const reports = await members.sync();
     const deadlineAt = clock.monotonicMs() + limits.requestTimeoutMsDefault;
-    await this.#inTurn(async () => {
+    await this.#serialized(async () => {
       const current = await this.#read(deadlineAt);
       if (current?.record.state !== 'enabling') return;
       if (!memberNodes(map).every(({ nodeId }) => reports.get(nodeId)?.promised === true)) return;
@@ -180,7 +180,7 @@ export class PolicyLeader {
     return (await this.#ports.writer.write([put], deadlineAt)) === 'written';
   }
 
-  #inTurn<Result>(work: () => Promise<Result>): Promise<Result> {
+  #serialized<Result>(work: () => Promise<Result>): Promise<Result> {
     const done = this.#lastWrite.then(work);
     this.#lastWrite = done.catch(() => undefined);
     return done;
@@ -200,7 +200,7 @@ function decodeConfirmRequest({ nodeId, revision, bootstrap }: Fields): ConfirmR
   return { nodeId, revision, bootstrap: { tokens: decoded, promised: promised === true } };
 }
 
-function decodeChangeAnswer({ type, created, code, detail }: Fields): ChangeAnswer | undefined {
+function decodeChangeResponse({ type, created, code, detail }: Fields): ChangeAnswer | undefined {
   if (type === 'changed') return { type, created: created === true };
   if (type === 'unknown') return { type };
   const known = changeRefusalCodes.find((one) => one === code);

@@ -2,7 +2,7 @@
 import { tokenIdOf } from '../../base/tokens.ts';
 import { fieldsOf, isCount } from '../../base/shapes.ts';
 
-/** `enabling`: members require tokens as they learn of it, and not all are known to have. It never goes back. */
+/** `enabling`: members require tokens as they learn of it, but some may not have yet. The state never reverts. */
 export type AuthState = 'disabled' | 'enabling' | 'enabled';
 
 export interface Policy {

@@ -98,7 +98,7 @@ export class LevelExchange {
     return reports;
   }
 
-  /** Every version serves `join.state`, even while joining, so an old node can be told from an absent one. */
+  /** Every version serves `join.state`, even while joining, which distinguishes an old node from an absent one. */
   async #ask(peer: NodeId): Promise<LevelReport | undefined> {
     const { transport, limits, levels } = this.#ports;
     const state = await tryCall(transport, peer, joinStateRpc, null, limits.statusTimeoutMs);

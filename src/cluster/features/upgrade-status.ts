@@ -1,4 +1,4 @@
-/** The state of an upgrade, as one node can tell it from the members' reports. */
+/** The state of an upgrade, as one node derives it from the members' reports. */
 import { featureLevels } from '../../base/feature-levels.ts';
 import type { NodeId } from '../../core/ports/ids.ts';
 import type { MemberLevels } from './level-exchange.ts';

@@ -24,7 +24,7 @@ export type FinalizeOutcome =
   /** The raise may have started. If so, the controller completes it once every member is reachable. */
   | { readonly type: 'unknown'; readonly detail: string };
 
-type LeaderAnswer = Fields & ({ readonly type: 'active' | 'raising' } | Refused);
+type LeaderResponse = Fields & ({ readonly type: 'active' | 'raising' } | Refused);
 
 interface Refused extends Fields {
   readonly type: 'refused';
@@ -38,7 +38,7 @@ const notConfirmed: FinalizeOutcome = {
 
 export class Upgrade {
   readonly #ports: UpgradePorts;
-  readonly #finalize: Question<{ readonly level: number }, LeaderAnswer>;
+  readonly #finalize: Question<{ readonly level: number }, LeaderResponse>;
 
   constructor(ports: UpgradePorts) {
     this.#ports = ports;
@@ -71,14 +71,14 @@ export class Upgrade {
     const refused = await this.#refusal(level);
     if (refused !== undefined) return refused;
     if (levels.active() < level) {
-      const asking = { partition: metadataPartition, payload: { level }, deadlineAt };
-      const answer = await questions.ask(this.#finalize, asking);
-      if (isUnanswered(answer)) {
-        if (answer.asked) return notConfirmed;
+      const args = { partition: metadataPartition, payload: { level }, deadlineAt };
+      const response = await questions.ask(this.#finalize, args);
+      if (isUnanswered(response)) {
+        if (response.asked) return notConfirmed;
         return { type: 'no_leader', detail: 'no leader of the metadata group responded in time' };
       }
-      if (answer.type === 'refused') return answer;
-      if (answer.type === 'raising') return notConfirmed;
+      if (response.type === 'refused') return response;
+      if (response.type === 'raising') return notConfirmed;
     }
     const members = await levelExchange.raiseAll({ promised: level, active: level });
     // A member that did not respond counts as unreachable. It asks its peers until it has learned the level.
@@ -86,7 +86,7 @@ export class Upgrade {
     return { type: 'finalized', status: upgradeStatus(levels.report(), members) };
   }
 
-  async #finalizeAsLeader(level: number, deadlineAt: number): Promise<LeaderAnswer | undefined> {
+  async #finalizeAsLeader(level: number, deadlineAt: number): Promise<LeaderResponse | undefined> {
     const { controller, levels } = this.#ports;
     if (!controller.leads()) return undefined;
     const refused = await this.#refusal(level);

@@ -146,7 +146,7 @@ describe('enabling', () => {
 });
 
 describe('auth.required', () => {
-  test('binds a new cluster for good', async () => {
+  test('applies permanently to a new cluster', async () => {
     const world = await AuthWorld.start({ required: true });
     await world.pass(2000);
     expect(await world.must(status)).toMatchObject({ state: 'enabled' });

@@ -24,7 +24,7 @@ describe('a revocation', () => {
     expect(decisions(world, reader)).toEqual(['unauthenticated']);
   });
 
-  test('reaches the nodes and their watches within 5 s if the revoking node dies before it tells them', async () => {
+  test('reaches the nodes and their watches within 5 s if the revoking node dies before it notifies them', async () => {
     const { world, reader } = await withReader();
     const { nodes } = world;
     const [asker = '', ...others] = world.followers.toReversed();
@@ -44,7 +44,7 @@ describe('a revocation', () => {
     expect(watches.map(({ end }) => end)).toEqual(others.map(() => 'unauthenticated'));
   });
 
-  test('of an administrator stops its changes at the leader, even from a node that has not heard of it', async () => {
+  test('of an administrator stops its changes at the leader, even from a node that does not know of it yet', async () => {
     const { world } = await withReader();
     const second = await world.createToken('admin');
     const [follower = ''] = world.followers;
@@ -65,7 +65,7 @@ describe.each([false, true])('an open watch, with initial %s,', (initial) => {
     ['its token is revoked', 'unauthenticated', (world, reader) => world.revoke(reader)],
     ['its role is narrowed', 'forbidden', (world) => world.putRole('reader', 'k1')],
     ['its role is deleted', 'forbidden', (world) => world.must((auth, call) => auth.deleteRole('reader', call))],
-  ])('ends when %s, and other watches go on', async (_, code, change) => {
+  ])('ends when %s, and other watches continue', async (_, code, change) => {
     const { world, reader } = await withReader();
     const at = world.followers.at(-1) ?? '';
     const [watch, other] = [await world.watch(at, reader, initial), await world.watch(at, world.admin)];

@@ -18,7 +18,7 @@ function restore(here: Partial<Policy>, there: Partial<Policy>): string[] | stri
   return changed.type === 'refused' ? changed.detail : changed.policy.tokens.map(({ name }) => name);
 }
 
-test('what either side has revoked stays revoked', () => {
+test('a token that either side has revoked stays revoked', () => {
   const both = { tokens: [token('a'), token('b')] };
   for (const revoking of [{ bootstrapped: [id('a')] }, { revoked: [id('a')] }]) {
     expect([restore(both, revoking), restore(revoking, both)]).toEqual([['b'], ['b']]);
@@ -67,7 +67,7 @@ test('a token that was revoked after the backup is not revived in the same clust
   expect(world.decision('n1', secret)).toBe('unauthenticated');
 });
 
-test('what older nodes would drop is not restored before the upgrade is finalized', async () => {
+test('fields that older nodes would drop are not restored before the upgrade is finalized', async () => {
   const world = await AuthWorld.start({ required: true }, { supportedLevels: { n3: 2 } });
   const roles = [{ name: 'slow', read: [], write: [], rate: 5 }];
   for (const saved of [{ roles }, { tokens: [rotated('a1', 5)] }, { tokens: [token('b', { roles: ['backup'] })] }]) {

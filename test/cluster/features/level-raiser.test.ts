@@ -89,7 +89,7 @@ describe('admission', () => {
     expect(world.known()).toBeUndefined();
   });
 
-  test('does not admit a joining node that runs an older build by now', async () => {
+  test('does not admit a joining node that has been downgraded', async () => {
     const world = await AdmissionWorld.start();
     await world.record(raising);
     const joiner = downgrade(await world.asked());

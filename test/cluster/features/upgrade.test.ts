@@ -235,7 +235,7 @@ describe('a joining node', () => {
     expect(await joined(await Nodes.start())).toEqual([3, 3]);
   });
 
-  test('with an older build is refused and told why', async () => {
+  test('with an older build is refused with the reason', async () => {
     const nodes = await Nodes.start();
     const old = nodes.addMachine('n4');
     old.supportedLevel = 1;
