@@ -1,6 +1,6 @@
 /**
- * The partition map as this node knows it: what the founders agreed on, and over it what the metadata group has recorded since.
- * Only ever a directory: who is a member of a group, the group's own log decides, and a map that is old costs time, never safety.
+ * This node's view of the partition map: the bootstrap map, overlaid with the records of the metadata group. It is only
+ * a directory. Each group's own log decides its membership, so a stale map costs time but never safety.
  */
 import { isSameAddress } from '../../base/url-scheme.ts';
 import type { NodeId, PartitionId } from '../../core/ports/ids.ts';
@@ -17,7 +17,7 @@ import { compareText } from '../placement/ring.ts';
 import type { NodeAddresses, PartitionDescriptor } from './descriptors.ts';
 
 export class LiveMap implements PartitionMap {
-  /** The same for good: by it the groups were founded. */
+  /** The bootstrap map, which never changes. */
   readonly founding: PartitionMap;
   readonly #nodes = new Map<NodeId, Revised<NodeRecord>>();
   readonly #partitions = new Map<PartitionId, Revised<PartitionRecord>>();
@@ -33,7 +33,7 @@ export class LiveMap implements PartitionMap {
     this.#current = founding;
   }
 
-  /** The revision of the newest record that is known; that of the founding is 1. */
+  /** The revision of the newest known record. The bootstrap map has epoch 1. */
   get epoch(): number {
     return this.#current.epoch;
   }
@@ -101,20 +101,20 @@ export class LiveMap implements PartitionMap {
     this.#addressListeners.push(listener);
   }
 
-  /** How often this node came with nothing: 0 for a founder that never did. */
+  /** See `NodeRecord.stay`. 0 for an initial member that was never wiped. */
   stayOf(nodeId: MapNode['nodeId']): number {
     return this.#nodes.get(nodeId)?.record.stay ?? 0;
   }
 
-  /** `listener` is called behind every change. */
+  /** `listener` is called after every change. */
   onChange(listener: () => void): void {
     this.#listeners.push(listener);
   }
 
-  /** Takes what is newer than what is known, in any order and from anybody who knows it. Returns whether anything was. */
+  /** Merges the newer records, which may arrive in any order and from any node. Returns whether there were any. */
   take({ nodes, partitions, replication, revocations }: MapChange): boolean {
-    const newerNodes = takeNewer(this.#nodes, ({ nodeId }) => nodeId, nodes);
-    const newerPartitions = takeNewer(this.#partitions, ({ id }) => id, partitions);
+    const newerNodes = mergeNewer(this.#nodes, ({ nodeId }) => nodeId, nodes);
+    const newerPartitions = mergeNewer(this.#partitions, ({ id }) => id, partitions);
     const isNewFactor = replication !== undefined && replication.revision > (this.#replication?.revision ?? 0);
     if (isNewFactor) this.#replication = replication;
     const isNewList = revocations !== undefined && revocations.revision > (this.#revocations?.revision ?? 0);
@@ -169,8 +169,8 @@ export function haveSameAddresses(one: NodeAddresses, other: NodeAddresses): boo
   return one.peer === other.peer && isSameAddress(one.http, other.http);
 }
 
-/** The newest revision that was taken; 0 when all was known. */
-function takeNewer<Id, Record>(
+/** Returns the highest revision that was merged, or 0 if no record was newer. */
+function mergeNewer<Id, Record>(
   known: Map<Id, Revised<Record>>,
   idOf: (record: Record) => Id,
   list: readonly Revised<Record>[],

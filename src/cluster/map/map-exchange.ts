@@ -1,6 +1,6 @@
 /**
- * Spreads the partition map. The leader of the metadata group announces a newer one, and the other nodes fetch what they
- * lack. Each node also polls, because an announcement may be lost. The map only routes, so a stale one costs only time.
+ * Spreads the partition map. The metadata leader announces a newer one, and the other nodes fetch what they lack. Each
+ * node also polls, because an announcement may be lost. The map only routes, so a stale one costs only time.
  */
 import type { PlacementConfig } from '../../config/config.ts';
 import type { Clock } from '../../base/clock.ts';
@@ -19,7 +19,7 @@ export interface MapExchangePorts {
   readonly clock: Clock;
   readonly transport: Pick<Transport, 'request' | 'connected'>;
   readonly limits: Pick<PlacementConfig, 'mapPollMs' | 'mapTimeoutMs'>;
-  /** Called as often as others are asked. */
+  /** Called at every poll interval. */
   readonly onPoll: () => void;
 }
 
@@ -48,8 +48,8 @@ export class MapExchange {
   readonly #ports: MapExchangePorts;
   #stopped = false;
   #cancelPoll: () => void = () => undefined;
-  /** Have a newer map, and could not be asked for it: after a start one is told before one's own connection is made. */
-  readonly #unasked = new Set<NodeId>();
+  /** Peers that announced a newer map before this node had connected to them, as happens after a start. */
+  readonly #pendingFetches = new Set<NodeId>();
   /** The number of polls so far, and of those that went to a node without the metadata group. */
   #turn = 0;
   #otherTurn = 0;
@@ -72,7 +72,7 @@ export class MapExchange {
     this.#cancelPoll();
   }
 
-  /** Tells all others, or `only` one of them, which map this node has. */
+  /** Announces this node's epoch to all peers, or to `only`. */
   announce(only?: NodeId): void {
     const { map, nodeId, transport, limits } = this.#ports;
     if (this.#stopped || map.epoch === map.founding.epoch) return;
@@ -82,21 +82,20 @@ export class MapExchange {
     }
   }
 
-  /** The connection to it was made. */
   peerUp(peer: NodeId): void {
-    if (this.#unasked.delete(peer)) void this.#ask(peer);
+    if (this.#pendingFetches.delete(peer)) void this.#fetch(peer);
   }
 
   register(server: RpcRegistry): void {
     const { map, nodeId, transport } = this.#ports;
-    // A removed node may have learned of its removal without the records before it, which the caller would then skip too.
+    // A removed node may know of its removal but lack earlier records, which the caller would then skip too.
     server.register(mapSinceRpc, ({ epoch }) =>
       map.node(nodeId)?.standing === 'removed' ? null : map.changesSince(epoch),
     );
     server.register(mapNewerRpc, ({ epoch }, from) => {
       if (epoch <= map.epoch) return null;
-      if (transport.connected(from)) void this.#ask(from);
-      else this.#unasked.add(from);
+      if (transport.connected(from)) void this.#fetch(from);
+      else this.#pendingFetches.add(from);
       return null;
     });
   }
@@ -114,11 +113,11 @@ export class MapExchange {
       .filter((peer) => isReachable(peer) && !hosts.includes(peer));
     const roundLength = hosts.length + Math.min(1, others.length);
     if (roundLength === 0) return;
-    const asked = hosts[this.#turn++ % roundLength] ?? others[this.#otherTurn++ % others.length];
-    void this.#ask(asked as NodeId);
+    const target = hosts[this.#turn++ % roundLength] ?? others[this.#otherTurn++ % others.length];
+    void this.#fetch(target as NodeId);
   }
 
-  async #ask(peer: NodeId): Promise<void> {
+  async #fetch(peer: NodeId): Promise<void> {
     const { map, transport, limits } = this.#ports;
     // After a failure, the next poll asks again.
     const change = await tryCall(transport, peer, mapSinceRpc, { epoch: map.epoch }, limits.mapTimeoutMs);

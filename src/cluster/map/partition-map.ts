@@ -11,44 +11,43 @@ import { buildRing, compareText, replicasFor } from '../placement/ring.ts';
 import type { NodeDescriptor, PartitionDescriptor } from './descriptors.ts';
 
 const hashSpace = 0x1_0000_0000;
-/** Points of a founder on the ring; part of founding version 1 and never changed. */
-const foundingVirtualNodes = 64;
+/** Ring points per initial member. Part of version 1 of the bootstrap list, so it must never change. */
+const bootstrapVirtualNodes = 64;
 
-/** A node as the map has it. */
 export interface MapNode extends NodeDescriptor {
-  /** Its share of replicas relative to others; above 0. */
+  /** The node's relative share of replicas. Greater than 0. */
   readonly weight: number;
   readonly standing: NodeStanding;
 }
 
 export interface PartitionMap {
-  /** Grows with every change of the map. */
+  /** Increases with every change of the map. */
   readonly epoch: number;
   /** The target number of replicas. While a change is in progress, a group has more or fewer. */
   readonly replicationFactor: number;
-  /** Sorted by node id; those that were removed are among them. */
+  /** Sorted by node id. Includes removed nodes. */
   readonly nodes: readonly MapNode[];
-  /** All that hold keys, sorted by range. */
+  /** The data partitions, sorted by range. */
   readonly partitions: readonly PartitionDescriptor[];
-  /** The metadata group, which holds none. */
+  /** The metadata group, which holds no user keys. */
   readonly metadata: PartitionDescriptor;
   /** The owner of `hash` (0 to 2^32 - 1), found by binary search. */
   partitionOf(hash: number): PartitionDescriptor;
-  /** The metadata group, too, by its id. */
+  /** Also finds the metadata group. */
   partition(id: PartitionId): PartitionDescriptor | undefined;
   node(nodeId: NodeId): MapNode | undefined;
 }
 
-/** All nodes but those that were removed. */
+/** All nodes except removed ones. */
 export function memberNodes({ nodes }: Pick<PartitionMap, 'nodes'>): readonly MapNode[] {
   return nodes.filter(({ standing }) => standing !== 'removed');
 }
 
-/** Partitions, the metadata group among them, that have fewer replicas than they should and could. */
+/** The groups, including the metadata group, that lack replicas although enough nodes are up to hold more. */
 export function lackingReplicas(map: PartitionMap): readonly PartitionId[] {
   const holders = map.nodes.filter(({ standing }) => standing === 'up').length;
-  const due = Math.min(map.replicationFactor, holders);
-  return [map.metadata, ...map.partitions].flatMap(({ id, replicas }) => (replicas.length < due ? [id] : []));
+  const wanted = Math.min(map.replicationFactor, holders);
+  return [map.metadata, ...map.partitions].flatMap(({ id, replicas }) => (replicas.length < wanted ? [id] : []));
 }
 
 /** The groups whose only replica is on this node. */
@@ -59,48 +58,48 @@ export function onlyCopiesOn(map: PartitionMap, nodeId: NodeId): readonly Partit
 }
 
 /**
- * The map that a founding list leads to. The same for every founder and for good.
- * Throws a RangeError that says all that is wrong with the list.
+ * Computes the initial map from a bootstrap list. The result must be the same on every node and in every version.
+ * Throws a RangeError that lists all problems of an invalid list.
  */
-export function buildPartitionMap(founding: BootstrapConfig): PartitionMap {
-  const problems = bootstrapProblems(founding);
+export function buildPartitionMap(bootstrap: BootstrapConfig): PartitionMap {
+  const problems = bootstrapProblems(bootstrap);
   if (problems.length > 0) throw new RangeError(`bootstrap: ${problems.join('; ')}`);
-  const nodes = founding.nodes
+  const nodes = bootstrap.nodes
     .map(({ nodeId, http, peer, labels }): MapNode => {
       return { nodeId: nodeId as NodeId, http, peer, labels: labels ?? {}, weight: 1, standing: 'up' };
     })
     .toSorted((a, b) => compareText(a.nodeId, b.nodeId));
   const ring = buildRing(
     nodes.map(({ nodeId, labels }) => ({ nodeId, labels, weight: 1 })),
-    foundingVirtualNodes,
+    bootstrapVirtualNodes,
   );
-  const ids = Array.from({ length: founding.partitions }, (_, i) => (i + 1) as PartitionId);
-  const proposed = ids.map((id) => replicasFor(ring, textHash(`partition ${id}`), founding.replicationFactor));
+  const ids = Array.from({ length: bootstrap.partitions }, (_, i) => (i + 1) as PartitionId);
+  const proposed = ids.map((id) => replicasFor(ring, textHash(`partition ${id}`), bootstrap.replicationFactor));
   const placements = evenReplicas(proposed, ring.nodes).map((replicas) => replicas.map(({ nodeId }) => nodeId));
   const leaders = evenLeaders(placements);
   const partitions = ids.map((id, i) => ({
     id,
-    from: rangeStart(i, founding.partitions),
-    to: rangeStart(i + 1, founding.partitions) - 1,
+    from: rangeStart(i, bootstrap.partitions),
+    to: rangeStart(i + 1, bootstrap.partitions) - 1,
     epoch: 1,
     incarnation: 1,
     replicas: (placements[i] ?? []).map((nodeId, r) => ({ replicaId: (r + 1) as ReplicaId, nodeId })),
     preferredLeader: leaders[i] as NodeId,
   }));
-  const ofMetadata = replicasFor(ring, textHash(`partition ${metadataPartition}`), founding.replicationFactor);
+  const metadataNodes = replicasFor(ring, textHash(`partition ${metadataPartition}`), bootstrap.replicationFactor);
   const metadata: PartitionDescriptor = {
     id: metadataPartition,
     from: 0,
     to: 0,
     epoch: 1,
     incarnation: 1,
-    replicas: ofMetadata.map(({ nodeId }, r) => ({ replicaId: (r + 1) as ReplicaId, nodeId })),
-    preferredLeader: ofMetadata[0]?.nodeId as NodeId,
+    replicas: metadataNodes.map(({ nodeId }, r) => ({ replicaId: (r + 1) as ReplicaId, nodeId })),
+    preferredLeader: metadataNodes[0]?.nodeId as NodeId,
   };
-  return createPartitionMap({ epoch: 1, replicationFactor: founding.replicationFactor, nodes, partitions, metadata });
+  return createPartitionMap({ epoch: 1, replicationFactor: bootstrap.replicationFactor, nodes, partitions, metadata });
 }
 
-/** Where the i-th of `count` equal shares begins; exact, as i times 2^32 stays below 2^53. */
+/** The start of the i-th of `count` equal ranges. Exact, because i * 2^32 stays below 2^53. */
 function rangeStart(i: number, count: number): number {
   return Math.floor((i * hashSpace) / count);
 }
@@ -137,7 +136,7 @@ export function createPartitionMap({
   };
 }
 
-/** Binary search; `starts[0]` is 0, so there always is one. */
+/** Binary search. `starts[0]` is 0, so it always finds a range. */
 function lastAtOrBefore(starts: Uint32Array, hash: number): number {
   let low = 0;
   let high = starts.length - 1;

@@ -1,7 +1,7 @@
 /**
- * What the metadata group stores: one JSON text for each node, each partition whose members have changed, and each move that is not
- * finished. The founding map is what holds where there is no record. Only the controller writes them, each in a transaction that
- * compares the revision that it had read.
+ * The JSON records of the metadata group: one for each node, each partition whose members have changed, and each
+ * unfinished move. Where there is no record, the bootstrap map applies. Only the controller writes them, in
+ * transactions that compare the revisions it has read.
  */
 import { isReplicationFactor } from '../../base/replication.ts';
 import type { ReplicaId } from '../../core/raft/types.ts';
@@ -12,51 +12,52 @@ import type { MoveReason, RevokedCertificate } from '../admin/change-types.ts';
 import { decodePolicy, type Policy } from '../auth/policy.ts';
 import type { NodeDescriptor } from './descriptors.ts';
 
-/** The metadata group: a Raft group like any other, with no keys of users. */
+/** The metadata group is an ordinary Raft group that holds no user keys. */
 export const metadataPartition = 0 as PartitionId;
 
 /**
- * `joining`: known by name, and not let in yet. `draining`: it gives up all that it has. `removed`: it is no member any more.
- * Whether a node is up is no matter of record.
+ * `joining`: registered, but not admitted yet. `draining`: its replicas are being moved away. `removed`: no longer a
+ * member. Reachability is not recorded.
  */
 export type NodeStanding = 'joining' | 'up' | 'draining' | 'removed';
 
 export interface NodeRecord extends NodeDescriptor {
-  /** Its share of replicas relative to others; above 0, 1 for a usual node. */
+  /** The node's relative share of replicas. Greater than 0, and normally 1. */
   readonly weight: number;
   readonly standing: NodeStanding;
   /**
-   * How often a node of this name came with nothing: 0 for the first time. Each stay has incarnations of its own, above all of
-   * the stay before (`incarnationOf`), so that nobody takes an emptied node for an old copy, or an old copy for the new one.
+   * Counts how often this node id has rejoined with an empty directory, from 0. Each stay has its own range of
+   * incarnations, above those of the previous stay (`incarnationOf`), so peers cannot mistake a wiped node for a stale
+   * copy of its directory, or the reverse.
    */
   readonly stay: number;
-  /** The start that may be admitted: a particular one while `joining`, `anyStart` or none while `removed`. Otherwise empty. */
+  /** The start that may be admitted: its nonce while `joining`, `anyStart` or empty while `removed`, else empty. */
   readonly nonce: string;
 }
 
 export interface PartitionRecord {
   readonly id: PartitionId;
-  /** Grows with every change of its members; 1 by the founding map. */
+  /** Increases with every membership change. It is 1 in the bootstrap map. */
   readonly epoch: number;
-  /** As the group's own configuration has it, for people: 1 unless it was begun anew. */
+  /** The generation, copied from the group's configuration. 1 until a forced recovery or a restore. */
   readonly incarnation: number;
   readonly replicas: readonly ReplicaDescriptor[];
-  /** Who is to lead it, so that leaderships are even. */
+  /** The node that should lead, to keep leaders balanced. */
   readonly preferredLeader: NodeId;
 }
 
-/** Which nodes are to hold a partition. How far it has come is in the group's own configuration, and nowhere else. */
+/** The target nodes of a partition. Progress is not stored, but derived from the group's configuration. */
 export interface MoveRecord {
   readonly partition: PartitionId;
   readonly target: readonly NodeId[];
   readonly reason: MoveReason;
-  /** Wall time, ms since 1970: for people. */
+  /** Wall time in ms since 1970, for display only. */
   readonly sinceMs: number;
 }
 
-/** Replicas, then leaderships, are to be evened out until they are even. Forgotten then. */
+/** Exists while a rebalance is in progress, first of replicas and then of leaders. */
 export interface BalanceRecord {
-  /** Wall time, ms since 1970: for people. */
+  /** Wall time in ms since 1970, for display only. */
   readonly sinceMs: number;
 }
 
@@ -86,13 +87,13 @@ export type MetadataRecord =
   | { readonly type: 'move'; readonly record: MoveRecord }
   | { readonly type: 'balance'; readonly record: BalanceRecord };
 
-/** A record and the revision of the write that made it. */
+/** A record and the revision at which it was written. */
 export interface Revised<T> {
   readonly record: T;
   readonly revision: number;
 }
 
-/** What of the records is the map: a change of it, or all of it. */
+/** Some or all of the records that make up the partition map. */
 export interface MapChange {
   readonly nodes: readonly Revised<NodeRecord>[];
   readonly partitions: readonly Revised<PartitionRecord>[];
@@ -100,19 +101,19 @@ export interface MapChange {
   readonly revocations?: Revised<RevocationsRecord>;
 }
 
-const staysApart = 2 ** 20;
+const incarnationsPerStay = 2 ** 20;
 
-/** Above every incarnation of an earlier stay: a million starts are more than a machine lives through. */
+/** The base incarnation of a stay. It exceeds those of earlier stays, assuming fewer than 2^20 starts in each. */
 export function incarnationOf(stay: number): number {
-  return stay * staysApart;
+  return stay * incarnationsPerStay;
 }
 
 /** The stay to which a start belongs. */
 export function stayOf(incarnation: number): number {
-  return Math.floor(incarnation / staysApart);
+  return Math.floor(incarnation / incarnationsPerStay);
 }
 
-/** In place of a start's nonce: no start of the node's earlier stays is taken any more, as it was given up for lost. */
+/** Replaces the nonce of a node that was declared lost, so that no start from its earlier stays is accepted. */
 export const givenUpNonce = 'f'.repeat(32);
 
 /** Lets a removed node join again. It is a nonce, not a new field, so that older nodes pass it on with the map. */
@@ -166,12 +167,12 @@ export function encodeRecord({ record }: MetadataRecord): Buffer {
   return Buffer.from(JSON.stringify(record));
 }
 
-/** What is stored is not what this version writes: the node is older than the one that leads the metadata group. */
+/** This version cannot decode a record, because it is older than the node that wrote it. */
 export class MetadataFormatError extends Error {
   override readonly name = 'MetadataFormatError';
 }
 
-/** Undefined for a kind of record that is not known here; fields that are not known are passed over. Throws a MetadataFormatError. */
+/** Undefined for an unknown kind of record. Ignores unknown fields. Throws a MetadataFormatError if malformed. */
 export function decodeRecord(key: Uint8Array, value: Uint8Array): MetadataRecord | undefined {
   const name = Buffer.from(key).toString();
   const [kind = ''] = name.split('/', 1);
@@ -234,7 +235,7 @@ function isLabels(value: unknown): value is Readonly<Record<string, string>> {
 }
 
 function toPartitionRecord(fields: Fields): PartitionRecord | undefined {
-  // Records that were written before partitions could begin anew do not name it.
+  // Records that predate forced recovery have no generation.
   const { id, epoch, incarnation = 1, replicas, preferredLeader } = fields;
   if (!isPartitionId(id) || !isCount(epoch) || !isCount(incarnation) || !isNodeId(preferredLeader)) return undefined;
   if (!Array.isArray(replicas) || !replicas.every(isReplica)) return undefined;
@@ -275,7 +276,7 @@ function toMoveRecord(fields: Fields): MoveRecord | undefined {
   return { partition, target, reason: reason as MoveReason, sinceMs };
 }
 
-/** As it travels between nodes and lies in a node's cache: plain values, which msgpack and JSON carry. */
+/** Encodes plain values, suitable for both peer messages (MessagePack) and the node's stored map (JSON). */
 export function encodeMapChange({ nodes, partitions, replication, revocations }: MapChange): Fields {
   return { nodes, partitions, ...(replication && { replication }), ...(revocations && { revocations }) };
 }
@@ -305,7 +306,7 @@ function decodeRevised<T>(item: unknown, toRecord: (fields: Fields) => T | undef
   return record === undefined ? undefined : { record, revision: item['revision'] };
 }
 
-/** The members of a configuration as the directory has them. */
+/** Converts members of a Raft configuration to the form that the partition map uses. */
 export function replicasOf(
   ids: readonly ReplicaId[],
   hosts: ReadonlyMap<ReplicaId, string>,

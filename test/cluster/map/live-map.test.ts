@@ -1,4 +1,4 @@
-/** The map as one node knows it: the founding, and over it whatever is newest of what it has heard, in whatever order. */
+/** A node's map is the bootstrap map overlaid with the newest records, in any order of arrival. */
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { LiveMap } from '../../../src/cluster/map/live-map.ts';
@@ -12,8 +12,8 @@ const founding = buildPartitionMap(bootstrap(3));
 const n1 = 'n1' as NodeId;
 const n4 = 'n4' as NodeId;
 
-describe('the founding', () => {
-  test('is the map as long as nothing is recorded', () => {
+describe('the bootstrap map', () => {
+  test('applies while there are no records', () => {
     const map = new LiveMap(founding);
     expect(map.epoch).toBe(1);
     expect(map.nodes).toEqual(founding.nodes);
@@ -24,7 +24,7 @@ describe('the founding', () => {
     expect(map.changesSince(0)).toEqual({ nodes: [], partitions: [] });
   });
 
-  test('is kept as it was, whatever is recorded', () => {
+  test('is not changed by records', () => {
     const map = new LiveMap(founding);
     map.take(ofNodes([nodeRecord('n1', { standing: 'removed' }), 5]));
     map.take(ofPartitions([partitionRecord(3, 2, ['n4']), 6]));
@@ -33,8 +33,8 @@ describe('the founding', () => {
   });
 });
 
-describe('what is taken', () => {
-  test('a newcomer is among the nodes, in the order of names, with its weight, labels and stay', () => {
+describe('merging records', () => {
+  test('a new node is listed in order of ids, with its weight, labels and stay', () => {
     const map = new LiveMap(buildPartitionMap({ ...bootstrap(3), nodes: bootstrap(4).nodes.slice(1) }));
     const record = nodeRecord('n1', { weight: 2, labels: { zone: 'a' }, standing: 'joining', stay: 2 });
     expect(map.take(ofNodes([record, 8]))).toBe(true);
@@ -45,13 +45,13 @@ describe('what is taken', () => {
     expect(map.epoch).toBe(8);
   });
 
-  test('a node that was removed stays known, as removed', () => {
+  test('a removed node stays listed as removed', () => {
     const map = new LiveMap(founding);
     map.take(ofNodes([nodeRecord('n1', { standing: 'removed' }), 5]));
     expect(map.nodes.map(({ nodeId, standing }) => `${nodeId} ${standing}`)).toEqual(['n1 removed', 'n2 up', 'n3 up']);
   });
 
-  test('a partition keeps its range and incarnation, and has other members', () => {
+  test('a partition keeps its range and generation when its members change', () => {
     const map = new LiveMap(founding);
     const before = map.partition(id(3));
     map.take(ofPartitions([partitionRecord(3, 2, ['n4', 'n2']), 6]));
@@ -70,7 +70,7 @@ describe('what is taken', () => {
     expect(map.partitions).toEqual(founding.partitions);
   });
 
-  test('what is older than what is known of the same node is ignored, and so is the same again', () => {
+  test('an older or duplicate record of a node is ignored', () => {
     const map = new LiveMap(founding);
     map.take(ofNodes([nodeRecord('n4'), 9]));
     expect(map.take(ofNodes([nodeRecord('n4', { standing: 'joining' }), 7]))).toBe(false);
@@ -80,7 +80,7 @@ describe('what is taken', () => {
     expect(map.epoch).toBe(9);
   });
 
-  test('what is older than the epoch is taken all the same, when nothing is known of it; the epoch stays', () => {
+  test('an unknown record below the epoch is merged, and the epoch is unchanged', () => {
     const map = new LiveMap(founding);
     map.take(ofNodes([nodeRecord('n4'), 9]));
     expect(map.take(ofPartitions([partitionRecord(3, 2, ['n4']), 6]))).toBe(true);
@@ -88,7 +88,7 @@ describe('what is taken', () => {
     expect(map.epoch).toBe(9);
   });
 
-  test('of a change that is older in part, the rest is taken', () => {
+  test('the newer records of a partly outdated change are merged', () => {
     const map = new LiveMap(founding);
     map.take(ofNodes([nodeRecord('n4'), 9]));
     expect(map.take(ofNodes([nodeRecord('n4', { standing: 'joining' }), 7], [nodeRecord('n5'), 10]))).toBe(true);
@@ -96,7 +96,7 @@ describe('what is taken', () => {
   });
 });
 
-test('all changes since an epoch are those with a higher revision', () => {
+test('the changes since an epoch are those with a higher revision', () => {
   const map = new LiveMap(founding);
   map.take(ofNodes([nodeRecord('n4'), 9], [nodeRecord('n5'), 4]));
   map.take(ofPartitions([partitionRecord(3, 2, ['n4']), 6]));
@@ -109,7 +109,7 @@ test('all changes since an epoch are those with a higher revision', () => {
   expect(map.changesSince(0).nodes).toHaveLength(2);
 });
 
-test('whoever listens hears of every change, once it is there, and of nothing else', () => {
+test('listeners are called after each change, and only then', () => {
   const map = new LiveMap(founding);
   const heard: string[] = [];
   map.onChange(() => heard.push(`one at ${map.epoch}`));
@@ -120,7 +120,7 @@ test('whoever listens hears of every change, once it is there, and of nothing el
   expect(heard).toEqual(['one at 9', 'two at 9', 'one at 11', 'two at 11']);
 });
 
-test('in whatever order and however often the same changes come, the map ends the same', () => {
+test('the result does not depend on the order or repetition of changes', () => {
   const changes: readonly MapChange[] = [
     ofNodes([nodeRecord('n4', { standing: 'joining', nonce: 'a' }), 2]),
     ofNodes([nodeRecord('n4', { standing: 'joining', nonce: 'b', stay: 1 }), 3]),

@@ -1,4 +1,4 @@
-/** How nodes come by the newest map: by word from whoever leads the metadata group, and by asking now and then. */
+/** Nodes get the newest map through announcements of the metadata leader, and by polling. */
 import { describe, expect, test } from 'vitest';
 import { LiveMap } from '../../../src/cluster/map/live-map.ts';
 import { MapExchange } from '../../../src/cluster/map/map-exchange.ts';
@@ -63,7 +63,7 @@ const change = {
   nodes: ofNodes([nodeRecord('n5'), 9]).nodes,
 };
 
-describe('a word of a newer map', () => {
+describe('the announcement of a newer map', () => {
   test('reaches all members, and each fetches what it lacks', async () => {
     const world = new World();
     world.node('n1').map.take(change);
@@ -77,7 +77,7 @@ describe('a word of a newer map', () => {
     );
   });
 
-  test('goes to one alone, when only that one has come', async () => {
+  test('can be sent to a single peer', async () => {
     const world = new World();
     world.node('n1').map.take(change);
     world.node('n1').exchange.announce('n3' as NodeId);
@@ -85,7 +85,7 @@ describe('a word of a newer map', () => {
     expect(world.epochs()).toEqual([9, 1, 9, 1]);
   });
 
-  test('from one that can not be asked yet, as after a start, is remembered until the connection to it is made', async () => {
+  test('from a peer that is not connected yet is remembered until it is', async () => {
     const world = new World();
     world.node('n1').map.take(change);
     const { exchange } = world.node('n2');
@@ -104,7 +104,7 @@ describe('a word of a newer map', () => {
     expect(world.epochs()).toEqual([9, 9, 1, 1]);
   });
 
-  test('goes to nobody who is no member, or out of reach', async () => {
+  test('is not sent to non-members or disconnected peers', async () => {
     const world = new World();
     world.node('n1').map.take(ofNodes([nodeRecord('n2', { standing: 'removed' }), 9]));
     world.down.add('n3');
@@ -113,14 +113,14 @@ describe('a word of a newer map', () => {
     expect(world.asked).toEqual(['n1>n4 map.newer', 'n4>n1 map.since']);
   });
 
-  test('is not given where the founding is all there is', async () => {
+  test('is not sent for the bootstrap map', async () => {
     const world = new World();
     world.node('n1').exchange.announce();
     await world.clock.advance(0);
     expect(world.asked).toEqual([]);
   });
 
-  test('is no reason to ask for who knows as much already, or more', async () => {
+  test('is ignored by a node whose map is at least as new', async () => {
     const world = new World();
     for (const name of all) world.node(name).map.take(change);
     world.node('n2').map.take(ofNodes([nodeRecord('n5', { standing: 'draining' }), 10]));
@@ -131,8 +131,8 @@ describe('a word of a newer map', () => {
   });
 });
 
-describe('asking now and then', () => {
-  test('goes round those that have the metadata group, and then to one other member', async () => {
+describe('polling', () => {
+  test('rotates through the hosts of the metadata group, and then one other member', async () => {
     const world = new World();
     world.node('n4').exchange.start();
     world.node('n2').exchange.start();
@@ -146,7 +146,7 @@ describe('asking now and then', () => {
     ).toEqual(['n1', 'n3', 'n4', 'n1'].map((name) => `n2>${name} map.since`));
   });
 
-  test('makes up for a word that was lost', async () => {
+  test('makes up for a lost announcement', async () => {
     const world = new World();
     world.fault = (deliver, kind) => {
       if (kind === 'map.newer') throw failure(true);
@@ -161,7 +161,7 @@ describe('asking now and then', () => {
     expect(world.epochs()).toEqual([9, 9, 9, 9]);
   });
 
-  test('passes over who is out of reach, and goes on when nobody is in reach or an answer is lost', async () => {
+  test('skips disconnected peers, and continues if none is connected or a response is lost', async () => {
     const world = new World();
     const { exchange, map } = world.node('n4');
     world.node('n3').map.take(change);
@@ -180,7 +180,7 @@ describe('asking now and then', () => {
     expect(map.epoch).toBe(9);
   });
 
-  test('asks those that have the metadata group by now', async () => {
+  test('asks the current hosts of the metadata group', async () => {
     const world = new World();
     const { exchange, map } = world.node('n1');
     map.take(ofPartitions([partitionRecord(0, 2, ['n1', 'n4']), 8]));
@@ -198,7 +198,7 @@ describe('asking now and then', () => {
     expect(world.epochs()).toEqual([9, 9, 9, 9]);
   });
 
-  test('ends when the node stops; an answer that comes later changes nothing, nor is anybody told', async () => {
+  test('ends when the node stops, after which responses are ignored and nothing is announced', async () => {
     const world = new World();
     const { exchange, map } = world.node('n4');
     world.node('n1').map.take(change);
@@ -218,9 +218,9 @@ describe('asking now and then', () => {
   });
 });
 
-describe('what peers say is checked', () => {
+describe('peer messages are validated', () => {
   test.each([null, 7, {}, { epoch: -1 }, { epoch: '9' }, { epoch: 1.5 }])(
-    '%j for a request: nothing',
+    'the request %j is ignored',
     async (payload) => {
       const world = new World();
       const { exchange, map } = world.node('n1');
@@ -242,7 +242,7 @@ describe('what peers say is checked', () => {
       partitions: [{ record: partitionRecord(3, 2, ['n4']), revision: 8 }],
     },
   ];
-  test.each(nonsense)('%j for an answer: the map stays', async (answer) => {
+  test.each(nonsense)('the response %j leaves the map unchanged', async (answer) => {
     const world = new World();
     world.fault = () => answer;
     world.node('n4').exchange.start();

@@ -1,4 +1,4 @@
-/** From the founders' list to the map: ranges, placement and leaderships, the same for everyone and for good. */
+/** The ranges, placement and leaders that a bootstrap list yields, on every node and in every version. */
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
 import type { BootstrapConfig } from '../../../src/config/config.ts';
@@ -18,7 +18,7 @@ function counts(map: PartitionMap, of: 'replicas' | 'leaders'): readonly number[
 
 const spread = (numbers: readonly number[]): number => Math.max(...numbers) - Math.min(...numbers);
 
-test('twelve partitions on three nodes: equal ranges, everyone holds all, everyone leads four', () => {
+test('twelve partitions on three nodes have equal ranges, and each node holds all and leads four', () => {
   const map = buildPartitionMap(bootstrap(3));
   expect(map.epoch).toBe(1);
   expect(map.partitions.map(({ id }) => id)).toEqual([1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12]);
@@ -29,7 +29,7 @@ test('twelve partitions on three nodes: equal ranges, everyone holds all, everyo
   expect(counts(map, 'leaders')).toEqual([4, 4, 4]);
 });
 
-test('the map of a founding list is frozen: every version of the program must place it so', () => {
+test('the map of a bootstrap list is frozen across versions', () => {
   const map = buildPartitionMap({ ...bootstrap(5), partitions: 6 });
   const placed = map.partitions.map(({ replicas, preferredLeader }) =>
     replicas.map(({ nodeId }) => (nodeId === preferredLeader ? `*${nodeId}` : nodeId)).join(' '),
@@ -46,7 +46,7 @@ test('the map of a founding list is frozen: every version of the program must pl
   `);
 });
 
-test('the order of the founders and of their labels means nothing', () => {
+test('the order of members and labels does not matter', () => {
   const list = bootstrap(5, (i) => ({ zone: `z${i % 3}`, host: `h${i}` }));
   const turned: BootstrapConfig = {
     ...list,
@@ -59,7 +59,7 @@ test('the order of the founders and of their labels means nothing', () => {
   expect({ nodes: b.nodes, partitions: b.partitions }).toEqual({ nodes: a.nodes, partitions: a.partitions });
 });
 
-test('for any number of founders and partitions: no gap, no shared node, loads and leaderships at most one apart', () => {
+test('any size has no gap and no duplicate node, and loads and leader counts differ by at most one', () => {
   fc.assert(
     fc.property(
       fc.integer({ min: 1, max: 96 }),
@@ -83,7 +83,7 @@ test('for any number of founders and partitions: no gap, no shared node, loads a
   );
 });
 
-test('evening out never puts two replicas in one zone while there are zones enough', () => {
+test('balancing never puts two replicas in one zone while there are enough zones', () => {
   const zones = ['a', 'a', 'a', 'a', 'b', 'c', 'c'];
   const map = buildPartitionMap({ ...bootstrap(7, (i) => ({ zone: zones[i] ?? '' })), partitions: 24 });
   for (const { replicas } of map.partitions) {
@@ -100,7 +100,7 @@ test('leaderships are passed along chains where no direct exchange helps', () =>
   expect([led('a'), led('b'), led('c')]).toEqual([2, 2, 2]);
 });
 
-test('each hash is found in the partition whose range holds it, to the very edges', () => {
+test('each hash maps to the partition whose range contains it, including the boundaries', () => {
   const map = buildPartitionMap({ ...bootstrap(3), partitions: 7 });
   for (const partition of map.partitions) {
     const middle = Math.floor((partition.from + partition.to) / 2);
@@ -111,7 +111,7 @@ test('each hash is found in the partition whose range holds it, to the very edge
   expect(map.node('n2' as NodeId)?.http).toBe('http://127.0.0.1:7002');
 });
 
-test('4,096 partitions with replication factor 7 on 100 nodes are placed as evenly', () => {
+test('4,096 partitions with replication factor 7 on 100 nodes are balanced too', () => {
   const map = buildPartitionMap({ ...bootstrap(100), partitions: 4096, replicationFactor: 7 });
   expect(spread(counts(map, 'replicas'))).toBeLessThanOrEqual(1);
   expect(spread(counts(map, 'leaders'))).toBeLessThanOrEqual(1);

@@ -1,4 +1,4 @@
-/** What the metadata group stores and what travels of it: it comes back as it was, or is refused. */
+/** Metadata records and map changes survive a round trip, and malformed ones are rejected. */
 import { describe, expect, test } from 'vitest';
 import {
   decodeMapChange,
@@ -36,11 +36,11 @@ function decode(key: string, value: unknown): MetadataRecord | undefined {
 }
 
 describe('stored records', () => {
-  test.each(records)('a $type comes back as it was', (record) => {
+  test.each(records)('a $type survives a round trip', (record) => {
     expect(decodeRecord(keyOfRecord(record), encodeRecord(record))).toEqual(record);
   });
 
-  test('keys are texts that sort by kind', () => {
+  test('keys are strings that sort by kind', () => {
     expect(records.map((record) => keyOfRecord(record).toString())).toEqual([
       'node/n4',
       'node/n1',
@@ -51,24 +51,24 @@ describe('stored records', () => {
     ]);
   });
 
-  test('a kind that a later version brings is passed over, whatever it holds', () => {
+  test('an unknown kind of record is skipped, whatever it contains', () => {
     for (const key of ['schedule/n1', 'Node/n1', '/n1', '']) {
       expect(decode(key, { anything: 1 }), key).toBeUndefined();
       expect(decode(key, 'no JSON'), key).toBeUndefined();
     }
   });
 
-  test.each(records)('fields of a $type that a later version adds are passed over', (record) => {
+  test.each(records)('unknown fields of a $type are ignored', (record) => {
     const later = { ...record.record, colour: 'blue', limits: { cpu: 2 } };
     expect(decode(keyOfRecord(record).toString(), later)).toEqual(record);
   });
 
-  test('a partition of a time when none could begin anew is as it was founded', () => {
+  test('a partition record without a generation has the initial one', () => {
     const { incarnation: _, ...earlier } = partition;
     expect(decode('partition/7', earlier)).toEqual({ type: 'partition', record: { ...earlier, incarnation: 1 } });
   });
 
-  test.each(records)('a $type without one of its fields is not understood', (record) => {
+  test.each(records)('a $type with a missing field is rejected', (record) => {
     const key = keyOfRecord(record).toString();
     for (const field of Object.keys(record.record).filter((name) => name !== 'incarnation')) {
       const { [field]: _, ...rest } = record.record as unknown as Record<string, unknown>;
@@ -97,13 +97,13 @@ describe('stored records', () => {
     ['move/7', { ...moveRecord(7, ['n1']), reason: 'whim' }],
     ['balance/wanted', { sinceMs: -1 }],
   ];
-  test.each(wrong)('%s: %j is not understood, and the error names the key', (key, value) => {
+  test.each(wrong)('%s: %j is rejected, and the error names the key', (key, value) => {
     expect(() => decode(key, value)).toThrow(
       new MetadataFormatError(`this version cannot decode the metadata record "${key}"`),
     );
   });
 
-  test('the content must be of the node or partition that the key names', () => {
+  test('a record must match the node or partition in its key', () => {
     for (const [i, record] of records.entries()) {
       const kind = keyOfRecord(record).toString().split('/')[0] ?? '';
       const value = encodeRecord(record);
@@ -114,7 +114,7 @@ describe('stored records', () => {
   });
 });
 
-describe('a change of the map on its way', () => {
+describe('an encoded map change', () => {
   const change = {
     nodes: [
       { record: joining, revision: 12 },
@@ -123,14 +123,14 @@ describe('a change of the map on its way', () => {
     partitions: [{ record: partition, revision: 2 ** 40 }],
   };
 
-  test('comes back as it was, through msgpack and through JSON', () => {
+  test('survives a round trip through MessagePack and JSON', () => {
     expect(decodeMapChange(overTheWire(encodeMapChange(change)))).toEqual(change);
     expect(decodeMapChange(JSON.parse(JSON.stringify(encodeMapChange(change))))).toEqual(change);
     const nothing = { nodes: [], partitions: [] };
     expect(decodeMapChange(overTheWire(encodeMapChange(nothing)))).toEqual(nothing);
   });
 
-  test('what a later version adds is passed over', () => {
+  test('may have unknown fields', () => {
     const later = {
       ...change,
       moves: 7,
@@ -167,14 +167,14 @@ describe('a change of the map on its way', () => {
     expect(decodeMapChange(payload)).toBeUndefined();
   });
 
-  test('one record that is wrong spoils the others, too: part of a change is not passed off as all of it', () => {
+  test('is refused as a whole if one record is malformed', () => {
     expect(
       decodeMapChange({ ...change, nodes: [...change.nodes, { record: { nodeId: 'n5' }, revision: 13 }] }),
     ).toBeUndefined();
   });
 });
 
-test('the members of a configuration are named with their hosts', () => {
+test('the members of a configuration are listed with their hosts', () => {
   const hosts = new Map([4, 9].map((replicaId) => [replicaId as ReplicaId, `n${replicaId}`]));
   expect(replicasOf([9, 4] as ReplicaId[], hosts)).toEqual([
     { replicaId: 9, nodeId: 'n9' },
@@ -182,7 +182,7 @@ test('the members of a configuration are named with their hosts', () => {
   ]);
 });
 
-test('incarnations of a stay lie above those of the stays before', () => {
+test('the incarnations of a stay exceed those of earlier stays', () => {
   expect(incarnationOf(0)).toBe(0);
   expect(incarnationOf(2) - incarnationOf(1)).toBeGreaterThan(1_000_000);
 });
