@@ -1,17 +1,18 @@
 /**
- * Lets nodes in, one after the other's own pace: found at its address, known by name, rid of what it was before, let in, given its share.
+ * Admits nodes, each independently: contact it, register it as `joining`, remove its former replicas from their groups,
+ * send it the admission, and start a rebalance.
  *
- * Safety: a node that was a member before and comes with nothing has forgotten votes and acknowledged entries of all replicas that lived on it. So
- * first each group changes its members without it, by a majority of the others; only then is it let in, with those committed
- * configurations as tombstones: of no id that was ever given out until then does a replica come into being there, be it that a leader
- * of long ago still writes to it. And it is let in with incarnations above all of its earlier stay, so that peers take neither
- * the emptied node for an old copy, nor an old copy of its disk for the new node.
+ * Safety: a former member with an empty directory has forgotten the votes and acknowledged entries of all its replicas,
+ * so it must never use their ids again. Each group therefore first commits a configuration without the node, by a
+ * majority of the other voters. The node is then admitted with those configurations as tombstones, so it never creates
+ * a replica with an id issued until then, even if a deposed leader still addresses one. Its new incarnations exceed all
+ * those of its previous stay, so peers cannot mistake the wiped node for a stale copy, or the reverse.
  */
 import type { Logger } from '../../base/logger.ts';
 import { removalNotice } from '../../base/removal-notice.ts';
 import { isSameAddress } from '../../base/url-scheme.ts';
 import type { PlacementConfig } from '../../config/config.ts';
-import type { Clock } from '../../base/clock.ts';
+import { sleep, type Clock } from '../../base/clock.ts';
 import type { IdentityStore } from '../../core/ports/identity.ts';
 import type { NodeId } from '../../core/ports/ids.ts';
 import type { Transport } from '../../core/ports/transport.ts';
@@ -39,22 +40,20 @@ export interface AdmissionPorts {
   readonly identity: Pick<IdentityStore, 'authPromised'>;
   readonly clock: Clock;
   readonly transport: Pick<Transport, 'request' | 'connected'>;
-  /** Connects to nodes that the map does not have yet; `undefined` lets go of one. */
+  /** Connects to a node that is not in the map yet. `undefined` drops that connection. */
   readonly contact: (nodeId: NodeId, peer: string | undefined) => void;
   readonly limits: Pick<PlacementConfig, 'stepTimeoutMs' | 'contactTimeoutMs' | 'stepMs' | 'movesMax'>;
   readonly cluster: { readonly clusterId: () => string; readonly clusterName: string; readonly founding: string };
   readonly logger: Logger;
 }
 
-export type Applied = { readonly type: 'accepted' } | { readonly type: 'refused'; readonly detail: string };
-
 export interface Unfit {
   readonly refused: string;
-  /** It was only not reached: its name is not known yet, or the network has a fault. */
+  /** The refusal may be temporary, as with a name that does not resolve yet or a network fault. */
   readonly mayPass?: true;
 }
 
-/** `revision`: of the node's record before the node was asked. Where that has changed since, what it said may be over: it was let in. */
+/** `revision` is that of the node's record before the check. If it has changed, the node may have been admitted. */
 export interface Found {
   readonly state: JoinState;
   readonly revision: number;
@@ -66,8 +65,8 @@ function taken(nodeId: NodeId): string {
   return `the name ${nodeId} is already used by a member`;
 }
 
-/** Group views are asked for so many at a time. */
-const viewsAtOnce = 16;
+/** The limit on concurrent requests for group views. */
+const concurrentViewsMax = 16;
 
 export class Admission {
   readonly #ports: AdmissionPorts;
@@ -76,7 +75,7 @@ export class Admission {
     this.#ports = ports;
   }
 
-  /** Looks who is there; changes nothing. */
+  /** Contacts the node and checks whether it may join. Changes nothing. */
   async check(node: NodeAddition, deadlineAt: number): Promise<Found | Unfit> {
     const { map, state: records, transport, contact, cluster, nodeId: self } = this.#ports;
     const { nodeId, peer, http } = node;
@@ -91,7 +90,7 @@ export class Admission {
       return { refused: `${clash.nodeId} already has the address ${clash.peer === peer ? peer : http}` };
     }
     if (nodeId === self) return { refused: taken(nodeId) };
-    // Never away from a member that is there: whoever asks may have mistaken the name.
+    // Never redirect the connection of a connected member: the caller may have given the wrong node id.
     const isContacted = map.node(nodeId) === undefined || !transport.connected(nodeId);
     if (isContacted) contact(nodeId, peer);
     try {
@@ -110,7 +109,7 @@ export class Admission {
         mayPass: true,
       };
     } finally {
-      // From here on it is known by the map, or not at all.
+      // From here on, only the map provides the node's address.
       if (isContacted) contact(nodeId, undefined);
     }
   }
@@ -141,27 +140,27 @@ export class Admission {
     return Math.max(levels.report().promised, state.level?.record.level ?? 0);
   }
 
-  /** The node is known by name from then on, and let in step by step. */
+  /** Registers the node as `joining`. `step` then admits it. */
   async begin(node: NodeAddition, { state, revision, levelRevision }: Found, deadlineAt: number): Promise<boolean> {
     const { map, state: records, writer } = this.#ports;
     const { nodeId, http, peer, labels, weight } = node;
     const known = records.nodes.get(nodeId);
     const nonce = state.phase === 'joining' ? state.nonce : (known?.record.nonce ?? '');
-    const isOnItsWay = known?.record.standing === 'joining';
-    // Let in already, and only not written down as that yet: its stay is what it was told.
-    if (isOnItsWay && (state.phase === 'member' || (known.record.nonce === nonce && known.record.peer === peer)))
+    const isJoining = known?.record.standing === 'joining';
+    // Already registered, or admitted but not yet recorded as `up`. Its stay must not change.
+    if (isJoining && (state.phase === 'member' || (known.record.nonce === nonce && known.record.peer === peer)))
       return true;
     if ((known?.revision ?? 0) !== revision) return false;
-    // A founder is written down only once something changes about it.
-    const stayed = known?.record.stay ?? (map.node(nodeId) === undefined ? -1 : map.stayOf(nodeId));
-    const stay = stayed + 1;
+    // An initial member has no record until something about it changes.
+    const previousStay = known?.record.stay ?? (map.node(nodeId) === undefined ? -1 : map.stayOf(nodeId));
+    const stay = previousStay + 1;
     const record: NodeRecord = { nodeId, http, peer, labels, weight, standing: 'joining', stay, nonce };
     const put: RecordChange = { type: 'put', record: { type: 'node', record }, revision };
     // Safety: a raise that began after the check may not count this node (`features/level-raiser.ts`).
     return (await writer.write([put], deadlineAt, [{ key: levelKey, revision: levelRevision }])) === 'written';
   }
 
-  /** One step for each that is on its way in. */
+  /** Takes one step for each joining node. */
   async step(): Promise<void> {
     const joining = [...this.#ports.state.nodes.values()].filter(({ record }) => record.standing === 'joining');
     for (const node of joining) await this.#stepOf(node);
@@ -174,14 +173,14 @@ export class Admission {
     const deadlineAt = clock.monotonicMs() + limits.stepTimeoutMs;
     const wasHere = stay > 0;
     if (wasHere && !(await this.#purged(nodeId, deadlineAt))) return;
-    // Nobody waits here: moves of others are stepped behind this.
+    // Do not wait for a connection: that would delay the moves, which are stepped after this.
     if (!transport.connected(nodeId)) return;
     const state = await this.#stateOf(nodeId, deadlineAt);
     if (state === undefined) return;
     if (state.phase === 'member') {
-      // It was let in, and whoever did it was deposed before it was written down.
+      // The controller that admitted the node was deposed before it recorded that.
       if (state.clusterId === cluster.clusterId() && state.incarnation > incarnationOf(stay))
-        await this.#letIn(node, deadlineAt);
+        await this.#recordAsUp(node, deadlineAt);
       return;
     }
     if (state.nonce !== record.nonce) return this.#renew(node, state.nonce, deadlineAt);
@@ -190,26 +189,26 @@ export class Admission {
     if (this.#levelRefusal(nodeId, state) !== undefined) return;
     if (tombstones === undefined || !(await this.#admit(record, tombstones, deadlineAt))) return;
     logger.info({ peer: nodeId, stay }, 'node admitted');
-    await this.#letIn(node, deadlineAt);
+    await this.#recordAsUp(node, deadlineAt);
   }
 
-  /** False while some partition is held by it; moves that leave it out are begun. */
+  /** Starts moves that remove the node from its groups. Returns true once it is in none. */
   async #purged(nodeId: NodeId, deadlineAt: number): Promise<boolean> {
     const { map, state, writer, clock, limits, members } = this.#ports;
     const holding = allPartitions({ map }).filter((id) => {
-      const isThere = map.partition(id)?.replicas.some((replica) => replica.nodeId === nodeId) ?? false;
-      return isThere || state.moves.has(id);
+      const isHolder = map.partition(id)?.replicas.some((replica) => replica.nodeId === nodeId) ?? false;
+      return isHolder || state.moves.has(id);
     });
     for (const id of holding) {
       const move = state.moves.get(id);
       const placement = placementOf({ map, moves: state.moves }, id);
       if (!placement.includes(nodeId)) continue;
-      // As many at a time as any moves: the others wait for a later step.
+      // These moves count towards `movesMax` too. The rest wait for a later step.
       if (move === undefined && state.moves.size >= limits.movesMax) continue;
       const view = move === undefined ? undefined : await members.view(id, deadlineAt);
       if (view !== undefined && isUnanswered(view)) continue;
       const target = placementWithout(nodeId, placement, view?.configuration);
-      // Whoever held it alone has lost it: there is nothing to go on from.
+      // The node held the only replica, so the group cannot continue without it.
       if (target.length === 0) return false;
       const record: MoveRecord = { partition: id, target, reason: 'purge', sinceMs: Math.floor(clock.wallMs()) };
       await writer.write(
@@ -217,11 +216,11 @@ export class Admission {
         deadlineAt,
       );
     }
-    // A move under way may have it among its members, whatever its target.
+    // Any move in flight may have the node in its configuration, whatever its target.
     return holding.length === 0;
   }
 
-  /** Of all groups, as each had it committed after it was asked; undefined when one did not answer, or has the node in it. */
+  /** Reads every group's committed configuration. Undefined if one is unavailable or still includes the node. */
   async #tombstones(nodeId: NodeId, deadlineAt: number): Promise<readonly Tombstone[] | undefined> {
     const { map, members } = this.#ports;
     const waiting = allPartitions({ map }).values();
@@ -238,11 +237,11 @@ export class Admission {
       }
       return true;
     };
-    const whole = await Promise.all(Array.from({ length: viewsAtOnce }, work));
-    return whole.every(Boolean) ? found : undefined;
+    const completed = await Promise.all(Array.from({ length: concurrentViewsMax }, work));
+    return completed.every(Boolean) ? found : undefined;
   }
 
-  /** Another start of it is there: it counts as another stay, as nobody knows what the one before was told. */
+  /** The node has restarted. That begins a new stay, because its previous start may have received an admission. */
   async #renew({ record, revision }: Revised<NodeRecord>, nonce: string, deadlineAt: number): Promise<void> {
     const renewed: NodeRecord = { ...record, nonce, stay: record.stay + 1 };
     await this.#ports.writer.write([{ type: 'put', record: { type: 'node', record: renewed }, revision }], deadlineAt);
@@ -261,12 +260,13 @@ export class Admission {
       map: map.changesSince(0),
       tombstones,
     };
-    const answer = await tryCall(transport, nodeId, joinAdmitRpc, admission, this.#left(deadlineAt));
-    if (answer?.type === 'refused') logger.warn({ peer: nodeId, reason: answer.reason }, 'node rejected its admission');
-    return answer?.type === 'admitted';
+    const response = await tryCall(transport, nodeId, joinAdmitRpc, admission, this.#remainingMs(deadlineAt));
+    if (response?.type === 'refused')
+      logger.warn({ peer: nodeId, reason: response.reason }, 'node rejected its admission');
+    return response?.type === 'admitted';
   }
 
-  async #letIn({ record, revision }: Revised<NodeRecord>, deadlineAt: number): Promise<void> {
+  async #recordAsUp({ record, revision }: Revised<NodeRecord>, deadlineAt: number): Promise<void> {
     const { writer, state, clock } = this.#ports;
     const up: NodeRecord = { ...record, standing: 'up', nonce: '' };
     const balance = { type: 'balance', record: { sinceMs: Math.floor(clock.wallMs()) } } as const;
@@ -279,18 +279,18 @@ export class Admission {
     );
   }
 
-  /** Undefined when it can't be reached in time. */
+  /** Undefined if the node cannot be reached in time. */
   async #stateOf(nodeId: NodeId, deadlineAt: number): Promise<JoinState | undefined> {
     const { transport, clock, limits } = this.#ports;
     const endsAt = Math.min(deadlineAt, clock.monotonicMs() + limits.contactTimeoutMs);
     while (!transport.connected(nodeId)) {
       if (clock.monotonicMs() >= endsAt) return undefined;
-      await new Promise<void>((resolve) => void clock.after(limits.stepMs, resolve));
+      await sleep(clock, limits.stepMs);
     }
-    return tryCall(transport, nodeId, joinStateRpc, null, this.#left(deadlineAt));
+    return tryCall(transport, nodeId, joinStateRpc, null, this.#remainingMs(deadlineAt));
   }
 
-  #left(deadlineAt: number): number {
+  #remainingMs(deadlineAt: number): number {
     return Math.max(1, Math.ceil(deadlineAt - this.#ports.clock.monotonicMs()));
   }
 }

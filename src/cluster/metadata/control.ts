@@ -1,4 +1,4 @@
-/** What any node may ask of the controller, wherever it is: changes of the cluster, and which moves are under way. */
+/** The calls that any node can make to the controller: change the cluster, and list the moves in flight. */
 import { isReplicationFactor } from '../../base/replication.ts';
 import { isSerial } from '../../base/serial-numbers.ts';
 import type { NodeId } from '../../core/ports/ids.ts';
@@ -28,22 +28,22 @@ import {
 import { metadataPartition } from '../map/records.ts';
 import type { RpcRegistry } from '../../network/rpc/server.ts';
 
-interface Asked extends Fields {
+interface ChangeRequest extends Fields {
   readonly change: ClusterChange;
   readonly dryRun: boolean;
 }
 
 export class Control {
-  readonly #questions: LeaderQuestions;
-  readonly #change: Question<Asked, ClusterChangeOutcome & Fields>;
+  readonly #leaderCalls: LeaderQuestions;
+  readonly #change: Question<ChangeRequest, ClusterChangeOutcome & Fields>;
   readonly #operations: Question<Fields, { readonly operations: readonly OperationStatus[] } & Fields>;
   readonly #leave: Question<LeaveRequest & Fields, EncodedLeaveAnswer>;
 
-  constructor(questions: LeaderQuestions, controller: Controller) {
-    this.#questions = questions;
+  constructor(leaderCalls: LeaderQuestions, controller: Controller) {
+    this.#leaderCalls = leaderCalls;
     this.#change = {
       kind: 'cluster.change',
-      decodePayload: decodeAsked,
+      decodePayload: decodeChangeRequest,
       decodeAnswer: decodeOutcome,
       answer: async (_, { change, dryRun }, deadlineAt) => {
         return await controller.change(change, { dryRun, deadlineAt });
@@ -60,46 +60,46 @@ export class Control {
       decodePayload: (fields) => decodeLeaveRequest(fields) as (LeaveRequest & Fields) | undefined,
       decodeAnswer: decodeLeaveAnswer,
       answer: async (_, request, deadlineAt) => {
-        const answer = await controller.leaveOut(request, deadlineAt);
-        return answer && encodeLeaveAnswer(answer);
+        const response = await controller.leaveOut(request, deadlineAt);
+        return response && encodeLeaveAnswer(response);
       },
     };
   }
 
   async change(change: ClusterChange, { dryRun, deadlineAt }: ChangeOptions): Promise<ClusterChangeOutcome> {
-    const answer = await this.#questions.ask(this.#change, {
+    const response = await this.#leaderCalls.ask(this.#change, {
       partition: metadataPartition,
       payload: { change, dryRun },
       deadlineAt,
     });
-    if (!isUnanswered(answer)) return answer;
-    if (answer.asked && !dryRun) return { type: 'unknown', detail: 'the metadata leader did not respond in time' };
+    if (!isUnanswered(response)) return response;
+    if (response.asked && !dryRun) return { type: 'unknown', detail: 'the metadata leader did not respond in time' };
     return { type: 'no_leader', detail: 'no leader of the metadata group responded in time' };
   }
 
   async operations(deadlineAt: number): Promise<OperationsOutcome> {
-    const asking = { partition: metadataPartition, payload: {}, deadlineAt };
-    const answer = await this.#questions.ask(this.#operations, asking);
-    if (!isUnanswered(answer)) return { type: 'operations', operations: answer.operations };
+    const args = { partition: metadataPartition, payload: {}, deadlineAt };
+    const response = await this.#leaderCalls.ask(this.#operations, args);
+    if (!isUnanswered(response)) return { type: 'operations', operations: response.operations };
     return { type: 'no_leader', detail: 'no leader of the metadata group responded in time' };
   }
 
-  /** For a replica of this node that must never speak again. Asked until it is left out. */
+  /** Asks to remove a quarantined replica of this node from its group. The caller repeats this until `left_out`. */
   async leave(request: LeaveRequest, deadlineAt: number): Promise<EncodedLeaveAnswer> {
-    const asking = { partition: metadataPartition, payload: { ...request }, deadlineAt };
-    const answer = await this.#questions.ask(this.#leave, asking);
-    if (!isUnanswered(answer)) return answer;
+    const args = { partition: metadataPartition, payload: { ...request }, deadlineAt };
+    const response = await this.#leaderCalls.ask(this.#leave, args);
+    if (!isUnanswered(response)) return response;
     return { type: 'not_yet', detail: 'no leader of the metadata group responded in time' };
   }
 
   register(server: RpcRegistry): void {
-    this.#questions.register(server, this.#change);
-    this.#questions.register(server, this.#leave);
-    this.#questions.register(server, this.#operations);
+    this.#leaderCalls.register(server, this.#change);
+    this.#leaderCalls.register(server, this.#leave);
+    this.#leaderCalls.register(server, this.#operations);
   }
 }
 
-function decodeAsked({ change, dryRun }: Fields): Asked | undefined {
+function decodeChangeRequest({ change, dryRun }: Fields): ChangeRequest | undefined {
   const decoded = isFields(change) ? decodeChange(change) : undefined;
   return decoded === undefined || typeof dryRun !== 'boolean' ? undefined : { change: decoded, dryRun };
 }

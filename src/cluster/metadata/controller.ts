@@ -8,6 +8,7 @@
  * Safety: in each term the controller first reads its own group, so it has applied every earlier controller's writes
  * before it decides anything. Each of its writes compares the revisions that it read.
  */
+import { sleep } from '../../base/clock.ts';
 import type { Logger } from '../../base/logger.ts';
 import type { Config } from '../../config/config.ts';
 import type { NodeId, PartitionId } from '../../core/ports/ids.ts';
@@ -61,15 +62,15 @@ export interface ControllerPorts
   readonly levelExchange: LevelRaiserPorts['levelExchange'];
   readonly revocations: Pick<Revocations, 'revoke'>;
   readonly replicas: Pick<LocalReplicas, 'leader' | 'execute'>;
-  /** What each node that answers says of its replicas. */
+  /** Fetches the replica status of every node that responds. */
   readonly reports: () => Promise<StatusReports>;
   readonly transport: Pick<Transport, 'request' | 'connected'>;
   readonly logger: Logger;
-  /** A bug: nothing that a step meets may stop it. */
+  /** Called if a pass throws, which is a bug: a step must handle every expected failure. */
   readonly onFailure: (error: unknown) => void;
 }
 
-/** Any key does: reading it confirms that this node leads, and that all that was committed before is applied. */
+/** An arbitrary key. Reading it confirms leadership, and that all earlier commits have been applied. */
 const confirmingKey = Buffer.from('?');
 
 /** Long enough for a restart. A drained node has no replica to wait for, so it does not get `replaceDownAfterMs`. */
@@ -82,17 +83,17 @@ export class Controller {
   readonly #levelRaiser: LevelRaiser;
   readonly #plans: Plans;
   readonly #leaders: LeaderBalancer;
-  /** The term in which the group was read; nothing is decided in another. */
-  #readIn = 0;
+  /** The term in which the metadata group was last read. The controller decides nothing in any other term. */
+  #confirmedTerm = 0;
   /** Unreachable members, and the monotonic time at which each was first seen to be so in this term. */
   #downSince = new Map<NodeId, number>();
   #bytes: ReadonlyMap<PartitionId, number> = new Map();
   /** The last attempt to balance leaders failed, so the next one waits for the idle interval. */
   #leadersStuck = false;
-  #removal: Promise<unknown> = Promise.resolve();
+  #lastChange: Promise<unknown> = Promise.resolve();
   #cancel: () => void = () => undefined;
   #running = false;
-  #wanted = false;
+  #wakeRequested = false;
   #stopped = false;
 
   constructor(ports: ControllerPorts) {
@@ -112,11 +113,11 @@ export class Controller {
     this.#leaders = new LeaderBalancer(ports);
   }
 
-  /** This node has come to lead the metadata group, or does so no more; or something was written there. */
+  /** Call when the leader of the metadata group changes, or when the group has applied a write. */
   wake(): void {
     if (this.#stopped || !this.leads()) return;
-    this.#wanted = true;
-    this.#plan(0);
+    this.#wakeRequested = true;
+    this.#schedule(0);
   }
 
   /** The leader of a partition on this node has changed. */
@@ -138,35 +139,40 @@ export class Controller {
     return this.#moves.status();
   }
 
-  /** Only where the metadata group is led; undefined when it is not, and then nothing was begun. */
+  /** Returns undefined, with nothing started, unless this node leads the metadata group. */
   async change(
     change: ClusterChange,
     { dryRun, deadlineAt }: ChangeOptions,
   ): Promise<ClusterChangeOutcome | undefined> {
-    if (!this.leads() || !(await this.#isRead(deadlineAt))) return undefined;
+    if (!this.leads() || !(await this.#isConfirmedLeader(deadlineAt))) return undefined;
     this.#bytes = bytesIn(await this.#ports.reports());
     const outcome = await this.#begin(change, { dryRun, deadlineAt });
     this.wake();
     return outcome;
   }
 
-  /** A replica asks to be left out of its group. Undefined where the metadata group is not led, and then nothing was begun. */
+  /** Removes a quarantined replica from its group. Returns undefined, with nothing started, on a follower. */
   async leaveOut(request: LeaveRequest, deadlineAt: number): Promise<LeaveAnswer | undefined> {
-    if (!this.leads() || !(await this.#isRead(deadlineAt))) return undefined;
-    const answer = await leaveOut(this.#ports, request, deadlineAt);
+    if (!this.leads() || !(await this.#isConfirmedLeader(deadlineAt))) return undefined;
+    const response = await leaveOut(this.#ports, request, deadlineAt);
     this.wake();
-    return answer;
+    return response;
   }
 
   /** Works on the raise until the level is active or the deadline passes. False, with nothing begun, on a follower. */
   async raiseLevel(level: number, deadlineAt: number): Promise<boolean> {
     const { levels, clock, config } = this.#ports;
-    if (!(await this.#isRead(deadlineAt))) return false;
+    if (!(await this.#isConfirmedLeader(deadlineAt))) return false;
     const isActive = (): boolean => levels.active() >= level;
-    while (!isActive() && !this.#stopped && clock.monotonicMs() < deadlineAt && (await this.#isRead(deadlineAt))) {
+    while (
+      !isActive() &&
+      !this.#stopped &&
+      clock.monotonicMs() < deadlineAt &&
+      (await this.#isConfirmedLeader(deadlineAt))
+    ) {
       await this.#levelRaiser.begin(level, deadlineAt);
       await this.#levelRaiser.step(deadlineAt);
-      if (!isActive()) await new Promise<void>((resolve) => void clock.after(config.placement.stepMs, resolve));
+      if (!isActive()) await sleep(clock, config.placement.stepMs);
     }
     return true;
   }
@@ -176,22 +182,22 @@ export class Controller {
       case 'add_node':
         return this.#add(change.node, options);
       case 'remove_node':
-        return this.#inTurn(options, () => this.#remove(change.nodeId, options));
+        return this.#serialized(options, () => this.#remove(change.nodeId, options));
       case 'readmit_node':
-        return this.#inTurn(options, () => this.#readmit(change.nodeId, options));
+        return this.#serialized(options, () => this.#readmit(change.nodeId, options));
       case 'revoke_certificate':
-        return this.#inTurn(options, () => this.#ports.revocations.revoke(change, options));
+        return this.#serialized(options, () => this.#ports.revocations.revoke(change, options));
       case 'set_replicas':
-        return this.#inTurn(options, () => this.#setReplicas(change.factor, options));
+        return this.#serialized(options, () => this.#setReplicas(change.factor, options));
       case 'rebalance':
         return this.#rebalance(options);
     }
   }
 
   /** These changes may be valid singly but not together, so each is checked after the previous write. */
-  #inTurn<T>({ deadlineAt }: ChangeOptions, work: () => Promise<T>): Promise<T | undefined> {
-    const done = this.#removal.then(async () => ((await this.#isRead(deadlineAt)) ? work() : undefined));
-    this.#removal = done.catch(() => undefined);
+  #serialized<T>({ deadlineAt }: ChangeOptions, work: () => Promise<T>): Promise<T | undefined> {
+    const done = this.#lastChange.then(async () => ((await this.#isConfirmedLeader(deadlineAt)) ? work() : undefined));
+    this.#lastChange = done.catch(() => undefined);
     return done;
   }
 
@@ -276,7 +282,7 @@ export class Controller {
     return this.#ports.writer.write([{ type: 'put', record, revision: 0 }], deadlineAt);
   }
 
-  #plan(delayMs: number): void {
+  #schedule(delayMs: number): void {
     if (this.#running || this.#stopped) return;
     this.#cancel();
     this.#cancel = this.#ports.clock.after(delayMs, () => void this.#run());
@@ -285,7 +291,7 @@ export class Controller {
   async #run(): Promise<void> {
     if (this.#stopped || !this.leads()) return;
     this.#running = true;
-    this.#wanted = false;
+    this.#wakeRequested = false;
     try {
       await this.#pass();
     } catch (error) {
@@ -293,32 +299,32 @@ export class Controller {
     } finally {
       this.#running = false;
     }
-    this.#plan(this.#pauseMs());
+    this.#schedule(this.#pauseMs());
   }
 
   #pauseMs(): number {
     const { stepMs, idleStepMs } = this.#ports.config.placement;
-    return this.#wanted || this.#isBusy() ? stepMs : idleStepMs;
+    return this.#wakeRequested || this.#isBusy() ? stepMs : idleStepMs;
   }
 
   #isBusy(): boolean {
     const { state } = this.#ports;
-    const isOnItsWay = [...state.nodes.values()].some(
+    const hasNodeInTransition = [...state.nodes.values()].some(
       ({ record }) => record.standing === 'joining' || record.standing === 'draining',
     );
-    return state.moves.size > 0 || (state.balance !== undefined && !this.#leadersStuck) || isOnItsWay;
+    return state.moves.size > 0 || (state.balance !== undefined && !this.#leadersStuck) || hasNodeInTransition;
   }
 
   /** Each phase has its own deadline, so a phase that times out in every pass cannot starve the later ones. */
   async #pass(): Promise<void> {
-    if (!(await this.#isRead(this.#deadline()))) return;
+    if (!(await this.#isConfirmedLeader(this.#deadline()))) return;
     this.#observeNodes();
     await this.#admission.step();
     await recordAddresses(this.#ports, this.#cluster().isUp, this.#deadline());
-    await this.#retire();
+    await this.#removeDrained();
     await this.#levelRaiser.step(this.#deadline());
     this.#leadersStuck = false;
-    const planned = await this.#decide(this.#deadline());
+    const planned = await this.#startMoves(this.#deadline());
     await this.#moves.step();
     if (planned !== 'settled' || this.#ports.state.moves.size > 0) return;
     if (this.#plans.needsRebalance(this.#cluster())) await this.#startRebalance(this.#deadline());
@@ -330,17 +336,17 @@ export class Controller {
   }
 
   /** Whether this node leads, in a term in which it has read its group. */
-  async #isRead(deadlineAt: number): Promise<boolean> {
+  async #isConfirmedLeader(deadlineAt: number): Promise<boolean> {
     const { replicas, state } = this.#ports;
     const term = replicas.leader(metadataPartition)?.term;
     if (!this.leads() || term === undefined) return false;
-    if (this.#readIn !== term && (await this.#confirm(deadlineAt))) {
-      this.#readIn = term;
+    if (this.#confirmedTerm !== term && (await this.#confirm(deadlineAt))) {
+      this.#confirmedTerm = term;
       // A node that was down in an earlier term may have been up since.
       this.#downSince.clear();
       this.#leaders.postpone();
     }
-    return this.#readIn === term && this.leads() && state.loaded;
+    return this.#confirmedTerm === term && this.leads() && state.loaded;
   }
 
   async #confirm(deadlineAt = this.#deadline()): Promise<boolean> {
@@ -365,7 +371,7 @@ export class Controller {
    * Removes draining nodes that hold no replica, according to the directory and their own report. Peers do not talk
    * to a removed node, so it must learn first that its replicas were removed. A dead node's report is not awaited.
    */
-  async #retire(): Promise<void> {
+  async #removeDrained(): Promise<void> {
     const { map, state, writer, logger, clock } = this.#ports;
     const draining = [...state.nodes.values()].filter(({ record }) => record.standing === 'draining');
     const empty = draining.filter(({ record: { nodeId } }) =>
@@ -394,15 +400,15 @@ export class Controller {
     }
   }
 
-  /** Begins as many moves as there may be. `settled`: no more are needed than are under way. */
-  async #decide(deadlineAt: number): Promise<'settled' | 'more'> {
+  /** Starts moves, up to `movesMax`. `settled`: no moves are needed beyond those in flight. */
+  async #startMoves(deadlineAt: number): Promise<'settled' | 'more'> {
     const { state, config } = this.#ports;
     const cluster = this.#cluster();
     const targets = this.#plans.targets(cluster);
     const changed = targets.filter((target) => state.moves.has(target.partition) && mayRedirect(cluster, target));
     const fresh = targets.filter(({ partition }) => !state.moves.has(partition));
-    const room = Math.max(0, config.placement.movesMax - state.moves.size);
-    for (const target of [...changed, ...fresh.slice(0, room)]) await this.#beginMove(target, deadlineAt);
+    const freeSlots = Math.max(0, config.placement.movesMax - state.moves.size);
+    for (const target of [...changed, ...fresh.slice(0, freeSlots)]) await this.#beginMove(target, deadlineAt);
     return targets.length === 0 ? 'settled' : 'more';
   }
 

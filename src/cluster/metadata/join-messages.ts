@@ -1,4 +1,4 @@
-/** What the controller and a node that is to join say to each other: plain values that msgpack carries. */
+/** The peer messages between the controller and a joining node. */
 import { decodeConfiguration, encodeConfiguration } from '../../core/raft/configuration.ts';
 import type { Configuration } from '../../core/raft/types.ts';
 import type { PartitionId } from '../../core/ports/ids.ts';
@@ -9,20 +9,20 @@ import type { Rpc } from '../../network/rpc/rpc.ts';
 import { decodeLevelReport, decodeLevels, type LevelReport } from '../features/level-report.ts';
 import type { StoredLevels } from '../../core/ports/identity.ts';
 
-/** What a node that may be about to join says of itself. */
+/** The state that a prospective member reports. */
 export type JoinState = { readonly levels: LevelReport } &
-  /** It has nothing, and waits to be let in. */
+  /** `joining`: the node has no data and waits to be admitted. */
   (
     | { readonly phase: 'joining'; readonly nonce: string; readonly clusterName: string }
     | { readonly phase: 'member'; readonly clusterId: string; readonly incarnation: number }
   );
 
-/** All that a node needs to be a member. */
+/** Everything that a node needs to become a member. */
 export interface Admission {
-  /** Of the start that is meant: nothing is let in that came after. */
+  /** Identifies the start that is admitted. A later start must refuse the admission. */
   readonly nonce: string;
   readonly clusterId: string;
-  /** The founders' list. */
+  /** The bootstrap list. */
   readonly founding: string;
   readonly stay: number;
   /** The node stores these in the write that makes it a member. */
@@ -30,7 +30,7 @@ export interface Admission {
   /** The cluster requires tokens. Stored in the same write, so that the node never serves without them. */
   readonly authPromised: boolean;
   readonly map: MapChange;
-  /** Committed configurations without this node: what a replica here was before is dead, up to the highest id of each. */
+  /** Committed configurations without this node. It must never host a replica id that they had already issued. */
   readonly tombstones: readonly Tombstone[];
 }
 
@@ -51,15 +51,15 @@ export const joinAdmitRpc: Rpc<Admission, AdmissionAnswer> = {
   name: 'join.admit',
   encodeRequest: encodeAdmission,
   decodeRequest: decodeAdmission,
-  decodeResponse: decodeAdmissionAnswer,
+  decodeResponse: decodeAdmissionResponse,
   malformedReply: { type: 'refused', reason: 'the admission is malformed' },
 };
 
 /** Undefined when malformed. */
-export function decodeJoinState(answer: unknown): JoinState | undefined {
-  if (!isFields(answer)) return undefined;
-  const { phase, nonce, clusterName, clusterId, incarnation } = answer;
-  const levels = decodeLevelReport(answer['levels']);
+function decodeJoinState(payload: unknown): JoinState | undefined {
+  if (!isFields(payload)) return undefined;
+  const { phase, nonce, clusterName, clusterId, incarnation } = payload;
+  const levels = decodeLevelReport(payload['levels']);
   if (phase === 'joining') {
     return typeof nonce === 'string' && typeof clusterName === 'string'
       ? { phase, nonce, clusterName, levels }
@@ -102,9 +102,9 @@ function decodeTombstone(value: unknown): Tombstone | undefined {
 }
 
 /** Undefined when malformed. */
-export function decodeAdmissionAnswer(answer: unknown): AdmissionAnswer | undefined {
-  if (!isFields(answer)) return undefined;
-  const { type, reason } = answer;
+function decodeAdmissionResponse(payload: unknown): AdmissionAnswer | undefined {
+  if (!isFields(payload)) return undefined;
+  const { type, reason } = payload;
   if (type === 'admitted') return { type };
   return type === 'refused' && typeof reason === 'string' ? { type, reason } : undefined;
 }

@@ -1,10 +1,10 @@
 /**
- * A replica that must never speak again asks to be left out of its group: a move without its node is begun, and once the group's own committed
- * configuration has left it out, it is told that configuration, as its tombstone. Then the group lacks a replica, which is mended like any
- * other lack: there or on another node, by a learner with an id of its own.
+ * Removes a quarantined replica from its group, at its own request. The controller starts a move without the replica's
+ * node. Once the group has committed a configuration without the replica, that configuration is returned as its
+ * tombstone. The ordinary repair then adds a learner with a new id, on the same node or another.
  *
- * Safety: the others decide it by a majority of all who voted until then, in which the replica counts and says nothing. Where they are no
- * majority, the group stands still.
+ * Safety: the change needs a majority of the previous voters, among which the quarantined replica counts but never
+ * responds. If the others are not a majority, the group stalls.
  */
 import { decodeConfiguration, encodeConfiguration } from '../../core/raft/configuration.ts';
 import type { Configuration, ReplicaId } from '../../core/raft/types.ts';
@@ -21,7 +21,7 @@ import type { MetadataState } from './state.ts';
 import { removeUnlistedLearner } from './unlisted-learners.ts';
 import type { MetadataWriter } from './writer.ts';
 
-/** Who is to be left out. */
+/** The replica to remove. */
 export interface LeaveRequest {
   readonly partition: PartitionId;
   readonly nodeId: NodeId;
@@ -30,7 +30,7 @@ export interface LeaveRequest {
 
 export type LeaveAnswer =
   | { readonly type: 'left_out'; readonly configuration: Configuration }
-  /** Ask again; `detail` says what it waits for. */
+  /** The caller should retry. `detail` says what the removal is waiting for. */
   | { readonly type: 'not_yet'; readonly detail: string };
 
 export interface LeavingOutPorts {
@@ -41,13 +41,13 @@ export interface LeavingOutPorts {
   readonly clock: Clock;
 }
 
-/** Only by whoever leads the metadata group, and has read it. May be asked again and again. */
+/** Call only on the metadata leader, after it has read its group. Idempotent. */
 export async function leaveOut(
   { map, state, writer, members, clock }: LeavingOutPorts,
   { partition, nodeId, replicaId }: LeaveRequest,
   deadlineAt: number,
 ): Promise<LeaveAnswer> {
-  // Half of the time: that a group does not answer has to be said while somebody still listens.
+  // Use only half of the time, so that the caller is still waiting when an unresponsive group is reported.
   const now = clock.monotonicMs();
   const view = await members.view(partition, now + (deadlineAt - now) / 2);
   if (isUnanswered(view)) return notYet('no leader of the group responds: a majority is unavailable');
@@ -61,7 +61,7 @@ export async function leaveOut(
     if (move === undefined) await removeUnlistedLearner({ members, state }, { partition, nodeId }, deadlineAt);
     return notYet('its removal from the group is in progress');
   }
-  // Whom another move leaves out because of what it has lost must not come back for this one's sake.
+  // A voter that another purge is removing has lost its data, so it must not be kept as a substitute.
   const present = move?.record.reason === 'purge' ? undefined : configuration;
   const target = placementWithout(nodeId, placement, present);
   if (target.length === 0) return notYet('no other node has a replica of the partition');
@@ -80,16 +80,16 @@ export function decodeLeaveRequest({ partition, nodeId, replicaId }: Fields): Le
   return { partition, nodeId, replicaId: replicaId as ReplicaId };
 }
 
-/** As it travels between nodes. */
+/** The wire form of `LeaveAnswer`. */
 export type EncodedLeaveAnswer = Fields &
   (
     | { readonly type: 'left_out'; readonly configuration: Uint8Array }
     | { readonly type: 'not_yet'; readonly detail: string }
   );
 
-export function encodeLeaveAnswer(answer: LeaveAnswer): EncodedLeaveAnswer {
-  if (answer.type === 'not_yet') return { ...answer };
-  return { type: 'left_out', configuration: encodeConfiguration(answer.configuration) };
+export function encodeLeaveAnswer(response: LeaveAnswer): EncodedLeaveAnswer {
+  if (response.type === 'not_yet') return { ...response };
+  return { type: 'left_out', configuration: encodeConfiguration(response.configuration) };
 }
 
 /** Undefined when malformed. */

@@ -1,13 +1,12 @@
 /**
- * The next step of a move, from nothing but the nodes that are to hold the partition and the group as its leader has it. So it does not
- * matter who took the last one, and whether it was seen to come to its end: whoever leads the metadata group reads the group
- * anew and goes on.
+ * Computes the next step of a move from only the target nodes and the leader's view of the group. It does not matter
+ * which controller took the previous step, or whether it saw the outcome: any controller reads the group and continues.
  *
- * In order: members that are to come are added as learners; once all of them have what the voters have, the voters change, in one
- * joint change for all that come and go; learners that are not to be there (of a move that was given up for another) go.
+ * The new members are first added as learners. Once all have caught up, one joint change swaps the voters. Learners
+ * that are not in the target, such as those of a redirected move, are removed.
  *
- * Nobody comes to a node whose disk is nearly full. A learner there goes again, which gives back what it had taken: the group, which needs no
- * regard for a learner's disk, would go on filling it; as a voter it would keep the group from taking any more.
+ * A node that is low on disk space gets no learner, and an existing one is removed to free its space. The group ignores
+ * a learner's free space and would keep filling the disk, and as a voter the replica would block the group's writes.
  */
 import type { Configuration, ConfigurationChange, ReplicaId } from '../../core/raft/types.ts';
 import type { NodeId } from '../../core/ports/ids.ts';
@@ -17,7 +16,7 @@ import type { MoveStep } from '../admin/change-types.ts';
 export interface StepContext {
   /** A learner may become a voter when it lacks no more entries than this. */
   readonly promotionLagMax: number;
-  /** Its disk has little room left, as far as is known. */
+  /** Whether the node is known to be low on disk space. */
   readonly isLow: (nodeId: NodeId) => boolean;
   /** Whether the controller is connected to the node. */
   readonly isUp: (nodeId: NodeId) => boolean;
@@ -32,7 +31,7 @@ export type NextStep =
       readonly lag: number;
       readonly progress: number;
     }
-  /** The group has the members that it is to have, for good. */
+  /** The group has committed the target membership. */
   | { readonly type: 'done' };
 
 export function nextStep(view: GroupView, target: readonly NodeId[], context: StepContext): NextStep {
@@ -42,7 +41,7 @@ export function nextStep(view: GroupView, target: readonly NodeId[], context: St
   }
   const voters = hostsOf(configuration, configuration.voters);
   const learners = hostsOf(configuration, configuration.learners);
-  // Without learners it is one that left members out.
+  // An uncommitted configuration without learners is one that removed members.
   if (!committed)
     return waits(learners.size > 0 ? 'learner' : 'leave', 'the last membership change is being committed');
   const stray = [...learners].find(([, host]) => !target.includes(host) || context.isLow(host));
@@ -87,7 +86,7 @@ function countLive(view: GroupView, voters: readonly ReplicaId[], context: StepC
   }).length;
 }
 
-/** Who takes over before a change of voters leaves the leader out; undefined when it stays, or no other voter does. */
+/** The transferee for a leader that the move removes. Undefined if the leader stays, or no active voter does. */
 export function successorOf(
   { configuration, leader, progress }: GroupView,
   target: readonly NodeId[],
@@ -104,7 +103,7 @@ function hostsOf({ hosts }: Configuration, ids: readonly ReplicaId[]): ReadonlyM
   return new Map(ids.map((id) => [id, (hosts.get(id) ?? '') as NodeId]));
 }
 
-/** What a learner that is not fit to vote yet is waited for; undefined when all are. */
+/** A `wait` step for the learner that lags most among those not ready to vote. Undefined if all are ready. */
 function furthestBehind(
   { progress, lastIndex }: GroupView,
   learners: readonly ReplicaId[],

@@ -1,10 +1,10 @@
 /**
- * Carries out the moves that are decided, each step from how the group is now (`move.ts`), until the group has the members that it is to
- * have; then the directory says so, and the move is forgotten, in one transaction.
+ * Executes the recorded moves. Each step is computed from the group's current state (`move.ts`). When the group has its
+ * target members, one transaction updates the directory and deletes the move.
  *
- * A step is guarded twice: it changes only the configuration that was read, and between reading and changing this node's leadership of
- * the metadata group was confirmed. So what a controller does that is about to be deposed, its successor would have done too,
- * or sees before it calls the move done.
+ * Safety: a step applies only to the configuration that was read, and this node confirms its leadership of the metadata
+ * group between the read and the change. So if this controller is deposed, its successor either would have taken the
+ * same step, or sees it before it finishes the move.
  */
 import type { Logger } from '../../base/logger.ts';
 import type { PlacementConfig, RaftConfig } from '../../config/config.ts';
@@ -30,13 +30,13 @@ export interface MovesPorts {
   readonly limits: Pick<PlacementConfig, 'stepTimeoutMs'> & Pick<RaftConfig, 'promotionLagMax'>;
   /** Resolves with whether this node leads the metadata group, confirmed after the call. */
   readonly confirm: () => Promise<boolean>;
-  /** Its disk has little room left, as far as is known. */
+  /** Whether the node is known to be low on disk space. */
   readonly isLow: (nodeId: NodeId) => boolean;
   readonly isUp: (nodeId: NodeId) => boolean;
   readonly logger: Logger;
 }
 
-interface Seen {
+interface MoveProgress {
   readonly step: MoveStep;
   readonly progress: number;
   readonly lag: number;
@@ -45,25 +45,24 @@ interface Seen {
 
 export class Moves {
   readonly #ports: MovesPorts;
-  /** How far each is, as of its last step. */
-  readonly #seen = new Map<PartitionId, Seen>();
+  /** The progress of each move as of its last step. */
+  readonly #progress = new Map<PartitionId, MoveProgress>();
 
   constructor(ports: MovesPorts) {
     this.#ports = ports;
   }
 
-  /** One step of each move. */
+  /** Takes one step of each move. */
   async step(): Promise<void> {
     const { moves } = this.#ports.state;
-    for (const id of this.#seen.keys()) if (!moves.has(id)) this.#seen.delete(id);
+    for (const id of this.#progress.keys()) if (!moves.has(id)) this.#progress.delete(id);
     await Promise.all([...moves].map(([id, move]) => this.#stepOf(id, move)));
   }
 
-  /** For people. */
   status(): readonly OperationStatus[] {
     const { map, state } = this.#ports;
     return [...state.moves.values()].map(({ record }) => {
-      const seen = this.#seen.get(record.partition);
+      const seen = this.#progress.get(record.partition);
       return {
         partition: record.partition,
         reason: record.reason,
@@ -83,11 +82,11 @@ export class Moves {
     const { target } = move.record;
     const deadlineAt = clock.monotonicMs() + limits.stepTimeoutMs;
     const view = await members.view(id, deadlineAt);
-    if (isUnanswered(view)) return this.#note(id, waiting('waiting', 'no leader of the partition responds'));
+    if (isUnanswered(view)) return this.#setProgress(id, waiting('waiting', 'no leader of the partition responds'));
     const next = nextStep(view, target, { ...limits, isLow, isUp });
-    if (next.type === 'wait') return this.#note(id, next);
+    if (next.type === 'wait') return this.#setProgress(id, next);
     if (next.type === 'done') {
-      this.#note(id, { step: 'record', progress: 1, lag: 0, blockedBy: undefined });
+      this.#setProgress(id, { step: 'record', progress: 1, lag: 0, blockedBy: undefined });
       return this.#record(move, view, deadlineAt);
     }
     if (!(await this.#ports.confirm()) || this.#ports.state.moves.get(id)?.revision !== move.revision) return;
@@ -104,23 +103,23 @@ export class Moves {
     }: { readonly view: GroupView; readonly target: readonly NodeId[]; readonly deadlineAt: number },
   ): Promise<void> {
     const { members, transfers, logger } = this.#ports;
-    // A leader that is left out steps down only behind the change, and nobody leads for a moment: it hands over before, where it can.
-    const heir = change.type === 'changeVoters' ? successorOf(view, target) : undefined;
-    if (heir !== undefined) {
-      const moved = await transfers.transfer({ partition: id, to: heir, deadlineAt });
-      return this.#note(
+    // A removed leader steps down only after the change, leaving the group briefly leaderless. Transfer first.
+    const transferee = change.type === 'changeVoters' ? successorOf(view, target) : undefined;
+    if (transferee !== undefined) {
+      const moved = await transfers.transfer({ partition: id, to: transferee, deadlineAt });
+      return this.#setProgress(
         id,
-        waiting(step, moved.type === 'done' ? undefined : `the leadership transfer to ${heir} has not succeeded`),
+        waiting(step, moved.type === 'done' ? undefined : `the leadership transfer to ${transferee} has not succeeded`),
       );
     }
     const changed = await members.change(id, { ifIndex: view.index, change, deadlineAt });
-    if (isUnanswered(changed)) return this.#note(id, waiting(step, 'no leader of the partition responds'));
+    if (isUnanswered(changed)) return this.#setProgress(id, waiting(step, 'no leader of the partition responds'));
     const blockedBy = changed.type === 'refused' ? changed.detail : undefined;
     logger.info({ partition: id, change: change.type, blockedBy }, 'replica move requested a membership change');
-    this.#note(id, waiting(step, blockedBy));
+    this.#setProgress(id, waiting(step, blockedBy));
   }
 
-  /** The group's own log has it for good: the directory follows. */
+  /** Records in the directory the membership that the group has committed. */
   async #record(move: Revised<MoveRecord>, view: GroupView, deadlineAt: number): Promise<void> {
     const { map, state, writer, logger } = this.#ports;
     const { partition: id } = move.record;
@@ -139,7 +138,7 @@ export class Moves {
       { type: 'put', record: { type: 'partition', record }, revision: known?.revision ?? 0 },
       { type: 'delete', record: { type: 'move', record: move.record }, revision: move.revision },
     ];
-    // Whatever was moved because it had to be leaves loads, or leaderships, less even than they could be.
+    // A required move may leave replicas or leaders unbalanced.
     if (move.record.reason !== 'balance' && state.balance === undefined) changes.push(this.#wantBalance());
     const written = await writer.write(changes, deadlineAt);
     if (written === 'written') logger.info({ partition: id, nodes: move.record.target }, 'replica move finished');
@@ -150,15 +149,15 @@ export class Moves {
     return { type: 'put', record: { type: 'balance', record }, revision: 0 };
   }
 
-  #note(
+  #setProgress(
     id: PartitionId,
-    seen: Omit<Seen, 'blockedBy'> & { readonly blockedBy?: string | undefined; readonly why?: string },
+    seen: Omit<MoveProgress, 'blockedBy'> & { readonly blockedBy?: string | undefined; readonly why?: string },
   ): void {
     const { step, progress, lag } = seen;
-    this.#seen.set(id, { step, progress, lag, blockedBy: seen.blockedBy ?? seen.why });
+    this.#progress.set(id, { step, progress, lag, blockedBy: seen.blockedBy ?? seen.why });
   }
 }
 
-function waiting(step: MoveStep, blockedBy: string | undefined): Seen {
+function waiting(step: MoveStep, blockedBy: string | undefined): MoveProgress {
   return { step, progress: step === 'voters' || step === 'leave' ? 1 : 0, lag: 0, blockedBy };
 }

@@ -1,4 +1,4 @@
-/** What is to be where: from the map, the moves under way and who is there, to the moves that are still to be decided. Pure. */
+/** Derives the moves that are still needed from the map, the moves in flight and node reachability. Pure. */
 import { hostsOf, minority, replicasThatFit, spansEnoughHosts } from '../../base/hosts.ts';
 import type { Configuration } from '../../core/raft/types.ts';
 import type { NodeId, PartitionId } from '../../core/ports/ids.ts';
@@ -10,19 +10,19 @@ import type { MoveRecord } from '../map/records.ts';
 export interface Cluster {
   readonly map: Pick<PartitionMap, 'nodes' | 'partitions' | 'metadata' | 'partition'>;
   readonly moves: ReadonlyMap<PartitionId, { readonly record: MoveRecord }>;
-  /** In reach of the controller. */
+  /** Reachable from the controller. */
   readonly isUp: (nodeId: NodeId) => boolean;
-  /** Out of reach for longer than anyone waits. */
+  /** Unreachable for at least `placement.replaceDownAfterMs`. */
   readonly isLost: (nodeId: NodeId) => boolean;
-  /** Its disk has little room left: it keeps what it has. */
+  /** Low on disk space. The node keeps its replicas, but receives no more. */
   readonly isLow: (nodeId: NodeId) => boolean;
   readonly replicationFactor: number;
   readonly virtualNodes: number;
-  /** Keys and values, as far as they are known. */
+  /** The size of the partition's keys and values, as last reported. */
   readonly bytesOf: (partition: PartitionId) => number;
 }
 
-/** Where a partition is to be instead of where it is, or is being moved to, now. */
+/** A new placement for a partition. It replaces the current one, or the target of a move in flight. */
 export interface Target {
   readonly partition: PartitionId;
   readonly target: readonly NodeId[];
@@ -30,9 +30,9 @@ export interface Target {
 }
 
 export interface PlanOptions {
-  /** Beyond what must be. */
+  /** Also rebalance, beyond the required moves. */
   readonly balance: boolean;
-  /** As if these had been asked to go, or had come. */
+  /** Plan as if one node were draining, or another had joined. */
   readonly leaving?: NodeId;
   readonly coming?: MapNode;
 }
@@ -87,7 +87,7 @@ export function allPartitions({ map }: Pick<Cluster, 'map'>): readonly Partition
   return [map.metadata, ...map.partitions].map(({ id }) => id);
 }
 
-/** Which nodes hold it once what is under way is done. */
+/** The nodes that hold the partition once its move in flight, if any, has finished. */
 export function placementOf({ map, moves }: Pick<Cluster, 'map' | 'moves'>, id: PartitionId): readonly NodeId[] {
   const move = moves.get(id);
   if (move !== undefined) return move.record.target;
@@ -95,8 +95,8 @@ export function placementOf({ map, moves }: Pick<Cluster, 'map' | 'moves'>, id: 
 }
 
 /**
- * A move's target without a node that has lost what it held. Whoever votes now and was to give up its place to that node keeps it: else the
- * group would have one replica fewer for nothing. Nobody has to be waited for: all that are added are there.
+ * Removes a node that has lost its data from a move's target. A current voter that the move would have replaced stays
+ * instead, so that the group does not lose a replica needlessly. That voter already exists, so it needs no catch-up.
  */
 export function placementWithout(
   nodeId: NodeId,
@@ -109,17 +109,17 @@ export function placementWithout(
   return [...left, ...staying.slice(0, target.length - left.length)];
 }
 
-/** A plan's changes by partition. */
+/** Groups a plan's moves by partition. */
 export function targetsOf(cluster: Pick<Cluster, 'map' | 'moves' | 'isLost'>, { moves }: Plan): readonly Target[] {
   const byPartition = new Map<PartitionId, Plan['moves'][number][]>();
   for (const move of moves) byPartition.set(move.partition, [...(byPartition.get(move.partition) ?? []), move]);
   return [...byPartition].map(([partition, changes]): Target => {
-    const gone = changes.map(({ from }) => from);
-    const come = changes.flatMap(({ to }) => (to === undefined ? [] : [to]));
-    const kept = placementOf(cluster, partition).filter((nodeId) => !gone.includes(nodeId));
-    const lost = gone.some((nodeId) => nodeId !== undefined && cluster.isLost(nodeId));
+    const sources = changes.map(({ from }) => from);
+    const destinations = changes.flatMap(({ to }) => (to === undefined ? [] : [to]));
+    const kept = placementOf(cluster, partition).filter((nodeId) => !sources.includes(nodeId));
+    const lost = sources.some((nodeId) => nodeId !== undefined && cluster.isLost(nodeId));
     const [first] = changes;
-    return { partition, target: [...kept, ...come], reason: lost ? 'replace' : (first?.reason ?? 'balance') };
+    return { partition, target: [...kept, ...destinations], reason: lost ? 'replace' : (first?.reason ?? 'balance') };
   });
 }
 
@@ -140,7 +140,7 @@ export function mayRedirect({ map, moves, isUp, isLow }: Cluster, { partition, t
   return !returns || lacksMajority || abandoned.some((nodeId) => !isUp(nodeId) || isLow(nodeId));
 }
 
-/** For people, before anything of it is done. */
+/** Summarizes a plan for the operator. */
 export function summaryOf(cluster: Cluster, plan: Plan): PlanSummary {
   const moves = plan.moves.map(({ partition, from, to }) => ({
     partition,
@@ -170,7 +170,7 @@ function members({ map }: Cluster): readonly MapNode[] {
   return map.nodes.filter(({ standing }) => standing !== 'removed');
 }
 
-/** Why a node can't be let go; undefined when it can. */
+/** Why the node cannot be removed. Undefined if it can. */
 export function refusalToRemove(cluster: Cluster, nodeId: NodeId): string | undefined {
   const { replicationFactor } = cluster;
   const left = members(cluster).filter(

@@ -1,6 +1,6 @@
 /**
- * The metadata group's records as the replica on this node has applied them. A follower's may be a little old; whoever decides by
- * them leads the group, and every write of his compares revisions.
+ * The metadata group's records, as applied by this node's replica. They may be stale on a follower. Only the leader
+ * makes decisions from them, and each of its writes compares revisions.
  */
 import type { StateWrite } from '../../core/kv/types.ts';
 import type { NodeId, PartitionId } from '../../core/ports/ids.ts';
@@ -22,9 +22,9 @@ import {
 
 export interface MetadataStateOptions {
   readonly storage: Pick<Storage, 'values'>;
-  /** Records of the map are here that were not before. */
+  /** Called with newly applied records of the partition map. */
   readonly onMapChange: (change: MapChange) => void;
-  /** A record can't be understood, or the storage failed. */
+  /** Called if a record cannot be decoded, or the storage fails. */
   readonly onFailure: (error: unknown) => void;
 }
 
@@ -41,49 +41,49 @@ export class MetadataState {
   level: Revised<LevelRecord> | undefined;
   policy: Revised<Policy> | undefined;
   readonly #options: MetadataStateOptions;
-  /** What is applied while the stored records are read: it comes after them. */
-  #waiting: StateWrite[] | undefined;
-  #loading = 0;
+  /** Writes that were applied while the stored records are loading. They are replayed afterwards. */
+  #bufferedWrites: StateWrite[] | undefined;
+  #loadId = 0;
   #notify: () => void = () => undefined;
 
   constructor(options: MetadataStateOptions) {
     this.#options = options;
   }
 
-  /** Who hears that something was applied, of whatever kind. */
+  /** `notify` is called after any write has been applied. */
   onApplied(notify: () => void): void {
     this.#notify = notify;
   }
 
-  /** False while the stored records are read. */
+  /** False while the stored records are loading. */
   get loaded(): boolean {
-    return this.#waiting === undefined;
+    return this.#bufferedWrites === undefined;
   }
 
-  /** The replica has started here, or its state was replaced by a snapshot: all is read anew. */
+  /** Reloads all records. Call when the local replica has started or installed a snapshot. */
   replaced(): void {
-    this.#waiting = [];
-    this.#loading += 1;
-    this.#load(this.#loading).catch(this.#options.onFailure);
+    this.#bufferedWrites = [];
+    this.#loadId += 1;
+    this.#load(this.#loadId).catch(this.#options.onFailure);
   }
 
-  /** The replica is gone. */
+  /** Call when the local replica has been removed. */
   dropped(): void {
-    this.#loading += 1;
-    this.#waiting = undefined;
+    this.#loadId += 1;
+    this.#bufferedWrites = undefined;
     this.#clear();
   }
 
   applied(writes: readonly StateWrite[]): void {
-    if (this.#waiting !== undefined) {
-      this.#waiting.push(...writes);
+    if (this.#bufferedWrites !== undefined) {
+      this.#bufferedWrites.push(...writes);
       return;
     }
-    this.#take(writes);
+    this.#apply(writes);
     this.#notify();
   }
 
-  async #load(loading: number): Promise<void> {
+  async #load(loadId: number): Promise<void> {
     const writes: StateWrite[] = [];
     let from: Uint8Array = Buffer.alloc(1);
     for (let more = true; more;) {
@@ -97,16 +97,16 @@ export class MetadataState {
         dueBy: 0,
         dueMax: 1,
       });
-      if (loading !== this.#loading) return;
+      if (loadId !== this.#loadId) return;
       for (const { key, record } of page.values) writes.push({ type: 'put', key, record, expiresBefore: 0 });
       more = page.moreAfter !== undefined;
       if (page.moreAfter !== undefined) from = Buffer.concat([page.moreAfter, Buffer.alloc(1)]);
     }
     this.#clear();
-    const applied = this.#waiting ?? [];
-    this.#waiting = undefined;
-    // Some of these writes may be in the pages already, and a page may hold what comes after them: the last word is the same.
-    this.#take([...writes, ...applied]);
+    const applied = this.#bufferedWrites ?? [];
+    this.#bufferedWrites = undefined;
+    // The pages may already reflect some of the buffered writes. Replaying all in order gives the same final state.
+    this.#apply([...writes, ...applied]);
     this.#notify();
   }
 
@@ -121,11 +121,11 @@ export class MetadataState {
     this.policy = undefined;
   }
 
-  #take(writes: readonly StateWrite[]): void {
+  #apply(writes: readonly StateWrite[]): void {
     const change = { nodes: [] as Revised<NodeRecord>[], partitions: [] as Revised<PartitionRecord>[] };
     let singles: Pick<MapChange, 'replication' | 'revocations'> | undefined;
     for (const write of writes) {
-      if (write.type === 'delete') this.#forget(write.key);
+      if (write.type === 'delete') this.#delete(write.key);
       if (write.type !== 'put') continue;
       const { revision, value } = write.record;
       const decoded = decodeRecord(write.key, value);
@@ -156,8 +156,8 @@ export class MetadataState {
     else if (change.nodes.length + change.partitions.length > 0) this.#options.onMapChange(change);
   }
 
-  /** Moves and the balancing come to an end; nodes and partitions stay known for good. */
-  #forget(key: Uint8Array): void {
+  /** Only move and balance records are ever deleted. */
+  #delete(key: Uint8Array): void {
     const [kind, id] = Buffer.from(key).toString().split('/');
     if (kind === 'move') this.moves.delete(Number(id) as PartitionId);
     if (kind === 'balance') this.balance = undefined;

@@ -1,6 +1,6 @@
 /**
- * Changes of the metadata group's records: several at once or none of them, each only if its record is still the one that was read.
- * So a controller that was deposed and does not know it yet changes nothing that its successor has touched.
+ * Writes records of the metadata group atomically, and only if each still has the revision that was read. A controller
+ * that does not know it was deposed therefore cannot overwrite its successor's changes.
  */
 import { encodeCommand } from '../../core/kv/command.ts';
 import type { Operation } from '../../core/kv/commands/table.ts';
@@ -9,7 +9,7 @@ import { unconditional } from '../../core/kv/types.ts';
 import type { LocalReplicas } from '../routing/local-replicas.ts';
 import { encodeRecord, keyOfRecord, metadataPartition, type MetadataRecord } from '../map/records.ts';
 
-/** `revision`: of the record that was read; 0 when there was none. */
+/** `revision` is that of the record as it was read, or 0 if it did not exist. */
 export type RecordChange =
   | { readonly type: 'put'; readonly record: MetadataRecord; readonly revision: number }
   | { readonly type: 'delete'; readonly record: MetadataRecord; readonly revision: number };
@@ -20,7 +20,7 @@ export interface Guard {
   readonly revision: number;
 }
 
-/** `lost`: another write came first, or nobody knows whether this one came through: what is there has to be read anew. */
+/** `lost`: a concurrent write won, or the outcome is unknown. The caller must read the records again. */
 export type Written = 'written' | 'lost';
 
 export class MetadataWriter {

@@ -1,4 +1,4 @@
-/** Nodes that wait at the door of a cluster, and the part of the controller that lets them in. */
+/** Nodes that wait to join a cluster, and the part of the controller that admits them. */
 import { expect } from 'vitest';
 import { Admission } from '../../../src/cluster/metadata/admission.ts';
 import type { NodeRecord } from '../../../src/cluster/map/records.ts';

@@ -1,4 +1,4 @@
-/** Nodes that are let in: who may come, and that an emptied one is rid of all that it was before. */
+/** Admission: which nodes may join, and how a wiped node is first removed from its groups. */
 import { beforeEach, describe, expect, test } from 'vitest';
 import { incarnationOf } from '../../../src/cluster/map/records.ts';
 import type { NodeId } from '../../../src/core/ports/ids.ts';
@@ -11,27 +11,27 @@ beforeEach(async () => {
   world = await AdmissionWorld.start();
 });
 
-describe('a node is looked at before anything is changed', () => {
-  test('one that waits may come in; it is spoken to at the address that was named', async () => {
+describe('the check before admission', () => {
+  test('accepts a waiting node, and contacts it at the given address', async () => {
     const { state } = world.join('n4');
     expect(await world.check(addition('n4'))).toEqual(state);
     // And let go of: from then on the map has it, or it is none of ours.
     expect([world.contacts, world.written]).toEqual([['n4 127.0.0.1:7104', 'n4'], []]);
   });
 
-  test('it is waited for a while', async () => {
+  test('waits a while for the node', async () => {
     world.clock.after(700, () => world.join('n4'));
     expect(await world.check(addition('n4'))).toMatchObject({ phase: 'joining' });
   });
 
-  test('one that does not answer is refused, and let go of', async () => {
+  test('refuses an unresponsive node, and drops the connection', async () => {
     expect(await world.check(addition('n4'))).toBe(
       'no node named n4 responds at 127.0.0.1:7104: start it with --join first, and check its peer address',
     );
     expect(world.contacts).toEqual(['n4 127.0.0.1:7104', 'n4']);
   });
 
-  test('an address that another node has is refused before anybody is spoken to', async () => {
+  test('refuses another node’s address without contacting it', async () => {
     world.join('n4');
     const { http, peer } = nodeRecord('n2');
     expect(await world.check(addition('n4', { peer }))).toBe(`n2 already has the address ${peer}`);
@@ -39,7 +39,7 @@ describe('a node is looked at before anything is changed', () => {
     expect(world.contacts).toEqual([]);
   });
 
-  test('the address of a node that was removed is free', async () => {
+  test('allows the address of a removed node', async () => {
     await world.record({ type: 'node', record: nodeRecord('n2', { standing: 'removed' }) });
     world.join('n4');
     expect(await world.check(addition('n4', nodeRecord('n2', { nodeId: 'n4' as NodeId })))).toMatchObject({
@@ -47,25 +47,25 @@ describe('a node is looked at before anything is changed', () => {
     });
   });
 
-  test('the name of a member that is there is taken, and its connection left alone', async () => {
+  test('refuses the id of a connected member, and leaves its connection alone', async () => {
     world.join('n2').state = { phase: 'member', clusterId, incarnation: 1, levels };
     expect(await world.check(addition('n2', { peer: 'elsewhere:1' }))).toBe('the name n2 is already used by a member');
     expect(world.contacts).toEqual([]);
   });
 
-  test('a member of another cluster is refused', async () => {
+  test('refuses a member of another cluster', async () => {
     world.join('n4').state = { phase: 'member', clusterId: 'd'.repeat(32), incarnation: 1, levels };
     expect(await world.check(addition('n4'))).toBe(
       `n4 at 127.0.0.1:7104 belongs to another cluster, ${'d'.repeat(32)}`,
     );
   });
 
-  test('one that was started for a cluster of another name is refused', async () => {
+  test('refuses a node that is configured with another cluster name', async () => {
     world.join('n4', new Joiner('x', 'shop'));
     expect(await world.check(addition('n4'))).toBe('n4 is configured for cluster shop, but this cluster is demo');
   });
 
-  test('one that was let in and is not written down as a member yet may be asked for again', async () => {
+  test('accepts a repeated request for a node that was admitted but is not recorded as up yet', async () => {
     const joiner = await world.asked();
     joiner.state = { phase: 'member', clusterId, incarnation: 1, levels };
     expect(await world.check(addition('n4'))).toEqual(joiner.state);
@@ -74,8 +74,8 @@ describe('a node is looked at before anything is changed', () => {
   });
 });
 
-describe('a node that is new', () => {
-  test('is known by name first, then let in, and the cluster is to be evened out, in one transaction', async () => {
+describe('a new node', () => {
+  test('is registered, then admitted, and then recorded as up in the transaction that starts a rebalance', async () => {
     const joiner = world.join('n4');
     await world.begin(addition('n4'), joiner);
     expect(world.known()).toEqual({ ...addition('n4'), standing: 'joining', stay: 0, nonce: 'nonce of n4' });
@@ -101,13 +101,13 @@ describe('a node that is new', () => {
     expect(joiner.admissions).toHaveLength(1);
   });
 
-  test('asked for again, it is the same: nothing is written', async () => {
+  test('causes no write when it is added again', async () => {
     const joiner = await world.asked();
     expect(await world.begin(addition('n4'), joiner)).toBe(true);
     expect(world.written).toEqual([]);
   });
 
-  test('of which somebody else wrote first is not begun', async () => {
+  test('is not registered if another write to its record came first', async () => {
     const joiner = world.join('n4');
     world.onWrite = () => {
       world.onWrite = () => undefined;
@@ -118,7 +118,7 @@ describe('a node that is new', () => {
     expect(world.known()?.nonce).toBe('');
   });
 
-  test('of which it was asked before it was let in is not let in once more', async () => {
+  test('is not admitted again by a request that was checked before its admission', async () => {
     const joiner = await world.asked();
     const found = {
       state: joiner.state,
@@ -131,7 +131,7 @@ describe('a node that is new', () => {
     expect(world.known()).toMatchObject({ standing: 'up', stay: 0 });
   });
 
-  test('that is out of reach is waited for', async () => {
+  test('is waited for while it is unreachable', async () => {
     await world.asked();
     world.up.delete('n4');
     await world.step();
@@ -141,7 +141,7 @@ describe('a node that is new', () => {
     expect(world.known()?.standing).toBe('up');
   });
 
-  test('whose answer was lost is written down once it says that it is a member', async () => {
+  test('whose response was lost is recorded once it reports that it is a member', async () => {
     const joiner = await world.asked();
     joiner.answersLost = true;
     await world.step();
@@ -150,7 +150,7 @@ describe('a node that is new', () => {
     expect([world.known()?.standing, joiner.admissions.length]).toEqual(['up', 1]);
   });
 
-  test('that says it is a member of another cluster by now, or in an earlier stay, is not written down', async () => {
+  test('is not recorded if it reports another cluster or an earlier stay', async () => {
     const joiner = await world.asked();
     for (const state of [
       { phase: 'member', clusterId: 'd'.repeat(32), incarnation: 9, levels },
@@ -162,7 +162,7 @@ describe('a node that is new', () => {
     }
   });
 
-  test('that starts again while it joins has another stay, with tombstones of every group', async () => {
+  test('that restarts while joining gets a new stay, with tombstones of every group', async () => {
     await world.asked();
     const second = world.join('n4', new Joiner('second'));
     await world.step();
@@ -178,7 +178,7 @@ describe('a node that is new', () => {
     expect(world.known()?.standing).toBe('up');
   });
 
-  test('that starts again and is asked for again at once: the same', async () => {
+  test('that restarts and is immediately added again also gets a new stay', async () => {
     await world.asked();
     const second = world.join('n4', new Joiner('second'));
     expect(await world.begin(addition('n4'), second)).toBe(true);
@@ -186,8 +186,8 @@ describe('a node that is new', () => {
   });
 });
 
-describe('a node that was a member and comes with nothing', () => {
-  test('is left out of every group before it is let in', async () => {
+describe('a wiped member', () => {
+  test('is removed from every group before it is admitted', async () => {
     const joiner = await world.asked('n3');
     expect(world.known('n3')).toMatchObject({ standing: 'joining', stay: 1 });
     await world.step();
@@ -220,7 +220,7 @@ describe('a node that was a member and comes with nothing', () => {
     expect(world.known('n3')).toMatchObject({ standing: 'up', stay: 1 });
   });
 
-  test('a move under way that leads to it is led elsewhere; any other is waited for', async () => {
+  test('has moves to it redirected, and waits for all other moves', async () => {
     await world.purge();
     const other = moveRecord(1, ['n1', 'n4']);
     await world.record({ type: 'move', record: moveRecord(2, ['n1', 'n3']) }, { type: 'move', record: other });
@@ -231,7 +231,7 @@ describe('a node that was a member and comes with nothing', () => {
     expect(joiner.admissions).toEqual([]);
   });
 
-  test('who held a partition alone is not let in: there is nothing to go on from', async () => {
+  test('is not admitted if it held the only replica of a partition', async () => {
     await world.purge();
     await world.record({ type: 'partition', record: partitionRecord(1, 3, ['n3']) });
     const joiner = await world.asked('n3');
@@ -240,7 +240,7 @@ describe('a node that was a member and comes with nothing', () => {
   });
 
   test.each(['silent', 'uncommitted', 'hosting'] as const)(
-    'a group that is %s keeps it out: its tombstone is not known',
+    'is not admitted while a group is %s, because its tombstone is unknown',
     async (trouble) => {
       const joiner = await world.asked('n3');
       await world.purge();
@@ -260,7 +260,7 @@ describe('a node that was a member and comes with nothing', () => {
     },
   );
 
-  test('one that was removed and readmitted has another stay', async () => {
+  test('gets a new stay after removal and readmission', async () => {
     await world.record({ type: 'node', record: nodeRecord('n4', { standing: 'removed', stay: 3, nonce: '*' }) });
     await world.asked('n4');
     expect(world.known()).toMatchObject({ standing: 'joining', stay: 4 });

@@ -1,4 +1,4 @@
-/** What any node may ask of the controller, wherever that is, and what it is told when nobody answers. */
+/** Calls to the controller from any node, and their outcomes when no leader responds. */
 import { describe, expect, test } from 'vitest';
 import { LeaderHints } from '../../../src/cluster/routing/hints.ts';
 import { LeaderQuestions } from '../../../src/cluster/routing/leader-questions.ts';
@@ -116,7 +116,7 @@ describe('a change', () => {
     { type: 'remove_node', nodeId: 'n3' as NodeId },
     { type: 'add_node', node: addition('n4') },
   ];
-  test.each(changes)('$type reaches the controller as it is, from wherever it is asked', async (change) => {
+  test.each(changes)('$type reaches the controller unchanged from any node', async (change) => {
     for (const at of ['n1', 'n2', 'n4']) {
       const world = new World();
       expect(await world.change(at, change, at === 'n1')).toEqual({ type: 'accepted', plan });
@@ -125,7 +125,7 @@ describe('a change', () => {
   });
 
   test.each(['refused', 'not_found', 'no_leader', 'unknown'] as const)(
-    '%s comes back with its reason',
+    '%s is returned with its reason',
     async (type) => {
       const world = new World();
       world.outcome = { type, detail: 'for a reason' };
@@ -133,20 +133,20 @@ describe('a change', () => {
     },
   );
 
-  test('a refusal that may pass is known by that, wherever it was asked for', async () => {
+  test('a temporary refusal is marked as such on any node', async () => {
     const world = new World();
     world.outcome = { type: 'refused', detail: 'for a while', mayPass: true };
     for (const at of ['n1', 'n2']) expect(await world.change(at, rebalance)).toEqual(world.outcome);
   });
 
-  test('nobody leads: nothing was begun', async () => {
+  test('is reported as not started if there is no leader', async () => {
     const world = new World();
     world.leader = undefined;
     expect(await world.change('n1', rebalance)).toMatchObject({ type: 'no_leader' });
     expect(world.asked).toEqual([]);
   });
 
-  test('whoever leads does not answer: it may have been begun, unless it was only tried', async () => {
+  test('has an unknown outcome if the leader does not respond, unless it is a dry run', async () => {
     const world = new World();
     world.fault = async (deliver) => {
       await deliver();
@@ -170,7 +170,7 @@ describe('a change', () => {
     { change: { type: 'add_node', node: { ...addition('n4'), labels: { zone: 1 } } }, dryRun: false },
     { change: { type: 'add_node', node: { ...addition('n4'), peer: undefined } }, dryRun: false },
   ];
-  test.each(malformed)('that is malformed, %j, reaches nobody', async (payload) => {
+  test.each(malformed)('that is malformed, %j, does not reach the controller', async (payload) => {
     const world = new World();
     const request = { partition: 0, remainingMs: 100, payload };
     expect(await serve(world.control('n2'), 'cluster.change', request)).toEqual({ type: 'malformed' });
@@ -186,15 +186,15 @@ describe('a change', () => {
     { type: 'accepted', plan: { ...plan, fraction: '0' } },
     { type: 'accepted', plan: { ...plan, risks: [7] } },
   ];
-  test.each(nonsense)('that is answered by nonsense, %j: nobody knows', async (answer) => {
+  test.each(nonsense)('with the malformed response %j has an unknown outcome', async (answer) => {
     const world = new World();
     world.fault = () => Promise.resolve({ type: 'answer', answer });
     expect(await world.change('n1', rebalance)).toMatchObject({ type: 'unknown' });
   });
 });
 
-describe('moves under way', () => {
-  test('are told as the controller has them, from wherever it is asked', async () => {
+describe('moves in flight', () => {
+  test('are reported to any node as the controller has them', async () => {
     const world = new World();
     world.operations = [operation, { ...operation, partition: id(2), blockedBy: 'it lacks entries' }];
     for (const at of ['n1', 'n2']) {
@@ -202,7 +202,7 @@ describe('moves under way', () => {
     }
   });
 
-  test('are told by nobody where nobody leads', async () => {
+  test('are not reported without a leader', async () => {
     const world = new World();
     world.leader = undefined;
     expect(await world.operationsAt('n1')).toMatchObject({ type: 'no_leader' });
@@ -214,7 +214,7 @@ describe('moves under way', () => {
     { operations: [{ ...operation, lag: -1 }] },
     { operations: [{ ...operation, to: ['../n1'] }] },
     { operations: [{ ...operation, progress: null }] },
-  ])('that make no sense, %j, are none', async (answer) => {
+  ])('that are malformed, %j, are rejected', async (answer) => {
     const world = new World();
     world.fault = () => Promise.resolve({ type: 'answer', answer });
     expect(await world.operationsAt('n1')).toMatchObject({ type: 'no_leader' });

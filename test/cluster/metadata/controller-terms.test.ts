@@ -1,4 +1,4 @@
-/** A controller decides only where it leads, in a term in which it has read its group, and only on what it had read. */
+/** The controller decides only as leader, in a term in which it has read its group, and only on what it read. */
 import { describe, expect, test } from 'vitest';
 import type { NodeId } from '../../../src/core/ports/ids.ts';
 import { hint } from '../routing/router-world.ts';
@@ -6,7 +6,7 @@ import type { ControllerWorld } from './controller-world.ts';
 import { fourNodes } from './controller-world.ts';
 import { moveRecord, nodeRecord } from './samples.ts';
 
-describe('where it does not lead', () => {
+describe('a controller that does not lead', () => {
   /** There are a node to drain, a move and a node to be let in, and the controller was deposed before it could look. */
   async function busy(): Promise<ControllerWorld> {
     const world = await fourNodes();
@@ -20,7 +20,7 @@ describe('where it does not lead', () => {
     return world;
   }
 
-  test('it answers nothing and does nothing; once it leads again, it sees to all of it', async () => {
+  test('neither responds nor acts, and catches up once it leads again', async () => {
     const world = await busy();
     const before = world.loads();
     expect(await world.remove('n2')).toBeUndefined();
@@ -35,7 +35,7 @@ describe('where it does not lead', () => {
     expect([world.standing('n3'), world.standing('n5'), world.astray()]).toEqual(['removed', 'up', []]);
   });
 
-  test('deposed within a step, it writes nothing more and changes no group', async () => {
+  test('writes nothing more and changes no group after being deposed during a step', async () => {
     const world = await busy();
     world.leader = hint('n1', 3);
     const before = world.loads();
@@ -46,7 +46,7 @@ describe('where it does not lead', () => {
     expect([...world.groups.values()].every(({ learners }) => learners.size === 0)).toBe(true);
   });
 
-  test('in a term in which it has not read its group, it decides nothing', async () => {
+  test('it decides nothing in a term in which it has not read its group', async () => {
     const world = await fourNodes();
     world.leader = hint('n1', 5);
     // Deposed before its leadership could be confirmed, and told of it only later.
@@ -63,7 +63,7 @@ describe('where it does not lead', () => {
     expect(await world.remove('n3')).toMatchObject({ type: 'accepted' });
   });
 
-  test('a write that meets a successor’s is lost: it says that nobody knows, and the record stays the successor’s', async () => {
+  test('a write that conflicts with a successor’s has an unknown outcome, and leaves the successor’s record', async () => {
     const world = await fourNodes();
     world.onWrite = () => {
       world.onWrite = () => undefined;
@@ -74,7 +74,7 @@ describe('where it does not lead', () => {
     expect(world.map.node('n3' as NodeId)).toMatchObject({ standing: 'up', weight: 3 });
   });
 
-  test('stopped, it does nothing more', async () => {
+  test('it does nothing after it is stopped', async () => {
     const world = await busy();
     world.leader = hint('n1', 3);
     world.controller.wake();
@@ -85,7 +85,7 @@ describe('where it does not lead', () => {
   });
 });
 
-test('a step that fails is told of, and the next one is taken', async () => {
+test('a failed step is reported, and the next one is taken', async () => {
   const world = await fourNodes();
   const { replicas } = world;
   const execute = replicas.execute.bind(replicas);

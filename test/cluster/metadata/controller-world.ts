@@ -1,4 +1,4 @@
-/** A controller at work: groups whose newcomers catch up at once, and reports of what each node has. */
+/** A running controller, with groups whose learners catch up immediately, and replica reports from each node. */
 import { expect } from 'vitest';
 import { Controller } from '../../../src/cluster/metadata/controller.ts';
 import { memberNodes } from '../../../src/cluster/map/partition-map.ts';

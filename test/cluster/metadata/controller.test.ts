@@ -1,4 +1,4 @@
-/** The controller: what it is asked for and what it sees to by itself. */
+/** The controller's requested changes and automatic repairs. */
 import { describe, expect, test } from 'vitest';
 import { defaults } from '../../../src/config/config.ts';
 import type { NodeId } from '../../../src/core/ports/ids.ts';
@@ -7,7 +7,7 @@ import { Joiner } from './metadata-world.ts';
 import { id, moveRecord, nodeRecord, partitionRecord } from './samples.ts';
 
 describe('a node is added', () => {
-  test('it is let in and given its share, replicas and leaderships; then nothing is left to do', async () => {
+  test('it is admitted and gets its share of replicas and leaderships, after which the controller is idle', async () => {
     const world = new ControllerWorld();
     world.join('n4');
     const outcome = await world.add('n4');
@@ -26,7 +26,7 @@ describe('a node is added', () => {
     expect(world.written).toHaveLength(quiet);
   });
 
-  test('asked for again while it joins, it is taken for the same', async () => {
+  test('adding it again while it joins is idempotent', async () => {
     const world = new ControllerWorld();
     world.join('n4');
     await world.add('n4');
@@ -38,7 +38,7 @@ describe('a node is added', () => {
     expect(world.written).toEqual([]);
   });
 
-  test('tried only: the plan is told, nothing is written, and it is let go of', async () => {
+  test('a dry run returns the plan, writes nothing and drops the connection', async () => {
     const world = new ControllerWorld();
     world.join('n4');
     expect(await world.add('n4', true)).toMatchObject({ type: 'accepted', plan: { replicas: 3 } });
@@ -46,7 +46,7 @@ describe('a node is added', () => {
     expect([world.written, world.contacts]).toEqual([[], ['n4 127.0.0.1:7104', 'n4']]);
   });
 
-  test('that may not come in is refused with the reason', async () => {
+  test('an ineligible node is refused with the reason', async () => {
     const world = new ControllerWorld();
     world.join('n4', new Joiner('x', 'shop'));
     expect(await world.add('n4')).toEqual({
@@ -56,7 +56,7 @@ describe('a node is added', () => {
     expect(world.written).toEqual([]);
   });
 
-  test('that was a member and comes with nothing is purged, let in and gets its replicas back under new ids', async () => {
+  test('a wiped member is purged, admitted, and gets its replicas back under new ids', async () => {
     const world = await fourNodes();
     const before = new Map([...world.groups].map(([partition, group]) => [partition, [...group.voters.keys()]]));
     const joiner = world.join('n3', new Joiner('emptied'));
@@ -78,7 +78,7 @@ describe('a node is added', () => {
 });
 
 describe('a node is removed', () => {
-  test('it gives up all that it has, and is no member once it says itself that nothing is left', async () => {
+  test('it is drained, and removed once it reports that it has no replicas', async () => {
     const world = await fourNodes();
     world.clinging.add('n3');
     expect(await world.remove('n3')).toMatchObject({ type: 'accepted' });
@@ -95,7 +95,7 @@ describe('a node is removed', () => {
     expect([world.standing('n3'), world.failures]).toEqual(['removed', []]);
   });
 
-  test('one that is lost meanwhile is not waited for', async () => {
+  test('a node that is lost meanwhile is not waited for', async () => {
     const world = await fourNodes();
     await world.remove('n3');
     world.clinging.add('n3');
@@ -116,7 +116,7 @@ describe('a node is removed', () => {
     expect([world.standing('n3'), world.loads(), world.astray()]).toEqual(['removed', { n1: 5, n2: 5, n4: 5 }, []]);
   });
 
-  test('asked for again, it is the same; tried only, nothing is written', async () => {
+  test('a repeated request is idempotent, and a dry run writes nothing', async () => {
     const world = await fourNodes();
     expect(await world.remove('n3', true)).toMatchObject({ type: 'accepted' });
     expect([world.standing('n3'), world.written]).toEqual(['up', []]);
@@ -126,14 +126,14 @@ describe('a node is removed', () => {
     expect(world.state.nodes.get('n3' as NodeId)?.revision).toBe(revision);
   });
 
-  test('two at a time, of which only one can be spared: the other is refused', async () => {
+  test('of two concurrent removals, the second is refused if only one node can be spared', async () => {
     const world = await fourNodes();
     world.writeMs = 20;
     const both = await Promise.all([world.remove('n3'), world.remove('n4')]);
     expect(both.map((outcome) => outcome?.type).toSorted()).toEqual(['accepted', 'refused']);
   });
 
-  test('that can’t be spared is refused; one that is not there is not found', async () => {
+  test('a node that cannot be spared is refused, and an unknown one is not found', async () => {
     const world = new ControllerWorld();
     expect(await world.remove('n3')).toMatchObject({
       type: 'refused',
@@ -145,7 +145,7 @@ describe('a node is removed', () => {
     expect(world.written).toEqual([]);
   });
 
-  test('while it joins: it is not let in any more', async () => {
+  test('a joining node is no longer admitted', async () => {
     const world = new ControllerWorld();
     const joiner = world.join('n4');
     await world.add('n4');
@@ -154,7 +154,7 @@ describe('a node is removed', () => {
     expect([world.standing('n4'), joiner.admissions]).toEqual(['removed', []]);
   });
 
-  test('while it joins, emptied: what it was named for is made good elsewhere at once, though it is still in reach', async () => {
+  test('the replicas of a wiped, rejoining node are rebuilt elsewhere immediately, although it is reachable', async () => {
     const world = await fourNodes();
     const joiner = world.join('n3', new Joiner('emptied'));
     await world.add('n3');
@@ -165,7 +165,7 @@ describe('a node is removed', () => {
   });
 });
 
-describe('by itself', () => {
+describe('automatic replacement', () => {
   test('a node that is down for long enough is replaced, and no sooner', async () => {
     const world = await fourNodes();
     world.up.delete('n2');
@@ -176,7 +176,7 @@ describe('by itself', () => {
     expect([world.astray(), world.standing('n2')]).toEqual([[], 'up']);
   });
 
-  test('one that comes back in time is not, however often it goes', async () => {
+  test('a node that returns in time is not replaced, however often it goes down', async () => {
     const world = await fourNodes();
     for (let times = 0; times < 3; times++) {
       world.up.delete('n2');
@@ -205,7 +205,7 @@ describe('by itself', () => {
       return new Set([...world.groups].slice(1).map(([, { voters, leader }]) => voters.get(leader))).size;
     }
 
-    test('are evened out once none has moved for a while, without anything written; then nothing is left to do', async () => {
+    test('are balanced after a stable period without any write, after which the controller is idle', async () => {
       const world = await ledByOne();
       await world.rest(evenLeadersAfterMs - 2000);
       expect(world.transferred).toEqual([]);
@@ -216,7 +216,7 @@ describe('by itself', () => {
       expect([world.transferred.length, world.written]).toEqual([transfers, []]);
     });
 
-    test('are left where they have got to when a node goes down meanwhile', async () => {
+    test('stop being balanced when a node goes down', async () => {
       const world = await ledByOne();
       while (world.transferred.length === 0) await world.clock.advance(100);
       const transfers = world.transferred.length;
@@ -238,7 +238,7 @@ describe('by itself', () => {
     });
   });
 
-  test('a partition that lacks a replica is mended', async () => {
+  test('a partition that lacks a replica is repaired', async () => {
     const world = await fourNodes();
     const group = world.group(1);
     const [gone = 0] = [...group.voters.keys()].filter((replicaId) => replicaId !== group.leader);
@@ -249,8 +249,8 @@ describe('by itself', () => {
   });
 });
 
-describe('evening out', () => {
-  test('is asked for once, and tried without being begun', async () => {
+describe('rebalancing', () => {
+  test('is recorded once, and not by a dry run', async () => {
     const world = await fourNodes();
     expect(await world.ask({ type: 'rebalance' }, true)).toMatchObject({ type: 'accepted', plan: { replicas: 0 } });
     expect(world.written).toEqual([]);
@@ -261,7 +261,7 @@ describe('evening out', () => {
     expect(world.written).toEqual(['put balance/wanted', 'delete balance/wanted']);
   });
 
-  test('a leadership that does not move keeps it open, without hurry', async () => {
+  test('stays open at the idle pace while a leadership transfer fails', async () => {
     const world = await fourNodes();
     const [, group] = [...world.groups].at(-1) ?? [];
     if (group === undefined) throw new Error('there are groups');
@@ -281,7 +281,7 @@ describe('evening out', () => {
   });
 });
 
-test('moves under way are told of', async () => {
+test('moves in flight are reported', async () => {
   const world = new ControllerWorld();
   world.silent.add(id(1));
   await world.record({ type: 'move', record: moveRecord(1, ['n1', 'n2']) });

@@ -105,7 +105,7 @@ describe.each([false, true])('with balance %s', (balance) => {
   });
 });
 
-test('a bad placement asks for repair until it is mended', () => {
+test('a bad placement needs repair until it is fixed', () => {
   const bad = cluster({ labelled: () => false });
   expect(hasCrowdedHost(bad)).toBe(true);
   expect(new Set(planFor(bad, { balance: false }).moves.map(({ reason }) => reason))).toEqual(new Set(['repair']));
@@ -143,7 +143,7 @@ test.each<[number, Setup, boolean]>([
   expect(refusal).toEqual(isRefused ? expect.stringMatching(/^one host would hold a majority/) : undefined);
 });
 
-test('whatever fails, no plan gathers a majority, and repeated plans come to an end', () => {
+test('whatever fails, no plan gives a host a majority, and repeated plans converge', () => {
   const names = `${nine} d1`.split(' ');
   const some = (from: string[], limits = {}) => fc.subarray(from, limits).map((drawn) => drawn.join(' '));
   const setups = fc.record({

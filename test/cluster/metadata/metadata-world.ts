@@ -1,6 +1,6 @@
 /**
- * What the controller works on, as far as it can see: the metadata group's own state machine, groups that do what they are asked, and
- * nodes that wait to be let in. It runs on n1, which leads everything; founders are n1, n2 and n3.
+ * The controller's environment: the metadata group's real state machine, fake groups that apply every change, and nodes
+ * that wait for admission. It runs on n1, which leads everything. The initial members are n1, n2 and n3.
  */
 import { GroupMembers } from '../../../src/cluster/admin/group-members.ts';
 import { LeaderHints } from '../../../src/cluster/routing/hints.ts';

@@ -1,4 +1,4 @@
-/** A group as its leader shows it to the controller, and one that does what it is asked to, by the rules of the core. */
+/** Group views as a leader reports them, and a fake group that applies changes by the Raft core's rules. */
 import { expect } from 'vitest';
 import type { GroupView, MemberProgress } from '../../../src/cluster/admin/group-members.ts';
 import type { Configuration, ConfigurationChange, LogIndex, ReplicaId } from '../../../src/core/raft/types.ts';

@@ -1,4 +1,4 @@
-/** A move step by step: from the group as it is and the nodes that are to hold it, to the one thing to do next. */
+/** The next step of a move, given the group's state and the target nodes. */
 import fc from 'fast-check';
 import { afterEach, describe, expect, test } from 'vitest';
 import { nextStep, successorOf, type NextStep } from '../../../src/cluster/metadata/move.ts';
@@ -39,34 +39,34 @@ function match(matchIndex: number): { readonly matchIndex: LogIndex } {
   return { matchIndex: matchIndex as LogIndex };
 }
 
-describe('the way of a move', () => {
-  test('it is done where the group has the members that it is to have, in whatever order', () => {
+describe('the steps of a move', () => {
+  test('it is done when the group has its target members, in any order', () => {
     expect(step({ voters: three }, 'n3', 'n1', 'n2')).toEqual({ type: 'done' });
   });
 
-  test('one more: a learner first, then all vote', () => {
+  test('adding a replica: first a learner, then a voter', () => {
     expect(step({ voters: three }, 'n1', 'n2', 'n3', 'n4')).toEqual(adds('n4'));
     expect(step({ voters: three, learners: { 4: 'n4' } }, 'n1', 'n2', 'n3', 'n4')).toEqual(votes(1, 2, 3, 4));
   });
 
-  test('one for another: in one change of voters, once the newcomer is fit', () => {
+  test('replacing a replica: one change of voters, once the learner has caught up', () => {
     expect(step({ voters: three }, 'n1', 'n2', 'n4')).toEqual(adds('n4'));
     expect(step({ voters: three, learners: { 4: 'n4' } }, 'n1', 'n2', 'n4')).toEqual(votes(1, 2, 4));
     expect(step({ voters: { 1: 'n1', 2: 'n2', 4: 'n4' } }, 'n1', 'n2', 'n4')).toEqual({ type: 'done' });
   });
 
-  test('several for several: all newcomers are learners before anybody goes', () => {
+  test('replacing several: all new replicas are learners before any voter is removed', () => {
     const target = ['n4', 'n5', 'n1'];
     expect(step({ voters: three }, ...target)).toEqual(adds('n4'));
     expect(step({ voters: three, learners: { 4: 'n4' } }, ...target)).toEqual(adds('n5'));
     expect(step({ voters: three, learners: { 4: 'n4', 5: 'n5' } }, ...target)).toEqual(votes(1, 4, 5));
   });
 
-  test('one fewer: only the voters change', () => {
+  test('removing a replica: only the voters change', () => {
     expect(step({ voters: three }, 'n1', 'n3')).toEqual(votes(1, 3));
   });
 
-  test('who returns to a node that it had left comes as a newcomer', () => {
+  test('a replica that returns to a former node starts as a new learner', () => {
     expect(step({ voters: { 2: 'n2', 3: 'n3', 4: 'n4' } }, 'n1', 'n2', 'n3')).toEqual(adds('n1'));
     expect(step({ voters: { 2: 'n2', 3: 'n3', 4: 'n4' }, learners: { 5: 'n1' } }, 'n1', 'n2', 'n3')).toEqual(
       votes(2, 3, 5),
@@ -74,8 +74,8 @@ describe('the way of a move', () => {
   });
 });
 
-describe('a node whose disk has little room left', () => {
-  test('is given nothing: others come first, and then it is waited for', () => {
+describe('a node that is low on disk space', () => {
+  test('gets no learner: the others are added first, and then the move waits', () => {
     low.add('n4');
     const waiting = { type: 'wait', step: 'learner', why: 'n4 is low on disk space' };
     expect(step({ voters: three }, 'n1', 'n4', 'n5')).toEqual(adds('n5'));
@@ -84,12 +84,12 @@ describe('a node whose disk has little room left', () => {
     expect(step({ voters: three, learners: { 4: 'n5' } }, 'n1', 'n4', 'n5')).toEqual(adds('n4'));
   });
 
-  test('gives back what it had taken of a move, however far that had come', () => {
+  test('loses its learner, however far that has caught up', () => {
     low.add('n4');
     expect(step({ voters: three, learners: { 4: 'n4' } }, 'n1', 'n2', 'n4')).toEqual(drops(4));
   });
 
-  test('keeps what it votes in, and may leave', () => {
+  test('keeps its voter, which may still be removed', () => {
     low.add('n3');
     expect(step({ voters: three }, 'n1', 'n2', 'n3')).toEqual({ type: 'done' });
     expect(step({ voters: three }, 'n1', 'n2')).toEqual(votes(1, 2));
@@ -97,20 +97,20 @@ describe('a node whose disk has little room left', () => {
   });
 });
 
-describe('what is not as the move left it', () => {
-  test('the target has changed: learners that are not to be there go first, then those that are missing come', () => {
+describe('a group or target that has changed', () => {
+  test('after a new target, unwanted learners are removed before missing ones are added', () => {
     const midway = { voters: three, learners: { 4: 'n4', 5: 'n5' } };
     expect(step(midway, 'n1', 'n2', 'n5')).toEqual(drops(4));
     expect(step({ voters: three, learners: { 5: 'n5' } }, 'n1', 'n2', 'n6')).toEqual(drops(5));
     expect(step({ voters: three }, 'n1', 'n2', 'n6')).toEqual(adds('n6'));
   });
 
-  test('the move is taken back: its learner goes, and nothing else is to be done', () => {
+  test('a canceled move only removes its learner', () => {
     expect(step({ voters: three, learners: { 4: 'n4' } }, 'n1', 'n2', 'n3')).toEqual(drops(4));
     expect(step({ voters: three }, 'n1', 'n2', 'n3')).toEqual({ type: 'done' });
   });
 
-  test('a joint change that is under way is waited for, whatever else there is to do', () => {
+  test('a joint change in flight is always waited for', () => {
     const joint = { voters: { 1: 'n1', 2: 'n2', 4: 'n4' }, outgoing: three, learners: { 5: 'n5' } };
     for (const committed of [true, false]) {
       expect(step({ ...joint, committed }, 'n1', 'n2', 'n6')).toEqual({
@@ -123,7 +123,7 @@ describe('what is not as the move left it', () => {
     }
   });
 
-  test('members that could still be rolled back are no ground to go on from, and not done either', () => {
+  test('an uncommitted configuration allows no further step, and does not count as done', () => {
     for (const target of [
       ['n1', 'n2', 'n3'],
       ['n1', 'n2'],
@@ -136,11 +136,11 @@ describe('what is not as the move left it', () => {
   });
 });
 
-describe('a newcomer is waited for', () => {
+describe('a learner is waited for', () => {
   const newcomer = { voters: three, learners: { 4: 'n4' }, lastIndex: 1000 };
   const target = ['n1', 'n2', 'n4'];
 
-  test('up to the lag at which it may vote, and no further', () => {
+  test('until its lag is within the promotion limit', () => {
     expect(step({ ...newcomer, progress: { 4: match(989) } }, ...target)).toEqual(
       waits('the new replica is 11 entries behind', 11, 0.989),
     );
@@ -164,17 +164,17 @@ describe('a newcomer is waited for', () => {
     expect(step({ ...newcomer, progress: { 4: progress } }, ...target)).toEqual(expected);
   });
 
-  test('as long as the leader knows nothing of it', () => {
+  test('as long as the leader has no progress for it', () => {
     expect(step({ ...newcomer, unknown: [4] }, ...target)).toEqual(waits('the new replica is not responding', 1000, 0));
   });
 
-  test('in an empty log there is nothing to wait for but its answer', () => {
+  test('only until it responds, if the log is empty', () => {
     expect(step({ ...newcomer, lastIndex: 0, unknown: [4] }, ...target)).toEqual(
       waits('the new replica is not responding', 0, 1),
     );
   });
 
-  test('of several the one that lacks most is told of, and one that is not fit keeps all from voting', () => {
+  test('before any other is promoted, and the largest lag is reported', () => {
     const two = { voters: three, learners: { 4: 'n4', 5: 'n5' } };
     const both = { ...two, progress: { 4: match(500), 5: match(200) } };
     expect(step(both, 'n1', 'n4', 'n5')).toEqual(waits('the new replica is 800 entries behind', 800, 0.2));
@@ -183,32 +183,32 @@ describe('a newcomer is waited for', () => {
     );
   });
 
-  test('not one that is not to be there: it goes at once', () => {
+  test('unless it is not in the target, in which case it is removed immediately', () => {
     expect(step({ ...newcomer, progress: { 4: match(0) } }, 'n1', 'n2', 'n3')).toEqual(drops(4));
   });
 
-  test('a voter that lags holds up nothing', () => {
+  test('but a lagging voter is not', () => {
     expect(step({ voters: three, progress: { 3: { ...match(0), recentlyActive: false } } }, 'n1', 'n2')).toEqual(
       votes(1, 2),
     );
   });
 });
 
-describe('who takes over from a leader that is left out', () => {
+describe('the transferee of a leader that is removed', () => {
   function heir(parts: Partial<ViewParts>, ...target: readonly string[]): string | undefined {
     return successorOf(viewOf({ voters: three, leader: 1, ...parts }), names(...target));
   }
 
-  test('nobody, where the leader stays', () => {
+  test('is undefined if the leader stays', () => {
     expect(heir({}, 'n1', 'n2')).toBeUndefined();
   });
 
-  test('the voter that stays and has most', () => {
+  test('is the remaining voter with the longest log', () => {
     expect(heir({ progress: { 2: match(900), 3: match(950) } }, 'n2', 'n3', 'n4')).toBe('n3');
     expect(heir({ progress: { 2: match(950), 3: match(900) } }, 'n2', 'n3', 'n4')).toBe('n2');
   });
 
-  test('not one that goes as well, does not answer, or is no voter yet', () => {
+  test('is not a replica that is also leaving, unresponsive or still a learner', () => {
     expect(heir({ progress: { 2: match(10) } }, 'n2', 'n4')).toBe('n2');
     expect(heir({ progress: { 3: { recentlyActive: false }, 2: match(10) } }, 'n2', 'n3')).toBe('n2');
     expect(heir({ learners: { 4: 'n4' } }, 'n4', 'n5')).toBeUndefined();
@@ -216,7 +216,7 @@ describe('who takes over from a leader that is left out', () => {
   });
 });
 
-test('from any start to any target, retargeted midway or not: done, with exactly the target, and nobody votes too soon', () => {
+test('any move, even if redirected, ends with exactly its target and promotes no learner too early', () => {
   const nodes = fc.uniqueArray(fc.constantFrom('n1', 'n2', 'n3', 'n4', 'n5', 'n6', 'n7'), {
     minLength: 1,
     maxLength: 5,

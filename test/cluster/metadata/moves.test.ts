@@ -1,4 +1,4 @@
-/** Moves as they are carried out: each step on what the group is then, and the directory behind it. */
+/** Executing moves: each step follows the group's current state, and the directory is updated last. */
 import { describe, expect, test } from 'vitest';
 import { Moves } from '../../../src/cluster/metadata/moves.ts';
 import type { MetadataRecord } from '../../../src/cluster/map/records.ts';
@@ -44,8 +44,8 @@ class World extends MetadataWorld {
   }
 }
 
-describe('a move goes its way', () => {
-  test('learner, wait, voters, directory: one step at a time, each told to people', async () => {
+describe('a move', () => {
+  test('reports each of its steps: learner, catch-up, voters, directory', async () => {
     const world = await World.start('n1', 'n2', 'n4');
     const common = { partition: 1, reason: 'drain', to: ['n1', 'n2', 'n4'], lag: 0, sinceMs: 77, blockedBy: undefined };
     const from = world.map.partition(id(1))?.replicas.map(({ nodeId }) => nodeId);
@@ -81,7 +81,7 @@ describe('a move goes its way', () => {
     });
   });
 
-  test('a leader that is left out hands over first, and only then the voters change', async () => {
+  test('transfers leadership before it removes the leader', async () => {
     const world = new World();
     const group = world.group(1);
     const [first = '', ...staying] = [...group.voters.values()];
@@ -94,7 +94,7 @@ describe('a move goes its way', () => {
     expect(world.transferred).toHaveLength(1);
   });
 
-  test('a heir that does not take over is told of, and nothing changes until it does', async () => {
+  test('reports a failed transfer, and changes nothing until it succeeds', async () => {
     const world = new World();
     world.transfersWork = false;
     const group = world.group(1);
@@ -106,7 +106,7 @@ describe('a move goes its way', () => {
     expect(world.status()).toMatchObject({ blockedBy: `the leadership transfer to ${staying[0]} has not succeeded` });
   });
 
-  test('all moves go on at once, and one that is stuck holds up no other', async () => {
+  test('runs concurrently with others, and blocks none if it is stuck', async () => {
     const world = await World.start('n1', 'n2', 'n4');
     await world.record({ type: 'move', record: moveRecord(2, ['n1', 'n2', 'n4']) });
     world.silent.add(id(1));
@@ -121,14 +121,14 @@ describe('a move goes its way', () => {
 });
 
 describe('a step is not taken', () => {
-  test('when this node turns out to lead no more', async () => {
+  test('when this node is no longer the leader', async () => {
     const world = await World.start('n1', 'n2', 'n4');
     world.confirmed = false;
     await world.step();
     expect([world.learners(), world.written]).toEqual([[], []]);
   });
 
-  test('when the move was changed or taken back since the group was looked at', async () => {
+  test('when the move was changed or canceled since the group was read', async () => {
     for (const change of ['changed', 'deleted'] as const) {
       const world = await World.start('n1', 'n2', 'n4');
       world.onAsked = async () => {
@@ -141,7 +141,7 @@ describe('a step is not taken', () => {
     }
   });
 
-  test('on a group that has changed since it was looked at', async () => {
+  test('on a group that has changed since it was read', async () => {
     const world = await World.start('n1', 'n2', 'n4');
     world.onAsked = () => world.group(1).apply({ type: 'addLearner', host: 'n9' });
     await world.step();
@@ -164,7 +164,7 @@ describe('a step is not taken', () => {
 });
 
 describe('the directory', () => {
-  test('is not written when the move has another target by then; the move goes on to that', async () => {
+  test('is not written if the move has a new target, to which it continues', async () => {
     const world = await World.start('n1', 'n2', 'n3');
     world.onWrite = () => {
       world.onWrite = () => undefined;
@@ -181,7 +181,7 @@ describe('the directory', () => {
     expect(world.learners()).toEqual(['n4']);
   });
 
-  test('goes on from the record that there is: its epoch grows by one', async () => {
+  test('increments the epoch of the existing record', async () => {
     const world = new World();
     await world.record({ type: 'partition', record: partitionRecord(1, 8, ['n1', 'n2', 'n3']) });
     await world.moveTo('n1', 'n2', 'n3');
@@ -190,7 +190,7 @@ describe('the directory', () => {
   });
 });
 
-test('what was seen of a move that is over is not told of the next one of the same partition', async () => {
+test('the progress of a finished move is not reported for the partition’s next move', async () => {
   const world = await World.start('n1', 'n2', 'n3');
   await world.step();
   await world.step();

@@ -1,4 +1,4 @@
-/** What is to be where: from the map, the moves under way and who is there, to the moves that are still to be decided. */
+/** Deriving the required moves from the map, the moves in flight and node reachability. */
 import { describe, expect, test } from 'vitest';
 import { LiveMap } from '../../../src/cluster/map/live-map.ts';
 import {
@@ -72,8 +72,8 @@ function name(nodeId: string): NodeId {
 
 const asBefore = [0, 1, 2, 3].map(() => ['n1', 'n2', 'n3']);
 
-describe('where a partition is', () => {
-  test('as the map has it, or where its move leads; the metadata group is one of them', () => {
+describe('the placement of a partition', () => {
+  test('is that of the map or of its move, also for the metadata group', () => {
     const moving = cluster({ 2: ['n2', 'n3', 'n4'] }, { moves: { 1: ['n1', 'n4', 'n5'], 0: ['n5'] } });
     expect(allPartitions(moving)).toEqual([0, 1, 2, 3]);
     expect(allPartitions(moving).map((partition) => placementOf(moving, partition))).toEqual([
@@ -86,12 +86,12 @@ describe('where a partition is', () => {
   });
 });
 
-describe('what is to be moved', () => {
-  test('nothing, where all are where they should be', () => {
+describe('planned moves', () => {
+  test('there are none if the placement is correct', () => {
     expect(targets(cluster({}))).toEqual([]);
   });
 
-  test('what is on a draining node goes elsewhere, replica by replica', () => {
+  test('each replica of a draining node moves elsewhere', () => {
     const draining = cluster({ 3: ['n2', 'n4', 'n5'] }, { standings: { n1: 'draining' } });
     const found = targets(draining);
     expect(found.map(({ partition, reason }) => [partition, reason])).toEqual([
@@ -105,7 +105,7 @@ describe('what is to be moved', () => {
     }
   });
 
-  test('a node whose disk has little room left is given nothing, and keeps what it has', () => {
+  test('a node that is low on disk space receives nothing, and keeps its replicas', () => {
     expect(targets(cluster({}, { low: ['n1'] }))).toEqual([]);
     const replaced = targets(cluster({}, { lost: ['n1'], low: ['n4'] }));
     expect(replaced.map(({ target }) => target.join())).toEqual(Array(4).fill('n2,n3,n5'));
@@ -117,7 +117,7 @@ describe('what is to be moved', () => {
     expect(replaced.map(({ target, reason }) => [...target, reason].join())).toEqual(Array(4).fill('n2,n3,n5,replace'));
   });
 
-  test('a node that is about to join is given nothing, one that was removed has nothing', () => {
+  test('a joining node receives nothing, and a removed one holds nothing', () => {
     const few = cluster({ 1: ['n1', 'n2'] }, { standings: { n4: 'joining', n5: 'removed' }, down: ['n3'] });
     expect(targets(few)).toEqual([]);
     const removed = cluster({ 1: ['n1', 'n2', 'n5'] }, { standings: { n4: 'joining', n5: 'removed' } });
@@ -130,7 +130,7 @@ describe('what is to be moved', () => {
     ]);
   });
 
-  test('what is under way counts as where it goes', () => {
+  test('a move in flight counts as its target', () => {
     const draining = { standings: { n1: 'draining' } } as const;
     const all = Object.fromEntries([0, 1, 2, 3].map((partition) => [partition, ['n2', 'n3', 'n4']]));
     expect(targets(cluster({}, { ...draining, moves: all }))).toEqual([]);
@@ -138,13 +138,13 @@ describe('what is to be moved', () => {
     expect(targets(cluster({}, { ...draining, moves: some })).map(({ partition }) => partition)).toEqual([3]);
   });
 
-  test('a move that leads to a node that is lost since is led elsewhere', () => {
+  test('a move to a lost node is redirected', () => {
     const stuck = cluster({}, { moves: { 1: ['n1', 'n2', 'n4'] }, lost: ['n4'] });
     expect(targets(stuck)).toMatchObject([{ partition: 1, reason: 'replace' }]);
     expect(targets(stuck)[0]?.target).not.toContain('n4');
   });
 
-  test('evened out only when that is asked for', () => {
+  test('replicas are rebalanced only on request', () => {
     const uneven = cluster({});
     expect(outcome(uneven)).toEqual(asBefore);
     const loads = new Map<string, number>();
@@ -153,11 +153,11 @@ describe('what is to be moved', () => {
     expect(targets(uneven, { balance: true }).every(({ reason }) => reason === 'balance')).toBe(true);
   });
 
-  test('as if a node had been asked to go', () => {
+  test('can assume that a node is draining', () => {
     for (const placement of outcome(cluster({}), { leaving: name('n1') })) expect(placement).not.toContain('n1');
   });
 
-  test('as if a node had come, or come back', () => {
+  test('can assume that a node has joined or rejoined', () => {
     const { nodeId, http, peer, labels, weight } = nodeRecord('n6');
     const coming = { nodeId, http, peer, labels, weight, standing: 'up' as const };
     expect(outcome(cluster({}), { balance: true, coming }).flat()).toContain('n6');
@@ -168,8 +168,8 @@ describe('what is to be moved', () => {
   });
 });
 
-describe('for people', () => {
-  test('how many replicas and bytes go where, and what is less safe meanwhile', () => {
+describe('a plan summary', () => {
+  test('lists the replicas and bytes that move, and the risks', () => {
     const draining = cluster({ 3: ['n2', 'n4', 'n5'] }, { standings: { n1: 'draining' }, down: ['n5'] });
     expect(summaryOf(draining, planFor(draining, { balance: false }))).toEqual({
       moves: [0, 1, 2].map((partition) => ({ partition, from: 'n1', to: 'n4', bytes: 100 * partition })),
@@ -181,14 +181,14 @@ describe('for people', () => {
     });
   });
 
-  test('a replica that only goes is none that moves', () => {
+  test('does not count a dropped replica as moved', () => {
     const many = cluster({ 1: ['n1', 'n2', 'n3', 'n4'] });
     const plan = planFor(many, { balance: false });
     expect(plan.moves).toHaveLength(1);
     expect(summaryOf(many, plan)).toMatchObject({ replicas: 0, bytes: 0, risks: [] });
   });
 
-  test('what can’t be placed is among the risks, and who was removed is not', () => {
+  test('lists unplaceable replicas among the risks, but not removed nodes', () => {
     const standings = { n1: 'draining', n4: 'removed', n5: 'removed' } as const;
     const few = cluster({}, { standings, down: ['n4'] });
     const { moves, risks } = summaryOf(few, planFor(few, { balance: false }));
@@ -198,12 +198,12 @@ describe('for people', () => {
   });
 });
 
-describe('a node may be let go', () => {
+describe('removing a node', () => {
   function refusal(of: Cluster, nodeId = 'n1'): string | undefined {
     return refusalToRemove(of, name(nodeId));
   }
 
-  test('where enough are left, and every partition has a majority', () => {
+  test('is allowed if enough nodes remain and every partition has a majority', () => {
     expect(refusal(cluster({}))).toBeUndefined();
     expect(refusal(cluster({}, { down: ['n1'] }))).toBeUndefined();
     expect(refusal(cluster({}, { lost: ['n1'] })), 'a lost one, too').toBeUndefined();
@@ -213,13 +213,13 @@ describe('a node may be let go', () => {
     [{ n4: 'removed', n5: 'removed' }, []],
     [{ n4: 'draining', n5: 'joining' }, []],
     [{ n5: 'draining' }, ['n4']],
-  ] as const)('not where too few are left: %j, lost %j', (standings, lost) => {
+  ] as const)('is refused if too few remain: %j, lost %j', (standings, lost) => {
     expect(refusal(cluster({}, { standings, lost }))).toBe(
       '2 nodes would be left, but the replication factor is 3: add a node first',
     );
   });
 
-  test('not while a partition has no majority, be it the metadata group', () => {
+  test('is refused while a partition or the metadata group has no majority', () => {
     const detail = 'has no majority now (1 of 3 nodes are up): bring its nodes back first';
     expect(refusal(cluster({ 2: ['n1', 'n2', 'n4'] }, { down: ['n2', 'n4'] }))).toBe(`partition 2 ${detail}`);
     expect(refusal(cluster({ 0: ['n1', 'n2', 'n4'] }, { down: ['n2', 'n4'] }))).toBe(`partition 0 ${detail}`);
@@ -227,24 +227,24 @@ describe('a node may be let go', () => {
     expect(refusal(four)).toBe('partition 2 has no majority now (2 of 4 nodes are up): bring its nodes back first');
   });
 
-  test('a partition under way is where it goes', () => {
+  test('counts a moving partition at its target', () => {
     const moving = { down: ['n4', 'n5'], moves: { 2: ['n1', 'n4', 'n5'] } };
     expect(refusal(cluster({}, moving))).toMatch('partition 2 has no majority now');
   });
 });
 
-describe('a target without a node that has lost what it held', () => {
+describe('a target without a wiped node', () => {
   const { configuration } = viewOf({ voters: { 1: 'n1', 2: 'n2', 3: 'n3' }, learners: { 4: 'n4' } });
 
-  test('is one smaller where nothing moves', () => {
+  test('is one smaller if no move is in flight', () => {
     expect(placementWithout('n3' as NodeId, names('n1', 'n2', 'n3'))).toEqual(['n1', 'n2']);
   });
 
-  test('keeps whoever was to give up its place to it', () => {
+  test('keeps the voter that the node was to replace', () => {
     expect(placementWithout('n4' as NodeId, names('n1', 'n2', 'n4'), configuration)).toEqual(['n1', 'n2', 'n3']);
   });
 
-  test('keeps nobody who was to go for another, nor the node itself', () => {
+  test('keeps neither a voter that another node replaces, nor the node itself', () => {
     expect(placementWithout('n4' as NodeId, names('n1', 'n4', 'n5'), configuration)).toEqual(['n1', 'n5', 'n2']);
     expect(placementWithout('n3' as NodeId, names('n1', 'n2', 'n3'), configuration)).toEqual(['n1', 'n2']);
   });

@@ -1,4 +1,4 @@
-/** Records as the metadata group stores them, with whatever a test does not care about filled in. */
+/** Metadata records with defaults for the fields that a test does not set. */
 import {
   encodeRecord,
   keyOfRecord,

@@ -1,4 +1,4 @@
-/** The metadata group's records as a node keeps them: read from the storage once, then followed as they are applied. */
+/** A node loads the metadata records from storage once, and then follows the applied writes. */
 import { expect, test } from 'vitest';
 import type { MapChange, MetadataRecord } from '../../../src/cluster/map/records.ts';
 import { MetadataState } from '../../../src/cluster/metadata/state.ts';
@@ -74,7 +74,7 @@ const move: MetadataRecord = { type: 'move', record: moveRecord(3, ['n1', 'n4'])
 const otherMove: MetadataRecord = { type: 'move', record: moveRecord(30, ['n1', 'n4']) };
 const balance: MetadataRecord = { type: 'balance', record: { sinceMs: 5 } };
 
-test('all pages are read, each behind the last key of the one before, and known at once at the end', async () => {
+test('each page starts after the previous one, and all records become visible together at the end', async () => {
   const world = new World();
   world.stored = [putOf(node('n4'), 4), putOf(node('n5'), 5), putOf(partition, 6), putOf(move, 7), putOf(balance, 8)];
   world.state.replaced();
@@ -97,7 +97,7 @@ test('all pages are read, each behind the last key of the one before, and known 
   ]);
 });
 
-test('what is applied while the pages are read comes after them', async () => {
+test('writes that are applied during loading are replayed afterwards', async () => {
   const world = new World();
   world.stored = [putOf(node('n4', 'joining'), 4), putOf(node('n5'), 5), putOf(move, 7), putOf(balance, 8)];
   world.state.replaced();
@@ -111,7 +111,7 @@ test('what is applied while the pages are read comes after them', async () => {
   expect(world.state.partitions.get(id(3))?.revision).toBe(10);
 });
 
-test('a page may hold already what waits to be taken: the last word is the same', async () => {
+test('a page that already reflects a buffered write gives the same result', async () => {
   const world = new World();
   world.stored = [];
   world.state.replaced();
@@ -123,7 +123,7 @@ test('a page may hold already what waits to be taken: the last word is the same'
   expect([world.nodes(), world.state.moves.size]).toEqual([['n4 up @8'], 0]);
 });
 
-test('once loaded, each batch is taken at once, and tells of the map only what it changed', async () => {
+test('once loaded, each batch takes effect immediately and reports only its own map changes', async () => {
   const world = new World();
   await world.load(putOf(node('n4'), 4));
   world.changes.length = 0;
@@ -134,7 +134,7 @@ test('once loaded, each batch is taken at once, and tells of the map only what i
   expect(world.changes).toEqual([{ nodes: [{ record: node('n4', 'draining').record, revision: 6 }], partitions: [] }]);
 });
 
-test('a move and the balancing are forgotten when they are deleted, others stay', async () => {
+test('move and balance records are dropped when deleted, and others stay', async () => {
   const world = new World();
   await world.load(putOf(move, 4), putOf(otherMove, 5), putOf(balance, 6));
   world.state.applied([deleteOf(move)]);
@@ -145,7 +145,7 @@ test('a move and the balancing are forgotten when they are deleted, others stay'
   expect(world.state.moves.get(id(3))?.revision).toBe(9);
 });
 
-test('kinds of records that are not known here are passed over', async () => {
+test('unknown kinds of records are skipped', async () => {
   const world = new World();
   const later = { ...putOf(balance, 7), key: Buffer.from('schedule/weekly') };
   await world.load(later, putOf(node('n4'), 8));
@@ -153,7 +153,7 @@ test('kinds of records that are not known here are passed over', async () => {
   expect([world.nodes(), world.state.balance, world.failures]).toEqual([['n4 up @8'], undefined, []]);
 });
 
-test('replaced by a snapshot: nothing of before is left', async () => {
+test('a snapshot replaces all earlier records', async () => {
   const world = new World();
   await world.load(putOf(node('n4'), 4), putOf(move, 5), putOf(balance, 6), putOf(partition, 7));
   await world.load(putOf(node('n5'), 9), putOf(otherMove, 10));
@@ -161,7 +161,7 @@ test('replaced by a snapshot: nothing of before is left', async () => {
   expect([...world.state.moves.keys(), world.state.partitions.size, world.state.balance]).toEqual([30, 0, undefined]);
 });
 
-test('replaced while it is being read: the first reading is let go, whatever it still brings', async () => {
+test('a snapshot during loading discards the first load', async () => {
   const world = new World();
   world.stored = [putOf(node('n4'), 4), putOf(node('n5'), 5), putOf(move, 6)];
   world.state.replaced();
@@ -175,7 +175,7 @@ test('replaced while it is being read: the first reading is let go, whatever it 
   expect(world.ranges, 'the first reading asked for no second page').toHaveLength(2);
 });
 
-test('dropped: nothing is known any more, and a reading under way brings nothing', async () => {
+test('dropping the replica clears all records and discards a load in flight', async () => {
   const world = new World();
   await world.load(putOf(node('n4'), 4), putOf(move, 5), putOf(balance, 6));
   world.state.replaced();
@@ -186,7 +186,7 @@ test('dropped: nothing is known any more, and a reading under way brings nothing
   expect(world.nodes()).toEqual(['n5 up @9']);
 });
 
-test('a storage that fails, and a record that is not understood, are told', async () => {
+test('a storage failure and a malformed record are reported', async () => {
   const world = new World();
   await world.load({ ...putOf(balance, 1), key: Buffer.alloc(0) });
   expect(world.failures).toEqual([new Error('the disk failed')]);

@@ -1,4 +1,4 @@
-/** Changes of the metadata group's records: all of them, and only on what was read. */
+/** Metadata writes are atomic, and conditional on the revisions that were read. */
 import { expect, test } from 'vitest';
 import type { MetadataRecord } from '../../../src/cluster/map/records.ts';
 import { MetadataWriter, type RecordChange } from '../../../src/cluster/metadata/writer.ts';
@@ -19,7 +19,7 @@ function write(world: MetadataWorld, ...changes: readonly RecordChange[]) {
   return world.writer.write(changes, 5000);
 }
 
-test('what is not there yet is written once: the second to come has lost', async () => {
+test('only the first of two writes creates a record', async () => {
   const world = new MetadataWorld();
   expect(await write(world, put(node, 0))).toBe('written');
   const drained: MetadataRecord = { type: 'node', record: nodeRecord('n4', { standing: 'draining' }) };
@@ -27,7 +27,7 @@ test('what is not there yet is written once: the second to come has lost', async
   expect(world.state.nodes.get(node.record.nodeId)).toEqual({ record: node.record, revision: 1 });
 });
 
-test('what has changed since it was read is not written over, and not deleted', async () => {
+test('a record that changed since it was read is neither overwritten nor deleted', async () => {
   const world = new MetadataWorld();
   await write(world, put(move, 0));
   const read = world.revisionOf(move);
@@ -40,7 +40,7 @@ test('what has changed since it was read is not written over, and not deleted', 
   expect(world.state.moves.size).toBe(0);
 });
 
-test('what is gone since it was read is not written anew', async () => {
+test('a record that was deleted since it was read is not recreated', async () => {
   const world = new MetadataWorld();
   await write(world, put(move, 0));
   const read = world.revisionOf(move);
@@ -49,7 +49,7 @@ test('what is gone since it was read is not written anew', async () => {
   expect(world.state.moves.size).toBe(0);
 });
 
-test('several changes are one: either all are made, or none', async () => {
+test('several changes are atomic', async () => {
   const world = new MetadataWorld();
   await write(world, put(move, 0));
   const read = world.revisionOf(move);
@@ -61,7 +61,7 @@ test('several changes are one: either all are made, or none', async () => {
   expect([world.state.partitions.size, world.state.moves.size]).toEqual([1, 0]);
 });
 
-test('no changes at all are written without a word', async () => {
+test('an empty list of changes succeeds without a request', async () => {
   const world = new MetadataWorld();
   world.leader = hint('n2', 2);
   expect(await write(world)).toBe('written');
@@ -73,7 +73,7 @@ const outcomes: readonly LocalOutcome[] = [
   { type: 'unknown', partition: id(0), detail: '' },
   { type: 'shutting_down' },
 ];
-test.each(outcomes)('$type: lost, as nobody knows what came of it', async (outcome) => {
+test.each(outcomes)('$type counts as lost', async (outcome) => {
   const asked: unknown[] = [];
   const writer = new MetadataWriter({
     execute: (partition, { type }, deadlineAt) => {
