@@ -1,20 +1,19 @@
 /**
- * Who holds which partition when the cluster is founded. The ring proposes; then replicas are moved from heavy nodes to
- * light ones until that is even, and leaders are chosen evenly. Deterministic, and frozen with founding version 1: every
- * founder computes the same map from the same text, today and in later versions.
+ * The bootstrap placement. The ring proposes one, replicas move from heavy nodes to light ones until they are balanced,
+ * and then leaders are balanced. It is deterministic and frozen with version 1 of the bootstrap list: every initial
+ * member must compute the same map, in this and all later versions.
  *
- * The ring alone leaves nodes tens of per cent apart at a dozen partitions. Consistent hashing with bounded loads
- * (Mirrokni, Thorup, Zadimoghaddam 2018) bounds the heaviest node but may still starve the last; at founding nothing is stored
- * yet and moving costs nothing, so the bound here is the best possible one.
+ * With a dozen partitions, the ring alone leaves loads tens of percent apart. Consistent hashing with bounded loads
+ * (Mirrokni, Thorup, Zadimoghaddam 2018) bounds the heaviest node but may still starve the lightest. Moves are free at
+ * bootstrap, when nothing is stored yet, so this module reaches the best possible bound.
  */
 import type { NodeId } from '../../core/ports/ids.ts';
 import { compareSharing, labelSharing, type RingNode } from './ring.ts';
 
 /**
- * Moves replicas until no single move from a heavier to a lighter node would even things out without sharing more zones
- * or hosts. Without labels any two nodes then differ by at most one replica: a node with two more than another
- * holds some partition that the other does not, and that replica would have moved. Each move lowers the sum of squared
- * loads, so it ends.
+ * Moves replicas until no single move improves the balance without sharing more zones or hosts. Without labels, any two
+ * nodes then differ by at most one replica: a node with two more holds a partition that the other lacks, and that
+ * replica would have moved. Terminates because each move lowers the sum of squared loads.
  */
 export function evenReplicas(
   proposed: readonly (readonly RingNode[])[],
@@ -26,7 +25,7 @@ export function evenReplicas(
   for (let moved = true; moved;) {
     moved = false;
     for (const replicas of placements) {
-      // Moves never lower the lightest load: a node below this has nobody to give to.
+      // Moves never lower the lightest load, so a node below this threshold has no receiver.
       const enough = lightestLoad(loads) + 2;
       for (const [slot, { nodeId }] of replicas.entries()) {
         if (loadOf(loads, nodeId) < enough) continue;
@@ -66,9 +65,9 @@ function lightestReplacement({ replicas, slot, nodes, loads }: Slot): RingNode |
 }
 
 /**
- * One leader for each partition out of its replicas, as evenly as the replicas allow: an optimal semi-matching (Harvey,
- * Ladner, Lovász, Tamir 2006). Greedy first; then, as long as leaderships can be passed along a chain of partitions
- * from a node to one that leads at least two fewer, they are. When no such chain is left, no choice is more even.
+ * Picks a leader for each partition among its replicas, as evenly as possible: an optimal semi-matching (Harvey,
+ * Ladner, Lovász, Tamir 2006). After a greedy assignment, leaderships are shifted along chains of partitions, from a
+ * node to one that leads at least two fewer. The assignment is optimal when no such chain is left.
  */
 export function evenLeaders(placements: readonly (readonly NodeId[])[]): readonly NodeId[] {
   const loads = new Map<NodeId, number>(placements.flat().map((nodeId) => [nodeId, 0]));
@@ -92,7 +91,7 @@ interface Leaderships {
   readonly heavy: NodeId;
 }
 
-/** Breadth-first from `heavy` over "leads a partition of which … is a replica". */
+/** Breadth-first search from `heavy`. An edge leads from a partition's leader to each of its other replicas. */
 function maybePassLeadership({ placements, leaders, loads, heavy }: Leaderships): boolean {
   if (loadOf(loads, heavy) < lightestLoad(loads) + 2) return false;
   const reachedBy = new Map<NodeId, { readonly partition: number; readonly from: NodeId }>();

@@ -1,11 +1,11 @@
-/** Evening out: who gives which replica to whom, until nothing gets better. */
+/** The rebalancing phase of a plan: moves replicas until neither loads nor label separation can improve. */
 import { evenLoads } from './planner-chains.ts';
 import { firstBy } from './planner-choice.ts';
 import type { Draft, DraftPartition, Place } from './planner-draft.ts';
 import { Links } from './planner-links.ts';
 import { maybeMend } from './planner-mending.ts';
 
-/** Ends: each round but the last lowers how much is shared, and evening out never raises it. */
+/** Terminates because each round but the last reduces label sharing, and balancing loads never increases it. */
 export function balance(draft: Draft): void {
   const links = new Links(draft, 'any');
   maybeMend(draft, links);
@@ -16,11 +16,11 @@ export function balance(draft: Draft): void {
 }
 
 /**
- * Moves from nodes that have more than is due to them, however fractions fall, to nodes that lack some. No plan does with
- * fewer. First where the ring proposes it, then wherever it may be.
+ * Moves replicas from nodes above their rounded-up quota to nodes below their rounded-down quota. Every balanced plan
+ * needs this many moves. Moves that the ring proposes are tried first.
  */
 function followRing(draft: Draft): void {
-  let lacking = whoLacks(draft);
+  let lacking = belowQuota(draft);
   for (const proposedOnly of [true, false]) {
     for (const partition of draft.partitions) {
       for (const from of partition.holders.filter((place) => draft.takes(place))) {
@@ -29,27 +29,27 @@ function followRing(draft: Draft): void {
         const to = neededStep(draft, partition, { from, proposedOnly, lacking });
         if (to === undefined) continue;
         draft.move(partition, { from, to });
-        lacking = whoLacks(draft);
+        lacking = belowQuota(draft);
       }
     }
   }
 }
 
-function whoLacks(draft: Draft): readonly Place[] {
+function belowQuota(draft: Draft): readonly Place[] {
   return draft.takers.filter((place) => draft.load(place) < draft.due(place).least);
 }
 
-interface Giver {
+interface Source {
   readonly from: Place;
   readonly proposedOnly: boolean;
-  /** Who has less than is due to it. */
+  /** The nodes below their rounded-down quota. */
   readonly lacking: readonly Place[];
 }
 
 function neededStep(
   draft: Draft,
   partition: DraftPartition,
-  { from, proposedOnly, lacking }: Giver,
+  { from, proposedOnly, lacking }: Source,
 ): Place | undefined {
   const proposed = draft.proposed(partition);
   if (proposedOnly && proposed.includes(from)) return undefined;

@@ -1,13 +1,14 @@
-/** Passing replicas on, from the nodes with the most to those with the least, along others where need be. */
+/** Balances loads by moving replicas from the heaviest nodes to the lightest, through other nodes if necessary. */
 import { firstBy } from './planner-choice.ts';
 import type { Draft, DraftPartition, Place, Step } from './planner-draft.ts';
 import type { Links } from './planner-links.ts';
 
 /**
- * From the heaviest node on, replicas are passed along chains of nodes to the lightest that can be reached: each node of a
- * chain gives one and, but for the first, gets one; mostly a chain is a single step. No link makes a partition share more.
- * Ends, as each chain lowers the sum of squared differences from the quotas. Without labels no placement has a lower one
- * when no chain is left: augmenting paths reach all there are, and the sum is convex.
+ * Starting with the heaviest node, moves replicas along a chain of nodes to a lighter one. Each step moves one replica
+ * to the next node, and most chains have a single step. No step increases a partition's label sharing.
+ *
+ * Terminates because each chain lowers the sum of squared differences from the quotas. Without labels, that sum is
+ * minimal when no chain is left, because it is convex and augmenting paths reach every placement.
  */
 export function evenLoads(draft: Draft, links: Links): void {
   for (let passed = true; passed;) {
@@ -16,7 +17,7 @@ export function evenLoads(draft: Draft, links: Links): void {
     for (let heavy = heaviest(draft, stuck); heavy !== undefined; heavy = heaviest(draft, stuck)) {
       const { chain, reached } = findChain(draft, heavy, links);
       if (chain.length > 0 && maybePass(draft, chain, links)) passed = true;
-      // Whoever it reaches reaches no more than it does, and is lighter: the heavier ones were tried before.
+      // The nodes that it reaches are stuck too: they reach no further, and are lighter or were tried before.
       else for (const place of reached) stuck.add(place);
     }
   }
@@ -28,20 +29,20 @@ function heaviest(draft: Draft, stuck: ReadonlySet<Place>): Place | undefined {
 }
 
 interface Search {
-  /** From `heavy` on; empty when nobody light enough is reached. */
+  /** Starts at `heavy`. Empty if no sufficiently light node is reachable. */
   readonly chain: readonly Step[];
-  /** `heavy` among them. */
+  /** Includes `heavy`. */
   readonly reached: Iterable<Place>;
 }
 
-/** Breadth-first, the lightest first, over "holds a partition that may go to …". */
+/** Breadth-first search, lightest nodes first. An edge means that some replica may move between two nodes. */
 function findChain(draft: Draft, heavy: Place, links: Links): Search {
   const reachedFrom = new Map<Place, Place | undefined>([[heavy, undefined]]);
   const lightestFirst = draft.takers.toSorted((a, b) => draft.excess(a) - draft.excess(b) || a - b);
   const lightest = lightestFirst[0] as Place;
   if (!draft.evens({ from: heavy, to: lightest })) return { chain: [], reached: [heavy] };
   let waiting = lightestFirst.filter((place) => place !== heavy);
-  // A map iterates over what is added meanwhile too.
+  // The iteration also visits keys that are added during it.
   for (const from of reachedFrom.keys()) {
     const unreached: Place[] = [];
     for (const to of waiting) {
@@ -67,7 +68,7 @@ function chainTo(end: Place, reachedFrom: ReadonlyMap<Place, Place | undefined>)
   return chain;
 }
 
-/** From the light end on. Two links may want to move the same partition; when the second then finds no other, all is taken back. */
+/** Applies the chain from its light end. Rolls back if two steps need the same partition and there is no other. */
 function maybePass(draft: Draft, chain: readonly Step[], links: Links): boolean {
   const done: { readonly partition: DraftPartition; readonly step: Step }[] = [];
   for (const step of chain.toReversed()) {

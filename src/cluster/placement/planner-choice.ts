@@ -1,7 +1,7 @@
-/** How a plan chooses where several choices are as good. */
+/** Tie-breaking for the planner. */
 import type { Draft, DraftPartition, Step } from './planner-draft.ts';
 
-/** The candidate with the lowest first key; among equals by the second, and so on. */
+/** The candidate with the lowest first key. Later keys break ties. */
 export function firstBy<T>(candidates: readonly T[], keys: readonly ((candidate: T) => number)[]): T | undefined {
   let best = candidates;
   for (const key of keys) {
@@ -13,7 +13,7 @@ export function firstBy<T>(candidates: readonly T[], keys: readonly ((candidate:
   return best[0];
 }
 
-/** 0 when the ring proposes the new node and not the old one, 3 when it is the other way round. */
+/** From 0, if the ring proposes the destination and not the source, to 3 for the reverse. */
 export function againstRing(draft: Draft, partition: DraftPartition, { from, to }: Step): number {
   const proposed = draft.proposed(partition);
   return 2 * Number(!proposed.includes(to)) + Number(proposed.includes(from));

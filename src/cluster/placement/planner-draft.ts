@@ -1,4 +1,4 @@
-/** A placement while it is being planned, with all that a choice depends on: loads, quotas, labels, the ring's proposals. */
+/** The mutable placement during planning, with the loads, quotas, labels and ring proposals that choices depend on. */
 import { assert } from '../../base/assert.ts';
 import { countsByHost, replicasThatFit } from '../../base/hosts.ts';
 import type { NodeId, PartitionId } from '../../core/ports/ids.ts';
@@ -7,20 +7,20 @@ import type { PlanNode, PlanPartition, PlanRequest } from './planner.ts';
 import { quotasOf } from './planner-quotas.ts';
 import { buildRing, compareText, replicasFor, type Ring } from './ring.ts';
 
-/** A node by its position in `Draft.nodes`: a plan for thousands of partitions compares millions of pairs. */
+/** An index into `Draft.nodes`. Indexes are used because a large plan compares millions of pairs of nodes. */
 export type Place = number;
 
 export interface DraftPartition {
   readonly id: PartitionId;
-  /** Those that held it to begin with and stay. */
+  /** The initial holders, except for leaving nodes. */
   readonly before: readonly Place[];
-  /** Those that are to hold it; none twice. */
+  /** The planned holders, without duplicates. */
   readonly holders: readonly Place[];
-  /** Nodes that hold it and must give it up, sorted. */
+  /** The initial holders that must give the partition up, sorted. */
   readonly leaving: readonly NodeId[];
 }
 
-/** One replica from one node to another. */
+/** The move of one replica. */
 export interface Step {
   readonly from: Place;
   readonly to: Place;
@@ -28,9 +28,9 @@ export interface Step {
 
 /** How many replicas a node should hold. */
 export interface Due {
-  /** Mostly a fraction. */
+  /** Usually fractional. */
   readonly quota: number;
-  /** The whole numbers next to it, below and above; the same twice when it is one itself. */
+  /** The quota rounded down and up. */
   readonly least: number;
   readonly most: number;
 }
@@ -40,19 +40,19 @@ interface Entry extends DraftPartition {
   proposed: readonly Place[] | undefined;
 }
 
-/** No partition has so many replicas: one more shared zone outweighs any number of shared hosts. */
+/** Exceeds any replica count, so one more shared zone outweighs any number of shared hosts. */
 const zoneWeight = 4096;
 /** A replica too many on a host outweighs any number of shared zones. */
 const crowdWeight = zoneWeight ** 2;
-/** Quotas are sums of fractions: what differs by less is the same. */
+/** The tolerance for floating-point error when quotas are compared. */
 const roundingMax = 1e-6;
 
 export class Draft {
-  /** Those that stay, sorted by node id. */
+  /** The nodes that are not leaving, sorted by node id. */
   readonly nodes: readonly PlanNode[];
-  /** Those that may be given replicas, and made to give some up. */
+  /** The nodes that may receive and give up replicas. */
   readonly takers: readonly Place[];
-  /** The same, those together whose zone and host are the same: each of them would share as much with a partition's holders. */
+  /** `takers`, grouped by zone and host. The nodes of a group have the same label sharing with any partition. */
   readonly takersByLabels: readonly (readonly Place[])[];
   /** Sorted by id. */
   readonly partitions: readonly DraftPartition[];
@@ -64,7 +64,7 @@ export class Draft {
   readonly #loads: Int32Array;
   readonly #loadsBefore: Int32Array;
   readonly #touched: readonly DraftPartition[][];
-  readonly #due: readonly Due[];
+  readonly #quotas: readonly Due[];
   readonly #takes: readonly boolean[];
   readonly #zones: Int32Array;
   readonly #hosts: Int32Array;
@@ -88,23 +88,23 @@ export class Draft {
     this.takers = [...this.nodes.keys()].filter((place) => this.takes(place));
     this.#zones = numbered(this.nodes.map(({ labels }) => labels['zone']));
     this.#hosts = numbered(this.nodes.map(({ labels }) => labels['host']));
-    this.takersByLabels = this.#alike();
+    this.takersByLabels = this.#groupByLabels();
     this.#labels = new Int32Array(this.nodes.length);
     for (const [labels, places] of this.takersByLabels.entries())
       for (const place of places) this.#labels[place] = labels;
     this.#held = this.nodes.map(() => new Set());
     this.#loads = new Int32Array(this.nodes.length);
     this.#touched = this.nodes.map(() => []);
-    this.partitions = partitions.toSorted((a, b) => a.id - b.id).map((partition) => this.#enter(partition));
+    this.partitions = partitions.toSorted((a, b) => a.id - b.id).map((partition) => this.#createEntry(partition));
     this.#loadsBefore = this.#loads.slice();
-    this.#due = this.#shareOut();
+    this.#quotas = this.#computeQuotas();
   }
 
   takes(place: Place): boolean {
     return this.#takes[place] === true;
   }
 
-  /** The position in `takersByLabels` of those that are like this taker. */
+  /** The index of this taker's group in `takersByLabels`. */
   labels(place: Place): number {
     return this.#labels[place] ?? 0;
   }
@@ -117,23 +117,23 @@ export class Draft {
     return this.#loadsBefore[place] ?? 0;
   }
 
-  /** Replicas above what is due to the node; below 0 when it has fewer. */
+  /** The node's load minus its quota. */
   excess(place: Place): number {
     return this.load(place) - this.due(place).quota;
   }
 
   due(place: Place): Due {
-    return this.#due[place] ?? noneDue;
+    return this.#quotas[place] ?? zeroQuota;
   }
 
-  /** Whether a replica that moves so brings the two loads nearer to the quotas (the sum of squared differences falls). */
+  /** Whether the step lowers the sum of squared differences between loads and quotas. */
   evens({ from, to }: Step): boolean {
     return this.excess(from) - this.excess(to) > 1 + roundingMax;
   }
 
   /**
-   * The partitions that the node came to hold or whose other holders changed, each time anew, the latest last. Whatever was
-   * found out about moving what it holds is as true as it was, but for these and for what it has lost.
+   * An append-only log with an entry whenever the node receives a partition, or the other holders of one of its
+   * partitions change. Cached results about the node stay valid, except for these partitions and those it has lost.
    */
   touched(place: Place): readonly DraftPartition[] {
     return this.#touched[place] ?? [];
@@ -144,8 +144,8 @@ export class Draft {
   }
 
   /**
-   * With how many of the partition's other holders a node shares a zone, then a host, as one number: ring.ts's `labelSharing`.
-   * Exceeding `perHostMax` counts above both. `without` is a holder that is not counted.
+   * The label sharing: how many of the partition's other holders share the node's zone, then its host, as one number
+   * (compare `labelSharing` in `ring.ts`). Exceeding `perHostMax` outweighs both. The holder `without` is ignored.
    */
   sharing({ holders }: DraftPartition, place: Place, without = place): number {
     const zone = this.#zones[place];
@@ -180,22 +180,22 @@ export class Draft {
     return countsByHost(nodeIds.map((nodeId) => this.hostOf(nodeId)))[0] ?? 0;
   }
 
-  /** Whether the partition would share more after the step. */
+  /** Whether the step increases the partition's label sharing. */
   sharesMore(partition: DraftPartition, { from, to }: Step): boolean {
-    // Most places share nothing: then it does not matter what is shared now.
+    // Most destinations share no label, and then the current sharing need not be computed.
     const shared = this.sharing(partition, to, from);
     return shared > 0 && shared > this.sharing(partition, from);
   }
 
-  /** Below 0 when the partition would share less after the step. */
+  /** Negative if the step reduces the partition's label sharing. */
   sharingChange(partition: DraftPartition, { from, to }: Step): number {
     return this.sharing(partition, to, from) - this.sharing(partition, from);
   }
 
-  /** Whom the ring of those that may be given replicas proposes, the first choice first; computed when first asked for. */
+  /** The takers that the ring proposes for the partition, in order of preference. Computed lazily. */
   proposed(partition: DraftPartition): readonly Place[] {
     const entry = partition as Entry;
-    entry.proposed ??= replicasFor(this.#theRing(), textHash(`partition ${entry.id}`), this.replicationFactor).map(
+    entry.proposed ??= replicasFor(this.#lazyRing(), textHash(`partition ${entry.id}`), this.replicationFactor).map(
       ({ nodeId }) => this.#places.get(nodeId) as Place,
     );
     return entry.proposed;
@@ -222,7 +222,7 @@ export class Draft {
     this.add(partition, to);
   }
 
-  #alike(): readonly (readonly Place[])[] {
+  #groupByLabels(): readonly (readonly Place[])[] {
     const groups = new Map<string, Place[]>();
     for (const place of this.takers) {
       const labels = `${this.#zones[place]} ${this.#hosts[place]}`;
@@ -231,7 +231,7 @@ export class Draft {
     return [...groups.values()];
   }
 
-  #enter({ id, replicas }: PlanPartition): Entry {
+  #createEntry({ id, replicas }: PlanPartition): Entry {
     const held = [...new Set(replicas)].toSorted(compareText);
     const before = held.flatMap((nodeId) => this.#places.get(nodeId) ?? []);
     const leaving = held.filter((nodeId) => !this.#places.has(nodeId));
@@ -268,8 +268,8 @@ export class Draft {
     for (const holder of partition.holders) this.#touched[holder]?.push(partition);
   }
 
-  /** Of the replicas that will lie on those that take some, to each its part by weight. */
-  #shareOut(): readonly Due[] {
+  /** Divides the replicas that the takers will hold among them by weight. */
+  #computeQuotas(): readonly Due[] {
     let total = 0;
     for (const { holders } of this.partitions) {
       const others = holders.filter((place) => !this.takes(place)).length;
@@ -278,10 +278,10 @@ export class Draft {
     const weights = this.takers.map((place) => this.nodes[place]?.weight ?? 0);
     const shares = quotasOf({ weights, total, each: this.partitions.length });
     const quotas = new Map(this.takers.map((place, i) => [place, shares[i] ?? 0]));
-    return this.nodes.map((_, place) => dueOf(quotas.get(place) ?? 0));
+    return this.nodes.map((_, place) => roundQuota(quotas.get(place) ?? 0));
   }
 
-  #theRing(): Ring {
+  #lazyRing(): Ring {
     this.#ring ??= buildRing(
       this.takers.map((place) => this.nodes[place] as PlanNode),
       this.#virtualNodes,
@@ -290,11 +290,11 @@ export class Draft {
   }
 }
 
-function dueOf(quota: number): Due {
+function roundQuota(quota: number): Due {
   return { quota, least: Math.floor(quota + roundingMax), most: Math.ceil(quota - roundingMax) };
 }
 
-const noneDue = dueOf(0);
+const zeroQuota = roundQuota(0);
 const unlabelled = -1;
 
 /** Equal labels get equal numbers. */

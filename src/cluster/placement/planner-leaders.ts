@@ -1,4 +1,4 @@
-/** Who is to lead which partition once loads have shifted: as even as the replicas allow, by as few transfers as that takes. */
+/** Plans leadership transfers: leaders become as balanced as the replicas allow, with the fewest transfers. */
 import type { NodeId, PartitionId } from '../../core/ports/ids.ts';
 import { Leaderships, type Passing } from './planner-leaderships.ts';
 import { compareText } from './ring.ts';
@@ -6,7 +6,7 @@ import { compareText } from './ring.ts';
 export interface LedPartition {
   readonly id: PartitionId;
   readonly replicas: readonly NodeId[];
-  /** Undefined when nobody is known to lead. One that has no replica, or may not lead, counts as none. */
+  /** Undefined if unknown. A leader that has no replica or may not lead is treated as unknown. */
   readonly leader: NodeId | undefined;
 }
 
@@ -17,12 +17,12 @@ export interface LeadersRequest {
 }
 
 /**
- * Only the partitions that should be led by another node than now; one without a leader is among them if a replica may lead.
- * The sum of squared numbers of leaderships is the lowest possible, and no smaller set of changes gets it there.
+ * Returns the partitions whose leader should change, including leaderless ones that have an eligible replica. The
+ * result minimizes the sum of squared leader counts, and no smaller set of changes does.
  *
- * A minimum-cost flow by successive shortest paths (Ahuja, Magnanti, Orlin 1993, section 9.7): leaderships are passed along
- * chains of partitions, from the node for which that evens out most, by the cheapest chain. A passing costs one when the leader of today
- * steps down, nothing when another was to follow it anyway, and gives one back when it is to stay after all.
+ * This is a minimum-cost flow by successive shortest paths (Ahuja, Magnanti, Orlin 1993, section 9.7). Leaderships are
+ * shifted along the cheapest chain of partitions, from the node where that improves the balance most. A step costs 1 if
+ * it replaces the current leader, 0 if that one was to be replaced anyway, and -1 if it restores the current leader.
  */
 export function evenerLeaders({ partitions, mayLead }: LeadersRequest): ReadonlyMap<PartitionId, NodeId> {
   const sorted = partitions.toSorted((a, b) => a.id - b.id);
@@ -38,7 +38,7 @@ export function evenerLeaders({ partitions, mayLead }: LeadersRequest): Readonly
     }),
   );
   for (let chain = cheapestChain(leaderships); chain.length > 0; chain = cheapestChain(leaderships)) {
-    // From the far end on: so the link that is passed on next is still the one that the chain was made of.
+    // Start at the far end, so that no step changes the edges that the remaining steps use.
     for (const passing of chain) leaderships.pass(passing);
   }
   return new Map(
@@ -49,8 +49,9 @@ export function evenerLeaders({ partitions, mayLead }: LeadersRequest): Readonly
 }
 
 /**
- * From the light end to the heavy one; empty when none evens anything out or saves a change. Bellman and Ford: all nodes begin
- * with what it is worth to take one leadership from them. An unevenness outweighs any number of changes.
+ * Returns the chain from its light end to its heavy end, or an empty one if none improves the balance or saves a
+ * transfer. Bellman-Ford, in which each node starts with the gain from taking one leadership off it. One unit of
+ * imbalance outweighs any number of transfers.
  */
 function cheapestChain(leaderships: Leaderships): readonly Passing[] {
   const { count, loads } = leaderships;
@@ -58,7 +59,7 @@ function cheapestChain(leaderships: Leaderships): readonly Passing[] {
   const costs = Int32Array.from(loads, (load) => -unevenness * load);
   const cameFrom = new Int32Array(count).fill(-1);
   const waiting = new Set<number>(loads.keys());
-  // A set iterates over what is added meanwhile too. No cycle costs less than nothing, so it ends.
+  // The iteration also visits nodes that are added during it. It terminates because there is no negative cycle.
   for (const from of waiting) {
     waiting.delete(from);
     for (let to = 0; to < count; to++) {
@@ -72,7 +73,7 @@ function cheapestChain(leaderships: Leaderships): readonly Passing[] {
   return backFrom(lightEnd(loads, costs, unevenness), cameFrom);
 }
 
-/** Undefined when no chain is worth it: with one more at its end than before, one fewer at its beginning, and its cost. */
+/** The node at which the best chain ends, counting its cost and both load changes. Undefined if none is a gain. */
 function lightEnd(loads: Int32Array, costs: Int32Array, unevenness: number): number | undefined {
   let best: number | undefined;
   let bestWorth = 0;

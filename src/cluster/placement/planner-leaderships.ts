@@ -1,15 +1,15 @@
-/** Who leads what while that is being planned, and what each change costs. Kept by pairs of nodes: no change looks at all partitions. */
+/** The leader assignment during planning. Costs are indexed by pair of nodes, so no change scans all partitions. */
 import { assert } from '../../base/assert.ts';
 
-/** Leaders by their place in a sorted list of nodes. */
+/** Nodes are indexes into a sorted list. */
 export interface LeaderChoice {
-  /** Those that may lead, sorted. */
+  /** The nodes that may lead, sorted. */
   readonly candidates: readonly number[];
-  /** The leader of today, one of the candidates. */
+  /** The current leader, which is one of the candidates. */
   readonly before: number | undefined;
 }
 
-/** One leadership from one node to another. */
+/** The transfer of one leadership. */
 export interface Passing {
   readonly from: number;
   readonly to: number;
@@ -20,17 +20,17 @@ interface Led extends LeaderChoice {
   leader: number;
 }
 
-/** No partition can be passed so: more than any sum of costs, and far from what 32 bits hold. */
+/** The cost of an impossible transfer. It exceeds any sum of real costs, and is far from overflowing 32 bits. */
 const impossible = 1 << 28;
 
 export class Leaderships {
-  /** Of nodes. */
+  /** The number of nodes. */
   readonly count: number;
   readonly loads: Int32Array;
   readonly #led: readonly Led[];
-  /** For each pair of nodes, what the first leads and the second may lead. */
+  /** For each pair of nodes, the partitions that the first leads and the second may lead. */
   readonly #passable: readonly Set<Led>[];
-  /** The cheapest of these. */
+  /** For each pair of nodes, the lowest cost among those partitions. */
   readonly #costs: Int32Array;
 
   constructor(count: number, choices: readonly LeaderChoice[]) {
@@ -38,18 +38,18 @@ export class Leaderships {
     this.loads = new Int32Array(count);
     this.#passable = Array.from({ length: count * count }, () => new Set());
     this.#costs = new Int32Array(count * count).fill(impossible);
-    const led = choices.map((choice, partition): Led => ({ ...choice, partition, leader: choice.before ?? nobody }));
+    const led = choices.map((choice, partition): Led => ({ ...choice, partition, leader: choice.before ?? noLeader }));
     this.#led = led.filter(({ candidates }) => candidates.length > 0);
-    for (const entry of this.#led) if (entry.leader !== nobody) this.#begin(entry, entry.leader);
-    for (const entry of this.#led) if (entry.leader === nobody) this.#begin(entry, this.#lightest(entry));
+    for (const entry of this.#led) if (entry.leader !== noLeader) this.#begin(entry, entry.leader);
+    for (const entry of this.#led) if (entry.leader === noLeader) this.#begin(entry, this.#lightest(entry));
   }
 
-  /** -1 to 1: by how many partitions more will be led by another node than today. Huge when nothing can be passed so. */
+  /** The change, from -1 to 1, in the number of partitions that get a new leader. `impossible` if none can move. */
   cost({ from, to }: Passing): number {
     return this.#costs[this.#pair(from, to)] ?? impossible;
   }
 
-  /** Passes the leadership of whichever partition costs least. */
+  /** Transfers the leadership of the cheapest partition. */
   pass(passing: Passing): void {
     const lowest = this.cost(passing);
     for (const led of this.#passable[this.#pair(passing.from, passing.to)] ?? []) {
@@ -87,7 +87,7 @@ export class Leaderships {
     }
   }
 
-  /** After one of the cheapest is gone: mostly the next is as cheap, and none is cheaper. */
+  /** Recomputes the lowest cost after a removal. It cannot have fallen, so the scan stops at an equal one. */
   #cheapest(passing: Passing): number {
     const pair = this.#pair(passing.from, passing.to);
     const before = this.#costs[pair];
@@ -108,9 +108,9 @@ export class Leaderships {
   }
 }
 
-const nobody = -1;
+const noLeader = -1;
 
-/** Where nobody leads today, whoever it becomes is a change: nothing more, nothing less. */
+/** Always 0 for a leaderless partition, where every choice counts as one change. */
 function costOf({ before }: LeaderChoice, { from, to }: Passing): number {
   return Number(to !== before) - Number(from !== before);
 }

@@ -1,8 +1,8 @@
-/** Which partition may go from one node to another without sharing more, and which of them had best. Remembers what it found. */
+/** Finds and ranks the partitions that may move between two nodes without more label sharing. Caches its results. */
 import { againstRing } from './planner-choice.ts';
 import type { Draft, DraftPartition, Step } from './planner-draft.ts';
 
-/** `free`: only replicas that are on their way already. */
+/** `free`: consider only steps that add no move to the plan (see `isFree`). */
 export type Cost = 'free' | 'any';
 
 interface Ranked {
@@ -10,17 +10,17 @@ interface Ranked {
   readonly rank: number;
 }
 
-/** What was found for a pair of nodes. */
+/** The cached results for a pair of nodes. */
 interface Found {
-  /** One that may go; it is looked at again before it is believed. */
+  /** A partition that could move. It is checked again before use. */
   witness: DraftPartition | undefined;
-  /** Of `Draft.touched` of the first node, how many are taken into account. */
+  /** How many entries of the source's `Draft.touched` have been processed. */
   touched: number;
-  /** All that may go, the best last, and some that may no longer; undefined while nobody asked for the best. */
+  /** All partitions that may move, best last, plus stale entries. Undefined until `best` is called. */
   ranked: Ranked[] | undefined;
 }
 
-/** Whether anything that a node holds may go to nodes of certain labels at all, whoever of them holds it already. */
+/** Whether labels forbid every move from a node to a group of equally labelled nodes, whatever those hold. */
 interface Way {
   isClosed: boolean;
   /** As in `Found`. */
@@ -44,7 +44,7 @@ export class Links {
     if (found.ranked !== undefined) return this.best(step) !== undefined;
     const { witness } = found;
     if (witness !== undefined && this.#mayMove(witness, step)) return true;
-    // Without a witness so far, only what has been touched since can be one.
+    // There was no witness before, so only a partition that was touched since can be one.
     const among = witness === undefined ? this.#touchedSince(found, step) : this.#draft.heldBy(step.from);
     found.touched = this.#draft.touched(step.from).length;
     found.witness = undefined;
@@ -56,7 +56,7 @@ export class Links {
     return false;
   }
 
-  /** One that costs nothing, then one that comes to share less, then one that the ring would move so, then the lowest id. */
+  /** Prefers a free move, then less label sharing, then the ring's proposal, then the lowest partition id. */
   best(step: Step): DraftPartition | undefined {
     const found = this.#of(step);
     found.ranked ??= this.#rankAll(found, step);
@@ -65,7 +65,7 @@ export class Links {
     }
     found.touched = this.#draft.touched(step.from).length;
     for (let last = found.ranked.at(-1); last !== undefined; last = found.ranked.at(-1)) {
-      // One that was touched is there once more, with the rank that it has now.
+      // Skip stale entries. A touched partition was inserted again with its current rank.
       if (this.#mayMove(last.partition, step) && this.#rank(last.partition, step) === last.rank) return last.partition;
       found.ranked.pop();
     }
@@ -87,8 +87,8 @@ export class Links {
   }
 
   /**
-   * Where zones are of different sizes, most pairs of nodes have nothing to give each other, and never will: that is found out once for all nodes
-   * with the same labels. A way that was open once is not looked at again.
+   * With zones of different sizes, labels forbid all moves between most pairs of nodes. That is determined once for all
+   * destinations with the same labels. A way that was found open is not checked again.
    */
   #isClosed(step: Step): boolean {
     const way = this.#wayOf(step);
@@ -110,7 +110,9 @@ export class Links {
     return way;
   }
 
-  /** What could not go to one node for its labels can't go to another with the same, unless that holds it: then it can't either. */
+  /**
+   * One destination stands for its group: the others are equally forbidden by labels, or already hold the partition.
+   */
   #isOpenTo(partitions: Iterable<DraftPartition>, step: Step): boolean {
     for (const partition of partitions) {
       if (partition.holders.includes(step.from) && !this.#draft.sharesMore(partition, step)) return true;
@@ -147,17 +149,17 @@ export class Links {
 
 const noPartitions: readonly DraftPartition[] = [];
 
-/** Above all that `againstRing` says. */
+/** Exceeds every result of `againstRing`. */
 const ringWeight = 4;
-/** Above all that changes of sharing come to. */
+/** Exceeds every weighted change in label sharing. */
 const costWeight = 2 ** 40;
 
-/** The replica is on its way already, or it stays where it was to be taken from. */
+/** The step redirects a replica that is moving anyway, or returns one to its original node. */
 function isFree({ before }: DraftPartition, { from, to }: Step): boolean {
   return !before.includes(from) || before.includes(to);
 }
 
-/** Where nothing was touched nothing is free: whatever is on its way has been moved by this draft. */
+/** Initially no step is free: only partitions that this draft has touched are moving. */
 function nothingFree(): Found {
   return { witness: undefined, touched: 0, ranked: undefined };
 }

@@ -1,43 +1,43 @@
-/** Separating replicas of one partition that share a zone or host. */
+/** Separates replicas of a partition that share a zone or host. */
 import { againstRing, firstBy } from './planner-choice.ts';
 import type { Draft, DraftPartition, Place, Step } from './planner-draft.ts';
 import type { Links } from './planner-links.ts';
 
 /**
- * Moves replicas to where they share less: to nodes that have room, or in exchange for a partition that does not mind. Ends
- * when no such step is left; each lowers how much is shared.
+ * Moves replicas to reduce label sharing: to a node below its quota, or in exchange for a partition whose sharing does
+ * not increase. Terminates because each step reduces the total sharing. Returns whether anything moved.
  */
 export function maybeMend(draft: Draft, links: Links): boolean {
-  let mended = false;
+  let separated = false;
   for (;;) {
-    const gains = draft.partitions.map((partition) => mendingsOf(draft, links, partition).gain);
-    if (Math.max(0, ...gains) === 0) return mended;
-    mendByGain(draft, links, gains);
-    mended = true;
+    const gains = draft.partitions.map((partition) => separationsOf(draft, links, partition).gain);
+    if (Math.max(0, ...gains) === 0) return separated;
+    separateByGain(draft, links, gains);
+    separated = true;
   }
 }
 
-/** What separates most goes first, so that room is not taken up by less. `gains` are those of the partitions. */
-function mendByGain(draft: Draft, links: Links, gains: number[]): void {
+/** Handles the largest gains first, so that smaller ones do not use up the quotas. `gains` has one per partition. */
+function separateByGain(draft: Draft, links: Links, gains: number[]): void {
   for (let most = Math.max(...gains); most > 0; most = Math.max(...gains)) {
     for (const [i, partition] of draft.partitions.entries()) {
       if (gains[i] !== most) continue;
-      // Those before it may have taken the room.
-      const mendings = mendingsOf(draft, links, partition);
-      if (mendings.gain === most) mend(draft, links, { partition, steps: mendings.steps });
-      gains[i] = mendingsOf(draft, links, partition).gain;
+      // Earlier partitions may have used up a quota.
+      const separations = separationsOf(draft, links, partition);
+      if (separations.gain === most) separate(draft, links, { partition, steps: separations.steps });
+      gains[i] = separationsOf(draft, links, partition).gain;
     }
   }
 }
 
-interface Mendings {
-  /** By how much the partition would share less, as `Draft.sharing` counts; 0 when nothing can be done. */
+interface Separations {
+  /** The reduction in `Draft.sharing`, or 0 if none is possible. */
   readonly gain: number;
-  /** All that gain it. */
+  /** All steps that achieve it. */
   readonly steps: readonly Step[];
 }
 
-function mendingsOf(draft: Draft, links: Links, partition: DraftPartition): Mendings {
+function separationsOf(draft: Draft, links: Links, partition: DraftPartition): Separations {
   let gain = 0;
   let steps: Step[] = [];
   for (const from of partition.holders) {
@@ -50,7 +50,7 @@ function mendingsOf(draft: Draft, links: Links, partition: DraftPartition): Mend
       if (stepGain <= 0 || stepGain < gain) continue;
       for (const to of alike) {
         if (partition.holders.includes(to)) continue;
-        if (!hasRoom(draft, to) && !links.exists({ from: to, to: from })) continue;
+        if (!isBelowQuota(draft, to) && !links.exists({ from: to, to: from })) continue;
         if (stepGain > gain) steps = [];
         gain = stepGain;
         steps.push({ from, to });
@@ -65,10 +65,10 @@ interface Choice {
   readonly steps: readonly Step[];
 }
 
-/** Without an exchange if possible, from a node that must give anyway, as the ring proposes, from heavy to light. */
-function mend(draft: Draft, links: Links, { partition, steps }: Choice): void {
+/** Prefers a step without an exchange, then a source above its quota, the ring's proposal, and heavy to light. */
+function separate(draft: Draft, links: Links, { partition, steps }: Choice): void {
   const step = firstBy(steps, [
-    ({ to }) => Number(!hasRoom(draft, to)),
+    ({ to }) => Number(!isBelowQuota(draft, to)),
     ({ from }) => Number(draft.load(from) <= draft.due(from).most),
     (one) => againstRing(draft, partition, one),
     ({ from }) => -draft.excess(from),
@@ -78,11 +78,11 @@ function mend(draft: Draft, links: Links, { partition, steps }: Choice): void {
   ]);
   if (step === undefined) return;
   const back = { from: step.to, to: step.from };
-  const other = hasRoom(draft, step.to) ? undefined : links.best(back);
+  const other = isBelowQuota(draft, step.to) ? undefined : links.best(back);
   draft.move(partition, step);
   if (other !== undefined) draft.move(other, back);
 }
 
-function hasRoom(draft: Draft, place: Place): boolean {
+function isBelowQuota(draft: Draft, place: Place): boolean {
   return draft.load(place) < draft.due(place).most;
 }

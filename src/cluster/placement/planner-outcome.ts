@@ -1,9 +1,9 @@
-/** What a draft comes to: the moves, and how many no plan could do without. */
+/** Turns a draft into moves, and computes a lower bound on their number. */
 import type { NodeId } from '../../core/ports/ids.ts';
 import type { Planned } from './planner.ts';
 import type { Draft, DraftPartition, Place } from './planner-draft.ts';
 
-/** The moves that make of what is what is to be. Those who must leave are the first whose place is taken. */
+/** The moves from the partition's current placement to the planned one. Leaving nodes are replaced first. */
 export function changesOf(draft: Draft, partition: DraftPartition): readonly Planned[] {
   const { id, before, holders, leaving } = partition;
   if (gathersMajority(draft, partition)) return [];
@@ -19,7 +19,7 @@ export function changesOf(draft: Draft, partition: DraftPartition): readonly Pla
   });
 }
 
-/** The leaving replicas that must stay for now, because no node can take their place. Those on a full host go first. */
+/** The leaving replicas that must stay for now, because no node can replace them. Those on a full host go first. */
 export function remaining(draft: Draft, { holders, leaving }: DraftPartition): readonly NodeId[] {
   const kept: NodeId[] = [];
   const isOnFullHost = (nodeId: NodeId): boolean =>
@@ -48,7 +48,7 @@ export function isArrival({ to }: Planned): boolean {
   return to !== undefined;
 }
 
-/** How many replicas any plan has to give to some node to get as far as this one got. `Plan.ideal` says what counts. */
+/** A lower bound on the new replicas of any plan that achieves as much as this one. See `Plan.ideal`. */
 export function leastArrivals(draft: Draft, balanced: boolean): number {
   let missing = 0;
   let superfluous = 0;
@@ -60,16 +60,16 @@ export function leastArrivals(draft: Draft, balanced: boolean): number {
   let lacking = 0;
   let exceeding = 0;
   for (const place of draft.takers) {
-    const { least, most } = endOf(draft, place);
+    const { least, most } = finalLoadOf(draft, place);
     lacking += Math.max(0, least - draft.loadBefore(place));
     exceeding += Math.max(0, draft.loadBefore(place) - most);
   }
   return Math.max(missing, lacking, missing + exceeding - superfluous);
 }
 
-/** Where the node ends in any plan that brings loads as far as this one: next to its quota, or just there where labels keep it. */
-function endOf(draft: Draft, place: Place): { readonly least: number; readonly most: number } {
+/** The node's final load in any equally good plan: its rounded quota, or its planned load if labels prevent that. */
+function finalLoadOf(draft: Draft, place: Place): { readonly least: number; readonly most: number } {
   const load = draft.load(place);
-  const due = draft.due(place);
-  return load >= due.least && load <= due.most ? due : { least: load, most: load };
+  const quota = draft.due(place);
+  return load >= quota.least && load <= quota.most ? quota : { least: load, most: load };
 }

@@ -1,15 +1,15 @@
-/** What must be done: superfluous replicas go, missing ones and those of leaving nodes are placed, crowded hosts are relieved. */
+/** The required moves: drop surplus replicas, place missing ones and those of leaving nodes, relieve crowded hosts. */
 import { firstBy } from './planner-choice.ts';
 import type { Draft, DraftPartition, Place } from './planner-draft.ts';
 
 /**
- * Each partition comes to have as many holders as the replication factor says, as far as there are nodes. Which of its
- * leaving replicas each newcomer takes the place of is told afterwards, when no other change can follow.
+ * Brings each partition to the replication factor, as far as there are nodes. `changesOf` pairs the new holders with
+ * the leaving ones later, when the draft is final.
  */
 export function placeWhatMust(draft: Draft): void {
   for (const partition of draft.partitions) {
     while (partition.holders.length > draft.replicationFactor) {
-      const from = mostSuperfluous(draft, partition);
+      const from = surplusHolder(draft, partition);
       if (from === undefined) break;
       draft.drop(partition, from);
     }
@@ -27,8 +27,8 @@ export function placeWhatMust(draft: Draft): void {
   }
 }
 
-/** One that shares much, then one with much to hold, then one that the ring does not propose. */
-function mostSuperfluous(draft: Draft, partition: DraftPartition): Place | undefined {
+/** Prefers the holder with the most label sharing, then the most excess load, then one that the ring omits. */
+function surplusHolder(draft: Draft, partition: DraftPartition): Place | undefined {
   const candidates = partition.holders.filter((place) => draft.takes(place));
   return firstBy(candidates, [
     (place) => -draft.sharing(partition, place),
@@ -39,9 +39,9 @@ function mostSuperfluous(draft: Draft, partition: DraftPartition): Place | undef
 }
 
 /**
- * One that shares little, then the ring's choice while it has room, then one with little to hold.
+ * Prefers the node with the least label sharing, then the ring's choice while it is below its quota, then the lightest.
  *
- * Safety: never one on a full host. Rebuilding a failed host's replicas on the other two would let one machine
+ * Safety: never a node on a full host. Rebuilding a failed host's replicas on the other two would let one machine
  * acknowledge writes alone, and its loss would lose them.
  */
 function bestTaker(draft: Draft, partition: DraftPartition): Place | undefined {

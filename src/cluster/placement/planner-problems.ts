@@ -1,10 +1,10 @@
-/** What a plan cannot place, in words for people: a line for each node or shortage, however many partitions it concerns. */
+/** Describes what a plan cannot place: one line per node or shortage, however many partitions it affects. */
 import type { NodeId, PartitionId } from '../../core/ports/ids.ts';
 import type { Draft } from './planner-draft.ts';
 import { gathersMajority, remaining } from './planner-outcome.ts';
 import { compareText } from './ring.ts';
 
-/** Partitions named in one line. */
+/** The most partitions that one line names. */
 const namedMax = 5;
 
 export function problemsOf(draft: Draft): readonly string[] {

@@ -1,14 +1,14 @@
-/** How many replicas are due to each node. */
+/** Computes how many replicas each node should hold. */
 
 interface Sharing {
-  /** Above 0. */
+  /** Each is greater than 0. */
   readonly weights: readonly number[];
   readonly total: number;
-  /** No node can hold more: one replica of each partition. */
+  /** The limit per node: one replica of each partition. */
   readonly each: number;
 }
 
-/** Shares `total` out by weight, as fractions; what is too much for one goes to the others by their weights. */
+/** Divides `total` by weight into fractional quotas. Any excess over `each` is redistributed among the other nodes. */
 export function quotasOf({ weights, total, each }: Sharing): readonly number[] {
   const full = new Set<number>();
   for (;;) {

@@ -1,10 +1,9 @@
 /**
- * Who is to hold which partition, as nodes come, go and fail: from the placement as it is to the moves that mend it.
+ * Plans replica moves as nodes join, leave and fail.
  *
- * Unlike the founding placement (placement.ts), where nothing is stored yet, each replica that moves costs its bytes. So a
- * plan first does what must be done, then evens out, and moves no more than that takes. What is left to choose the ring
- * decides, by which a node that comes or goes concerns only its own share. Deterministic, whatever the order of the lists;
- * a second plan, made of what the first one leads to, is empty.
+ * Unlike at bootstrap (`placement.ts`), every move copies data. A plan therefore makes the required moves first, then
+ * balances, and moves no more than necessary. The ring breaks ties, so a node that joins or leaves affects only its own
+ * share. Plans are deterministic and independent of input order, and planning again from a result yields no moves.
  */
 import type { NodeId, PartitionId } from '../../core/ports/ids.ts';
 import { balance } from './planner-balance.ts';
@@ -18,21 +17,20 @@ import { problemsOf } from './planner-problems.ts';
 export interface PlanNode {
   readonly nodeId: NodeId;
   readonly labels: Readonly<Record<string, string>>;
-  /** Its share relative to others; above 0, 1 for a usual node. */
+  /** The node's relative share of replicas. Greater than 0, and normally 1. */
   readonly weight: number;
   /**
-   * `takes`: may be given replicas. `keeps`: down, low on disk space or about to join; it is given none, and loses
-   * only those above the replication factor.
-   * `leaves`: must give up all that it has, drained or down for good.
+   * `takes`: may receive replicas. `keeps`: down, low on disk space or about to join; it receives none, and loses only
+   * those above the replication factor. `leaves`: draining or lost; it must give up all its replicas.
    */
   readonly standing: 'takes' | 'keeps' | 'leaves';
 }
 
 export interface PlanPartition {
   readonly id: PartitionId;
-  /** As they are, or as moves under way will make them. A node that is not among the request's counts as one that leaves. */
+  /** The holders once the moves in flight have finished. A node that is not in the request counts as leaving. */
   readonly replicas: readonly NodeId[];
-  /** For whoever carries the plan out; replicas are counted, not weighed. */
+  /** Not used for planning, which counts replicas regardless of their size. */
   readonly bytes: number;
 }
 
@@ -44,11 +42,11 @@ export interface PlanRequest {
   readonly perHostMax?: number;
   /** Points on the ring of a node of weight 1. */
   readonly virtualNodes: number;
-  /** Beyond what must be: even out. */
+  /** Also rebalance, beyond the required moves. */
   readonly balance: boolean;
 }
 
-/** One replica that goes from one node to another; without `from` one more, without `to` one fewer. */
+/** The move of one replica. Without `from` it adds a replica, and without `to` it removes one. */
 export interface Planned {
   readonly partition: PartitionId;
   readonly from: NodeId | undefined;
@@ -57,35 +55,35 @@ export interface Planned {
 }
 
 export interface Plan {
-  /** Sorted by partition; several of one partition are meant to be done at once. */
+  /** Sorted by partition. The moves of one partition are meant to be executed together. */
   readonly moves: readonly Planned[];
-  /** Replicas that some node is given, of all that there are to be. */
+  /** The number of new replicas, as a fraction of all replicas. */
   readonly fraction: number;
   /**
-   * The same of a plan that moves as few as possible, and so never above `fraction`: whatever leaves or is missing and can be
-   * placed; with `balance` also what nodes lack to the whole part of their quotas, or have above it. For a node that labels keep
-   * from its quota, the load that this plan gives it stands for it. What only separates shared zones and hosts is not counted.
+   * A lower bound on `fraction`. It counts the leaving and missing replicas that can be placed and, with `balance`, how
+   * far nodes are outside their rounded quotas. If labels keep a node from its quota, its planned load is used instead.
+   * Moves that only separate zones and hosts are not counted.
    */
   readonly ideal: number;
-  /** For people: what could not be placed, and why. */
+  /** Describes what could not be placed, and why. */
   readonly problems: readonly string[];
 }
 
 /**
- * - What a leaving node has is placed elsewhere, missing replicas are added, superfluous ones go: so that as few zones, then
- *   hosts, are shared as can be, and within that evenly. What no node is free to take stays where it is.
- * - With `balance` replicas then move as long as that separates some that share a zone or host, or brings loads nearer to the
- *   quotas: all replicas of those that take, shared out by weight. No such move makes a partition share more. Where all nodes
- *   take and none has labels, every load ends less than one from its quota.
- * - No node has two replicas of a partition, and no partition ends with fewer than it had, up to the replication factor.
- *   One that has more loses those on unavailable nodes first.
- * - With `perHostMax`, no replica goes to a host that is full, even if it must then stay on a lost node, and replicas leave
- *   a host that has too many. No plan gives a host a majority of a partition that had none on any host.
+ * - Replicas of leaving nodes are moved, missing ones are added and surplus ones dropped. The choices minimize shared
+ *   zones, then shared hosts, then imbalance. A replica that no node can receive stays where it is.
+ * - With `balance`, replicas then move as long as that separates zones or hosts, or brings loads closer to the quotas,
+ *   which divide the replicas of the `takes` nodes by weight. No such move increases a partition's label sharing. If
+ *   all nodes are `takes` and have no labels, every load ends less than one from its quota.
+ * - No node has two replicas of a partition, and no partition ends with fewer than it had, up to the replication
+ *   factor. One that has more loses those on unavailable nodes first.
+ * - With `perHostMax`, no replica goes to a host that is full, even if it must then stay on a lost node, and replicas
+ *   leave a host that has too many. No plan gives a host a majority of a partition that had none on any host.
  */
 export function planMoves(request: PlanRequest): Plan {
   const draft = new Draft(request);
   placeWhatMust(draft);
-  // What moves anyway may as well go where it evens out most.
+  // Redirect the required moves to the nodes where they improve the balance most.
   evenLoads(draft, new Links(draft, 'free'));
   if (request.balance) balance(draft);
   const moves = draft.partitions.flatMap((partition) => changesOf(draft, partition));

@@ -1,7 +1,7 @@
 /**
- * A consistent-hash ring (Karger et al. 1997): each node stands at many points of the 32-bit space, and whoever stands
- * next after a point takes it. A node that comes or goes moves only its own share. The points depend on node ids
- * and weights alone, never on the order of a list.
+ * A consistent-hash ring (Karger et al. 1997). Each node has many points in the 32-bit space, and a hash belongs to the
+ * node at the next point. Adding or removing a node moves only its own share. The points depend only on node ids and
+ * weights, never on input order.
  */
 import type { NodeId } from '../../core/ports/ids.ts';
 import { textHash } from '../../base/key-hash.ts';
@@ -9,7 +9,7 @@ import { textHash } from '../../base/key-hash.ts';
 export interface RingNode {
   readonly nodeId: NodeId;
   readonly labels: Readonly<Record<string, string>>;
-  /** Its share relative to others; above 0, 1 for a usual node. */
+  /** The node's relative share of replicas. Greater than 0, and normally 1. */
   readonly weight: number;
 }
 
@@ -18,30 +18,29 @@ export interface Ring {
   readonly nodes: readonly RingNode[];
   /** Sorted. */
   readonly points: Uint32Array;
-  /** For each point, the position in `nodes` of the node that stands there. */
+  /** For each point, the index of its node in `nodes`. */
   readonly owners: Uint16Array;
 }
 
-/** `virtualNodes`: the points of a node of weight 1. More points spread more evenly: the share's deviation falls with their square root. */
+/** A node of weight 1 gets `virtualNodes` points. The deviation of its share falls with the square root of that. */
 export function buildRing(nodes: readonly RingNode[], virtualNodes: number): Ring {
   const sorted = nodes.toSorted((a, b) => compareText(a.nodeId, b.nodeId));
-  const standing: { readonly point: number; readonly owner: number }[] = [];
+  const entries: { readonly point: number; readonly owner: number }[] = [];
   for (const [owner, node] of sorted.entries()) {
     const count = Math.max(1, Math.round(virtualNodes * node.weight));
-    for (let i = 0; i < count; i++) standing.push({ point: textHash(`${node.nodeId}#${i}`), owner });
+    for (let i = 0; i < count; i++) entries.push({ point: textHash(`${node.nodeId}#${i}`), owner });
   }
-  standing.sort((a, b) => a.point - b.point || a.owner - b.owner);
+  entries.sort((a, b) => a.point - b.point || a.owner - b.owner);
   return {
     nodes: sorted,
-    points: Uint32Array.from(standing, ({ point }) => point),
-    owners: Uint16Array.from(standing, ({ owner }) => owner),
+    points: Uint32Array.from(entries, ({ point }) => point),
+    owners: Uint16Array.from(entries, ({ owner }) => owner),
   };
 }
 
 /**
- * The `count` distinct nodes that take `point`, in the order met clockwise. A node whose `zone` and then `host` label
- * is not yet among the chosen goes before one whose label is; once every zone is taken, the least taken goes first.
- * Fewer than `count` when the ring has fewer nodes.
+ * Picks `count` distinct nodes clockwise from `point`, or all if the ring has fewer. Each pick prefers the node whose
+ * `zone`, and then `host`, occurs least often among those already chosen.
  */
 export function replicasFor(ring: Ring, point: number, count: number): readonly RingNode[] {
   const nodes = distinctFrom(ring, point);
@@ -50,7 +49,7 @@ export function replicasFor(ring: Ring, point: number, count: number): readonly 
   while (chosen.length < count) {
     let best = -1;
     let bestSharing = everySharing;
-    // The ring is followed only until one is met that shares nothing: mostly that is soon.
+    // Stop at the first node that shares no label, which usually comes early.
     for (let i = 0; compareSharing(bestSharing, noSharing) > 0; i++) {
       if (i === waiting.length) {
         const { value: next } = nodes.next();
@@ -68,17 +67,17 @@ export function replicasFor(ring: Ring, point: number, count: number): readonly 
   return chosen;
 }
 
-/** How many of a set share a label with a node: compared by zones, then by hosts. */
+/** How many nodes of a set share a node's zone, and how many its host. */
 export interface LabelSharing {
   readonly zones: number;
   readonly hosts: number;
 }
 
 const noSharing: LabelSharing = { zones: 0, hosts: 0 };
-/** More than any node has. */
+/** Compares above any real sharing. */
 const everySharing: LabelSharing = { zones: Infinity, hosts: 0 };
 
-/** A node without the label is taken to stand alone. */
+/** A missing label is shared with no other node. */
 export function labelSharing(node: RingNode, others: readonly RingNode[]): LabelSharing {
   let zones = 0;
   let hosts = 0;
@@ -90,17 +89,17 @@ export function labelSharing(node: RingNode, others: readonly RingNode[]): Label
   return { zones, hosts };
 }
 
-/** Below 0 when `a` shares less. */
+/** Negative if `a` shares less. Compares zones first, then hosts. */
 export function compareSharing(a: LabelSharing, b: LabelSharing): number {
   return a.zones - b.zones || a.hosts - b.hosts;
 }
 
-/** By UTF-16 code unit: the same everywhere, whatever the locale. */
+/** Compares by UTF-16 code unit, so the order does not depend on the locale. */
 export function compareText(a: string, b: string): number {
   return a < b ? -1 : a > b ? 1 : 0;
 }
 
-/** Every node once, in the order in which the ring meets them from `point` on. */
+/** Yields every node once, clockwise from `point`. */
 function* distinctFrom(ring: Ring, point: number): Generator<RingNode, undefined> {
   const seen = new Uint8Array(ring.nodes.length);
   const start = firstAtOrAfter(ring.points, point);
@@ -114,7 +113,7 @@ function* distinctFrom(ring: Ring, point: number): Generator<RingNode, undefined
   }
 }
 
-/** Binary search; `points.length` when all are below. */
+/** Binary search. Returns `points.length` if all points are lower. */
 function firstAtOrAfter(points: Uint32Array, point: number): number {
   let low = 0;
   let high = points.length;

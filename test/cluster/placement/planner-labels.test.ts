@@ -1,4 +1,4 @@
-/** Zones and hosts: no move to even things out makes a partition share more, and what is shared is mended where it can be. */
+/** Rebalancing never makes a partition share more zones or hosts, and separates replicas where it can. */
 import { expect, test } from 'vitest';
 import { textHash } from '../../../src/base/key-hash.ts';
 import { planMoves, type PlanNode, type PlanPartition } from '../../../src/cluster/placement/planner.ts';
@@ -25,7 +25,7 @@ test('a node joins one of three zones: it takes over from that zone only, and ea
   expect(shared(asked.nodes, after(asked, plan)).zones).toBe(0);
 });
 
-test('a second and a third zone come up: they are given replicas of partitions that had all in one zone', () => {
+test('new zones receive replicas of partitions that were entirely in one zone', () => {
   const held = settled(zoned('a1', 'a2', 'a3'), 10);
   const asked = request(zoned('a1', 'a2', 'a3', 'b1', 'c1'), held);
   const made = after(asked, planMoves(asked));
@@ -36,7 +36,7 @@ test('a second and a third zone come up: they are given replicas of partitions t
   expect(shared(asked.nodes, made).zones).toBeLessThanOrEqual(30 - 2 * 10);
 });
 
-test('loads are even, yet partitions lie in one zone each: they are exchanged', () => {
+test('with balanced loads, partitions that are each in one zone exchange replicas', () => {
   const asked = request(zoned('a1', 'a2', 'b1', 'b2'), partitions('a1 a2', 'b1 b2'), { replicationFactor: 2 });
   const plan = planMoves(asked);
   const made = after(asked, plan);
@@ -45,7 +45,7 @@ test('loads are even, yet partitions lie in one zone each: they are exchanged', 
   expect(shared(asked.nodes, made).zones).toBe(0);
 });
 
-test('a shared host is mended, but never by sharing a zone', () => {
+test('a shared host is separated, but never by sharing a zone', () => {
   const members = [
     node('n1', { labels: { zone: 'a', host: 'h1' } }),
     node('n2', { labels: { zone: 'b', host: 'h1' } }),
@@ -58,7 +58,7 @@ test('a shared host is mended, but never by sharing a zone', () => {
   expect(planMoves(bound).moves).toEqual([]);
 });
 
-test('mending goes as far as there is room: one node in a zone of its own is not flooded', () => {
+test('separation respects quotas, so the only node of a zone is not overloaded', () => {
   const members = zoned('a1', 'a2', 'a3', 'a4', 'b1');
   const asked = request(members, settled(members.slice(0, 4), 20));
   const plan = planMoves(asked);
@@ -66,7 +66,7 @@ test('mending goes as far as there is room: one node in a zone of its own is not
   expect(plan.fraction).toBe(plan.ideal);
 });
 
-test('a zone loses its only node: its replicas go elsewhere all the same, and come back to the zone with a new node', () => {
+test('the replicas of a zone’s only node move elsewhere, and return when the zone gets a new node', () => {
   const members = zoned('a1', 'a2', 'b1', 'b2', 'c1');
   const drained = request(standing(members, { c1: 'leaves' }), settled(members, 12), { balance: false });
   const plan = planMoves(drained);
@@ -80,7 +80,7 @@ test('a zone loses its only node: its replicas go elsewhere all the same, and co
   expect(shared(again.nodes, spread).zones).toBe(0);
 });
 
-test('what must move goes where it shares least, even to a node that has much already', () => {
+test('a required move goes where it shares least, even to a heavily loaded node', () => {
   const members = zoned('a1', 'a2', 'b1', 'b2', 'c1', 'c2');
   const asked = request(standing(members, { c2: 'leaves' }), settled(members, 12));
   const plan = planMoves(asked);
@@ -88,13 +88,13 @@ test('what must move goes where it shares least, even to a node that has much al
   expect(loads(members, after(asked, plan))).toEqual([6, 6, 6, 6, 12, 0]);
 });
 
-test('of too many replicas one goes that shares a zone, though others have more to hold', () => {
+test('a surplus replica that shares a zone is dropped, although other nodes have more load', () => {
   const held = partitions('a1 a2 b1 c1', 'b1 c1 a1', 'b1 c1 a2');
   const asked = request(zoned('a1', 'a2', 'b1', 'c1'), held, { balance: false });
   expect(planMoves(asked).moves).toEqual([{ partition: 1, from: 'a2', to: undefined, reason: 'repair' }]);
 });
 
-test('a zone counts for more than a host', () => {
+test('a zone outweighs a host', () => {
   const members = [
     node('n1', { labels: { zone: 'a', host: 'h1' }, standing: 'keeps' }),
     node('n2', { labels: { zone: 'a', host: 'h2' } }),
@@ -104,13 +104,13 @@ test('a zone counts for more than a host', () => {
   expect(planMoves(asked).moves).toEqual([{ partition: 1, from: 'n2', to: 'n3', reason: 'balance' }]);
 });
 
-test('where room is scarce it goes to the partition that gains most', () => {
+test('scarce capacity goes to the partition that gains most', () => {
   const members = [...zoned('a1', 'a2', 'a3', 'b1'), node('c1', { labels: { zone: 'c' }, weight: 0.25 })];
   const plan = planMoves(request(standing(members, { b1: 'keeps' }), partitions('a1 a2 b1', 'a1 a2 a3')));
   expect(plan.moves.filter(({ to }) => to === 'c1').map(({ partition }) => partition)).toEqual([2]);
 });
 
-test('of what a zone passes on to its new node, most is what the ring proposes for it', () => {
+test('most replicas that a zone’s new node receives are those that the ring proposes', () => {
   const members = zoned('a1', 'b1', 'c1', 'b2');
   const ring = buildRing(members, 64);
   const { moves } = planMoves(request(members, settled(members.slice(0, 3), 96)));
@@ -121,7 +121,7 @@ test('of what a zone passes on to its new node, most is what the ring proposes f
   expect(proposed.length).toBeGreaterThan(0.8 * moves.length);
 });
 
-test('a node without labels stands alone', () => {
+test('a node without labels shares none', () => {
   const members = [...zoned('a1', 'a2', 'a3'), ...nodes(2)];
   const asked = request(members, settled(zoned('a1', 'a2', 'a3'), 5));
   expect(shared(members, after(asked, planMoves(asked))).zones).toBeLessThanOrEqual(15 - 2 * 5);

@@ -1,4 +1,4 @@
-/** Leaderships evened out by the fewest transfers. */
+/** Balancing leaders with the fewest transfers. */
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { evenerLeaders, type LeadersRequest } from '../../../src/cluster/placement/planner-leaders.ts';
@@ -19,13 +19,13 @@ function changes(asked: LeadersRequest): readonly string[] {
   return [...evenerLeaders(asked)].map(([id, leader]) => `${id} ${leader}`);
 }
 
-test('one node leads all: each of the others is given its part, and no more changes than that', () => {
+test('if one node leads everything, each other node gets its share with no extra transfer', () => {
   const asked = led(Array.from({ length: 6 }, () => '*a b c'));
   const given = [...evenerLeaders(asked).values()];
   expect(given.toSorted()).toEqual(['b', 'b', 'c', 'c']);
 });
 
-test('even leaderships are left alone, however uneven the replicas', () => {
+test('balanced leaders are left alone, however unbalanced the replicas', () => {
   expect(changes(led(['*a b', '*b a', '*c a', 'a *b', 'a *c', '*a c']))).toEqual([]);
   expect(changes(led(['*a b', '*a b', 'a *b']))).toEqual([]);
 });
@@ -36,7 +36,7 @@ test('where no direct exchange helps, leaderships are passed along a chain', () 
   expect(changes(led(['*a b', '*a b', '*a', '*b c', '*b', 'c']))).toEqual(['1 b', '4 c', '6 c']);
 });
 
-test('a leader that may not lead, or is not known: somebody else is told to, the least busy first', () => {
+test('an ineligible or unknown leader is replaced by the least loaded candidate', () => {
   const given = evenerLeaders(led(['*a b c', 'a b c', '*d b c', '*b c', '*a b', 'b c'], 'b c'));
   expect([...given.keys()]).toEqual([1, 2, 3, 5, 6]);
   expect([...given.values()].filter((leader) => leader === 'c')).toHaveLength(3);
@@ -52,7 +52,7 @@ test('a partition of which no replica may lead is left alone', () => {
   expect(changes(led(['*a', 'a', '*b'], 'b'))).toEqual([]);
 });
 
-test('the order of partitions and replicas means nothing', () => {
+test('the order of partitions and replicas does not matter', () => {
   const texts = ['*a b c', '*a b d', '*a c d', '*b c d', 'a b', '*a b c'];
   const asked = led(texts);
   const turned = {
@@ -94,7 +94,7 @@ function* allChoices({ partitions, mayLead }: LeadersRequest, from = 0): Generat
   }
 }
 
-test('no choice of leaders is more even, and none that is as even takes fewer changes', () => {
+test('the result is optimally balanced, with the fewest changes', () => {
   const names = ['a', 'b', 'c', 'd', 'e'] as NodeId[];
   const partition = fc
     .subarray(names, { minLength: 1, maxLength: 3 })

@@ -1,4 +1,4 @@
-/** What is remembered of earlier looks is as true as a look anew. */
+/** Cached links equal freshly computed ones. */
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { Draft } from '../../../src/cluster/placement/planner-draft.ts';
@@ -17,7 +17,7 @@ const event = fc.oneof(
 );
 
 test.each(['any', 'free'] as const)(
-  'looks and moves in any order, links that are %s: the same partition comes out best',
+  'any order of queries and moves, with %s links, yields the same best partition',
   (cost) => {
     const held = fc.array(fc.subarray(members, { minLength: 2, maxLength: 3 }), { minLength: 10, maxLength: 10 });
     fc.assert(
@@ -43,7 +43,7 @@ test.each(['any', 'free'] as const)(
   },
 );
 
-test('a node is looked at only for whether there is a link, again and again, as partitions come and go', () => {
+test('repeated existence checks stay correct as partitions come and go', () => {
   const draft = new Draft(request(members, partitions('n1 n3', 'n1 n5', 'n3 n5'), { replicationFactor: 2 }));
   const links = new Links(draft, 'any');
   const [first, second, third] = draft.partitions;

@@ -1,4 +1,4 @@
-/** What holds of every plan, whatever the cluster: drawn at random, and each draw can be replayed. */
+/** Properties of every plan, on random clusters that can be replayed. */
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
 import {
@@ -53,7 +53,7 @@ function staying({ nodes: members }: PlanRequest, { replicas }: PlanPartition): 
   return members.filter((member) => member.standing !== 'leaves' && replicas.includes(member.nodeId));
 }
 
-test('every move can be made; only those that take are given any, and those that keep lose only a surplus', () => {
+test('every move is valid, only `takes` nodes receive replicas, and `keeps` nodes lose only a surplus', () => {
   fc.assert(
     fc.property(anyRequest, (asked) => {
       const plan = planMoves(asked);
@@ -74,7 +74,7 @@ test('every move can be made; only those that take are given any, and those that
   );
 });
 
-test('each partition ends with as many replicas as the factor says, or with all that can be had: then a problem is told', () => {
+test('each partition reaches the replication factor, or gets all possible replicas and a reported problem', () => {
   fc.assert(
     fc.property(anyRequest, (asked) => {
       const plan = planMoves(asked);
@@ -112,7 +112,7 @@ test('a second plan finds nothing left to do', () => {
   );
 });
 
-test('the order of nodes, partitions and replicas means nothing', () => {
+test('the order of nodes, partitions and replicas does not matter', () => {
   const turned = <T>(list: readonly T[]): fc.Arbitrary<T[]> =>
     fc.shuffledSubarray([...list], { minLength: list.length, maxLength: list.length });
   const both = anyRequest.chain((asked) =>
@@ -130,7 +130,7 @@ test('the order of nodes, partitions and replicas means nothing', () => {
   );
 });
 
-test('no plan says that it moved less than any plan has to', () => {
+test('no plan moves less than its lower bound', () => {
   fc.assert(
     fc.property(anyRequest, (asked) => {
       const { fraction, ideal } = planMoves(asked);
@@ -140,7 +140,7 @@ test('no plan says that it moved less than any plan has to', () => {
   );
 });
 
-test('moves that only even out never make a partition share more zones, then hosts', () => {
+test('rebalancing moves never make a partition share more zones, then hosts', () => {
   const even = anyNodes(anyLabels).chain((members) =>
     fc.tuple(fc.constant(members.map((member) => ({ ...member, standing: 'takes' as const }))), anyPartitions(members)),
   );
@@ -213,7 +213,7 @@ test('nodes that join or leave a settled cluster move no more than they must, an
   );
 });
 
-test('fewer replicas are asked for than there are: those that go leave the rest even, and none moves for it', () => {
+test('lowering the replication factor leaves loads balanced without moving a replica', () => {
   const lowered = fc.record({
     count: fc.integer({ min: 5, max: 12 }),
     partitions: fc.integer({ min: 1, max: 60 }),

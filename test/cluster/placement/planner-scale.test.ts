@@ -1,4 +1,4 @@
-/** A hundred nodes and 4,096 partitions: plans come at once and move no more than a fifth above what any plan must. */
+/** With 100 nodes and 4,096 partitions, plans are fast and move at most a fifth more than the lower bound. */
 import { expect, test } from 'vitest';
 import { planMoves, type Plan, type PlanRequest } from '../../../src/cluster/placement/planner.ts';
 import { evenerLeaders } from '../../../src/cluster/placement/planner-leaders.ts';
@@ -27,7 +27,7 @@ function planInTime(asked: PlanRequest): Plan {
   return result;
 }
 
-test.each([3, 9, 99])('one more node than %d: what moves is the ideal, and the loads are one apart', (size) => {
+test.each([3, 9, 99])('adding a node to %d moves the ideal share, and leaves loads at most one apart', (size) => {
   const asked = request(nodes(size + 1), settled(nodes(size), count));
   const plan = planInTime(asked);
   expect(plan.fraction).toBeLessThanOrEqual(1.2 * plan.ideal);
@@ -62,7 +62,7 @@ test.each([
   planInTime(request(nodes(149, labels), held));
 });
 
-test('leaders of 4,096 partitions are evened out in time, from the worst that there can be', () => {
+test('the leaders of 4,096 partitions are balanced in time from the worst case', () => {
   const members = nodes(100);
   const partitions = settled(members, count).map(({ id, replicas }) => ({
     id,

@@ -1,4 +1,4 @@
-/** Clusters to plan for, and what a plan makes of them. */
+/** Clusters to plan for, and the placements that plans lead to. */
 import {
   planMoves,
   type Plan,

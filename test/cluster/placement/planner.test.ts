@@ -1,4 +1,4 @@
-/** Who is to hold what, as nodes come, go and fail: what moves, how little, and where it ends. */
+/** Plans for nodes that join, leave and fail: which replicas move, how few, and where to. */
 import { expect, test } from 'vitest';
 import { textHash } from '../../../src/base/key-hash.ts';
 import { buildPartitionMap } from '../../../src/cluster/map/partition-map.ts';
@@ -8,7 +8,7 @@ import type { PartitionId } from '../../../src/core/ports/ids.ts';
 import { bootstrap } from '../bootstrap/founders.ts';
 import { after, loads, node, nodes, partitions, request, settled, standing } from './planner-world.ts';
 
-test('a fourth node joins three with twelve partitions: it is given nine replicas, three of each, and nothing else moves', () => {
+test('a fourth node joins three with twelve partitions: it gets three replicas from each, and nothing else moves', () => {
   const asked = request(nodes(4), settled(nodes(3), 12));
   const plan = planMoves(asked);
   expect(loads(asked.nodes, after(asked, plan))).toEqual([9, 9, 9, 9]);
@@ -27,7 +27,7 @@ test('three nodes become nine: two thirds of all replicas move, all to the new o
   expect(plan.ideal).toBeCloseTo(2 / 3);
 });
 
-test('the plan of a join, move by move: any change of it is a change of who is moved', () => {
+test('the exact moves of a join are pinned', () => {
   const { moves } = planMoves(request(nodes(4), settled(nodes(3), 12)));
   expect(moves.map(({ partition, from, to }) => `${partition}: ${from} ${to}`)).toMatchInlineSnapshot(`
     [
@@ -44,7 +44,7 @@ test('the plan of a join, move by move: any change of it is a change of who is m
   `);
 });
 
-test('a node is drained: what it had goes to the others, as evenly as can be, and they move nothing among them', () => {
+test('a drained node’s replicas are spread evenly, and no other replica moves', () => {
   const members = standing(nodes(5), { n2: 'leaves' });
   const asked = request(members, settled(nodes(5), 20));
   const plan = planMoves(asked);
@@ -53,7 +53,7 @@ test('a node is drained: what it had goes to the others, as evenly as can be, an
   expect(plan).toMatchObject({ fraction: 12 / 60, ideal: 12 / 60, problems: [] });
 });
 
-test('without balancing a drain is the same, and an uneven cluster is left uneven', () => {
+test('without balancing a drain is the same, and an unbalanced cluster stays unbalanced', () => {
   const held = settled(nodes(5), 20);
   const drained = request(standing(nodes(6), { n2: 'leaves', n6: 'keeps' }), held, { balance: false });
   expect(loads(drained.nodes, after(drained, planMoves(drained)))).toEqual([15, 0, 15, 15, 15, 0]);
@@ -65,13 +65,13 @@ test('without balancing a drain is the same, and an uneven cluster is left uneve
   });
 });
 
-test('what leaves goes to whom it makes even, without balancing too', () => {
+test('drained replicas go where they improve the balance, even without balancing', () => {
   const held = partitions('n1 n2 n3', 'n1 n2 n3', 'n1 n2 n3', 'n1 n2 n4');
   const asked = request(standing(nodes(5), { n1: 'leaves' }), held, { balance: false });
   expect(loads(asked.nodes, after(asked, planMoves(asked)))).toEqual([0, 4, 3, 3, 2]);
 });
 
-test('a node cannot be drained while no other is free for what it has, and the plan says so in one line', () => {
+test('a node cannot be drained while no other can take its replicas, and the plan says so in one line', () => {
   const asked = request(standing(nodes(3), { n3: 'leaves' }), settled(nodes(3), 12));
   expect(planMoves(asked)).toEqual({
     moves: [],
@@ -83,7 +83,7 @@ test('a node cannot be drained while no other is free for what it has, and the p
   });
 });
 
-test('of a drain as much is done as can be: one of two leaving nodes is replaced, the other has to stay', () => {
+test('a drain goes as far as possible: one of two leaving nodes is replaced, and the other stays', () => {
   const held = partitions('n1 n3 n4', 'n1 n2 n3');
   const asked = request(standing(nodes(4), { n3: 'leaves', n4: 'leaves' }), held);
   const plan = planMoves(asked);
@@ -94,7 +94,7 @@ test('of a drain as much is done as can be: one of two leaving nodes is replaced
   ]);
 });
 
-test('a node that is down for a moment keeps what it has and is given nothing', () => {
+test('a node that is briefly down keeps its replicas and receives none', () => {
   const held = settled(nodes(3), 12);
   const plan = planMoves(request(standing(nodes(4), { n3: 'keeps' }), held));
   expect(plan.moves.map(({ from, to }) => `${from} ${to}`)).toEqual(
@@ -105,7 +105,7 @@ test('a node that is down for a moment keeps what it has and is given nothing', 
   expect(planMoves(request(standing(nodes(4), { n4: 'keeps' }), held)).moves).toEqual([]);
 });
 
-test('a node is down for good: a node that nobody knows any more counts as one', () => {
+test('a node that is not in the request counts as lost', () => {
   const held = settled(nodes(5), 20);
   const gone = nodes(5).filter(({ nodeId }) => nodeId !== 'n4');
   const plan = planMoves(request(gone, held));
@@ -144,18 +144,18 @@ test('with too few nodes a partition stays short, and the plan says so', () => {
   ]);
 });
 
-test('a leaving replica that is not needed goes without another coming', () => {
+test('a leaving replica that is surplus is not replaced', () => {
   const plan = planMoves(request(standing(nodes(4), { n1: 'leaves' }), partitions('n1 n2 n3 n4')));
   expect(plan.moves).toEqual([{ partition: 1, from: 'n1', to: undefined, reason: 'drain' }]);
 });
 
-test('what is superfluous goes from whoever has most', () => {
+test('surplus replicas are dropped from the most loaded nodes', () => {
   const held = partitions('n1 n2 n3 n4', 'n1 n2 n3', 'n1 n2 n4', 'n1 n3 n4');
   const plan = planMoves(request(nodes(4), held));
   expect(plan.moves).toEqual([{ partition: 1, from: 'n1', to: undefined, reason: 'repair' }]);
 });
 
-test('a node of weight 2 is given twice what the others keep', () => {
+test('a node of weight 2 gets twice as many replicas as the others', () => {
   const members = [...nodes(4), node('big', { weight: 2 })];
   const asked = request(members, settled(nodes(4), 28));
   const plan = planMoves(asked);
@@ -164,7 +164,7 @@ test('a node of weight 2 is given twice what the others keep', () => {
   expect(plan.fraction).toBe(plan.ideal);
 });
 
-test('a node too light to count holds little; one too heavy holds one replica of each partition, not more', () => {
+test('a very light node holds few replicas, and a very heavy one at most one of each partition', () => {
   const members = [...nodes(4), node('giant', { weight: 100 }), node('dwarf', { weight: 0.5 })];
   expect(loads(members, settled(members, 45))).toEqual([20, 20, 20, 20, 45, 10]);
 });
@@ -186,7 +186,7 @@ test('replicas are passed along where no single move helps', () => {
   expect(plan.moves).toHaveLength(2);
 });
 
-test('whoever joins is given what the ring proposes for it, as far as its quota goes', () => {
+test('a joining node receives the ring’s proposals, up to its quota', () => {
   const ring = buildRing(nodes(10), 64);
   const { moves } = planMoves(request(nodes(10), settled(nodes(9), 960)));
   const proposed = moves.filter(({ partition }) =>
@@ -203,7 +203,7 @@ test('the metadata group is planned for like any other partition', () => {
   ]);
 });
 
-test('a cluster as it was founded needs no moves, whatever its zones', () => {
+test('a bootstrap placement needs no moves, whatever its zones', () => {
   const zones = [() => ({}), (i: number) => ({ zone: `z${i % 3}` }), (i: number) => ({ zone: 'aaaabcc'[i % 7] ?? '' })];
   for (const labels of zones) {
     for (let count = 3; count <= 14; count++) {

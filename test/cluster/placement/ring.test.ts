@@ -1,4 +1,4 @@
-/** The ring: who takes a point, how evenly, and how little moves when nodes come and go. */
+/** The ring's ownership of points, its balance, and how little moves when nodes join and leave. */
 import { expect, test } from 'vitest';
 import { keyHash } from '../../../src/base/key-hash.ts';
 import { buildRing, replicasFor, type RingNode } from '../../../src/cluster/placement/ring.ts';
@@ -60,7 +60,7 @@ test('a node that leaves gives up its share and nothing else moves', () => {
   expect(after).not.toContain('n4');
 });
 
-test('of three replicas, one more node among ten moves at most about three tenths', () => {
+test('with three replicas, adding a node to ten moves at most about three tenths', () => {
   const [nine, ten] = [buildRing(nodes(9), virtualNodes), buildRing(nodes(10), virtualNodes)];
   let moved = 0;
   for (const point of points) {
@@ -70,7 +70,7 @@ test('of three replicas, one more node among ten moves at most about three tenth
   expect(moved / (3 * points.length)).toBeLessThan(0.14);
 });
 
-test('the order of the list means nothing', () => {
+test('the order of the list does not matter', () => {
   const shuffled = [3, 1, 4, 2, 0].map((i) => nodes(5)[i] as RingNode);
   expect(owners(shuffled)).toEqual(owners(nodes(5)));
 });
@@ -83,7 +83,7 @@ test('replicas never share a node; too few nodes give fewer replicas', () => {
   expect(replicasFor(ring, 0, 7)).toHaveLength(4);
 });
 
-test('replicas avoid a shared zone while another zone is to be had, then spread over zones', () => {
+test('replicas avoid sharing a zone while another is available, and then spread over the zones', () => {
   const zoned = ['a1', 'a2', 'a3', 'b1', 'c1'].map((nodeId) => node(nodeId, { zone: nodeId.slice(0, 1) }));
   const ring = buildRing(zoned, virtualNodes);
   for (const point of points.slice(0, 500)) {
@@ -100,7 +100,7 @@ test('replicas avoid a shared zone while another zone is to be had, then spread 
   }
 });
 
-test('within a zone replicas avoid a shared host; a node without labels stands alone', () => {
+test('within a zone replicas avoid sharing a host, and a node without labels shares none', () => {
   const hosted = [
     node('p1', { zone: 'z', host: 'h1' }),
     node('p2', { zone: 'z', host: 'h1' }),
