@@ -1,4 +1,4 @@
-/** Whom a node takes for a partition's leader, and whom it asks when it takes nobody for it. */
+/** Picks the most likely leader of a partition, and the nodes to ask if no leader is known. */
 import type { LeaderHint, NodeId } from '../../core/ports/ids.ts';
 import type { Transport } from '../../core/ports/transport.ts';
 import type { LeaderHints } from './hints.ts';
@@ -7,10 +7,10 @@ import type { PartitionMap } from '../map/partition-map.ts';
 import type { PartitionDescriptor } from '../map/descriptors.ts';
 import type { LocalReplicas } from './local-replicas.ts';
 
-/** The term of a guess from the map; real terms are 1 and up. */
+/** The term of a guess from the map. Real terms start at 1. */
 export const noTerm = 0 as LeaderHint['term'];
 
-/** All that a node knows of leaders. */
+/** A node's sources of information about leaders. */
 export interface Knowledge {
   readonly nodeId: NodeId;
   readonly map: PartitionMap;
@@ -19,23 +19,26 @@ export interface Knowledge {
   readonly transport: Pick<Transport, 'connected'>;
 }
 
-/** The newest of what the local replica and this node know, unless it proved wrong in this search. Names this node only when its replica agrees. */
+/**
+ * The newer of the local replica's leader and the cached hint, unless this search has refuted it. Returns this node
+ * only if the local replica says that it leads.
+ */
 export function bestHint({ hints, replicas, nodeId, map }: Knowledge, search: LeaderSearch): LeaderHint | undefined {
   const { id } = search.partition;
   const known = replicas.leader(id);
-  const heard = hints.get(id);
-  const usable = heard !== undefined && heard.nodeId !== nodeId && map.node(heard.nodeId) !== undefined;
-  const best = usable && heard.term > (known?.term ?? -1) ? heard : known;
+  const cached = hints.get(id);
+  const usable = cached !== undefined && cached.nodeId !== nodeId && map.node(cached.nodeId) !== undefined;
+  const best = usable && cached.term > (known?.term ?? -1) ? cached : known;
   return best !== undefined && best.term > search.refutedTerm ? best : undefined;
 }
 
-/** A replica that the map names, for lack of a hint. */
+/** A replica from the map, for use when there is no hint. */
 export function guessLeader(knowledge: Knowledge, partition: PartitionDescriptor): LeaderHint {
   const [first] = askingOrder(knowledge, partition);
   return { nodeId: first ?? partition.preferredLeader, term: noTerm };
 }
 
-/** The partition's other replicas: those in reach first, the preferred leader before the rest. */
+/** The partition's other replicas: connected ones first, and among equals the preferred leader first. */
 export function askingOrder(
   { transport, nodeId }: Knowledge,
   { replicas, preferredLeader }: PartitionDescriptor,

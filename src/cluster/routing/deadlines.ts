@@ -1,17 +1,18 @@
-/** Ends waits at their deadline, whatever becomes of the work. One timer serves all, and none runs for long while nobody waits. */
+/** Ends waits at their deadlines, even if their work never finishes. They share one timer, which stops when idle. */
 import type { Clock } from '../../base/clock.ts';
+import { asError } from '../../base/errors.ts';
 
-/** Ends once: with its work, or at its deadline. */
+/** Ends once: when its work finishes, or at its deadline. */
 export interface Wait {
   readonly deadlineAt: number;
-  /** Undefined once it has ended: it is let go of only at the next sweep, and nothing is to hang on it until then. */
+  /** Cleared when the wait ends, so that it retains no memory until the next sweep removes it. */
   expire: (() => void) | undefined;
 }
 
 export class Deadlines {
   readonly #clock: Clock;
   readonly #sweepMs: number;
-  /** Those that have ended since the last sweep among them: to take each out by itself costs more than to step over it. */
+  /** Includes waits that have ended since the last sweep: skipping them is cheaper than removing each one. */
   #waits: Wait[] = [];
   #sweeping = false;
 
@@ -29,20 +30,20 @@ export class Deadlines {
     return wait;
   }
 
-  /** The work is done. False when that comes too late: who waited was told something else. */
+  /** Call when the work has finished. Returns false if the wait has already ended. */
   end(wait: Wait): boolean {
     if (wait.expire === undefined) return false;
     wait.expire = undefined;
     return true;
   }
 
-  /** What `work` comes to, or what `expired` says once `deadlineAt` has passed. Work that is overtaken goes on unheard. */
+  /** Settles like `work`, or with `expired()` at the deadline. Late work keeps running, and its result is ignored. */
   bound<T>(work: Promise<T>, deadlineAt: number, expired: () => T): Promise<T> {
     return new Promise((resolve, reject) => {
       const wait = this.begin(deadlineAt, () => resolve(expired()));
       work.then(
         (value) => this.end(wait) && resolve(value),
-        (error: unknown) => this.end(wait) && reject(error instanceof Error ? error : new Error(String(error))),
+        (error: unknown) => this.end(wait) && reject(asError(error)),
       );
     });
   }
@@ -56,14 +57,14 @@ export class Deadlines {
   #sweep(): void {
     this.#sweeping = false;
     const now = this.#clock.monotonicMs();
-    const due: Wait[] = [];
+    const overdue: Wait[] = [];
     this.#waits = this.#waits.filter((wait) => {
       if (wait.expire === undefined) return false;
       if (wait.deadlineAt > now) return true;
-      due.push(wait);
+      overdue.push(wait);
       return false;
     });
-    for (const wait of due) {
+    for (const wait of overdue) {
       const { expire } = wait;
       if (this.end(wait)) expire?.();
     }

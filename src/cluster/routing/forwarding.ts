@@ -1,6 +1,6 @@
 /**
- * How a request and its outcome travel between nodes, as plain values that msgpack carries. What arrives is checked: a
- * peer's mistake must neither stop this node nor be taken for an answer.
+ * The wire form of forwarded requests and their outcomes. Everything received is validated, so that a peer's bug can
+ * neither stop this node nor pass as a valid response.
  */
 import { asBuffer } from '../../base/bytes.ts';
 import { CommandFormatError, decodeCommand } from '../../core/kv/command.ts';
@@ -20,9 +20,9 @@ import type { PartitionMap } from '../map/partition-map.ts';
 
 export interface ForwardedRequest {
   readonly request: KvRequest;
-  /** How often it was forwarded, this time included: 1 and up. */
+  /** How many times the request has been forwarded, including this time. */
   readonly hops: number;
-  /** What is left of its caller's time. */
+  /** The time until the caller's deadline. */
   readonly remainingMs: number;
 }
 
@@ -58,7 +58,7 @@ function encodeRequest({ request, hops, remainingMs }: ForwardedRequest): Fields
     return { hops, remainingMs, type: request.type, partition: request.partition, body: request.body };
   }
   const { type, key } = request;
-  // How stale is too stale, its caller decides.
+  // The caller enforces the staleness limit.
   if (type === 'stale') return { type, key, hops, remainingMs };
   return { type, key, body: request.type === 'write' ? request.body : null, hops, remainingMs };
 }
@@ -164,7 +164,7 @@ function isCommandOf(
   }
 }
 
-/** Results and records travel in the bytes in which they are kept. */
+/** Results and records are sent in their storage encoding. */
 export function encodeOutcome(outcome: KvOutcome): Fields {
   if (outcome.type === 'done') return { ...outcome, result: encodeResult(outcome.result) };
   if (outcome.type === 'values') return { ...outcome, page: encodePage(outcome.page) };
@@ -181,7 +181,7 @@ export function encodeOutcome(outcome: KvOutcome): Fields {
 }
 
 function encodePage({ values, moreAfter, lockedAt }: RangePage): Fields {
-  // All records in one piece: each byte string by itself costs several times its copy.
+  // Encode all records in one buffer: the overhead of a separate byte string is several times the cost of a copy.
   const results = values.map(({ record }) => ({ type: 'value', record }) as const);
   const records = encodeResult({ type: 'batch', results });
   const page = {
@@ -198,7 +198,7 @@ function encodeRecord(record: ValueRecord): Buffer {
   return encodeResult({ type: 'value', record });
 }
 
-/** Undefined when malformed, or when it answers another kind of request than `asked`. */
+/** Undefined if the outcome is malformed, or does not match the request type `asked`. */
 export function decodeOutcome(payload: unknown, asked: KvRequest['type']): KvOutcome | undefined {
   if (!isFields(payload)) return undefined;
   const { type, partition, detail, retryAfterMs } = payload;

@@ -1,4 +1,4 @@
-/** Who leads which partition, as far as this node has heard. Only ever a hint: a wrong one costs time, never safety. */
+/** The last known leader of each partition. These are only hints: a wrong one costs time, never safety. */
 import { Numbered } from '../../base/lists.ts';
 import type { LeaderHint, PartitionId } from '../../core/ports/ids.ts';
 
@@ -10,8 +10,8 @@ export class LeaderHints {
   }
 
   /**
-   * Takes a hint of a newer term than the one known; a term has one leader at most (paper 5.2), so an equal one says
-   * nothing new. Term 0 is a guess from the map and never stored. Returns whether it was taken.
+   * Stores the hint if its term is newer, and returns whether it did. A term has at most one leader (Raft paper, 5.2),
+   * so an equal term adds nothing. Term 0 is a guess from the map and is never stored.
    */
   learn(partition: PartitionId, hint: LeaderHint): boolean {
     if (hint.term <= (this.#hints.get(partition)?.term ?? 0)) return false;
@@ -19,7 +19,7 @@ export class LeaderHints {
     return true;
   }
 
-  /** Forgets a hint that proved wrong, unless a newer one has taken its place since. */
+  /** Drops a hint that proved wrong, unless a newer one has replaced it. */
   drop(partition: PartitionId, wrong: LeaderHint): void {
     const known = this.#hints.get(partition);
     if (known?.nodeId === wrong.nodeId && known.term === wrong.term) this.#hints.delete(partition);

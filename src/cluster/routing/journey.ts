@@ -1,4 +1,4 @@
-/** One request on its way to a leader: what it has met so far, and what to say when its time runs out. */
+/** The routing state of one request, which also determines its outcome at the deadline. */
 import { nothingRefuted, type LeaderSearch } from './leader-search.ts';
 import type { PartitionDescriptor } from '../map/descriptors.ts';
 import type { KvOutcome, LeaderRequest, RequestOptions } from './requests.ts';
@@ -6,15 +6,15 @@ import type { KvOutcome, LeaderRequest, RequestOptions } from './requests.ts';
 export interface Journey extends LeaderSearch {
   readonly request: LeaderRequest;
   readonly options: RequestOptions;
-  /** True while a write is with someone who may apply it. */
+  /** True while a replica that may apply the write has it. */
   mayApply: boolean;
-  /** True once a replica of this node was given the write: its body is the log's from then on. */
+  /** True once a local replica has received the write. The log owns its body from then on. */
   bodyIsGiven: boolean;
-  /** The last reason why someone who was asked did nothing: better than `no_leader` when time runs out. */
+  /** The last refusal. At the deadline, it is more informative than `no_leader`. */
   refusal: KvOutcome | undefined;
 }
 
-/** Field by field: one `...beginSearch()` here, for every request, took V8 a tenth of a put's processor time. */
+/** Lists every field, because spreading `beginSearch()` here cost a tenth of a put's CPU time in V8. */
 export function beginJourney(request: LeaderRequest, options: RequestOptions, partition: PartitionDescriptor): Journey {
   return {
     partition,
@@ -30,7 +30,7 @@ export function beginJourney(request: LeaderRequest, options: RequestOptions, pa
   };
 }
 
-/** What is true of the request when nothing more is tried. **Safety**: a write that someone may still apply is `unknown`. */
+/** The outcome when the router gives up. Safety: a write that may still be applied is reported as `unknown`. */
 export function giveUp({ request, partition, mayApply, refusal }: Journey): KvOutcome {
   const { id } = partition;
   if (mayApply && request.type === 'write') {

@@ -1,6 +1,6 @@
 /**
- * Questions that only a partition's leader answers, asked of it wherever it is. Only for what may be asked twice: an answer that is
- * lost is asked for again, of whoever leads then.
+ * Calls that only a partition's leader can serve, routed to that leader. They must be idempotent: if a response is
+ * lost, the call is repeated on the current leader.
  */
 import type { Clock } from '../../base/clock.ts';
 import type { LeaderHint, PartitionId } from '../../core/ports/ids.ts';
@@ -24,14 +24,14 @@ export interface LeaderQuestionsPorts extends Knowledge {
   readonly transport: Pick<Transport, 'request' | 'connected'>;
 }
 
-/** A kind of question, what travels of it and of its answer as msgpack, and who answers it on the leader. */
+/** Defines a call: its name, its decoders, and its handler on the leader. */
 export interface Question<Payload extends Fields, Answer extends Fields> {
   /** The name of the peer call. */
   readonly kind: string;
   /** Undefined when malformed. */
   decodePayload(fields: Fields): Payload | undefined;
   decodeAnswer(fields: Fields): Answer | undefined;
-  /** Undefined: this node does not lead the partition, and nothing was done. Answers by `deadlineAt`. */
+  /** Responds by `deadlineAt`. Undefined if this node does not lead the partition, in which case it did nothing. */
   answer(partition: PartitionId, payload: Payload, deadlineAt: number): Promise<Answer | undefined>;
 }
 
@@ -42,7 +42,7 @@ export interface Asking<Payload> {
   readonly deadlineAt: number;
 }
 
-/** Nobody answered in time. It may have been acted upon all the same if `asked`. */
+/** No leader responded in time. If `asked` is true, the call may still have taken effect. */
 export interface Unanswered {
   readonly type: 'unanswered';
   readonly asked: boolean;
@@ -53,8 +53,8 @@ export function isUnanswered(answer: object): answer is Unanswered {
 }
 
 interface Search extends LeaderSearch {
-  /** Somebody may have acted upon it, or may still: this node itself while it is at it, or whoever was asked and was not heard. */
-  handedOver: boolean;
+  /** The call may have taken effect, or still may: the local handler is running, or it was sent to a peer. */
+  mayHaveRun: boolean;
 }
 
 export class LeaderQuestions {
@@ -68,33 +68,30 @@ export class LeaderQuestions {
     this.#deadlines = new Deadlines(ports.clock, ports.limits.deadlineSweepMs);
   }
 
-  /** Told by the local replica whenever it learns of another leader or loses the one it knew. */
+  /** Call whenever the local replica learns of a new leader or loses the one it knew. */
   leaderChanged(partition: PartitionId): void {
     this.#watch.wake(partition);
   }
 
-  /** Answers by `deadlineAt`, at most `deadlineSweepMs` late. */
+  /** Resolves by `deadlineAt`, at most `deadlineSweepMs` late. */
   ask<Payload extends Fields, Answer extends Fields>(
-    question: Question<Payload, Answer>,
-    asking: Asking<Payload>,
+    call: Question<Payload, Answer>,
+    args: Asking<Payload>,
   ): Promise<Answer | Unanswered> {
-    const partition = this.#ports.map.partition(asking.partition);
+    const partition = this.#ports.map.partition(args.partition);
     if (partition === undefined) return Promise.resolve({ type: 'unanswered', asked: false });
-    const search: Search = { ...beginSearch(partition), handedOver: false };
-    return this.#deadlines.bound<Answer | Unanswered>(this.#search(question, asking, search), asking.deadlineAt, () =>
+    const search: Search = { ...beginSearch(partition), mayHaveRun: false };
+    return this.#deadlines.bound<Answer | Unanswered>(this.#search(call, args, search), args.deadlineAt, () =>
       unanswered(search),
     );
   }
 
-  /** Serves the question from this node's own replica only. The caller continues the search for the leader. */
-  register<Payload extends Fields, Answer extends Fields>(
-    server: RpcRegistry,
-    question: Question<Payload, Answer>,
-  ): void {
+  /** Serves the call from this node's own replica only. The caller continues the search for the leader. */
+  register<Payload extends Fields, Answer extends Fields>(server: RpcRegistry, call: Question<Payload, Answer>): void {
     const { clock, limits, replicas, nodeId } = this.#ports;
-    server.register(rpcOf(question), async ({ partition, payload, remainingMs }): Promise<LeaderResponse<Answer>> => {
+    server.register(rpcOf(call), async ({ partition, payload, remainingMs }): Promise<LeaderResponse<Answer>> => {
       const deadlineAt = clock.monotonicMs() + Math.min(remainingMs, limits.requestTimeoutMsMax);
-      const answer = await question.answer(partition, payload, deadlineAt);
+      const answer = await call.answer(partition, payload, deadlineAt);
       if (answer !== undefined) return { type: 'answer', answer };
       const known = replicas.leader(partition);
       return { type: 'not_leader', hint: known === undefined || known.nodeId === nodeId ? null : { ...known } };
@@ -102,56 +99,50 @@ export class LeaderQuestions {
   }
 
   async #search<Payload extends Fields, Answer extends Fields>(
-    question: Question<Payload, Answer>,
-    asking: Asking<Payload>,
+    call: Question<Payload, Answer>,
+    args: Asking<Payload>,
     search: Search,
   ): Promise<Answer | Unanswered> {
-    while (this.#ports.clock.monotonicMs() < asking.deadlineAt) {
-      const next = await this.#attempt(question, asking, search);
+    while (this.#ports.clock.monotonicMs() < args.deadlineAt) {
+      const next = await this.#attempt(call, args, search);
       if (next === 'again') continue;
       if (next !== 'wait') return next;
-      await this.#watch.wait(asking.partition);
+      await this.#watch.wait(args.partition);
     }
     return unanswered(search);
   }
 
   async #attempt<Payload extends Fields, Answer extends Fields>(
-    question: Question<Payload, Answer>,
-    asking: Asking<Payload>,
+    call: Question<Payload, Answer>,
+    args: Asking<Payload>,
     search: Search,
   ): Promise<Answer | Next> {
     const { nodeId, hints, replicas } = this.#ports;
-    const { partition, payload, deadlineAt } = asking;
+    const { partition, payload, deadlineAt } = args;
     const hint = bestHint(this.#ports, search);
     if (hint?.nodeId === nodeId) {
-      const before = search.handedOver;
-      search.handedOver = true;
-      const answer = await question.answer(partition, payload, deadlineAt);
+      const before = search.mayHaveRun;
+      search.mayHaveRun = true;
+      const answer = await call.answer(partition, payload, deadlineAt);
       if (answer !== undefined) return answer;
-      search.handedOver = before;
+      search.mayHaveRun = before;
       const known = replicas.leader(partition);
       return refute(hints, search, { wrong: hint, newer: known?.nodeId === nodeId ? undefined : known });
     }
     const asked = peerToAsk(this.#ports, search, hint);
-    return asked === undefined ? 'wait' : this.#askPeer(question, asking, { search, hint: asked });
+    return asked === undefined ? 'wait' : this.#askPeer(call, args, { search, hint: asked });
   }
 
   async #askPeer<Payload extends Fields, Answer extends Fields>(
-    question: Question<Payload, Answer>,
+    call: Question<Payload, Answer>,
     { partition, payload, deadlineAt }: Asking<Payload>,
     { search, hint }: { readonly search: Search; readonly hint: LeaderHint },
   ): Promise<Answer | Next> {
     const { clock, limits, transport, hints } = this.#ports;
     const leftMs = Math.ceil(deadlineAt - clock.monotonicMs());
     const remainingMs = Math.max(1, leftMs - limits.forwardReturnMs);
-    search.handedOver = true;
-    const response = await tryCall(
-      transport,
-      hint.nodeId,
-      rpcOf(question),
-      { partition, payload, remainingMs },
-      leftMs,
-    );
+    search.mayHaveRun = true;
+    const response = await tryCall(transport, hint.nodeId, rpcOf(call), { partition, payload, remainingMs }, leftMs);
     if (response === undefined) {
       hints.drop(partition, hint);
       return afterFailure(hint);
@@ -172,28 +163,28 @@ type LeaderResponse<Answer> =
   | { readonly type: 'not_leader'; readonly hint: LeaderHint | null };
 
 function rpcOf<Payload extends Fields, Answer extends Fields>(
-  question: Question<Payload, Answer>,
+  call: Question<Payload, Answer>,
 ): Rpc<LeaderRequest<Payload>, LeaderResponse<Answer>> {
   return {
-    name: question.kind,
+    name: call.kind,
     decodeRequest(request) {
       const { partition, remainingMs, payload } = fieldsOf(request);
-      const decoded = isFields(payload) ? question.decodePayload(payload) : undefined;
+      const decoded = isFields(payload) ? call.decodePayload(payload) : undefined;
       if (!isPartitionId(partition) || !isCount(remainingMs) || decoded === undefined) return undefined;
       return { partition, payload: decoded, remainingMs };
     },
     // A malformed response counts as `not_leader`, so that the search moves on.
     decodeResponse(response) {
       const { type, answer, hint } = fieldsOf(response);
-      const decoded = type === 'answer' && isFields(answer) ? question.decodeAnswer(answer) : undefined;
+      const decoded = type === 'answer' && isFields(answer) ? call.decodeAnswer(answer) : undefined;
       if (decoded !== undefined) return { type: 'answer', answer: decoded };
       return { type: 'not_leader', hint: decodeHint(hint) ?? null };
     },
   };
 }
 
-function unanswered({ handedOver }: Search): Unanswered {
-  return { type: 'unanswered', asked: handedOver };
+function unanswered({ mayHaveRun }: Search): Unanswered {
+  return { type: 'unanswered', asked: mayHaveRun };
 }
 
 function decodeHint(hint: unknown): LeaderHint | undefined {

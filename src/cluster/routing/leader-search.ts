@@ -1,4 +1,4 @@
-/** How a request looks for a partition's leader from node to node. Shared by all that go to a leader. */
+/** The search for a partition's leader, shared by client requests and internal calls. */
 import type { Clock } from '../../base/clock.ts';
 import type { LeaderHint, NodeId, PartitionId } from '../../core/ports/ids.ts';
 import type { LimitsConfig } from '../../config/config.ts';
@@ -11,53 +11,53 @@ import type { KvOutcome } from './requests.ts';
 
 export interface LeaderSearch {
   readonly partition: PartitionDescriptor;
-  /** Hints of this term and below proved wrong in this search: a leader that was deposed never leads in that term again. */
+  /** Hints up to this term were refuted in this search. A deposed leader never leads in the same term again. */
   refutedTerm: number;
-  /** When waiting for a leader ends; set by the first wait. */
+  /** When to stop waiting for a leader. Set by the first wait. */
   waitUntil: number | undefined;
-  /** Turns of asking without a hint so far. */
+  /** The number of turns taken without a hint. */
   asked: number;
-  /** Rounds of it in which a node that the map does not name could have been asked. */
+  /** Counts the rounds, to rotate through the nodes that the map does not list for the partition. */
   strangers: number | undefined;
 }
 
-/** Below every term, and below a guess's. */
+/** Lower than every term, including `noTerm`. */
 export const nothingRefuted = -1;
 
 export function beginSearch(partition: PartitionDescriptor): LeaderSearch {
   return { partition, refutedTerm: nothingRefuted, waitUntil: undefined, asked: 0, strangers: undefined };
 }
 
-/** What follows an attempt that brought no outcome and certainly no effect. */
+/** What to do after an attempt that had no outcome and certainly no effect. */
 export type Next = 'again' | 'wait';
 
-/** Whom to ask now, where this node does not lead: `hint` while it is in reach. Undefined: nobody, so wait. */
+/** The peer to try next, which is `hint` if it is connected. Undefined if the caller should wait. */
 export function peerToAsk(
   knowledge: Knowledge,
   search: LeaderSearch,
   hint: LeaderHint | undefined,
 ): LeaderHint | undefined {
   const { replicas, transport, hints } = knowledge;
-  // The map may have learnt of other members since the search began.
+  // The partition's members may have changed since the search began.
   const partition = knowledge.map.partition(search.partition.id) ?? search.partition;
   const { id } = partition;
   if (hint !== undefined && transport.connected(hint.nodeId)) return hint;
   if (hint !== undefined) hints.drop(id, hint);
   if (replicas.hosts(id)) return undefined;
-  // No replica here that would hear of a leader: ask those who have one in turn, and rest after each round.
+  // No local replica will learn of a leader, so ask the partition's members in turn, and pause after each round.
   const members = askingOrder(knowledge, partition);
   const turn = search.asked++;
   const at = turn % (members.length + 2);
-  const asked = members[at] ?? (at === members.length ? stranger(knowledge, partition, search) : undefined);
+  const asked = members[at] ?? (at === members.length ? unlistedNode(knowledge, partition, search) : undefined);
   return asked === undefined ? undefined : { nodeId: asked, term: noTerm };
 }
 
 /**
- * A node that the map does not place the partition on, another one in each round. All that the map names may have been left out by a
- * move that is not written down yet: where they were few, none of them is left who could say who leads, not even to the controller, which
- * must hear of the group before it writes. Undefined in the first round, and where nobody else is in reach.
+ * Picks a node that the map does not list for the partition, a different one in each round. A move that is not recorded
+ * yet may have removed all listed members of a small group. None of them can then name the leader, not even to the
+ * controller, which must reach the group to record the move. Undefined in the first round, or if none is connected.
  */
-function stranger(
+function unlistedNode(
   { map, transport, nodeId }: Knowledge,
   partition: PartitionDescriptor,
   search: LeaderSearch,
@@ -67,12 +67,12 @@ function stranger(
   const reachable = memberNodes(map).filter((node) => isOther(node.nodeId) && transport.connected(node.nodeId));
   const found = search.strangers === undefined ? undefined : reachable[search.strangers % reachable.length]?.nodeId;
   search.strangers = (search.strangers ?? -1) + 1;
-  // The round ends here.
+  // Skip to the start of the next round.
   if (found === undefined) search.asked++;
   return found;
 }
 
-/** `wrong` does not lead. At once again when `newer` says who does; else wait, or ask the next when this was only a guess. */
+/** Records that `wrong` does not lead. Retries immediately if `newer` names a later leader or `wrong` was a guess. */
 export function refute(
   hints: LeaderHints,
   search: LeaderSearch,
@@ -88,12 +88,12 @@ export function refute(
   return afterFailure(wrong);
 }
 
-/** `asked` could not be asked, or what it said is lost and does not matter: a mere guess gives way to the next one. */
+/** After a harmless failure to reach `asked`: move on to the next node if it was only a guess, and otherwise wait. */
 export function afterFailure(asked: LeaderHint): Next {
   return asked.term === noTerm ? 'again' : 'wait';
 }
 
-/** Only an explicit `sent: false` says that nothing left this node; anything else may have been acted upon. */
+/** Only an explicit `sent: false` proves that nothing was sent. After any other failure, the request may have run. */
 export function neverSent(failure: unknown): boolean {
   return isFields(failure) && failure['type'] === 'request_failure' && failure['sent'] === false;
 }

@@ -1,8 +1,8 @@
-/** Wakes the requests that wait for a partition's leader: at once when one is known, and at a steady pace besides. */
+/** Wakes requests that wait for a partition's leader: as soon as one is known, and otherwise periodically. */
 import type { Clock } from '../../base/clock.ts';
 import type { PartitionId } from '../../core/ports/ids.ts';
 
-interface Gathering {
+interface Waiters {
   readonly woken: Promise<void>;
   readonly wake: () => void;
 }
@@ -10,36 +10,36 @@ interface Gathering {
 export class LeaderWatch {
   readonly #clock: Clock;
   readonly #paceMs: number;
-  readonly #gatherings = new Map<PartitionId, Gathering>();
+  readonly #waiters = new Map<PartitionId, Waiters>();
 
   constructor(clock: Clock, paceMs: number) {
     this.#clock = clock;
     this.#paceMs = paceMs;
   }
 
-  /** Resolves when `wake` is called for the partition, at the latest after the pace. All who wait for one partition share a timer. */
+  /** Resolves at the next `wake` of the partition, or within `paceMs`. A partition's waiters share one timer. */
   wait(partition: PartitionId): Promise<void> {
-    const gathering = this.#gatherings.get(partition) ?? this.#gather(partition);
-    return gathering.woken;
+    const waiters = this.#waiters.get(partition) ?? this.#createWaiters(partition);
+    return waiters.woken;
   }
 
   wake(partition: PartitionId): void {
-    this.#gatherings.get(partition)?.wake();
+    this.#waiters.get(partition)?.wake();
   }
 
-  #gather(partition: PartitionId): Gathering {
+  #createWaiters(partition: PartitionId): Waiters {
     let release: () => void = () => undefined;
     const woken = new Promise<void>((resolve) => {
       release = resolve;
     });
     const wake = (): void => {
       cancel();
-      this.#gatherings.delete(partition);
+      this.#waiters.delete(partition);
       release();
     };
     const cancel = this.#clock.after(this.#paceMs, wake);
-    const gathering = { woken, wake };
-    this.#gatherings.set(partition, gathering);
-    return gathering;
+    const waiters = { woken, wake };
+    this.#waiters.set(partition, waiters);
+    return waiters;
   }
 }

@@ -1,13 +1,12 @@
 /**
- * Leads each request to its partition's leader: here, by a redirect, or by forwarding it.
+ * Delivers each request to its partition's leader: locally, by a redirect, or by forwarding it.
  *
- * What it promises (**safety**: clients repeat what was "not applied")
- * - A write that some replica may apply comes out as `done` or `unknown`, never as anything else. So a write is tried
- *   again only after an answer or failure that rules out any effect, and `Journey.mayApply` is set before the write is
- *   handed to anyone and cleared only by such an answer.
- * - A read has no effect and is tried again after any failure; it never comes out `unknown`.
- * - No caller waits past its deadline, whatever replicas and peers do: one bound lies around the whole journey.
- *   After it nothing more is attempted, because every attempt begins with a look at the same, monotonic clock.
+ * Safety: clients retry writes that are reported as not applied, so the router guarantees the following.
+ * - A write that a replica may apply is never reported as not applied. `mayApply` is set before the write is passed to
+ *   a replica or peer. Only a response or failure that rules out any effect clears it and allows a retry.
+ * - A read has no effect, so it is retried after any failure and never ends as `unknown`.
+ * - No caller waits past its deadline, whatever replicas and peers do, because one timer covers all attempts. No
+ *   attempt starts afterwards, because each first checks the same monotonic clock.
  */
 import type { LimitsConfig } from '../../config/config.ts';
 import type { Clock } from '../../base/clock.ts';
@@ -62,7 +61,7 @@ export class Router {
   readonly #watch: LeaderWatch;
   readonly #stale: StaleReads;
   readonly #forwardRpc: Rpc<ForwardedRequest, KvOutcome>;
-  readonly #turnsAnswers = new TurnsAnswers<KvOutcome>();
+  readonly #deferred = new TurnsAnswers<KvOutcome>();
 
   constructor(ports: RouterPorts) {
     this.#ports = ports;
@@ -72,12 +71,12 @@ export class Router {
     this.#watch = new LeaderWatch(ports.clock, ports.limits.leaderRetryDelayMs);
   }
 
-  /** Answers by `options.deadlineAt`, at most `deadlineSweepMs` late. Rejects only when the local replica breaks its contract. */
+  /** Resolves by `options.deadlineAt`, at most `deadlineSweepMs` late. Rejects only for a bug in the local replica. */
   execute(request: KvRequest, options: RequestOptions): Promise<KvOutcome> {
     return new Promise((answer, fail) => this.perform(request, options, { answer, fail }));
   }
 
-  /** As `execute`, without a promise as long as the partition is led here and goes on being. */
+  /** Like `execute`, but creates no promise as long as this node leads the partition. */
   perform(request: KvRequest, options: RequestOptions, { answer, fail }: Asker): void {
     const partition = partitionFor(this.#ports.map, request);
     if (partition === undefined) {
@@ -88,28 +87,28 @@ export class Router {
       this.#stale.read(request, partition, options).then(answer, fail);
       return;
     }
-    const journey = beginJourney(request, options, partition);
-    const wait = this.#deadlines.begin(options.deadlineAt, () => answer(giveUp(journey)));
+    const state = beginJourney(request, options, partition);
+    const wait = this.#deadlines.begin(options.deadlineAt, () => answer(giveUp(state)));
     const settle = (outcome: KvOutcome): void => {
       if (this.#deadlines.end(wait)) answer(outcome);
     };
-    const broken = (error: unknown): void => {
+    const onError = (error: unknown): void => {
       if (this.#deadlines.end(wait)) fail(error);
     };
     const { nodeId, clock } = this.#ports;
-    const hint = bestHint(this.#ports, journey);
+    const hint = bestHint(this.#ports, state);
     if (hint?.nodeId !== nodeId || clock.monotonicMs() >= options.deadlineAt) {
-      this.#travel(journey, 'again').then(settle, broken);
+      this.#route(state, 'again').then(settle, onError);
       return;
     }
     try {
-      this.#ports.replicas.perform(partition.id, forReplica(journey), options.deadlineAt, (outcome) => {
-        const next = this.#answeredHere(journey, hint, outcome);
-        if (typeof next === 'string') this.#travel(journey, next).then(settle, broken);
-        else this.#turnsAnswers.tell(settle, next);
+      this.#ports.replicas.perform(partition.id, forReplica(state), options.deadlineAt, (outcome) => {
+        const next = this.#onLocalOutcome(state, hint, outcome);
+        if (typeof next === 'string') this.#route(state, next).then(settle, onError);
+        else this.#deferred.tell(settle, next);
       });
     } catch (error) {
-      broken(error);
+      onError(error);
     }
   }
 
@@ -121,98 +120,98 @@ export class Router {
     });
   }
 
-  /** Told by the local replica whenever it learns of another leader or loses the one it knew. */
+  /** Call whenever the local replica learns of a new leader or loses the one it knew. */
   leaderChanged(partition: PartitionId): void {
     const { hints, replicas } = this.#ports;
     if (replicas.leader(partition) !== undefined) return this.#watch.wake(partition);
-    // The replica has just missed its leader: what this node heard of earlier is most likely the same one.
-    const heard = hints.get(partition);
-    if (heard !== undefined) hints.drop(partition, heard);
+    // The replica has just lost its leader, and the cached hint most likely names the same node.
+    const cached = hints.get(partition);
+    if (cached !== undefined) hints.drop(partition, cached);
   }
 
-  /** `next`: what the attempts until now came to; 'again' before the first. */
-  async #travel(journey: Journey, next: Next): Promise<KvOutcome> {
+  /** `next` is the result of the previous attempt, or 'again' if there was none. */
+  async #route(state: Journey, next: Next): Promise<KvOutcome> {
     const { clock } = this.#ports;
-    for (let outcome: KvOutcome | Next = next; ; outcome = await this.#attempt(journey)) {
+    for (let outcome: KvOutcome | Next = next; ; outcome = await this.#attempt(state)) {
       if (outcome === 'wait') {
-        if (patienceIsOver(this.#ports, journey)) break;
-        await this.#watch.wait(journey.partition.id);
+        if (patienceIsOver(this.#ports, state)) break;
+        await this.#watch.wait(state.partition.id);
       } else if (outcome !== 'again') return outcome;
-      if (clock.monotonicMs() >= journey.options.deadlineAt) break;
+      if (clock.monotonicMs() >= state.options.deadlineAt) break;
     }
-    return giveUp(journey);
+    return giveUp(state);
   }
 
-  #attempt(journey: Journey): Promise<KvOutcome | Next> | KvOutcome | Next {
+  #attempt(state: Journey): Promise<KvOutcome | Next> | KvOutcome | Next {
     const { nodeId, limits } = this.#ports;
-    const hint = bestHint(this.#ports, journey);
-    if (hint?.nodeId === nodeId) return this.#executeHere(journey, hint);
-    const { route, hops } = journey.options;
-    if (route === 'forward' && hops < limits.hopsMax) return this.#forward(journey, hint);
-    // A peer that forwarded to us waits and looks on by itself: it hears at once what we know.
-    return hops > 0 ? this.#pointAtOnce(journey, hint) : this.#point(journey, hint);
+    const hint = bestHint(this.#ports, state);
+    if (hint?.nodeId === nodeId) return this.#executeLocally(state, hint);
+    const { route, hops } = state.options;
+    if (route === 'forward' && hops < limits.hopsMax) return this.#forward(state, hint);
+    // A peer that forwarded the request does its own waiting and searching, so respond to it immediately.
+    return hops > 0 ? this.#redirectImmediately(state, hint) : this.#redirect(state, hint);
   }
 
-  async #executeHere(journey: Journey, hint: LeaderHint): Promise<KvOutcome | Next> {
-    const { partition, options } = journey;
-    const outcome = await this.#ports.replicas.execute(partition.id, forReplica(journey), options.deadlineAt);
-    return this.#answeredHere(journey, hint, outcome);
+  async #executeLocally(state: Journey, hint: LeaderHint): Promise<KvOutcome | Next> {
+    const { partition, options } = state;
+    const outcome = await this.#ports.replicas.execute(partition.id, forReplica(state), options.deadlineAt);
+    return this.#onLocalOutcome(state, hint, outcome);
   }
 
-  #answeredHere(journey: Journey, hint: LeaderHint, outcome: LocalOutcome): KvOutcome | Next {
-    if (outcome.type === 'unknown' && journey.request.type !== 'write') return 'wait';
+  #onLocalOutcome(state: Journey, hint: LeaderHint, outcome: LocalOutcome): KvOutcome | Next {
+    if (outcome.type === 'unknown' && state.request.type !== 'write') return 'wait';
     if (outcome.type !== 'not_leader') return outcome;
-    journey.mayApply = false;
-    return refute(this.#ports.hints, journey, { wrong: hint, newer: outcome.hint });
+    state.mayApply = false;
+    return refute(this.#ports.hints, state, { wrong: hint, newer: outcome.hint });
   }
 
-  /** Tells the caller where to go: a redirect. While the leader can't be reached, a new one is waited for first. */
-  #point(journey: Journey, hint: LeaderHint | undefined): KvOutcome | Next {
+  /** Redirects the caller. If the leader is unreachable, first waits for a new one. */
+  #redirect(state: Journey, hint: LeaderHint | undefined): KvOutcome | Next {
     const { replicas, transport, hints } = this.#ports;
-    const hosted = replicas.hosts(journey.partition.id);
-    const guess = (): KvOutcome => this.#notLeader(journey, guessLeader(this.#ports, journey.partition));
+    const hosted = replicas.hosts(state.partition.id);
+    const guess = (): KvOutcome => this.#notLeader(state, guessLeader(this.#ports, state.partition));
     if (hint === undefined) return hosted ? 'wait' : guess();
-    if (transport.connected(hint.nodeId) || patienceIsOver(this.#ports, journey)) return this.#notLeader(journey, hint);
-    hints.drop(journey.partition.id, hint);
+    if (transport.connected(hint.nodeId) || patienceIsOver(this.#ports, state)) return this.#notLeader(state, hint);
+    hints.drop(state.partition.id, hint);
     return hosted ? 'wait' : guess();
   }
 
-  #pointAtOnce(journey: Journey, hint: LeaderHint | undefined): KvOutcome {
-    if (hint !== undefined) return this.#notLeader(journey, hint);
-    return this.#ports.replicas.hosts(journey.partition.id)
-      ? giveUp(journey)
-      : this.#notLeader(journey, guessLeader(this.#ports, journey.partition));
+  #redirectImmediately(state: Journey, hint: LeaderHint | undefined): KvOutcome {
+    if (hint !== undefined) return this.#notLeader(state, hint);
+    return this.#ports.replicas.hosts(state.partition.id)
+      ? giveUp(state)
+      : this.#notLeader(state, guessLeader(this.#ports, state.partition));
   }
 
-  #forward(journey: Journey, hint: LeaderHint | undefined): Promise<KvOutcome | Next> | Next {
-    const asked = peerToAsk(this.#ports, journey, hint);
-    return asked === undefined ? 'wait' : this.#ask(journey, asked);
+  #forward(state: Journey, hint: LeaderHint | undefined): Promise<KvOutcome | Next> | Next {
+    const asked = peerToAsk(this.#ports, state, hint);
+    return asked === undefined ? 'wait' : this.#forwardTo(state, asked);
   }
 
-  async #ask(journey: Journey, hint: LeaderHint): Promise<KvOutcome | Next> {
-    const { request, options } = journey;
+  async #forwardTo(state: Journey, hint: LeaderHint): Promise<KvOutcome | Next> {
+    const { request, options } = state;
     const { clock, limits, transport } = this.#ports;
     const leftMs = Math.ceil(options.deadlineAt - clock.monotonicMs());
     const remainingMs = Math.max(1, leftMs - limits.forwardReturnMs);
-    journey.mayApply = request.type === 'write';
+    state.mayApply = request.type === 'write';
     let outcome: KvOutcome | undefined;
     try {
       const forwarded = { request, hops: options.hops + 1, remainingMs };
       outcome = await call(transport, hint.nodeId, this.#forwardRpc, forwarded, leftMs);
     } catch (failure) {
       // Safety: `refusal` is reported only for a request that cannot have been applied (see `giveUp`).
-      if (isCongestion(failure)) journey.refusal = congested(journey.partition.id, hint.nodeId);
-      return this.#forwardFailed(journey, hint, failure);
+      if (isCongestion(failure)) state.refusal = congested(state.partition.id, hint.nodeId);
+      return this.#onForwardFailure(state, hint, failure);
     }
     if (outcome === undefined) {
-      return this.#lost(journey, hint, `${hint.nodeId} sent an invalid response`);
+      return this.#onUnknownOutcome(state, hint, `${hint.nodeId} sent an invalid response`);
     }
-    return this.#forwardAnswered(journey, hint, outcome);
+    return this.#onForwardOutcome(state, hint, outcome);
   }
 
-  #forwardAnswered(journey: Journey, hint: LeaderHint, outcome: KvOutcome): KvOutcome | Next {
-    const { id } = journey.partition;
-    // (Two of them answer a kind of request that never gets here.)
+  #onForwardOutcome(state: Journey, hint: LeaderHint, outcome: KvOutcome): KvOutcome | Next {
+    const { id } = state.partition;
+    // `stale_value` and `too_stale` cannot occur, because stale reads take another path.
     switch (outcome.type) {
       case 'value':
       case 'values':
@@ -230,39 +229,39 @@ export class Router {
       case 'too_stale':
         return outcome;
       case 'not_leader':
-        journey.mayApply = false;
-        return refute(this.#ports.hints, journey, { wrong: hint, newer: outcome.hint });
+        state.mayApply = false;
+        return refute(this.#ports.hints, state, { wrong: hint, newer: outcome.hint });
       case 'no_leader':
       case 'shutting_down':
       case 'partition_stopped':
-        // Not applied, and perhaps soon led by another.
-        journey.mayApply = false;
-        if (outcome.type !== 'no_leader') journey.refusal = outcome;
-        return refute(this.#ports.hints, journey, { wrong: hint, newer: undefined });
+        // Not applied, and another node may become the leader soon.
+        state.mayApply = false;
+        if (outcome.type !== 'no_leader') state.refusal = outcome;
+        return refute(this.#ports.hints, state, { wrong: hint, newer: undefined });
     }
   }
 
-  #forwardFailed(journey: Journey, hint: LeaderHint, failure: unknown): KvOutcome | Next {
+  #onForwardFailure(state: Journey, hint: LeaderHint, failure: unknown): KvOutcome | Next {
     if (neverSent(failure)) {
-      journey.mayApply = false;
-      this.#ports.hints.drop(journey.partition.id, hint);
+      state.mayApply = false;
+      this.#ports.hints.drop(state.partition.id, hint);
       return afterFailure(hint);
     }
-    return this.#lost(journey, hint, `the connection to ${hint.nodeId} was lost before it responded`);
+    return this.#onUnknownOutcome(state, hint, `the connection to ${hint.nodeId} was lost before it responded`);
   }
 
-  /** An attempt whose end nobody knows: final for a write, nothing to a read. */
-  #lost(journey: Journey, hint: LeaderHint, detail: string): KvOutcome | Next {
-    const { request, partition } = journey;
+  /** Handles an attempt with an unknown outcome: a write ends as `unknown`, and a read is retried. */
+  #onUnknownOutcome(state: Journey, hint: LeaderHint, detail: string): KvOutcome | Next {
+    const { request, partition } = state;
     this.#ports.hints.drop(partition.id, hint);
     if (request.type === 'write') return { type: 'unknown', partition: partition.id, detail };
     return afterFailure(hint);
   }
 
-  #notLeader(journey: Journey, hint: LeaderHint): KvOutcome {
+  #notLeader(state: Journey, hint: LeaderHint): KvOutcome {
     const http = this.#ports.map.node(hint.nodeId)?.http;
-    if (http === undefined) return giveUp(journey);
-    return { type: 'not_leader', partition: journey.partition.id, hint, http };
+    if (http === undefined) return giveUp(state);
+    return { type: 'not_leader', partition: state.partition.id, hint, http };
   }
 }
 
@@ -272,16 +271,16 @@ function partitionFor(map: PartitionMap, request: KvRequest): PartitionDescripto
 }
 
 /**
- * What a replica of this node is given; from here on it may apply a write.
+ * Prepares the request for a local replica, which may apply a write from here on.
  *
- * **Safety**: a replica stamps a write in place as it appends it, and an entry is never written to again. One that gave way to another leader's
- * entry is tried again, and may still be in a message or in a disk write of the first time: so it goes in as a copy.
+ * Safety: a replica stamps a write's body in place as it appends it, and entries must never change afterwards. If
+ * another leader overwrote the entry, a message or disk write may still reference its body. A retry uses a copy.
  */
-function forReplica(journey: Journey): LeaderRequest {
-  const { request } = journey;
+function forReplica(state: Journey): LeaderRequest {
+  const { request } = state;
   if (request.type !== 'write') return request;
-  journey.mayApply = true;
-  if (journey.bodyIsGiven) return { ...request, body: Buffer.from(request.body) };
-  journey.bodyIsGiven = true;
+  state.mayApply = true;
+  if (state.bodyIsGiven) return { ...request, body: Buffer.from(request.body) };
+  state.bodyIsGiven = true;
   return request;
 }

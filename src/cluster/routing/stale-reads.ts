@@ -1,7 +1,4 @@
-/**
- * Reads that any replica answers from what it has: this node's own, or that of a peer. They need no leader and no quorum, so they
- * are answered while a partition has neither.
- */
+/** Reads that any replica, local or remote, serves from its own state. They need neither a leader nor a quorum. */
 import type { LimitsConfig } from '../../config/config.ts';
 import type { Clock } from '../../base/clock.ts';
 import type { NodeId, PartitionId } from '../../core/ports/ids.ts';
@@ -28,7 +25,7 @@ export class StaleReads {
     this.#ports = ports;
   }
 
-  /** The first replica that is fresh enough: this node's, then those in reach one after the other. */
+  /** Returns the first result that is fresh enough. Tries the local replica, then each connected one in turn. */
   async read(request: StaleRequest, partition: PartitionDescriptor, options: RequestOptions): Promise<KvOutcome> {
     const { replicas, clock, limits } = this.#ports;
     const local = replicas.staleRead(partition.id, request.key);
@@ -47,10 +44,10 @@ export class StaleReads {
         if (freshest === undefined || stalenessOf(found) < stalenessOf(freshest)) freshest = found;
       }
     }
-    return freshest === undefined ? (refusal ?? nobody(partition.id)) : tooStale(freshest, request);
+    return freshest === undefined ? (refusal ?? noReplica(partition.id)) : tooStale(freshest, request);
   }
 
-  /** Whoever is out of reach would only take time. */
+  /** Omits disconnected peers, which would only cost time. */
   #others(partition: PartitionDescriptor): readonly NodeId[] {
     return askingOrder(this.#ports, partition).filter((nodeId) => this.#ports.transport.connected(nodeId));
   }
@@ -62,7 +59,7 @@ export class StaleReads {
   ): Promise<StaleValue | Restoring | 'congested' | undefined> {
     const { map, transport, limits } = this.#ports;
     const timeoutMs = Math.min(leftMs, limits.staleReadTimeoutMs);
-    // Whatever it has: too stale for the caller may still be the freshest there is.
+    // Accept any age: a result that is too stale may still be the freshest, which the error reports.
     const forwarded = {
       request: { ...request, stalenessMsMax: Infinity },
       hops: hops + 1,
@@ -72,7 +69,7 @@ export class StaleReads {
       const outcome = await call(transport, nodeId, forwardRpc(map), forwarded, timeoutMs);
       return outcome?.type === 'stale_value' || outcome?.type === 'restoring' ? outcome : undefined;
     } catch (failure) {
-      // It is gone, or does not answer: the next one may.
+      // The peer is down or unresponsive, so the caller tries the next.
       return isCongestion(failure) ? 'congested' : undefined;
     }
   }
@@ -86,7 +83,7 @@ function stalenessOf(found: StaleValue): number {
   return found.estimated ? Infinity : found.stalenessMs;
 }
 
-function nobody(partition: PartitionId): KvOutcome {
+function noReplica(partition: PartitionId): KvOutcome {
   return { type: 'no_leader', partition, detail: `no replica of partition ${partition} is reachable` };
 }
 

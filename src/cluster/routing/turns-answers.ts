@@ -1,7 +1,4 @@
-/**
- * Answers that come in the midst of a turn of the event loop: told behind it, all together, so that what the turn has to send to peers and to
- * write to the disk does not wait until clients were answered.
- */
+/** Defers client responses until the turn ends, so that replication and disk writes start first. */
 export class TurnsAnswers<Outcome> {
   #waiting: { readonly settle: (outcome: Outcome) => void; readonly outcome: Outcome }[] = [];
 

@@ -6,7 +6,7 @@ import { hint } from './router-world.ts';
 
 const [one, two] = [1 as PartitionId, 2 as PartitionId];
 
-test('a newer term replaces an older one, never the other way; partitions are apart', () => {
+test('a newer term replaces an older one but never the reverse, separately for each partition', () => {
   const hints = new LeaderHints();
   expect(hints.learn(one, hint('n1', 3))).toBe(true);
   expect(hints.learn(one, hint('n2', 2))).toBe(false);
@@ -23,7 +23,7 @@ test('a guess of term 0 is not kept', () => {
   expect(hints.get(one)).toBeUndefined();
 });
 
-test('the hint that proved wrong is dropped; one that took its place meanwhile stays', () => {
+test('a wrong hint is dropped, but not one that has replaced it', () => {
   const hints = new LeaderHints();
   hints.learn(one, hint('n1', 3));
   hints.learn(one, hint('n2', 4));

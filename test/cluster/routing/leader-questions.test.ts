@@ -1,4 +1,4 @@
-/** Questions that only a partition's leader answers, asked from any node, and asked again until one does. */
+/** Calls to a partition's leader from any node, retried until a leader responds. */
 import { describe, expect, test } from 'vitest';
 import { QuestionsWorld, serveQuestion } from './questions-world.ts';
 import { failure, hint, limits, partition } from './router-world.ts';
@@ -13,15 +13,15 @@ function unanswered(asked: boolean): unknown {
   return { type: 'unanswered', asked };
 }
 
-describe('the leader answers', () => {
-  test('where it is asked, without a word to anybody, with all the time there is', async () => {
+describe('the leader responds', () => {
+  test('locally, without a peer request and with the whole timeout', async () => {
     const world = new QuestionsWorld();
     world.elect('n1', 3);
     expect(await world.ask('n1')).toEqual({ outcome: by('n1'), tookMs: 0 });
     expect([world.asked, world.node('n1').answered]).toEqual([[], [{ of: 21, leftMs: 5000 }]]);
   });
 
-  test('asked from another replica; it has less time than who asks, so that its answer still gets back', async () => {
+  test('to another replica, with a shorter timeout so that the response arrives in time', async () => {
     const world = new QuestionsWorld();
     world.elect('n2', 3);
     expect(await world.ask('n1')).toEqual({ outcome: by('n2'), tookMs: 0 });
@@ -31,14 +31,14 @@ describe('the leader answers', () => {
     ]);
   });
 
-  test('asked with next to no time left, it still has some', async () => {
+  test('with a minimal timeout if almost no time is left', async () => {
     const world = new QuestionsWorld();
     world.elect('n2', 3);
     await world.ask('n1', { timeoutMs: 10 });
     expect(world.node('n2').answered).toEqual([{ of: 21, leftMs: 1 }]);
   });
 
-  test('asked from a node without a replica, which follows a hint and remembers it', async () => {
+  test('to a node without a replica, which follows a hint and caches it', async () => {
     const world = new QuestionsWorld();
     world.elect('n3', 2);
     expect((await world.ask('n4')).outcome).toEqual(by('n3'));
@@ -48,7 +48,7 @@ describe('the leader answers', () => {
     expect(world.asked.slice(2)).toEqual(['n4>n3']);
   });
 
-  test('where none of those that the map names has a replica any more, others are asked, one a round', async () => {
+  test('after all listed members have lost their replicas, when one other node is tried per round', async () => {
     const world = new QuestionsWorld();
     for (const name of ['n1', 'n2', 'n3']) world.node(name).replica.hosted = false;
     world.node('n4').replica.hosted = true;
@@ -57,7 +57,7 @@ describe('the leader answers', () => {
     expect(world.asked).toEqual(['n1>n2', 'n1>n3', 'n1>n2', 'n1>n3', 'n1>n4']);
   });
 
-  test('a leader that was deposed points on', async () => {
+  test('after a deposed leader has named it', async () => {
     const world = new QuestionsWorld();
     world.elect('n3', 4);
     world.node('n1').replica.knows = hint('n2', 3);
@@ -65,7 +65,7 @@ describe('the leader answers', () => {
     expect(world.asked).toEqual(['n1>n2', 'n1>n3']);
   });
 
-  test('one that is deposed while it is asked here: the new one is asked', async () => {
+  test('after the local leader was deposed during the call', async () => {
     const world = new QuestionsWorld();
     world.elect('n1', 3);
     const { double, replica } = world.node('n1');
@@ -78,13 +78,13 @@ describe('the leader answers', () => {
     expect(world.asked).toEqual(['n1>n2']);
   });
 
-  test('an election is waited for, and its end noticed at once', async () => {
+  test('as soon as an election ends', async () => {
     const world = new QuestionsWorld();
     world.clock.after(333, () => world.elect('n2', 1));
     expect(await world.ask('n1')).toEqual({ outcome: by('n2'), tookMs: 333 });
   });
 
-  test('a leader that can’t be reached is not asked; the next one is waited for', async () => {
+  test('after an unreachable leader was skipped and replaced', async () => {
     const world = new QuestionsWorld();
     world.elect('n2', 3);
     world.down.add('n2');
@@ -93,7 +93,7 @@ describe('the leader answers', () => {
     expect(world.asked).toEqual(['n1>n3']);
   });
 
-  test('an answer that is lost is asked for again', async () => {
+  test('to a retry after a response was lost', async () => {
     const world = new QuestionsWorld();
     world.elect('n2', 3);
     world.fault = async (deliver) => {
@@ -108,13 +108,13 @@ describe('the leader answers', () => {
   });
 });
 
-describe('nobody answers in time', () => {
-  test('no such partition: at once', async () => {
+describe('no leader responds in time', () => {
+  test('an unknown partition fails immediately', async () => {
     const world = new QuestionsWorld();
     expect(await world.ask('n1', { id: 99 })).toEqual({ outcome: unanswered(false), tookMs: 0 });
   });
 
-  test('no leader: nobody was asked', async () => {
+  test('without a leader, the call is reported as not sent', async () => {
     const world = new QuestionsWorld();
     const { outcome, tookMs } = await world.ask('n1', { timeoutMs: 700 });
     expect(outcome).toEqual(unanswered(false));
@@ -124,7 +124,7 @@ describe('nobody answers in time', () => {
     expect(world.clock.pendingTimers(), 'no timer is left').toBe(0);
   });
 
-  test('a leader that is silent: it was asked', async () => {
+  test('with an unresponsive leader, the call is reported as sent', async () => {
     const world = new QuestionsWorld();
     world.elect('n2', 3);
     world.fault = () => never;
@@ -134,21 +134,21 @@ describe('nobody answers in time', () => {
     expect(world.asked).toEqual(['n1>n2']);
   });
 
-  test('this node itself is at it, and does not end in time: it may have been acted upon', async () => {
+  test('a local handler that does not finish in time may have taken effect', async () => {
     const world = new QuestionsWorld();
     world.elect('n1', 3);
     world.node('n1').double.answer = () => never;
     expect((await world.ask('n1', { timeoutMs: 700 })).outcome).toEqual(unanswered(true));
   });
 
-  test('this node has led, and does so no more when it is asked: nothing was done', async () => {
+  test('a local replica that no longer leads has done nothing', async () => {
     const world = new QuestionsWorld();
     world.elect('n1', 3);
     world.node('n1').double.answer = () => Promise.resolve(undefined);
     expect((await world.ask('n1', { timeoutMs: 700 })).outcome).toEqual(unanswered(false));
   });
 
-  test('all that can’t be reached are asked by nobody, and the search rests in between', async () => {
+  test('unreachable peers are not asked, and the search pauses between rounds', async () => {
     const world = new QuestionsWorld();
     for (const name of ['n1', 'n2', 'n3']) world.down.add(name);
     const { outcome } = await world.ask('n4', { timeoutMs: 700 });
@@ -163,7 +163,7 @@ describe('nobody answers in time', () => {
     expect(world.asked).toEqual(['n1>n2']);
   });
 
-  test('a deadline that has passed already: nobody is asked', async () => {
+  test('nothing is sent after the deadline', async () => {
     const world = new QuestionsWorld();
     world.elect('n2', 3);
     expect((await world.ask('n1', { timeoutMs: 0 })).outcome).toEqual(unanswered(false));
@@ -171,7 +171,7 @@ describe('nobody answers in time', () => {
   });
 });
 
-describe('what peers say is checked', () => {
+describe('peer messages are validated', () => {
   const nonsense: readonly unknown[] = [
     null,
     'answer',
@@ -187,7 +187,7 @@ describe('what peers say is checked', () => {
     { type: 'not_leader', hint: { nodeId: 'n3', term: 1.5 } },
     { type: 'not_leader', hint: { nodeId: 'n3', term: 2 } },
   ];
-  test.each(nonsense)('%j for an answer is none: it is waited for another leader', async (answer) => {
+  test.each(nonsense)('the response %j is ignored, and the search waits for another leader', async (answer) => {
     const world = new QuestionsWorld();
     world.elect('n2', 3);
     world.fault = (deliver, to) => (to === 'n2' ? Promise.resolve(answer) : deliver());
@@ -209,7 +209,7 @@ describe('what peers say is checked', () => {
     { partition: -1, remainingMs: 100, payload },
     { remainingMs: 100, payload },
   ];
-  test.each(requests)('%j for a question is malformed, and answered by nobody', async (request) => {
+  test.each(requests)('the request %j is malformed and is not served', async (request) => {
     const world = new QuestionsWorld();
     world.elect('n1', 3);
     const { questions, double, answered } = world.node('n1');
@@ -217,7 +217,7 @@ describe('what peers say is checked', () => {
     expect(answered).toEqual([]);
   });
 
-  test('a peer gets no more time than any request may have', async () => {
+  test('a peer’s timeout is capped at the maximum', async () => {
     const world = new QuestionsWorld();
     world.elect('n1', 3);
     const { questions, double, answered } = world.node('n1');
@@ -225,7 +225,7 @@ describe('what peers say is checked', () => {
     expect(answered).toEqual([{ of: 1, leftMs: limits.requestTimeoutMsMax }]);
   });
 
-  test('who does not lead names whom it knows, never itself, and asks nobody', async () => {
+  test('a follower names the leader it knows, never itself, and does not forward', async () => {
     const world = new QuestionsWorld();
     const { questions, double, replica } = world.node('n1');
     const request = { partition, remainingMs: 100, payload };

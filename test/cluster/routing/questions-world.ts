@@ -1,4 +1,4 @@
-/** Nodes n1 to n4 that ask each other what only a partition's leader answers, over a network that does as the test says. */
+/** Nodes n1 to n4 that call a partition's leader over a scripted network. */
 import { GroupMembers, type GroupView } from '../../../src/cluster/admin/group-members.ts';
 import { LeaderHints } from '../../../src/cluster/routing/hints.ts';
 import { LeaderQuestions, type Question, type Unanswered } from '../../../src/cluster/routing/leader-questions.ts';

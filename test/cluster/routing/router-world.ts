@@ -1,4 +1,4 @@
-/** A few nodes with a router each, over a network and replicas that do as the test says. */
+/** A few nodes with a router each, over a scripted network and scripted replicas. */
 import { put } from '../../core/kv/partition.ts';
 import { decode, encode } from '@msgpack/msgpack';
 import { LeaderHints } from '../../../src/cluster/routing/hints.ts';

@@ -1,4 +1,4 @@
-/** Requests on their way to a leader that may be elsewhere, unknown, wrong, slow or dead. */
+/** Routing requests to a leader that may be remote, unknown, deposed, slow or dead. */
 import { describe, expect, test } from 'vitest';
 import type { KvOutcome, KvRequest } from '../../../src/cluster/routing/requests.ts';
 import { decodeCommand, stampCommand, stampedTime } from '../../../src/core/kv/command.ts';
@@ -12,8 +12,8 @@ function noLeader(outcome: KvOutcome): void {
   expect(outcome).toMatchObject({ type: 'no_leader', partition });
 }
 
-describe('the way to a known leader', () => {
-  test('a leader without room on a disk is the last to be asked: nothing was written', async () => {
+describe('a known leader', () => {
+  test('a full disk is a final outcome, and nothing is written', async () => {
     const world = new World();
     world.elect('n2', 3);
     const full = { type: 'disk_full', partition, detail: 'too little room' } as const;
@@ -22,7 +22,7 @@ describe('the way to a known leader', () => {
     expect(world.node('n2').replica.executed).toHaveLength(1);
   });
 
-  test('led here: executed here, nobody else is asked', async () => {
+  test('a local leader executes the request without a peer request', async () => {
     const world = new World();
     world.elect('n1', 3);
     expect((await world.run('n1', read)).outcome).toEqual(success('n1', 3, read));
@@ -30,7 +30,7 @@ describe('the way to a known leader', () => {
     expect(world.asked).toEqual([]);
   });
 
-  test('led elsewhere: a redirect names the leader, its term and its address', async () => {
+  test('a redirect names a remote leader, its term and its address', async () => {
     const world = new World();
     world.elect('n2', 3);
     expect(await world.run('n1', write(), { route: 'redirect' })).toEqual({
@@ -40,7 +40,7 @@ describe('the way to a known leader', () => {
     expect(world.node('n2').replica.executed).toEqual([]);
   });
 
-  test('led elsewhere: forwarded as it is, one hop, and the answer is the leader’s', async () => {
+  test('a request is forwarded unchanged in one hop, and gets the leader’s response', async () => {
     const world = new World();
     world.elect('n2', 3);
     const request = write();
@@ -56,14 +56,14 @@ describe('the way to a known leader', () => {
     expect(world.asked).toEqual(['n1>n2', 'n1>n2']);
   });
 
-  test('a key that is not there comes back as such', async () => {
+  test('a missing key is reported as missing', async () => {
     const world = new World();
     world.elect('n2', 3);
     world.node('n2').replica.answer = () => ({ ...success('n2', 3, read), record: undefined }) as never;
     expect((await world.run('n1', read)).outcome).toEqual({ ...success('n2', 3, read), record: undefined });
   });
 
-  test('the newest term wins between what the replica knows and what was heard', async () => {
+  test('the newer term wins between the local replica and the cached hint', async () => {
     const world = new World();
     world.elect('n2', 3);
     world.node('n1').hints.learn(partition, hint('n3', 4));
@@ -72,7 +72,7 @@ describe('the way to a known leader', () => {
     expect((await world.run('n1', read, { route: 'redirect' })).outcome).toMatchObject({ hint: hint('n2', 5) });
   });
 
-  test('a leader that refuses for load has the last word', async () => {
+  test('a refusal for overload is final', async () => {
     const world = new World();
     world.elect('n2', 3);
     world.node('n2').replica.answer = () => ({ type: 'overloaded', partition, detail: 'too much', retryAfterMs: 1200 });
@@ -84,7 +84,7 @@ describe('the way to a known leader', () => {
 });
 
 describe('a hint that proves wrong', () => {
-  test('the old leader names the new one: followed at once', async () => {
+  test('the old leader names the new one, which is tried immediately', async () => {
     const world = new World();
     world.elect('n3', 4);
     world.node('n1').replica.knows = hint('n2', 3);
@@ -104,7 +104,7 @@ describe('a hint that proves wrong', () => {
     expect(world.node('n2').replica.executed).toEqual([]);
   });
 
-  test('the local replica was deposed while it tried: certainly not applied, so the request goes on', async () => {
+  test('a request that the deposed local replica certainly did not apply is retried', async () => {
     const world = new World();
     world.elect('n1', 3);
     world.node('n2').replica.knows = hint('n2', 4);
@@ -112,7 +112,7 @@ describe('a hint that proves wrong', () => {
     expect((await world.run('n1', write())).outcome).toEqual(success('n2', 4, write()));
   });
 
-  test('deposed, its entry cut off, and elected anew: what the first entry holds is not written to again', async () => {
+  test('a retry after truncation and re-election does not modify the body of the first entry', async () => {
     const world = new World();
     world.elect('n1', 3);
     const entries: Buffer[] = [];
@@ -130,7 +130,7 @@ describe('a hint that proves wrong', () => {
   });
 });
 
-test('a node that hears it leads itself, and knows better, does not try', async () => {
+test('a node ignores a hint that wrongly names it as the leader', async () => {
   const world = new World();
   world.node('n1').replica.knows = hint('n2', 3);
   world.node('n2').replica.knows = hint('n1', 9);
@@ -140,7 +140,7 @@ test('a node that hears it leads itself, and knows better, does not try', async 
 });
 
 describe('a leader that dies', () => {
-  test('between forward and answer: a write is unknown, at once and only tried once', async () => {
+  test('before it responds: a write is immediately unknown, and is not retried', async () => {
     const world = new World();
     world.elect('n2', 3);
     world.fault = async (deliver) => {
@@ -154,7 +154,7 @@ describe('a leader that dies', () => {
     expect(world.node('n2').replica.executed).toHaveLength(1);
   });
 
-  test('between forward and answer: a read goes to the next leader', async () => {
+  test('before it responds: a read goes to the next leader', async () => {
     const world = new World();
     world.elect('n2', 3);
     world.fault = async (deliver, to) => {
@@ -188,7 +188,7 @@ describe('a leader that dies', () => {
     expect(tookMs).toBe(633);
   });
 
-  test('a redirect names the leader that only this node can’t reach, in the end', async () => {
+  test('a redirect eventually names a leader that only this node cannot reach', async () => {
     const world = new World();
     world.elect('n2', 3);
     world.down.add('n2');
@@ -207,7 +207,7 @@ describe('a leader that dies', () => {
     expect(tookMs).toBeLessThanOrEqual(120 + limits.leaderRetryDelayMs);
   });
 
-  test('a leader that shuts down is not the last word: its successor answers', async () => {
+  test('the successor of a leader that shuts down serves the request', async () => {
     const world = new World();
     world.elect('n2', 3);
     world.node('n2').replica.answer = () => ({ type: 'shutting_down' });
@@ -215,7 +215,7 @@ describe('a leader that dies', () => {
     expect((await world.run('n1', write())).outcome).toEqual(success('n3', 4, write()));
   });
 
-  test('a stopped partition without a successor is told as such', async () => {
+  test('a stopped partition without a successor is reported as stopped', async () => {
     const world = new World();
     world.elect('n2', 3);
     world.node('n2').replica.answer = () => ({
@@ -229,13 +229,13 @@ describe('a leader that dies', () => {
 });
 
 describe('no leader', () => {
-  test('an election under way is waited for, and its end is noticed at once', async () => {
+  test('a request waits for an election, and continues as soon as it ends', async () => {
     const world = new World();
     world.clock.after(333, () => world.elect('n1', 1));
     expect(await world.run('n1', write())).toEqual({ outcome: success('n1', 1, write()), tookMs: 333 });
   });
 
-  test('none comes: 503 after the leader wait, never past the deadline, and no timer is left behind', async () => {
+  test('without an election: 503 after the leader wait, never past the deadline, and no timer is leaked', async () => {
     const world = new World();
     for (const route of ['redirect', 'forward'] as const) {
       const patient = await world.run('n1', write(), { route });
@@ -249,7 +249,7 @@ describe('no leader', () => {
     expect(world.clock.pendingTimers()).toBe(0);
   });
 
-  test('what was heard is forgotten when the replica loses its leader', async () => {
+  test('the hint is dropped when the replica loses its leader', async () => {
     const world = new World();
     const { hints, replica, router } = world.node('n1');
     hints.learn(partition, hint('n2', 3));
@@ -258,7 +258,7 @@ describe('no leader', () => {
     expect(hints.get(partition)).toBeUndefined();
   });
 
-  test('a forwarded request is answered at once by a node that knows no leader: who forwarded it waits', async () => {
+  test('a node that knows no leader responds to a forwarded request immediately, and the sender waits', async () => {
     const world = new World();
     const { outcome, tookMs } = await world.run('n2', read, { hops: 1 });
     noLeader(outcome);
@@ -273,7 +273,7 @@ describe('a node that holds no replica', () => {
     return world;
   }
 
-  test('redirects by its map: to the preferred leader, or to another replica in reach', async () => {
+  test('redirects by its map: to the preferred leader, or to another connected replica', async () => {
     const world = worldWithOutsider();
     world.elect('n3', 2);
     const first = await world.run('n4', read, { route: 'redirect' });
@@ -292,7 +292,7 @@ describe('a node that holds no replica', () => {
     expect(world.asked.slice(2)).toEqual(['n4>n3']);
   });
 
-  test('remembers who answered, even where its map would guess another', async () => {
+  test('remembers the node that responded, even if its map would suggest another', async () => {
     const world = worldWithOutsider();
     world.elect('n2', 2);
     world.down.add('n1');
@@ -302,7 +302,7 @@ describe('a node that holds no replica', () => {
     expect(world.asked).toEqual(['n4>n2', 'n4>n2']);
   });
 
-  test('goes round the replicas that it can reach, resting after each round, until one leads', async () => {
+  test('tries the reachable replicas in turn, pausing after each round, until one leads', async () => {
     const world = worldWithOutsider();
     world.down.add('n1');
     world.clock.after(220, () => world.elect('n3', 2));
@@ -312,7 +312,7 @@ describe('a node that holds no replica', () => {
     expect(world.asked.length).toBeLessThan(14);
   });
 
-  test('its remembered leader is gone: it asks the others instead of waiting', async () => {
+  test('asks the others instead of waiting if its cached leader is gone', async () => {
     const world = worldWithOutsider();
     world.node('n4').hints.learn(partition, hint('n2', 3));
     world.down.add('n2');
@@ -320,7 +320,7 @@ describe('a node that holds no replica', () => {
     expect(await world.run('n4', write())).toEqual({ outcome: success('n3', 4, write()), tookMs: 0 });
   });
 
-  test('asked by a peer that was wrong about it, it points on and forwards nothing', async () => {
+  test('responds to a misdirected peer with a hint, and does not forward', async () => {
     const world = worldWithOutsider();
     const { outcome } = await world.run('n4', write(), { hops: 1 });
     expect(outcome).toMatchObject({ type: 'not_leader', hint: hint('n1', 0) });
@@ -329,7 +329,7 @@ describe('a node that holds no replica', () => {
 });
 
 describe('deadlines', () => {
-  test('a replica that never answers: unknown for a write, no_leader for a read, at the deadline', async () => {
+  test('a replica that never responds: unknown for a write, no_leader for a read, at the deadline', async () => {
     const world = new World();
     world.elect('n1', 3);
     world.node('n1').replica.answer = () => never;
@@ -342,7 +342,7 @@ describe('deadlines', () => {
     expect(got.tookMs).toBeLessThanOrEqual(1000 + limits.deadlineSweepMs);
   });
 
-  test('a transport that never answers: the same', async () => {
+  test('a transport that never responds has the same outcomes', async () => {
     const world = new World();
     world.elect('n2', 3);
     world.fault = () => never;
@@ -376,7 +376,7 @@ describe('deadlines', () => {
     expect(carried).toMatchObject({ hops: 1, remainingMs: 950 });
   });
 
-  test('a deadline that has passed already: nothing is attempted', async () => {
+  test('nothing is attempted after the deadline', async () => {
     const world = new World();
     world.elect('n1', 3);
     noLeader((await world.run('n1', write(), { timeoutMs: 0 })).outcome);
@@ -384,7 +384,7 @@ describe('deadlines', () => {
   });
 });
 
-test('a replica that does not know what became of a read: asked again, and never told as unknown', async () => {
+test('a read with an unknown outcome at the replica is retried, and never reported as unknown', async () => {
   const world = new World();
   world.elect('n1', 3);
   const { replica } = world.node('n1');
@@ -410,7 +410,7 @@ describe('a range of one partition', () => {
   const answerOf = (nodeId: string) => ({ ...success(nodeId, 3, read), type: 'values', page, logTime: 8 }) as const;
   const hex = (bytes: Uint8Array | undefined): string | undefined => bytes && Buffer.from(bytes).toString('hex');
 
-  test('goes to its leader whole, and what it comes to comes back whole', async () => {
+  test('reaches its leader and returns with every field', async () => {
     const world = new World();
     world.elect('n2', 3);
     world.node('n2').replica.answer = () => answerOf('n2');
@@ -428,7 +428,7 @@ describe('a range of one partition', () => {
     expect(values[0]?.record).toMatchObject({ contentType: '', revision: 5, incarnation: 1, expiresAt: 9 });
   });
 
-  test('is a read: lost on its way it is asked for again, and is never unknown', async () => {
+  test('is retried if it is lost, and is never unknown', async () => {
     const world = new World();
     world.elect('n2', 3);
     world.fault = () => Promise.reject(failure(true));
@@ -437,7 +437,7 @@ describe('a range of one partition', () => {
     noLeader((await world.run('n1', request)).outcome);
   });
 
-  test('of a partition that there is none of is answered at once', async () => {
+  test('fails immediately if the partition does not exist', async () => {
     const world = new World();
     const { outcome, tookMs } = await world.run('n1', { ...request, partition: 99 as PartitionId });
     expect([outcome.type, tookMs]).toEqual(['no_leader', 0]);
@@ -452,7 +452,7 @@ describe('a range of one partition', () => {
     { range: { ...range, limit: 0 } },
     { range: { ...range, bytesMax: -1 } },
     { range: { ...range, keysOnly: null } },
-  ])('with %j makes no sense and reaches no replica', async (wrong) => {
+  ])('with %j is malformed and reaches no replica', async (wrong) => {
     const world = new World();
     world.elect('n1', 3);
     const { router, replica } = world.node('n1');
@@ -462,8 +462,8 @@ describe('a range of one partition', () => {
   });
 });
 
-describe('what peers say is checked', () => {
-  test('a peer that grants more time than any request may have is not believed', async () => {
+describe('peer messages are validated', () => {
+  test('a peer’s timeout is capped at the maximum', async () => {
     const world = new World({ requestTimeoutMsMax: 3000 });
     world.elect('n1', 3);
     world.node('n1').replica.answer = () => never;
@@ -487,7 +487,7 @@ describe('what peers say is checked', () => {
     { type: 'not_leader', partition: 1, hint: { nodeId: '../x', term: 1 }, http: 'x' },
   ];
 
-  test.each(nonsense)('%j for an answer: unknown for a write; a read never comes out unknown', async (answer) => {
+  test.each(nonsense)('the response %j makes a write unknown, but never a read', async (answer) => {
     const world = new World();
     world.elect('n2', 3);
     world.fault = () => Promise.resolve(answer);
@@ -495,7 +495,7 @@ describe('what peers say is checked', () => {
     noLeader((await world.run('n1', read)).outcome);
   });
 
-  test('a value is no answer to a write, an unknown none to a read', async () => {
+  test('a value is not a valid response to a write, nor unknown to a read', async () => {
     const world = new World();
     world.elect('n2', 3);
     world.fault = () => Promise.resolve(success('n2', 3, read));
@@ -504,7 +504,7 @@ describe('what peers say is checked', () => {
     noLeader((await world.run('n1', read)).outcome);
   });
 
-  test('a forward that makes no sense is refused and reaches no replica', async () => {
+  test('a malformed forward is refused and reaches no replica', async () => {
     const world = new World();
     world.elect('n1', 3);
     const { router, replica } = world.node('n1');

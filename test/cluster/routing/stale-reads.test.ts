@@ -1,4 +1,4 @@
-/** Reads of any replica: this node's first, then those in reach; never of one that is older than was asked for. */
+/** Stale reads try the local replica and then connected ones, and respect the staleness limit. */
 import { describe, expect, test } from 'vitest';
 import type { KvRequest, StaleValue } from '../../../src/cluster/routing/requests.ts';
 import type { Term } from '../../../src/core/raft/types.ts';
@@ -20,7 +20,7 @@ const valueOf = async (world: World, request: KvRequest): Promise<string> => {
 };
 
 describe('a stale read', () => {
-  test("is this node's own, though nobody leads and nobody can be reached", async () => {
+  test('is served locally without a leader or any connected peer', async () => {
     const world = new World();
     world.node('n1').replica.stale = has('n1', 5000);
     world.fault = () => Promise.reject(failure(false));
@@ -28,7 +28,7 @@ describe('a stale read', () => {
     expect(await valueOf(world, asks(5000))).toBe('of n1');
   });
 
-  test('comes from a peer where there is none here, or too old a one', async () => {
+  test('is served by a peer if the local replica is missing or too stale', async () => {
     const world = new World();
     world.node('n2').replica.stale = has('n2', 80);
     world.node('n3').replica.stale = has('n3', 20);
@@ -39,7 +39,7 @@ describe('a stale read', () => {
     expect(await valueOf(world, asks(69))).toBe('of n3');
   });
 
-  test('is refused when all are too old, and says how old the freshest is', async () => {
+  test('is refused if all replicas are too stale, with the age of the freshest', async () => {
     const world = new World();
     world.node('n1').replica.stale = has('n1', 900);
     world.node('n2').replica.stale = has('n2', 300);
@@ -50,14 +50,14 @@ describe('a stale read', () => {
     );
   });
 
-  test('of a replica that can only guess how old it is serves whoever does not ask', async () => {
+  test('from a replica with an estimated age is served only without a staleness limit', async () => {
     const world = new World();
     world.node('n1').replica.stale = has('n1', 0, true);
     expect(await valueOf(world, asks())).toBe('of n1');
     expect(await valueOf(world, asks(1_000_000))).toBe('too_stale');
   });
 
-  test('passes over peers that fail, and ends where nobody has anything', async () => {
+  test('skips peers that fail, and ends if no replica has any state', async () => {
     const world = new World();
     world.node('n3').replica.stale = has('n3', 20);
     world.node('n2').replica.stale = has('n2', 10);
