@@ -3,15 +3,15 @@ import { idOfSecret, isToken, tokenHash } from '../../base/tokens.ts';
 import type { Refusal } from './refusal.ts';
 
 /**
- * What a caller presented. It says nothing about validity, which is looked up at each decision. So a protocol can keep a
+ * The credentials that a caller presented. Their validity is looked up at each decision, so a protocol can keep a
  * principal for as long as a connection presents the same token.
  */
 export interface Principal {
   /** Undefined without a token. */
   readonly tokenHash: string | undefined;
   /**
-   * The token's id, or empty. It owns leases and scopes idempotency records. It is the same for all secrets of a token and
-   * does not depend on whether tokens are required, so a retry finds its record across a rotation or enabling.
+   * The token's id, or empty. It owns leases and scopes idempotency records. It is the same for all secrets of a token
+   * and does not depend on whether tokens are required, so a retry finds its record across a rotation or enabling.
    */
   readonly id: string;
   /** The client's network address, for the audit log. */
@@ -28,11 +28,11 @@ export function principalOf(token: string | undefined, address?: string): Princi
 }
 
 /**
- * What an operation needs apart from keys: any valid token, or a built-in role. `admin` includes the others.
- * `lease` is any token but one that may only take backups.
+ * What an operation needs apart from keys: any valid token, or a built-in role. `admin` includes the others. `lease` is
+ * any token except one that may only take backups.
  *
  * `status` is any valid token, too. It and `monitor` are also granted by a policy that is too old for anything else, so
- * they must guard nothing that reveals a key or a value, or changes anything.
+ * they must not guard a request that reveals a key or a value, or changes anything.
  */
 export type Permission = 'token' | 'lease' | 'status' | 'monitor' | 'join' | 'backup' | 'admin';
 
@@ -47,7 +47,7 @@ export interface KeyBounds {
 /** Returns undefined if the access is allowed. It runs on the single-key hot path. */
 export type Authorize = (principal: Principal, kind: AccessKind, keys: Uint8Array | KeyBounds) => Refusal | undefined;
 
-/** What `KvService` asks before it sends anything. */
+/** The checks that `KvService` makes before it sends anything. */
 export interface KeyAccess {
   readonly authorize: Authorize;
   /** Returns undefined if the principal has the permission. `action` names the request in the audit log. */

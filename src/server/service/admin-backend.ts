@@ -24,9 +24,9 @@ export interface AdminBackend {
   locate(key: Uint8Array): KeyLocation;
   clusterStatus(): Promise<ClusterStatus>;
   partitionStatus(): Promise<readonly PartitionStatus[]>;
-  /** The figures of every member. Needs no leader. */
+  /** The statistics of every member. Needs no leader. */
   stats(): Promise<readonly NodeStats[]>;
-  /** The newest events that the reachable members remember, newest first. Needs no leader. */
+  /** The newest events of the reachable members, newest first. Needs no leader. */
   events(limit: number): Promise<readonly ClusterEvent[]>;
   readiness(): Readiness;
   /** Asks the partition's current leader to transfer its leadership to `to`. */

@@ -1,6 +1,7 @@
 /**
- * The status and administration of a node and its cluster, independent of any protocol. Each call that takes a principal
- * authorizes it first, and each change is audited. The others serve the public probes. `AdminBackend` documents the calls.
+ * The status and administration of a node and its cluster, independent of any protocol. Each call that takes a
+ * principal authorizes it first, and each change is audited. The others serve the public probes. See `AdminBackend` for
+ * details.
  */
 import type {
   CertificateStatus,

@@ -29,7 +29,7 @@ export interface KvBackend {
   endWatches(): void;
 }
 
-/** What the service's operations run on. */
+/** The dependencies of the service's operations. */
 export interface ServicePorts {
   readonly backend: KvBackend;
   readonly clock: Clock;

@@ -1,4 +1,4 @@
-/** What every call to `KvService` carries besides its operation. */
+/** The context of a call to `KvService`. */
 import type { RequestOptions } from '../../cluster/routing/requests.ts';
 import type { Principal } from './access.ts';
 import type { ServicePorts } from './backend.ts';

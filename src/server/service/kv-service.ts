@@ -5,7 +5,7 @@
  * The service reaches time and the cluster only through ports, so the simulator runs it deterministically.
  */
 import { featureRefusal, isFeature } from '../../base/feature-levels.ts';
-import type { KvOutcome, KvRequest, RequestOptions } from '../../cluster/routing/requests.ts';
+import type { Asker, KvOutcome, KvRequest, RequestOptions } from '../../cluster/routing/requests.ts';
 import { encodeCommand } from '../../core/kv/command.ts';
 import type { DeleteOperation } from '../../core/kv/commands/delete.ts';
 import type { PutOperation } from '../../core/kv/commands/put.ts';
@@ -37,13 +37,9 @@ export type KeyOutcome = KvOutcome | Refusal;
 
 /**
  * Receives the outcome of a single-key operation, which uses callbacks because promises cost measurable throughput.
- * Exactly one of the two is called, possibly before the operation returns.
+ * A callback may run before the operation returns.
  */
-export interface Caller {
-  readonly answer: (outcome: KeyOutcome) => void;
-  /** Called for a bug or an I/O failure. */
-  readonly fail: (error: unknown) => void;
-}
+export type Caller = Asker<KeyOutcome>;
 
 export interface WatchRequest extends Omit<WatchCall, 'owner' | 'deadlineAt' | 'list' | 'byTag' | 'fromLeader'> {
   /** Lists the current entries first. With `from` it is ignored: the cursor says what is left to list. */
@@ -272,8 +268,8 @@ function writeRequest(
 }
 
 /**
- * A write whose result shows the key's value, ETag or expiry also needs read access. An unconditional put or delete shows
- * only whether the key existed. Any new kind of write needs read access unless it is exempted here.
+ * A write whose result shows the key's value, ETag or expiry also needs read access. An unconditional put or delete
+ * shows only whether the key existed. Any new kind of write needs read access unless it is exempted here.
  */
 function dependsOnState(operation: Operation): boolean {
   if (operation.type === 'get') return false;

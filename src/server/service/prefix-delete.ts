@@ -3,7 +3,7 @@
  *
  * The default timeout applies to each step, so one request completes a delete of any size. A timeout set by the client
  * bounds the whole request. With a cursor, the request stops early and returns the position of the first unfinished
- * partition. Keys that a stalled transaction has locked come last, so that they do not keep the others from being deleted.
+ * partition. Keys that a stalled transaction has locked come last, so that they do not block the others.
  */
 import { successor } from '../../base/bytes.ts';
 import type { KvOutcome, KvRequest } from '../../cluster/routing/requests.ts';

@@ -18,7 +18,7 @@ export interface Services {
   readonly auth: AuthService;
   readonly backups: BackupService;
   readonly restores: RestoreService;
-  /** Lets a protocol refuse a request before it reads the body, and protect what no service serves. */
+  /** Lets a protocol refuse a request before it reads the body, and protect routes that use no service. */
   readonly access: AccessControl;
 }
 

@@ -31,7 +31,7 @@ export function issueSession({ backend, clock }: ServicePorts): IssuedSession | 
 
 /**
  * Safety: an older node would treat a session's request as an ordinary one, and its state would diverge. An id from the
- * future would, once its record is removed, raise the horizon above everyone else's.
+ * future would, once its record is removed, raise the horizon above all other sessions.
  */
 export function checkSession(
   { backend, clock }: ServicePorts,
@@ -50,8 +50,8 @@ const placeholder: TransactionCommand = { type: 'transaction', compare: [], then
 
 /**
  * Runs a transaction so that its session's record stays bounded. A record holds the results of all positions of a
- * request, and a transaction's result can have megabytes. Only position 0 keeps such a result in the record. At any other
- * position, the transaction runs in a session of its own, which is derived from the key.
+ * request, and a transaction's result can have megabytes. Only position 0 keeps such a result in the record. At any
+ * other position, the transaction runs in a session of its own, which is derived from the key.
  *
  * Safety: nodes of an earlier version record the result at the position itself, and a retry may reach either version.
  * So the position is first filled with an empty transaction. If that succeeds, no earlier version has applied the

@@ -15,12 +15,12 @@ afterEach(() => {
   vi.useRealTimers();
 });
 
-test('a loop that is in time is not late', () => {
+test('a punctual loop has no lag', () => {
   for (let look = 0; look < 8; look += 1) nextLook(0);
   expect(lag.lastingMs).toBe(0);
 });
 
-test('one long turn is no overload, a second of them is', () => {
+test('one long turn is not overload, but a second of them is', () => {
   for (let look = 0; look < 3; look += 1) {
     nextLook(700);
     expect(lag.lastingMs).toBe(0);
@@ -29,7 +29,7 @@ test('one long turn is no overload, a second of them is', () => {
   expect(lag.lastingMs).toBe(400);
 });
 
-test('one turn in time ends it', () => {
+test('one punctual turn ends the overload', () => {
   for (let look = 0; look < 4; look += 1) nextLook(400);
   nextLook(0);
   expect(lag.lastingMs).toBe(0);

@@ -50,7 +50,7 @@ const ownBackupRole = refusal(
 const shownCharactersMax = 100;
 
 export class AccessControl implements KeyAccess {
-  /** Requests by their token, also while none is required. That shows when enabling would lock no client out. */
+  /** Counts requests by token validity, even while none is required. This shows when enabling is safe for clients. */
   readonly requests = { valid: 0, invalid: 0, none: 0, unverified: 0 };
   readonly #ports: AccessControlPorts;
   readonly #rechecks = new Set<() => void>();
@@ -94,7 +94,7 @@ export class AccessControl implements KeyAccess {
     return token;
   }
 
-  /** For what is omitted from a response instead of refused. */
+  /** For data that is omitted from a response instead of causing a refusal. */
   holds(principal: Principal, permission: Permission): boolean {
     return !this.required || this.#decide(principal, permission) === undefined;
   }
@@ -119,7 +119,7 @@ export class AccessControl implements KeyAccess {
   #decide(principal: Principal, permission: Permission, token = this.#identify(principal)): Refusal | undefined {
     if (token.type === 'token') return permit(token.record, permission, this.#indexed);
     if (token !== stalePolicy || (permission !== 'status' && permission !== 'monitor')) return token;
-    // An outage must stay visible. An unknown token may be newer than what this node knows, so it is not called invalid.
+    // Status must stay available in an outage. An unknown token may just be new, so it is not reported as invalid.
     const record = this.#ports.policy.lastKnown.find(principal.tokenHash ?? '');
     if (record === undefined) return stalePolicy;
     return isExpired(record, this.#ports.clock.wallMs()) ? expiredToken : permit(record, permission, emptyPolicy);

@@ -1,13 +1,13 @@
 /**
- * Logs administrative changes and refused requests, up to a limit per second. Each kind has its own limit, so a flood of
- * requests without a token hides neither changes nor what valid tokens were refused. Lines hold no keys and no secrets.
+ * Logs administrative changes and refused requests, up to a limit per second. Each kind has its own limit, so a flood
+ * of unauthenticated requests hides neither changes nor refusals of valid tokens. Lines hold no keys and no secrets.
  */
 import type { Logger } from '../../../base/logger.ts';
 import type { Clock } from '../../../base/clock.ts';
 
 export type AuditKind = 'change' | 'unauthenticated' | 'forbidden';
 
-/** Who acted. A field is undefined where it is not known. */
+/** The origin of a request. Unknown fields are undefined. */
 export interface Actor {
   readonly tokenId?: string | undefined;
   readonly tokenName?: string | undefined;
@@ -32,7 +32,7 @@ export class AuditLog {
   readonly #logger: Logger;
   readonly #clock: Clock;
   readonly #linesMax: number;
-  /** The events of each kind whose interval is running. */
+  /** The number of events of each kind in its current interval. */
   readonly #counts = new Map<AuditKind, number>();
 
   constructor(options: { readonly logger: Logger; readonly clock: Clock; readonly linesMax: number }) {

@@ -45,7 +45,7 @@ export interface AuthServicePorts {
   readonly limits: Pick<LimitsConfig, 'keyBytesMax'>;
 }
 
-/** A change may overrun `deadlineAt` by the time it takes to tell the members. */
+/** A change may overrun `deadlineAt` by the time it takes to notify the members. */
 export interface AuthCall {
   readonly principal: Principal;
   readonly deadlineAt: number;
@@ -358,13 +358,13 @@ export class AuthService {
     // Looked up first, because the change may revoke the caller's own token.
     const actor = access.actorOf(principal);
     const by = access.required || change.type === 'enable' ? tokenIdOf(principal.tokenHash ?? '') : null;
-    const answer = (await backend.changePolicy({ change, by }, deadlineAt)) ?? noLeader;
-    const outcome = answer.type === 'changed' ? 'done' : answer.type === 'unknown' ? 'unknown' : answer.code;
+    const response = (await backend.changePolicy({ change, by }, deadlineAt)) ?? noLeader;
+    const outcome = response.type === 'changed' ? 'done' : response.type === 'unknown' ? 'unknown' : response.code;
     audit.change({ ...audited, outcome, ...actor });
-    if (answer.type === 'refused') return refusal(answer.code, answer.detail);
-    // Members would notice within a refresh interval. This way the change holds on all connected ones at the response.
+    if (response.type === 'refused') return refusal(response.code, response.detail);
+    // Members would notice at their next refresh. Syncing makes the change effective on connected ones right away.
     await backend.syncMembers();
-    return answer.type === 'changed' ? answer : notConfirmed;
+    return response.type === 'changed' ? response : notConfirmed;
   }
 }
 

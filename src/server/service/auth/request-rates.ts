@@ -1,6 +1,6 @@
 /**
- * Limits each token to the rate of its roles, on this node. A token bucket holds one second of operations. A request with
- * more operations than that needs a full bucket and leaves a debt, so that it is neither refused forever nor cheaper.
+ * Limits each token to the rate of its roles, on this node. A token bucket holds one second of operations. A larger
+ * request needs a full bucket and leaves a debt, so that it is neither refused forever nor cheaper.
  */
 import type { Quotas } from '../../../base/quotas.ts';
 import { idOf, type Policy } from '../../../cluster/auth/policy.ts';

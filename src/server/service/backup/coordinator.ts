@@ -1,7 +1,7 @@
-/** Takes cuts for the backups that this node serves, retrying until one holds, and shares when a backup last succeeded. */
+/** Takes cuts for the backups that this node serves, with retries, and announces successful backups to the members. */
 import { memberNodes, type PartitionMap } from '../../../cluster/map/partition-map.ts';
 import type { Router } from '../../../cluster/routing/router.ts';
-import type { Clock } from '../../../base/clock.ts';
+import { sleep, type Clock } from '../../../base/clock.ts';
 import type { NodeId, PartitionId } from '../../../core/ports/ids.ts';
 import { tryCall, type Caller } from '../../../network/rpc/rpc.ts';
 import { RpcServer, type RpcRegistry } from '../../../network/rpc/server.ts';
@@ -27,7 +27,7 @@ export interface CoordinatorPorts {
 const announceTimeoutMs = 5000;
 
 export class BackupCoordinator implements BackupBackend {
-  /** Wall time in ms of the newest successful backup that this process has heard of, or 0. */
+  /** Wall time in ms of the newest successful backup known to this process, or 0. */
   succeededAt = 0;
   readonly #ports: CoordinatorPorts;
   readonly #transport: Caller;
@@ -67,7 +67,7 @@ export class BackupCoordinator implements BackupBackend {
       // Leaves writes at least two thirds of the time. The jitter separates backups that keep colliding.
       const waitMs = pauseMs * (2 + random());
       if (failure.code !== 'backup_failed' || clock.monotonicMs() + waitMs + pauseMs >= deadlineAt) return failure;
-      await new Promise<void>((resolve) => void clock.after(waitMs, resolve));
+      await sleep(clock, waitMs);
       if (!isWanted()) return failure;
     }
   }
@@ -80,7 +80,7 @@ export class BackupCoordinator implements BackupBackend {
     }
   }
 
-  /** A linearizable read of each partition, so that nobody's writes are paused while some partition has no leader. */
+  /** Reads each partition linearizably first, so that no writes are paused while some partition has no leader. */
   async #findLeaders(deadlineAt: number): Promise<ReadonlyMap<NodeId, readonly PartitionId[]> | Refusal> {
     const { map, router } = this.#ports;
     const options = { route: 'forward', hops: 0, deadlineAt } as const;

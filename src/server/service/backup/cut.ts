@@ -9,12 +9,12 @@
  * the confirmation would have seen it. So the cut holds exactly the writes that were committed at that instant. This
  * needs every hold to precede every confirmation, but not the pause: a pause that ends early only fails the attempt.
  *
- * A transaction that spans partitions belongs to the cut exactly if its home's held state has its commit. The first round
- * collects those commits, and the second adds their unfinished shares to the views. Asking the live home instead would
- * include half of a later transaction.
+ * A transaction that spans partitions belongs to the cut exactly if its home's held state has its commit. The first
+ * round collects those commits, and the second adds their unfinished shares to the views. Asking the live home instead
+ * would include half of a later transaction.
  */
 import { backupLimits } from '../../../api/limits.ts';
-import type { Clock } from '../../../base/clock.ts';
+import { sleep, type Clock } from '../../../base/clock.ts';
 import type { NodeId, PartitionId } from '../../../core/ports/ids.ts';
 import type { RequestFailure } from '../../../core/ports/transport.ts';
 import { call, tryCall, type Caller, type Rpc } from '../../../network/rpc/rpc.ts';
@@ -42,7 +42,7 @@ export interface CutOptions {
 }
 
 const renewEveryMs = cutExpiryMs / 5;
-/** Together well below the time after which the client takes a silent stream for dead. */
+/** All attempts together stay well below the client's timeout for an idle stream. */
 const pageTimeoutMs = 10_000;
 const pageAttemptsMax = 3;
 const pageRetryDelayMs = 500;
@@ -101,7 +101,7 @@ export class Cut {
     for (let attempt = 1; ; attempt += 1) {
       const page = await this.#ask(node, pageRpc, { cut, partition, from }, pageTimeoutMs);
       if (page.type === 'page' || attempt === pageAttemptsMax || this.#released) return page;
-      await new Promise<void>((resolve) => void clock.after(pageRetryDelayMs, resolve));
+      await sleep(clock, pageRetryDelayMs);
     }
   }
 

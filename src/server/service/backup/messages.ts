@@ -15,7 +15,7 @@ export interface CutId {
 export interface HoldRequest extends CutId {
   /** The partitions that the receiver is believed to lead. */
   readonly partitions: readonly PartitionId[];
-  /** Writes resume after this time, whatever becomes of the cut. */
+  /** Writes resume after this time, even if the cut is unfinished. */
   readonly pauseMs: number;
 }
 
@@ -52,7 +52,7 @@ export interface CommittedShare extends Finish {
 export type HoldResponse = { readonly type: 'held'; readonly shares: readonly CommittedShare[] } | SourceFailure;
 
 export interface ConfirmRequest extends CutId {
-  /** Those of the receiver's partitions. */
+  /** Only the shares of the receiver's partitions. */
   readonly shares: readonly CommittedShare[];
 }
 

@@ -17,7 +17,7 @@ export interface RunningBackupOptions {
   readonly limits: Config['backup'];
 }
 
-/** What a key counts for in pacing besides its bytes, since small keys cost more per byte. */
+/** The pacing cost of a key on top of its bytes, since small keys cost more per byte. */
 const keyOverheadBytes = 64;
 
 export class RunningBackup implements BackupContent {

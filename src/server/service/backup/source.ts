@@ -1,4 +1,4 @@
-/** A node's side of the cuts that coordinators take: the partitions that it leads, for as long as they are wanted. */
+/** A node's side of a cut: it holds views of the partitions that it leads, until they are released or expire. */
 import { backupLimits } from '../../../api/limits.ts';
 import type { Config } from '../../../config/config.ts';
 import type { Clock } from '../../../base/clock.ts';
@@ -27,13 +27,13 @@ export interface CutSourcePorts {
   readonly replica: (partition: PartitionId) => CutReplica | undefined;
   readonly clock: Clock;
   readonly config: Pick<Config, 'limits' | 'transport'>;
-  /** Receives a corrupt record. */
+  /** Called if a record is corrupt. */
   readonly onDamage: (error: unknown) => void;
 }
 
 /** How long a round may take beyond the pause. A partition without writes can still be confirmed then. */
 export const roundMarginMs = 1000;
-/** A confirmed cut is closed if its coordinator has not been heard from for this long. */
+/** A confirmed cut is closed if its coordinator has not renewed it for this long. */
 export const cutExpiryMs = 15_000;
 
 interface OpenCut {

@@ -5,8 +5,8 @@
  * operation is sent only after the log has recorded its predecessors on that key, so the recorded operations of a key
  * are always a prefix of those requested. A retry replays that prefix and continues after it.
  *
- * A key that a stalled transaction has locked holds up no other key: its operations are put off, in their order, until
- * the rest of the partition's have run.
+ * A key that a stalled transaction has locked blocks no other key: its operations are deferred, in order, until the
+ * partition's other operations have run.
  */
 import { assert } from '../../../base/assert.ts';
 import { encodeCommand } from '../../../core/kv/command.ts';
@@ -50,7 +50,7 @@ export interface BatchPorts {
   /** The limit on the total size of the values returned. */
   readonly readBytesMax: number;
   readonly readSlots: ReadSlots;
-  /** Fails the operations that were put off, instead of waiting for their keys. */
+  /** Fails the deferred operations, instead of waiting for their keys. */
   readonly failOnStall: boolean;
 }
 
@@ -99,10 +99,10 @@ class Batch {
   async run(partition: PartitionId, part: readonly PlannedOperation[]): Promise<void> {
     await this.#runSteps(partition, part);
     if (this.#stalled.size === 0) return;
-    const putOff = part.filter(({ position }) => this.results[position] === undefined);
+    const deferred = part.filter(({ position }) => this.results[position] === undefined);
     this.#waiting.add(partition);
-    if (!this.#ports.failOnStall) await this.#runSteps(partition, putOff);
-    for (const { keyId, position } of putOff) {
+    if (!this.#ports.failOnStall) await this.#runSteps(partition, deferred);
+    for (const { keyId, position } of deferred) {
       this.results[position] ??= { type: 'failure', partition, cause: this.#stalled.get(keyId) as KvOutcome };
     }
   }

@@ -6,7 +6,7 @@ import type { LeaseId, LeaseRecord } from '../../../core/kv/leases.ts';
 import { isRefusal, type Refusal } from '../refusal.ts';
 import { byPartition, type LeasePartitions } from './partitions.ts';
 
-/** Safety: the leases have ended, so their lists of stubs are final. An unavailable partition delays only its own keys. */
+/** Safety: the leases have ended, so their stub lists are final. An unavailable partition delays only its own keys. */
 export async function cleanUp(
   partitions: LeasePartitions,
   home: number,

@@ -47,9 +47,9 @@ export interface LeasePage {
 export interface PreparedLeases {
   readonly type: 'prepared';
   /**
-   * Safety: an id that has not been issued yet is replaced by one that never will be. Otherwise the put could be applied
-   * after another token was granted that id. It fails in the log like any put with an unknown lease, and the other
-   * operations of its batch are unaffected.
+   * Safety: an id that has not been issued yet is replaced by one that never will be. Otherwise the put could be
+   * applied after another token was granted that id. It fails in the log like any put with an unknown lease, and the
+   * other operations of its batch are unaffected.
    */
   readonly checked: <One extends Operation>(operation: One) => One;
 }
@@ -88,8 +88,8 @@ export class Leases {
   }
 
   /**
-   * Returns one result per id. Safety: a renewal is committed before it is acknowledged, so a deposed leader cannot extend
-   * a lease. Its deadline counts from a time after the request was sent, on a clock that never runs ahead.
+   * Returns one result per id. Safety: a renewal is committed before it is acknowledged, so a deposed leader cannot
+   * extend a lease. Its deadline counts from a time after the request was sent, on a clock that never runs ahead.
    */
   async keepAlive(ids: readonly LeaseId[], context: RequestContext): Promise<(Lease | Refusal)[] | Refusal> {
     const refused = checkCount(ids) ?? this.#admit(context);
@@ -156,7 +156,7 @@ export class Leases {
     );
   }
 
-  /** Lists by partition and then by age. A caller who is no administrator sees only its own leases. */
+  /** Lists by partition and then by age. A caller that is not an administrator sees only its own leases. */
   async list(
     { limit, after }: { readonly limit: number; readonly after: LeaseId | undefined },
     context: RequestContext,

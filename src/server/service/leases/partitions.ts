@@ -1,5 +1,6 @@
 /** Sends lease commands and reads to partitions on behalf of one request or cleanup, with one deadline. */
 import { assert } from '../../../base/assert.ts';
+import { sleep } from '../../../base/clock.ts';
 import { isQuotaRefusal } from '../../../base/quotas.ts';
 import type { KvOutcome, KvRequest } from '../../../cluster/routing/requests.ts';
 import { encodeCommand } from '../../../core/kv/command.ts';
@@ -62,7 +63,7 @@ export class LeasePartitions {
     return this.#send(() => ({ type: 'leases', partition: partition as PartitionId, query }), 'keys');
   }
 
-  /** Resolves when the work of another request has ended, or while half of the time is left to do it again. */
+  /** Resolves when another request's work has ended, or after half of the remaining time, to allow a retry. */
   async waitFor(work: Promise<unknown>): Promise<void> {
     const { clock } = this.#ports;
     const waitMs = Math.max(1, Math.ceil((this.#deadlineAt - clock.monotonicMs()) / 2));
@@ -96,7 +97,7 @@ export class LeasePartitions {
       if (outcome.type === 'unknown') unknown = refusalOf(outcome);
       const mayPass = outcome.type === 'unknown' || (outcome.type === 'overloaded' && !isQuotaRefusal(outcome.detail));
       if (!mayPass || clock.monotonicMs() + retryDelayMs >= deadlineAt) return unknown ?? refusalOf(outcome);
-      await new Promise<void>((resolve) => void clock.after(retryDelayMs, resolve));
+      await sleep(clock, retryDelayMs);
     }
   }
 }

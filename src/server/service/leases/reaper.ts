@@ -1,4 +1,4 @@
-/** Does the work that the leaders on this node find in their lease records (`cluster/replica/expiry/lease-timers.ts`). */
+/** Expires and cleans up the leases that this node's leaders report (`cluster/replica/expiry/lease-timers.ts`). */
 import { formatLeaseId, isStub, type LeaseRecord } from '../../../core/kv/leases.ts';
 import type { ServicePorts } from '../backend.ts';
 import { isRefusal } from '../refusal.ts';
@@ -42,7 +42,8 @@ export class LeaseReaper {
  * Removes stubs that their home does not know of, because an attachment was interrupted or a forced recovery lost the
  * registration.
  *
- * Safety: a stub is opened only after its lease was seen. So if a linearizable read finds no active lease, it has ended.
+ * Safety: a stub is opened only after its lease was seen. So if a linearizable read finds no active lease, it has
+ * ended.
  */
 async function checkStubs(
   partitions: LeasePartitions,

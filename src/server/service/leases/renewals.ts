@@ -1,4 +1,4 @@
-/** Renews the leases that this node holds on behalf of waiting requests. Leases of similar TTL share their log entries. */
+/** Renews the leases that this node holds for waiting requests. Leases of similar TTL share their log entries. */
 import { operationsMax } from '../../../api/limits.ts';
 import type { LeaseId } from '../../../core/kv/leases.ts';
 import type { ServicePorts } from '../backend.ts';

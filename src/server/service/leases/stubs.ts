@@ -1,10 +1,10 @@
 /**
- * Prepares a partition for the keys of a lease. A put is accepted only where the lease has an active record, so another
- * partition than its home first needs a stub:
+ * Prepares a partition for the keys of a lease. A put is accepted only where the lease has an active record, so any
+ * partition other than its home first needs a stub:
  *
  * 1. `open` creates a pending stub there.
  * 2. `register` adds the partition to the lease, unless that has ended.
- * 3. `activate` makes that very stub active.
+ * 3. `activate` activates the stub, if it is still the one from step 1.
  *
  * Safety: an active stub existed when the lease registered its partition, and so before the lease ended. The cleanup
  * therefore finds and closes it. A stub that is opened later is never activated.
@@ -31,7 +31,7 @@ const knownMs = 60_000;
 
 export class Stubs {
   readonly #clock: Pick<Clock, 'monotonicMs'>;
-  /** The owners of leases that had an active record, by lease and partition. An outdated entry only saves useless work. */
+  /** Caches the owners of active leases, by lease and partition. An outdated entry only skips useless work. */
   readonly #known = new Map<string, string>();
   /** The preparations in flight, so that a burst of puts creates its stub once. */
   readonly #preparing = new Map<string, Promise<unknown>>();
@@ -42,8 +42,8 @@ export class Stubs {
   }
 
   /**
-   * A lease that has ended is ready too. The put then gets its result from the log, which matters for the retry of a put
-   * that was applied in time.
+   * A lease that has ended is ready too. The put then gets its result from the log, which matters for the retry of a
+   * put that was applied in time.
    */
   async prepare(partitions: LeasePartitions, target: Target, checkOwner: CheckOwner): Promise<Readiness> {
     const name = nameOf(target);
@@ -74,7 +74,7 @@ export class Stubs {
     const needsStub = partition !== id.home && record !== stub && record.state === 'active';
     const failure = needsStub ? await createStub(partitions, record, partition) : undefined;
     if (failure === undefined) this.#known.set(nameOf(target), record.owner);
-    // Whatever became of the stub, the put was not sent.
+    // The stub's outcome is unknown, but the put was certainly not sent.
     return failure?.code === 'outcome_unknown' ? refusal('no_leader', failure.detail) : (failure ?? 'ready');
   }
 
@@ -93,8 +93,8 @@ function nameOf({ id, partition }: Target): string {
 }
 
 /**
- * Safety: an id is the revision of its grant. A record that is missing after the home has passed that revision will never
- * exist again, so a put that names it cannot attach to a lease whose owner was not checked.
+ * Safety: an id is the revision of its grant. A record that is missing after the home has passed that revision will
+ * never exist again, so a put that names it cannot attach to a lease whose owner was not checked.
  */
 async function findLease(
   partitions: LeasePartitions,

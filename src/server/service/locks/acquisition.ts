@@ -1,6 +1,6 @@
 /**
- * One request for a lock: it joins the queue, waits until it is first, and checks that it may still have the lock. If it
- * does not get the lock, it cleans up. Failures of the cluster are retried for as long as the request may wait.
+ * One request for a lock: it joins the queue, waits until it is first, and checks that it may still have the lock. If
+ * it does not get the lock, it cleans up. Failures of the cluster are retried for as long as the request may wait.
  */
 import type { ServicePorts } from '../backend.ts';
 import { timeoutOf, type RequestContext } from '../context.ts';
@@ -40,7 +40,7 @@ export interface AcquisitionOptions {
 const retryMs = 100;
 
 export class Acquisition {
-  /** The time spent behind other contenders. */
+  /** The time spent waiting for other contenders. */
   waitedMs = 0;
   readonly #options: AcquisitionOptions;
   readonly #contender: Contender;
@@ -147,8 +147,8 @@ export class Acquisition {
   }
 
   /**
-   * Safety: the copy of the queue may lag, and a lease ends before its key is deleted. So the key and the lease are read
-   * after the wait. Neither comes back once it is gone, so both existed when the first of the reads took effect.
+   * Safety: the copy of the queue may lag, and a lease ends before its key is deleted. So the key and the lease are
+   * read after the wait. Neither comes back once it is gone, so both existed when the first of the reads took effect.
    */
   async #confirm(place: Place, queue: LockQueue): Promise<Grant | Refusal | 'outdated'> {
     const { lease: id, ownTtlMs } = this.#options;

@@ -12,7 +12,7 @@ import { LeasePartitions, refusalOf } from '../leases/partitions.ts';
 import { isRefusal, refusal, rejections, type Refusal } from '../refusal.ts';
 import type { Place } from './queue.ts';
 
-/** Tells a contender's key from one that was written by hand, whose revision other keys may share. */
+/** Distinguishes a contender's key from one that was written directly, whose revision other keys may share. */
 const contentType = 'text/plain; charset=utf-8; flotilla=lock';
 
 /** `outdated`: the key exists, but was created before a forced recovery or a restore. */
@@ -43,8 +43,8 @@ export class Contender {
   }
 
   /**
-   * Joins the queue, or finds the place of an earlier request with the same lease. A key that was written by hand, or has
-   * the revision `outdated`, is replaced, which moves it to the end.
+   * Joins the queue, or finds the place of an earlier request with the same lease. A key that was written directly, or
+   * has the revision `outdated`, is replaced, which moves it to the end.
    *
    * Safety: a transaction has a log entry of its own. Plain puts may share one, and two contenders would then have the
    * same token.
@@ -63,7 +63,7 @@ export class Contender {
     }
   }
 
-  /** The place of an earlier request, if it is usable. `isVerified` says that a place is known to belong to the lease. */
+  /** The place of an earlier request, if usable. `isVerified` says that a place is known to belong to the lease. */
   async find(lease: LeaseId, isVerified: (place: Place) => boolean): Promise<Place | Refusal | undefined> {
     const { key } = this;
     const found = await this.#send({ type: 'read', key });
@@ -78,7 +78,7 @@ export class Contender {
 
   /**
    * Safety: a forced recovery can bring back a contender that had finished, after a later one was granted the lock. Its
-   * token is then too low, so only a key of the partition's current incarnation is present.
+   * token is then too low, so only a key of the partition's current generation counts as present.
    */
   async presence({ key, revision }: Place): Promise<Presence | Refusal> {
     const partition = this.#ports.backend.partitionOf(key);
@@ -134,7 +134,7 @@ export class Contender {
     return isRefusal(applied) ? applied : undefined;
   }
 
-  /** An editor keeps a key's content type but detaches its lease, and such a key would hold the lock for ever. */
+  /** An editor keeps a key's content type but detaches its lease, and such a key would hold the lock forever. */
   async #isLeased(record: ValueRecord, lease: LeaseId): Promise<boolean | Refusal> {
     if (record.contentType !== contentType) return false;
     const partition = this.#ports.backend.partitionOf(this.key);

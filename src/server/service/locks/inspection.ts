@@ -1,4 +1,4 @@
-/** Reads who holds a lock and how many wait for it. */
+/** Reads a lock's holder and its number of waiters. */
 import { lockLimits } from '../../../api/limits.ts';
 import { asBuffer, prefixEnd } from '../../../base/bytes.ts';
 import { afterKey } from '../../../core/kv/folders.ts';

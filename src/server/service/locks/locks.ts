@@ -1,6 +1,6 @@
 /**
- * The lock operations of a node. Each contender has one leased key under the lock's prefix (`names.ts`). The key with the
- * lowest revision holds the lock, and that revision is the fencing token. An election is a lock with a value.
+ * The lock operations of a node. Each contender has one leased key under the lock's prefix (`names.ts`). The key with
+ * the lowest revision holds the lock, and that revision is the fencing token. An election is a lock with a value.
  */
 import { lockLimits, operationsMax } from '../../../api/limits.ts';
 import { featureRefusal } from '../../../base/feature-levels.ts';
@@ -34,7 +34,7 @@ export interface AcquireRequest {
   readonly stay: boolean;
   /** Calls `stop` when the client has gone, until the returned function is called. */
   readonly onClientGone?: (stop: () => void) => () => void;
-  /** Receives the time that the request spent behind other contenders, before it returns. */
+  /** Receives the time that the request spent waiting for other contenders, before it returns. */
   readonly onWaited?: (waitedMs: number) => void;
 }
 
@@ -117,7 +117,7 @@ export class Locks {
     const whole = locksQuery(prefix);
     const rest = cursor === undefined ? whole : resumeScan(whole, cursor);
     if (isRefusal(rest)) return rest;
-    // Safety: the client controls the cursor, and each listed lock is read whole, so the cursor must not widen the range.
+    // Safety: the client controls the cursor, and each listed lock is read whole, so it must not widen the range.
     if (rest.from.compare(whole.from) < 0) return refusal('invalid_request', 'Invalid cursor. Omit it to start again.');
     return (
       checkScanLimit(Number.isInteger(limit) ? limit : 0, operationsMax) ??

@@ -1,6 +1,6 @@
 /**
- * A node's copy of a lock's queue. One watch keeps it current for all of the node's waiters, so a hand-off needs no scan,
- * and a change wakes only the waiters of the changed key and of the first key.
+ * A node's copy of a lock's queue. One watch keeps it current for all of the node's waiters, so a hand-off needs no
+ * scan, and a change wakes only the waiters of the changed key and of the first key.
  *
  * Safety: the copy may lag, but it is the exact state at some committed position. Revisions only rise, so once a key is
  * first in the copy, no earlier key exists or will exist. Whether the key itself still exists needs a read.
@@ -27,7 +27,7 @@ export interface Place {
 /** `unseen`: the copy has not reached the place's revision. `gone`: its key was deleted or rewritten. */
 export type Standing = 'unseen' | 'waiting' | 'first' | 'gone';
 
-/** Each waiter is authorized by itself. */
+/** The watch is anonymous, because each waiter is authorized separately. */
 const context: RequestContext = { principal: anonymous, timeoutMs: undefined, idempotencyKey: undefined };
 
 export class LockQueue {
@@ -83,7 +83,7 @@ export class LockQueue {
     return this.#newestRevision;
   }
 
-  /** Calls `wake` when the standing of `key` or the state of the copy may have changed. Returns how to stop that. */
+  /** Calls `wake` when the standing of `key` or the copy's state may have changed. Returns an unsubscribe function. */
   subscribe(key: Buffer, wake: () => void): () => void {
     const name = key.toString('latin1');
     const waiters = this.#waiters.get(name) ?? new Set();
@@ -120,9 +120,9 @@ export class LockQueue {
   }
 
   /**
-   * The places before `place`, except those that leave the copy during the iteration. The caller looks for one that still
-   * exists, at the cost of a commit each. They come from both ends in turn, because the front changes quickly on a busy
-   * lock, and the back when many waiters give up together.
+   * The places before `place`, except those that leave the copy during the iteration. The caller looks for one that
+   * still exists, at the cost of a commit each. They come from both ends in turn, because the front changes quickly on
+   * a busy lock, and the back when many waiters give up together.
    */
   *ahead(place: Place): Generator<Place> {
     const own = place.key.toString('latin1');

@@ -1,6 +1,6 @@
 /**
- * One attempt to restore a backup, or to abort a restore: the order of the steps (`core/kv/commands/restore.ts`) across the
- * partitions. All its durable state is in the partitions, so any node can run the next attempt.
+ * One attempt to restore a backup, or to abort a restore: the order of the steps (`core/kv/commands/restore.ts`) across
+ * the partitions. All its durable state is in the partitions, so any node can run the next attempt.
  *
  * The first data partition is the coordinator. It is closed first and opened last, and it holds the commit decision.
  *
@@ -60,7 +60,7 @@ export async function openCommitted(steps: Steps, [coordinator, ...others]: Surv
 export class Attempt {
   readonly #steps: Steps;
   readonly #number: number;
-  /** As each partition's `close` left it. */
+  /** The state of each partition after its `close` step. */
   readonly states: Survey;
 
   /** Closes every partition that holds no client's data, taking over from any earlier attempt. */
@@ -81,7 +81,7 @@ export class Attempt {
     this.states = states;
   }
 
-  /** False if a partition held data when its turn came. */
+  /** False if a partition could not be closed because it held data. */
   get closedAll(): boolean {
     return this.states.every(({ accepted }) => accepted);
   }

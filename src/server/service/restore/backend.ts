@@ -2,7 +2,7 @@
 import type { RestoreCommand, RestoreResult } from '../../../core/kv/commands/restore.ts';
 import type { PartitionId } from '../../../core/ports/ids.ts';
 
-/** A call that did not succeed. It may have taken effect all the same. */
+/** A call that did not succeed, but may still have taken effect. */
 export type Blocked = {
   readonly type: 'blocked';
   readonly detail: string;

@@ -1,4 +1,4 @@
-/** The part of a restore that concerns roles and tokens, and what the operator must be told about it. */
+/** The part of a restore that concerns roles and tokens, and its warnings for the operator. */
 import type { BackupHeader } from '../../../api/backup/format.ts';
 import { decodePolicy, idOf, isLiveAdmin, type Policy, type TokenRecord } from '../../../cluster/auth/policy.ts';
 import type { Clock } from '../../../base/clock.ts';

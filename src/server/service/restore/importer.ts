@@ -33,7 +33,7 @@ export class Importer {
     this.#options = options;
   }
 
-  /** Waits for room. Throws the error of any entry that has failed. Calls must not overlap. */
+  /** Waits for buffer space. Throws the error of any entry that has failed. Calls must not overlap. */
   async add(records: readonly ImportedKey[]): Promise<void> {
     for (const record of records) {
       const partition = this.#options.partitionOf(record.key);

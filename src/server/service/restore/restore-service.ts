@@ -181,7 +181,7 @@ export class RestoreService {
       states = await survey(steps, backend.partitions());
     }
     if (states.some(holdsData)) {
-      // An earlier attempt may have been interrupted while it gave way to a client's write.
+      // An earlier attempt may have been interrupted while it was aborting because of a client's write.
       await maybeAbort(steps, states);
       throw notEmpty(states, header);
     }

@@ -1,6 +1,6 @@
 /** Sends the steps of a restore to the partitions, and repeats them through elections and overload. */
 import type { RestoreResult, RestoreStep } from '../../../core/kv/commands/restore.ts';
-import type { Clock } from '../../../base/clock.ts';
+import { sleep, type Clock } from '../../../base/clock.ts';
 import type { PartitionId } from '../../../core/ports/ids.ts';
 import { refusal, type Refusal } from '../refusal.ts';
 import type { Blocked, RestoreBackend } from './backend.ts';
@@ -43,7 +43,7 @@ export class Steps {
     this.#objection = objection;
   }
 
-  /** The same, for steps that go on whatever happens to the caller. */
+  /** Returns a copy for steps that must finish even if the caller has left or lost access. */
   unstoppable(): Steps {
     return new Steps(this.backend, this.#clock, () => undefined);
   }
@@ -72,7 +72,7 @@ export class Steps {
       if (result.final || clock.monotonicMs() >= giveUpAt) {
         throw stopped('restore_failed', `Partition ${partition} cannot continue: ${result.detail.replace(/\.$/, '')}.`);
       }
-      await new Promise<void>((resolve) => void clock.after(retryDelayMs, resolve));
+      await sleep(clock, retryDelayMs);
     }
   }
 }

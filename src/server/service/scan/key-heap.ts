@@ -1,9 +1,9 @@
-/** A heap of what comes next in each of several sorted streams: a merge of k streams takes log k comparisons an item. */
+/** A binary heap ordered by key. It lets a merge of k sorted streams take O(log k) comparisons per item. */
 export class KeyHeap<Item extends { readonly key: Uint8Array }> {
   readonly #items: Item[] = [];
   readonly #before: (one: Item, other: Item) => boolean;
 
-  /** By the bytes of the keys, from the lowest on or, with `reverse`, from the highest. */
+  /** Pops the lowest key first, in byte order, or with `reverse` the highest. */
   constructor(reverse: boolean) {
     this.#before = reverse
       ? (one, other) => Buffer.compare(one.key, other.key) > 0

@@ -8,11 +8,11 @@
  * Memory: a partition holds at most one page and a quarter. A value larger than a page is *oversized*. Once oversized
  * values total `scanBytesMax`, partitions fetch only their next key, and the value when the merge reaches that key.
  *
- * A partition's page can be empty because all its keys had expired. Its last key then takes part in the merge as a *gap*,
- * so the caller learns how far the scan has come, and can end its own page there.
+ * A partition's page can be empty because all its keys had expired. Its last key then takes part in the merge as a
+ * *gap*, so the caller learns how far the scan has come, and can end its own page there.
  *
- * Folders: with a delimiter, a partition returns one key of each folder, and the merge delivers each folder once. A node
- * of an earlier version ignores the delimiter and returns every key. The result is the same, only slower.
+ * Folders: with a delimiter, a partition returns one key of each folder, and the merge delivers each folder once. A
+ * node of an earlier version ignores the delimiter and returns every key. The result is the same, only slower.
  */
 import { asBuffer, prefixEnd, successor } from '../../../base/bytes.ts';
 import type { KvOutcome } from '../../../cluster/routing/requests.ts';
@@ -22,7 +22,7 @@ import type { PartitionId } from '../../../core/ports/ids.ts';
 import type { KeyBounds } from '../access.ts';
 import { KeyHeap } from './key-heap.ts';
 
-/** `from` <= key < `to`, by their bytes; without `to` there is no upper end. */
+/** The keys with `from` <= key < `to` in byte order. Without `to` there is no upper bound. */
 export interface ScanQuery {
   readonly from: Buffer;
   readonly to: Buffer | undefined;
@@ -41,23 +41,23 @@ export interface ScanPorts {
   /** The scan ends at a key that a stalled transaction has locked, instead of waiting. See `ScanProgress.lock`. */
   readonly stopsAtLock?: boolean;
   readonly limits: ScanLimits;
-  /** What another node answers comes in one frame. */
+  /** A response from another node must fit in one frame. */
   readonly frameBytesMax: number;
 }
 
 export interface ScanLimits {
-  /** Of all pieces that one scan holds, together; each has one value at least. */
+  /** The limit on all pages that one scan buffers. A page always has at least one value. */
   readonly scanBytesMax: number;
-  /** Keys in one piece. */
+  /** The most keys in one page. */
   readonly scanPieceKeysMax: number;
-  /** Pieces of one scan that are asked for at a time. */
+  /** The most pages that one scan requests concurrently. */
   readonly scanPiecesAtOnce: number;
-  /** Comes with each value. */
+  /** Counts towards the size of each value in a response. */
   readonly contentTypeBytesMax: number;
 }
 
 export interface ScanItem extends KeyValue {
-  /** Of the answer that it came with, ms: by it `expiresAt` becomes a time of day. */
+  /** The log time of the item's response, in ms. It converts `expiresAt` to wall time. */
   readonly logTime: number;
   /** If set, the item stands for this folder. `key` is then one of the folder's keys, and `record` is of no use. */
   readonly folder: Buffer | undefined;
@@ -73,7 +73,7 @@ export interface ScanProgress {
   lock?: { readonly partition: PartitionId; readonly key: Uint8Array };
 }
 
-/** A partition did not answer: the scan goes no further. */
+/** A read from a partition failed, which ends the scan. */
 export class ScanFailure extends Error {
   override readonly name = 'ScanFailure';
   readonly outcome: KvOutcome;
@@ -84,10 +84,10 @@ export class ScanFailure extends Error {
   }
 }
 
-/** Fewer would make many small pieces of a scan that wants few keys. */
-const pieceKeysMin = 8;
-const pieceBytesMin = 16 * 1024;
-/** Version, times and lengths of one value in an answer, and more. */
+/** Without a minimum, a scan with a low limit would need many tiny pages. */
+const pageKeysMin = 8;
+const pageBytesMin = 16 * 1024;
+/** An upper bound for the version, times and lengths of one value in a response. */
 const valueFieldsBytes = 64;
 
 /**
@@ -102,7 +102,7 @@ export async function* scan(
 ): AsyncGenerator<readonly ScanItem[]> {
   if (isEmptyRange(query)) return;
   const { partitions, limits } = ports;
-  const size = pieceSize(ports, wanted);
+  const size = pageSize(ports, wanted);
   const oversized = { bytes: 0 };
   const streams = partitions.map(
     (partition) => new Stream(partition, query, { ports, oversized, wanted, progress, ...size }),
@@ -143,14 +143,14 @@ export async function* scan(
 }
 
 /**
- * A piece fits into a frame whatever it is made of: keys and values have half of it, and what comes with them a quarter. (A value that is larger comes
- * alone, and fits by the rules of the configuration.)
+ * A page must fit in a frame: half of it is for keys and values, and a quarter for their metadata. A larger value is
+ * sent alone, and the configuration rules ensure that it fits.
  */
-function pieceSize({ partitions, limits, frameBytesMax }: ScanPorts, wanted: number): PieceSize {
-  // Keys are spread by their hashes: a fair share each and a third more suffices mostly.
-  const share = Math.ceil((wanted / partitions.length) * 1.33) + pieceKeysMin;
+function pageSize({ partitions, limits, frameBytesMax }: ScanPorts, wanted: number): PageSize {
+  // Keys are spread by hash, so an even share plus a third is usually enough.
+  const share = Math.ceil((wanted / partitions.length) * 1.33) + pageKeysMin;
   const keysInFrame = Math.floor(frameBytesMax / 4 / (limits.contentTypeBytesMax + valueFieldsBytes));
-  const bytes = Math.max(pieceBytesMin, Math.floor(limits.scanBytesMax / partitions.length));
+  const bytes = Math.max(pageBytesMin, Math.floor(limits.scanBytesMax / partitions.length));
   const limitMax = Math.max(1, Math.min(limits.scanPieceKeysMax, keysInFrame));
   return {
     limit: Math.min(limitMax, share),
@@ -171,9 +171,9 @@ async function readAhead(streams: readonly Stream[], atOnce: number): Promise<vo
   if (failed !== undefined) throw failed.reason;
 }
 
-type PieceSize = Pick<KeyRange, 'limit' | 'bytesMax'> & { readonly limitMax: number };
+type PageSize = Pick<KeyRange, 'limit' | 'bytesMax'> & { readonly limitMax: number };
 
-interface StreamOptions extends PieceSize {
+interface StreamOptions extends PageSize {
   readonly ports: ScanPorts;
   readonly wanted: number;
   readonly progress: ScanProgress;

@@ -1,27 +1,30 @@
 /**
  * Runs a transaction that spans partitions by two-phase commit. The node that received it coordinates, and keeps no
- * durable state. The lowest partition is the transaction's home. Each step is a log entry (`core/kv/commands/two-phase.ts`):
+ * durable state. The lowest partition is the transaction's home. Each step is a log entry
+ * (`core/kv/commands/two-phase.ts`):
  *
- * 1. The home prepares its share, which gives the transaction its id. Preparing locks the share's keys, stores an intent,
- *    and reports whether the comparisons hold and what each branch would return.
+ * 1. The home prepares its share, which gives the transaction its id. Preparing locks the share's keys, stores an
+ *    intent, and reports whether the comparisons hold and what each branch would return.
  * 2. The other partitions prepare.
- * 3. The home decides: it replaces its intent by a commit record, writes its share, and records the response for retries.
- *    The client gets the response now.
+ * 3. The home decides: it replaces its intent by a commit record, writes its share, and records the response for
+ *    retries. The client gets the response now.
  * 4. The other partitions write their shares and unlock, and the home then forgets the transaction (`resolver.ts`).
  *
- * Safety: a participant releases an intent only if the home's intent is gone without a commit, or will never be decided.
- * So if the decision finds the home's intent, every lock is still held. That entry is the serialization point. It lies
- * between the request and its response, and reads wait for locks, which makes transactions strictly serializable.
+ * Safety: a participant releases an intent only if the home's intent is gone without a commit, or will never be
+ * decided. So if the decision finds the home's intent, every lock is still held. That entry is the serialization point.
+ * It lies between the request and its response, and reads wait for locks, which makes transactions strictly
+ * serializable.
  *
- * A transaction without an `otherwise` ends at its first failed comparison, since it then neither reads nor writes anything
- * else. That keeps the losers of an optimistic race out of the queue.
+ * A transaction without an `otherwise` ends at its first failed comparison, since it then neither reads nor writes
+ * anything else. That keeps the losers of an optimistic race out of the queue.
  *
- * An attempt waits for locks only in ascending order of partitions, so no cycle forms. With several other partitions, the
- * first attempt prepares them in parallel and does not wait.
+ * An attempt waits for locks only in ascending order of partitions, so no cycle forms. With several other partitions,
+ * the first attempt prepares them in parallel and does not wait.
  *
- * The deadline never leaves keys locked. The coordinator releases the intents that it knows of. If the response to a prepare
- * is late, the intent's timeout ends with the deadline, and its leader releases it.
+ * The deadline never leaves keys locked. The coordinator releases the intents that it knows of. If the response to a
+ * prepare is late, the intent's timeout ends with the deadline, and its leader releases it.
  */
+import { sleep } from '../../../base/clock.ts';
 import type { KvOutcome } from '../../../cluster/routing/requests.ts';
 import { transactionReadBytesMax } from '../../../core/kv/commands/transaction.ts';
 import { readBytesOf, type Prepare } from '../../../core/kv/commands/two-phase.ts';
@@ -65,7 +68,7 @@ interface Prepared {
   readonly tookMs: number;
 }
 
-/** It bounds how long a dead coordinator keeps keys locked. An attempt that outlives it is followed by a longer one. */
+/** Bounds how long a dead coordinator keeps keys locked. An attempt that outlives it is followed by a longer one. */
 const firstTimeoutMs = 2000;
 const retryDelayMs = 10;
 /** An attempt needs at least this long. */
@@ -104,7 +107,7 @@ export class Coordinator {
         const options = { route: 'forward', hops: 0, deadlineAt } as const;
         const read = await backend.execute({ type: 'read', key, failOnStall }, options);
         if (read.type !== 'value') return this.#counted(read.type === 'conflict' ? read : ended.outcome);
-      } else if (!isParallel) await new Promise<void>((resolve) => void clock.after(retryDelayMs, resolve));
+      } else if (!isParallel) await sleep(clock, retryDelayMs);
       this.counts.retried += 1;
     }
   }

@@ -1,7 +1,8 @@
 /**
- * Brings transactions to their end: for their coordinator after the decision, and for a leader whose records are overdue.
- * Every step here is idempotent, and one that fails is repeated when the record is overdue again.
+ * Completes transactions: for their coordinator after the decision, and for a leader whose records are overdue. Every
+ * step here is idempotent, and one that fails is repeated when the record is overdue again.
  */
+import { sleep } from '../../../base/clock.ts';
 import type { KvOutcome } from '../../../cluster/routing/requests.ts';
 import { encodeCommand } from '../../../core/kv/command.ts';
 import type { TwoPhaseStep } from '../../../core/kv/commands/two-phase.ts';
@@ -18,7 +19,7 @@ interface StepOptions {
   readonly failOnStall?: boolean | undefined;
 }
 
-/** Finished transactions of one home are collected for this long and forgotten in one entry. Nobody waits for it. */
+/** Finished transactions of one home are collected for this long and forgotten in one entry. No client waits for it. */
 const forgetDelayMs = 250;
 const forgetIdsMax = 1000;
 
@@ -89,7 +90,7 @@ export class Resolver {
     if (batch !== undefined && batch.length < forgetIdsMax) return void batch.push(id);
     const ids = [id];
     this.#finished.set(id.home, ids);
-    await new Promise<void>((resolve) => void this.#ports.clock.after(forgetDelayMs, resolve));
+    await sleep(this.#ports.clock, forgetDelayMs);
     if (this.#finished.get(id.home) === ids) this.#finished.delete(id.home);
     await this.send(id.home, { step: 'forget', ids });
   }

@@ -1,9 +1,9 @@
 /**
  * One round of bookmarks for the watchers of a node.
  *
- * Safety: a bookmark says that nothing is missing. It is sent only after each partition's leader, confirmed by a majority
- * after the round began, has reported a position for the watcher's keys, and everything up to there was delivered. A
- * watcher that gets none for long is disconnected: this node may be the isolated one, and another may know more.
+ * Safety: a bookmark says that nothing is missing. It is sent only after each partition's leader, confirmed by a
+ * majority after the round began, has reported a position for the watcher's keys, and everything up to there was
+ * delivered. A watcher that gets none for long is disconnected: this node may be isolated, and another may know more.
  */
 import type { KvOutcome } from '../../../cluster/routing/requests.ts';
 import type { WatchConfig } from '../../../config/config.ts';

@@ -1,7 +1,7 @@
 /**
  * Keeps the events that watchers have not read within `watch.bufferBytesMax` each and `watch.buffersBytesMax` together.
  *
- * An event that does not fit is not queued. Its watcher waits for `room` and then reads it from the log again. Waiting
+ * An event that does not fit is not queued. Its watcher waits for space and then reads it from the log again. Waiting
  * watchers are served in order of arrival. If readers that have stopped hold the memory that another watcher needs,
  * they are disconnected, and can resume from their cursors.
  */
@@ -29,12 +29,12 @@ interface Waiter {
 const freeBytesPerWatcher = 4096;
 /** An estimate of an event's field names and cursor. */
 const eventOverheadBytes = 256;
-/** While watchers wait for room, the buffers are measured this often. */
+/** While watchers wait for space, the buffers are measured this often. */
 const checkMs = 10;
 /** Under pressure, a reader that has taken nothing for this long and for this many checks is disconnected. */
 const stalledMs = 500;
 const stalledChecks = 3;
-/** Room that a woken watcher has not used by then is offered to others. */
+/** Space that a woken watcher has not used by then is offered to others. */
 const reservationMs = 1000;
 
 export function bytesOfChange(change: Change): number {

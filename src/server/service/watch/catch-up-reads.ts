@@ -1,6 +1,6 @@
 /**
- * Reads the log for watchers that are behind their feed. Watchers at the same position share a read, and the reads in
- * flight have a bound in bytes. Each partition has its own, so that an unavailable one does not delay the others.
+ * Reads the log for watchers that lag behind their feed. Watchers at the same position share a read. The bytes in
+ * flight are limited per partition, so that an unavailable one does not delay the others.
  */
 import type { Clock } from '../../../base/clock.ts';
 import type { PartitionId } from '../../../core/ports/ids.ts';
@@ -31,9 +31,9 @@ export class CatchUpReads {
 
   /** The next page after `after`, without waiting for changes. The caller must not keep it while it waits. */
   read(partition: PartitionId, after: ChangePoint, distrustLocal: boolean): Promise<Polled> {
-    const cached = this.#cache.get(placeName(partition, after));
+    const cached = this.#cache.get(positionName(partition, after));
     if (cached !== undefined) return Promise.resolve(cached);
-    const name = `${placeName(partition, after)} ${distrustLocal}`;
+    const name = `${positionName(partition, after)} ${distrustLocal}`;
     const shared = this.#inFlight.get(name);
     if (shared !== undefined) return shared;
     const read = this.#read(partition, after, distrustLocal).finally(() => this.#inFlight.delete(name));
@@ -50,10 +50,11 @@ export class CatchUpReads {
       const changes = found.type === 'changes' ? found.entries.flatMap((entry) => entry.changes) : [];
       const bytes = changes.reduce((sum, change) => sum + bytesOfChange(change), 0);
       slot.hold(bytes);
-      this.#maybeCache(placeName(partition, after), found, bytes);
+      this.#maybeCache(positionName(partition, after), found, bytes);
       return found;
     } finally {
-      // Local reads never yield. Holding the slot until a later turn bounds the work that delays heartbeats and requests.
+      // Local reads never yield. Holding the slot until a later turn bounds how long they delay heartbeats and
+      // requests.
       this.#clock.after(0, () => slot.release());
     }
   }
@@ -69,6 +70,6 @@ export class CatchUpReads {
   }
 }
 
-function placeName(partition: PartitionId, { incarnation, index }: ChangePoint): string {
+function positionName(partition: PartitionId, { incarnation, index }: ChangePoint): string {
   return `${partition} ${incarnation} ${index}`;
 }

@@ -1,6 +1,6 @@
 /**
- * Where changes of a partition come from: the replica here, or that of another node, which answers once there is something. Any replica will
- * do, since all have applied the same entries; a leader's log is not longer than others', but may reach further back.
+ * Reads a partition's changes from the local replica, or by long-polling a remote one. Any replica will do, because all
+ * apply the same entries, but their logs may reach back to different indexes.
  */
 import type { WatchConfig } from '../../../config/config.ts';
 import type { ChangePoint, ChangesOutcome } from '../../../cluster/replica/change-log.ts';
@@ -14,9 +14,9 @@ import type { RpcRegistry } from '../../../network/rpc/server.ts';
 
 /** The replicas of this node. */
 export interface LocalChanges {
-  /** Undefined when there is none that may tell. */
+  /** Undefined if there is no local replica that can serve the read. */
   changes(partition: PartitionId, after: ChangePoint, bytesMax: number): ChangesOutcome | undefined;
-  /** Calls back once, when the replica has applied more, or is not there any more. Returns how to take that back. */
+  /** Calls back once, when the replica has applied more entries or is gone. Returns a cancel function. */
   onMore(partition: PartitionId, callback: () => void): () => void;
 }
 
@@ -27,13 +27,13 @@ export interface ChangeSourcePorts extends Knowledge {
   readonly limits: Pick<WatchConfig, 'pageBytesMax' | 'pollMs' | 'pollReturnMs'>;
 }
 
-/** `nobody`: no node that holds the partition could be asked. */
+/** `nobody`: no replica of the partition could serve the read. */
 export type Polled = ChangesOutcome | { readonly type: 'nobody' };
 
 export interface PollOptions {
-  /** How long to wait for something; 0 not at all. */
+  /** How long to wait for a change. 0 returns immediately. */
   readonly waitMs: number;
-  /** The replica here has fallen behind, or is cut off: others are asked before it. */
+  /** The local replica is lagging or isolated, so the remote ones are tried first. */
   readonly distrustLocal: boolean;
 }
 
@@ -44,28 +44,29 @@ export class ChangeSource {
     this.#ports = ports;
   }
 
-  /** What came behind `after`. `too_old` only if all that could be asked said so. */
+  /** Reads the changes after `after`. Returns `too_old` only if every replica that could serve the read says so. */
   async poll(partition: PartitionId, after: ChangePoint, options: PollOptions): Promise<Polled> {
-    const question = { partition, after, bytesMax: this.#ports.limits.pageBytesMax, waitMs: options.waitMs };
+    const request = { partition, after, bytesMax: this.#ports.limits.pageBytesMax, waitMs: options.waitMs };
     let tooOld: ChangesOutcome | undefined;
     for (const nodeId of this.#candidates(partition, options.distrustLocal)) {
-      const answer = nodeId === this.#ports.nodeId ? await this.#here(question) : await this.#ask(nodeId, question);
-      if (answer?.type === 'changes') return answer;
-      if (answer?.type === 'too_old') tooOld = answer;
+      const response =
+        nodeId === this.#ports.nodeId ? await this.#readLocal(request) : await this.#readRemote(nodeId, request);
+      if (response?.type === 'changes') return response;
+      if (response?.type === 'too_old') tooOld = response;
     }
     return tooOld ?? { type: 'nobody' };
   }
 
   register(server: RpcRegistry): void {
-    server.register(changesRpc, (question) => {
+    server.register(changesRpc, (request) => {
       const { pageBytesMax, pollMs } = this.#ports.limits;
-      const bytesMax = Math.min(question.bytesMax, pageBytesMax);
-      const waitMs = Math.min(question.waitMs, pollMs);
-      return this.#here({ ...question, bytesMax, waitMs });
+      const bytesMax = Math.min(request.bytesMax, pageBytesMax);
+      const waitMs = Math.min(request.waitMs, pollMs);
+      return this.#readLocal({ ...request, bytesMax, waitMs });
     });
   }
 
-  /** This node first, as it costs nothing; then the leader, which has everything; then whoever else is in reach. */
+  /** This node first, because it is cheapest, then the leader, which has every entry, then other connected replicas. */
   #candidates(partition: PartitionId, distrustLocal: boolean): readonly NodeId[] {
     const { nodeId, map, replicas, hints, transport } = this.#ports;
     const descriptor = map.partition(partition);
@@ -77,32 +78,32 @@ export class ChangeSource {
     return distrustLocal && leader !== nodeId ? [...remote, nodeId] : [nodeId, ...remote];
   }
 
-  async #here(question: ChangesQuestion): Promise<ChangesAnswer> {
+  async #readLocal(request: ChangesQuestion): Promise<ChangesAnswer> {
     const { local } = this.#ports;
-    const { partition, after, bytesMax, waitMs } = question;
+    const { partition, after, bytesMax, waitMs } = request;
     const read = (): ChangesAnswer => local.changes(partition, after, bytesMax) ?? { type: 'not_here' };
     const found = read();
     if (waitMs === 0 || found.type !== 'changes' || found.through.index > after.index) return found;
-    await this.#more(partition, waitMs);
+    await this.#waitForMore(partition, waitMs);
     return read();
   }
 
-  #more(partition: PartitionId, waitMs: number): Promise<void> {
+  #waitForMore(partition: PartitionId, waitMs: number): Promise<void> {
     const { local, clock } = this.#ports;
     return new Promise((resolve) => {
       const cancelTimer = clock.after(waitMs, () => {
-        takeBack();
+        unsubscribe();
         resolve();
       });
-      const takeBack = local.onMore(partition, () => {
+      const unsubscribe = local.onMore(partition, () => {
         cancelTimer();
         resolve();
       });
     });
   }
 
-  #ask(nodeId: NodeId, question: ChangesQuestion): Promise<ChangesAnswer | undefined> {
+  #readRemote(nodeId: NodeId, request: ChangesQuestion): Promise<ChangesAnswer | undefined> {
     const { transport, limits } = this.#ports;
-    return tryCall(transport, nodeId, changesRpc, question, question.waitMs + limits.pollReturnMs);
+    return tryCall(transport, nodeId, changesRpc, request, request.waitMs + limits.pollReturnMs);
   }
 }

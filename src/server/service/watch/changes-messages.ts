@@ -12,11 +12,11 @@ export interface ChangesQuestion {
   readonly partition: PartitionId;
   readonly after: ChangePoint;
   readonly bytesMax: number;
-  /** If there is nothing, the answer may wait so long for something. */
+  /** How long the receiver may wait if there is no change yet. */
   readonly waitMs: number;
 }
 
-/** `not_here`: the node has no replica of it that could tell. */
+/** `not_here`: the node has no replica that can serve the read. */
 export type ChangesAnswer = ChangesOutcome | { readonly type: 'not_here' };
 
 export const changesRpc: Rpc<ChangesQuestion, ChangesAnswer> = {
@@ -46,9 +46,9 @@ export function decodeQuestion(payload: unknown): ChangesQuestion | undefined {
  * `incarnation, revision` come last if they differ from the entry's own: the writes of a transaction across partitions
  * have the version of their prepare. Nodes of 0.1 neither send nor read these two parts.
  */
-export function encodeChanges(answer: ChangesAnswer): Fields {
-  if (answer.type !== 'changes') return answer;
-  const { type, through, entries } = answer;
+export function encodeChanges(response: ChangesAnswer): Fields {
+  if (response.type !== 'changes') return response;
+  const { type, through, entries } = response;
   const encoded = entries.map(({ index, changes }) => {
     const implied = versionOfEntry(through.incarnation, index);
     return [index, ...changes.map((change) => partsOf(change, implied))];

@@ -1,13 +1,13 @@
 /**
- * Where a watcher is in the history of each partition that it watches, as text that clients keep and send back: it holds whichever node they go
- * on at, and whoever leads by then. Opaque to them.
+ * A watch cursor: the watcher's position in each of its partitions, as text that is opaque to clients. It is valid on
+ * every node and across leader changes.
  *
  * ```
- * u8 version (1) | 8 bytes that name what is watched | varint cluster | for each partition: varints id, incarnation, index, done
+ * u8 version (1) | 8-byte digest of the target | varint cluster | per partition: varints id, generation, index, done
  * ```
  *
- * During the initial listing the version is 2, and `u32 length | the lowest unlisted key` follows the name. That key is
- * stored without the watched prefix, so a forged cursor cannot reach keys that the watch is not authorized for.
+ * During the initial listing the version is 2, and `u32 length | the lowest unlisted key` follows the digest. That key
+ * is stored without the watched prefix, so a forged cursor cannot reach keys that the watch is not authorized for.
  */
 import { createHash } from 'node:crypto';
 import { prefixEnd, successor } from '../../../base/bytes.ts';
@@ -15,14 +15,14 @@ import { listingCursorVersion } from '../../../base/watch-cursor.ts';
 import type { KeyBounds } from '../../../core/kv/key-bounds.ts';
 import type { PartitionId } from '../../../core/ports/ids.ts';
 
-/** All entries up to `index` were told, and the first `done` changes of the one behind it. */
+/** All entries up to `index` were delivered, and the first `done` changes of the next one. */
 export interface WatchPosition {
   readonly incarnation: number;
   readonly index: number;
   readonly done: number;
 }
 
-/** What is watched: all keys, those that begin with `bytes`, or the one that is `bytes`. */
+/** The key `bytes`, or all keys with that prefix. An empty prefix matches every key. */
 export interface WatchTarget {
   readonly type: 'prefix' | 'key';
   readonly bytes: Uint8Array;
@@ -35,7 +35,9 @@ export function keysOf({ type, bytes }: WatchTarget): KeyBounds {
 export type Positions = ReadonlyMap<PartitionId, WatchPosition>;
 
 export interface WatchCursor {
-  /** `clusterTag` of the cluster that gave it: another one under the same address has other histories, of the same length or longer. */
+  /**
+   * The `clusterTag` of the issuer. Another cluster at the same address could have logs in which the positions exist.
+   */
   readonly cluster: number;
   readonly positions: Positions;
   /** Present during the initial listing: the lowest key that is not listed yet, without the target's bytes. */
@@ -44,17 +46,17 @@ export interface WatchCursor {
 
 const version = 1;
 const nameBytes = 8;
-/** The longest varints of a partition id (21 bits), an incarnation (32), an index (53) and a change count (21). */
+/** The longest varints of a partition id (21 bits), a generation (32), an index (53) and a change count (21). */
 const positionBytesMax = 3 + 5 + 8 + 3;
 const clusterBytesMax = 5;
 const suffixLengthBytes = 4;
 
-/** The length of the longest cursor over so many partitions, in characters, without the key of a listing. */
+/** The longest cursor for this many partitions, in characters, without the key of a listing. */
 export function cursorLengthMax(partitions: number): number {
   return Math.ceil(((1 + nameBytes + clusterBytesMax + partitions * positionBytesMax) * 4) / 3);
 }
 
-/** `name`: of what is watched. */
+/** `name` is the digest of the watch's target. */
 export function formatCursor(name: Uint8Array, { cluster, positions, unlistedSuffix }: WatchCursor): string {
   const bytes = [unlistedSuffix === undefined ? version : listingCursorVersion, ...name];
   if (unlistedSuffix !== undefined) {
@@ -68,7 +70,7 @@ export function formatCursor(name: Uint8Array, { cluster, positions, unlistedSuf
   return Buffer.from(bytes).toString('base64url');
 }
 
-/** `of_another`: it is a cursor, and belongs to another watch. */
+/** `of_another`: the cursor belongs to a watch with another target. */
 export function parseCursor(target: WatchTarget, text: string): WatchCursor | 'malformed' | 'of_another' {
   const bytes = Buffer.from(text, 'base64url');
   const isListing = bytes[0] === listingCursorVersion;
@@ -88,24 +90,24 @@ export function parseCursor(target: WatchTarget, text: string): WatchCursor | 'm
   return { cluster, positions, ...(isListing && { unlistedSuffix: bytes.subarray(suffixAt, numbersAt) }) };
 }
 
-/** Of a cluster's id, 32 hexadecimal digits. */
+/** The first 32 bits of a cluster id. */
 export function clusterTag(clusterId: string): number {
   return Number.parseInt(clusterId.slice(0, 8), 16);
 }
 
-/** Tells a watch's cursors from those of another. */
+/** The digest that ties a cursor to its target. */
 export function nameOf({ type, bytes }: WatchTarget): Buffer {
   return createHash('sha256').update(`${type} `).update(bytes).digest().subarray(0, nameBytes);
 }
 
-/** Seven bits a byte, the lowest first; the highest bit says that more follow (LEB128). */
+/** LEB128: seven bits per byte, lowest first. The high bit marks that more bytes follow. */
 function pushVarint(bytes: number[], number: number): void {
   let rest = number;
   for (; rest >= 0x80; rest = Math.floor(rest / 0x80)) bytes.push((rest % 0x80) | 0x80);
   bytes.push(rest);
 }
 
-/** Undefined when the last one is cut short, or one is no exact number. */
+/** Undefined if the last varint is truncated, or one is not a safe integer. */
 function readVarints(bytes: Buffer): readonly number[] | undefined {
   const numbers: number[] = [];
   let [number, scale] = [0, 1];

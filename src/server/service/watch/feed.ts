@@ -1,6 +1,6 @@
 /** Reads a partition's changes once for all watchers of this node, and delivers each to those that it concerns. */
 import type { ChangePoint, ChangesOutcome } from '../../../cluster/replica/change-log.ts';
-import type { Clock } from '../../../base/clock.ts';
+import { sleep, type Clock } from '../../../base/clock.ts';
 import type { PartitionId } from '../../../core/ports/ids.ts';
 import type { WatchBuffers } from './buffers.ts';
 import type { CatchUpReads } from './catch-up-reads.ts';
@@ -29,10 +29,10 @@ export class Feed {
   readonly #watchers = new Set<Watcher>();
   readonly #index = new WatcherIndex();
   #position: ChangePoint;
-  /** What the partition's leader had when it was last asked. */
+  /** The leader's position when it was last asked. */
   #goal: ChangePoint | undefined;
   #reached: (() => void)[] = [];
-  /** The replica here does not come up to what its leader says it has. */
+  /** The local replica has failed to reach the leader's position, or may be isolated. */
   #distrustLocal = false;
   /** The watchers that need the changes from the leader. */
   readonly #fromLeader = new Set<Watcher>();
@@ -40,7 +40,7 @@ export class Feed {
   #loop: symbol | undefined;
   #isPollingLeader = false;
 
-  /** `position`: of the first who watches. */
+  /** `position` is that of the first watcher. */
   constructor(options: FeedOptions, position: ChangePoint) {
     this.#options = options;
     this.#position = position;
@@ -79,7 +79,7 @@ export class Feed {
     if (this.isIdle) this.#settle();
   }
 
-  /** Whether everything up to `goal` is told, within `withinMs`. If it is not, others are asked instead of the replica here. */
+  /** Whether the feed delivers everything up to `goal` in time. If not, it prefers remote replicas from then on. */
   async reaches(goal: ChangePoint, withinMs: number): Promise<boolean> {
     if (!this.#isAt(goal)) {
       this.#goal = goal;
@@ -96,12 +96,12 @@ export class Feed {
     return reached;
   }
 
-  /** Nobody leads it that answers: the replica here may be the one that is cut off. */
+  /** Call when no leader responds, because the local replica may be the isolated one. */
   distrustLocal(): void {
     this.#distrustLocal = true;
   }
 
-  /** A poll cannot be canceled. So the feed outlives its last watcher until the poll returns, and new watchers reuse it. */
+  /** A poll cannot be canceled, so the feed outlives its last watcher until the poll returns. New watchers reuse it. */
   async #run(): Promise<void> {
     const { source, partition, pollMs, onFinished } = this.#options;
     const loop = (this.#loop = Symbol());
@@ -112,7 +112,7 @@ export class Feed {
         distrustLocal: fromLeader || this.#distrustLocal,
       });
       if (this.#loop !== loop) return;
-      if (found.type === 'too_old') this.#lost(found.detail);
+      if (found.type === 'too_old') this.#onHistoryLost(found.detail);
       if (found.type === 'changes') this.#deliver(found);
       else await this.#pause();
     }
@@ -131,7 +131,7 @@ export class Feed {
   }
 
   /** No log reaches back to the feed's position. It continues from the lowest position of the watchers beyond it. */
-  #lost(detail: string): void {
+  #onHistoryLost(detail: string): void {
     const { partition } = this;
     let next: ChangePoint | undefined;
     for (const watcher of [...this.#watchers]) {
@@ -185,7 +185,7 @@ export class Feed {
 
   #pause(): Promise<void> {
     const { clock, retryMs } = this.#options;
-    return new Promise((resolve) => void clock.after(retryMs, resolve));
+    return sleep(clock, retryMs);
   }
 
   #isOver(watcher: Watcher): boolean {

@@ -1,6 +1,6 @@
 /**
- * The watches of this node. A watch starts at or after every write to its keys that was acknowledged before the request,
- * and continues through elections, replica moves and restarts of other nodes.
+ * The watches of this node. A watch starts at or after every write to its keys that was acknowledged before the
+ * request, and continues through elections, replica moves and restarts of other nodes.
  */
 import { Usage, type Quotas } from '../../../base/quotas.ts';
 import type { WatchConfig } from '../../../config/config.ts';
@@ -30,7 +30,7 @@ export interface WatchHubOptions {
   readonly clock: Clock;
   readonly limits: WatchConfig;
   readonly quotas?: Quotas | undefined;
-  /** As cursors name it; undefined while this node is of none. */
+  /** The `clusterTag` of this node's cluster. Undefined until the node is a member. */
   readonly cluster: () => number | undefined;
   readonly point: AskPoint;
   /** Asks the replicas to keep the log after these indexes for a while. */
@@ -41,19 +41,19 @@ export interface WatchCall {
   readonly target: WatchTarget;
   /** The token whose quota the watch counts against. */
   readonly owner?: string;
-  /** Undefined: from now on. */
+  /** Undefined starts at the current position. */
   readonly from: WatchCursor | undefined;
-  /** For its beginning; monotonic ms. */
+  /** The deadline for starting the watch, on the monotonic clock. */
   readonly deadlineAt: number;
-  /** Called once it is certain that the watch begins, before anything is told. */
+  /** Called once the watch is certain to start, before anything is delivered. */
   readonly begin: () => WatchSink;
   /** Sends the first bookmark and nothing else. */
   readonly cursorOnly?: true;
   /** Lists the current entries first, or the rest of them if `from` is the cursor of a listing. */
   readonly list?: ReadListingPage | undefined;
   /**
-   * A new watch of a prefix with a tag follows only the tag's partition. Nodes of an earlier version refuse its cursors.
-   * A resumed watch keeps the partitions of its cursor.
+   * A new watch of a prefix with a tag follows only the tag's partition. Nodes of an earlier version refuse its
+   * cursors. A resumed watch keeps the partitions of its cursor.
    */
   readonly byTag?: boolean;
   /** Reads the changes from the leader. A follower learns of the last commit only with the next message. */
@@ -61,25 +61,25 @@ export interface WatchCall {
 }
 
 export type WatchOutcome =
-  /** `close`: nobody is there any more. */
+  /** Call `close` when the client has gone. */
   | { readonly type: 'watching'; readonly close: () => void }
   | { readonly type: 'too_old'; readonly detail: string }
   | { readonly type: 'bad_cursor'; readonly detail: string }
   | { readonly type: 'too_many'; readonly detail: string }
   | { readonly type: 'failed'; readonly outcome: KvOutcome };
 
-/** The pages of all listings together. They also count against the node's memory budget, of which this leaves most. */
+/** The limit on the pages of all listings. They also count against the node's memory budget, which is much larger. */
 const listingBytesMax = 32 * 1024 * 1024;
 
 export class WatchHub {
   readonly #options: WatchHubOptions;
-  /** For watches that begin. */
+  /** Provides the starting positions of watches. */
   readonly #points: SharedPoints;
   readonly #buffers: WatchBuffers;
   readonly #catchUp: CatchUpReads;
   readonly #listingSlots: ReadSlots;
   readonly #feeds = new Map<PartitionId, Feed>();
-  /** Each with its owner. */
+  /** Maps each watcher to its owner. */
   readonly #watchers = new Map<Watcher, string>();
   /** The watchers that are being sent their initial listing, and have not joined the feeds. */
   readonly #listing = new Set<Watcher>();
@@ -128,7 +128,7 @@ export class WatchHub {
     }
   }
 
-  /** All watches end, each with its cursor. */
+  /** Ends all watches. Clients can resume from their cursors. */
   stop(): void {
     this.#stopped = true;
     this.#cancelRound();
@@ -146,10 +146,10 @@ export class WatchHub {
     const points = await Promise.all(partitions.map((id) => this.#startingPoint(id, keys, deadlineAt)));
     const failed = points.find(({ type }) => type !== 'point');
     if (failed !== undefined) return { type: 'failed', outcome: failed };
-    // Behind the points: a node that was emptied learns only while it waits for them of which cluster it is.
+    // Read this after the positions: a wiped node may learn its cluster id only while it waits for them.
     const cluster = this.#options.cluster();
-    if (cluster === undefined) return { type: 'failed', outcome: notOfAClusterYet(partitions) };
-    if (from !== undefined && (from.cluster !== cluster || !isOf(from.positions, partitions))) {
+    if (cluster === undefined) return { type: 'failed', outcome: notAMemberYet(partitions) };
+    if (from !== undefined && (from.cluster !== cluster || !matchesPartitions(from.positions, partitions))) {
       return { type: 'bad_cursor', detail: 'it belongs to another cluster' };
     }
     const positions = new Map<PartitionId, WatchPosition>();
@@ -157,13 +157,13 @@ export class WatchHub {
       const partition = partitions[at] as PartitionId;
       if (outcome.type !== 'point') continue;
       const wanted = from?.positions.get(partition) ?? { ...outcome.point, done: 0 };
-      const refusal = wrongPlace(partition, wanted, outcome.point);
+      const refusal = checkPosition(partition, wanted, outcome.point);
       if (refusal !== undefined) return refusal;
       positions.set(partition, wanted);
     }
-    // All at once: each may take a while.
+    // Check all partitions concurrently, because each may be slow.
     const refusals = await Promise.all(
-      [...(from === undefined ? [] : positions)].map(([id, place]) => this.#tooOld(id, place)),
+      [...(from === undefined ? [] : positions)].map(([id, position]) => this.#checkHistory(id, position)),
     );
     const refusal = refusals.find((one) => one !== undefined);
     if (refusal !== undefined) return refusal;
@@ -172,7 +172,7 @@ export class WatchHub {
     const nowMs = clock.monotonicMs();
     const watcher = new Watcher({ target, positions, cluster, sink: begin(), nowMs, unlistedSuffix, fromLeader });
     this.#keepHistory([watcher]);
-    // Where it begins: it may go on from there even if nothing comes.
+    // Send the starting position, so that the client can resume even if no event follows.
     watcher.sink.bookmark(watcher.cursor());
     if (cursorOnly === true) return { type: 'watching', close: () => undefined };
     this.#watchers.set(watcher, call.owner ?? '');
@@ -223,8 +223,8 @@ export class WatchHub {
     return isOne ? [map.partitionOf(keyHash(bytes)).id] : map.partitions.map(({ id }) => id);
   }
 
-  /** Looked at before anything is answered: later it could only be broken off. */
-  async #tooOld(partition: PartitionId, from: WatchPosition): Promise<WatchOutcome | undefined> {
+  /** Checked before the response starts, because afterwards the stream could only be aborted. */
+  async #checkHistory(partition: PartitionId, from: WatchPosition): Promise<WatchOutcome | undefined> {
     const found = await this.#catchUp.read(partition, from, false);
     return found.type === 'too_old' ? found : undefined;
   }
@@ -282,17 +282,17 @@ export class WatchHub {
   }
 }
 
-function notOfAClusterYet([partition]: readonly PartitionId[]): KvOutcome {
+function notAMemberYet([partition]: readonly PartitionId[]): KvOutcome {
   const detail = 'this node has not joined its cluster yet';
   return { type: 'no_leader', partition: partition as PartitionId, detail };
 }
 
-function isOf(positions: Positions, partitions: readonly PartitionId[]): boolean {
+function matchesPartitions(positions: Positions, partitions: readonly PartitionId[]): boolean {
   return positions.size === partitions.length && partitions.every((partition) => positions.has(partition));
 }
 
-/** A cursor that says more than the partition has was never given for it. */
-function wrongPlace(partition: PartitionId, from: WatchPosition, now: ChangePoint): WatchOutcome | undefined {
+/** Rejects a position from an earlier generation, or beyond the end of the partition's log. */
+function checkPosition(partition: PartitionId, from: WatchPosition, now: ChangePoint): WatchOutcome | undefined {
   if (from.incarnation < now.incarnation) {
     return { type: 'too_old', detail: `partition ${partition} was force-recovered or restored` };
   }

@@ -11,15 +11,15 @@
  * 4. Sends the page.
  *
  * Safety: the page was read between the old and the new position. A key that changed in that interval now has its last
- * change, and any other key had one state throughout. So the page is exact at the new position, and every later event is
- * newer than the listed entry. Memory is one page, and the log is needed for one step, however long the listing takes.
+ * change, and any other key had one state throughout. So the page is exact at the new position, and every later event
+ * is newer than the listed entry. Memory is one page, and the log is needed for only one step at a time.
  *
- * The invariant holds after every event, so a step can stop anywhere. It does when its reader is slow and other listings
- * wait for memory: the page is dropped, and the next step reads the rest of it again.
+ * The invariant holds after every event, so a step can stop anywhere. It does when its reader is slow and other
+ * listings wait for memory: the page is dropped, and the next step reads the rest of it again.
  */
 import type { KvOutcome } from '../../../cluster/routing/requests.ts';
 import type { WatchConfig } from '../../../config/config.ts';
-import type { Clock } from '../../../base/clock.ts';
+import { sleep, type Clock } from '../../../base/clock.ts';
 import type { PartitionId } from '../../../core/ports/ids.ts';
 import type { ChangePoint } from '../../../cluster/replica/change-log.ts';
 import type { WatchBuffers } from './buffers.ts';
@@ -111,7 +111,7 @@ export class Listing {
         // Safety: the page reflects these entries, so the position must pass them all. Those that were not delivered
         // are read and applied again, in order, which ends in the same page.
         goalIndex = Math.max(goalIndex, applied.index);
-        if (watcher.at(partition).index < applied.index) await this.#waitForRoom();
+        if (watcher.at(partition).index < applied.index) await this.#waitForSpace();
         progressAt = clock.monotonicMs();
       } else if (clock.monotonicMs() - progressAt > limits.contactMs) {
         const detail = `No replica returned the changes of partition ${partition} for ${limits.contactMs} ms`;
@@ -141,7 +141,7 @@ export class Listing {
     const watcher = this.#watcher;
     const { buffers, partitionOf } = this.#ports;
     for (const put of page.puts()) {
-      while (!this.#isStepOver() && !buffers.maybeAdmit(watcher, put)) await this.#waitForRoom();
+      while (!this.#isStepOver() && !buffers.maybeAdmit(watcher, put)) await this.#waitForSpace();
       if (this.#isStepOver()) return;
       watcher.list(put, partitionOf(put.key));
     }
@@ -149,7 +149,7 @@ export class Listing {
   }
 
   /** Drops the page instead if the reader is slow while other listings wait. */
-  async #waitForRoom(): Promise<void> {
+  async #waitForSpace(): Promise<void> {
     const watcher = this.#watcher;
     const { buffers, slots } = this.#ports;
     const room = buffers.room(watcher).then(() => true);
@@ -164,6 +164,6 @@ export class Listing {
 
   #pause(): Promise<void> {
     const { clock, limits } = this.#ports;
-    return new Promise((resolve) => void clock.after(limits.retryMs, resolve));
+    return sleep(clock, limits.retryMs);
   }
 }

@@ -2,8 +2,8 @@
  * Limits the memory of concurrent reads whose size is known only afterwards. A read in flight is charged the size of
  * recent results, so many small reads run at once, but few large ones.
  *
- * The oldest and the newest waiting reader take turns. None starves, and one that arrives after a burst need not wait for
- * all of it.
+ * The oldest and the newest waiting reader take turns. None starves, and one that arrives after a burst need not wait
+ * for all of it.
  */
 import type { Clock } from '../../../base/clock.ts';
 

@@ -1,6 +1,6 @@
 /**
- * One watch: its position in each partition, and the delivery of its events. A slow watcher never delays others. It leaves
- * the partition's feed and reads the log at its own pace until it has caught up.
+ * One watch: its position in each partition, and the delivery of its events. A slow watcher never delays others. It
+ * leaves the partition's feed and reads the log at its own pace until it has caught up.
  */
 import { successor } from '../../../base/bytes.ts';
 import type { Change } from '../../../core/kv/changes.ts';
@@ -10,18 +10,18 @@ import type { PartitionId } from '../../../core/ports/ids.ts';
 import { formatCursor, keysOf, nameOf, type Positions, type WatchPosition, type WatchTarget } from './cursor.ts';
 import type { ListingFailure } from './listing-page.ts';
 
-/** Why a watch ended; it goes on from its last cursor, at this node or another one, but for `too_old`. */
+/** Why a watch ended. Except after `too_old`, the client can resume from its last cursor on any node. */
 export type WatchEnd =
   | { readonly type: 'no_contact'; readonly detail: string }
-  /** The logs do not reach back to where it was. */
+  /** No log reaches back to the watcher's position. */
   | { readonly type: 'too_old'; readonly detail: string }
   | { readonly type: 'shutting_down' }
   | ListingFailure;
 
-/** Where it goes. None of these may throw. */
+/** Receives the output of a watch. Its methods must not throw. */
 export interface WatchSink {
   event(change: Change, partition: PartitionId, cursor: string): void;
-  /** Everything that was acknowledged before it was asked for was told. */
+  /** Every write that was acknowledged before the leaders were asked for their positions has been delivered. */
   bookmark(cursor: string): void;
   /** The initial listing is complete. */
   synced(cursor: string): void;
@@ -71,7 +71,7 @@ export class Watcher {
   constructor(options: {
     readonly target: WatchTarget;
     readonly positions: Positions;
-    /** As cursors name it. */
+    /** See `clusterTag`. */
     readonly cluster: number;
     readonly sink: WatchSink;
     readonly nowMs: number;
@@ -108,7 +108,7 @@ export class Watcher {
     return !this.#feeds.has(partition);
   }
 
-  /** From now on its position advances with the feed's, which must first `tell` it every change that concerns it. */
+  /** From now on its position advances with the feed's, which must first deliver every change that concerns it. */
   follow(partition: PartitionId, feed: Followed): void {
     this.#feeds.set(partition, feed);
   }
@@ -142,10 +142,10 @@ export class Watcher {
    */
   tell(partition: PartitionId, entries: readonly EntryChanges[], through: ChangePoint, buffers?: Admission): boolean {
     for (const { index, changes } of entries) {
-      const { index: told, done, incarnation } = this.#position(partition);
-      if (index <= told) continue;
+      const { index: delivered, done, incarnation } = this.#position(partition);
+      if (index <= delivered) continue;
       for (const [at, change] of changes.entries()) {
-        if (index === told + 1 && at < done) continue;
+        if (index === delivered + 1 && at < done) continue;
         if (!this.#concerns(change.key) || isReplaced(change, changes[at + 1])) continue;
         if (buffers?.maybeAdmit(this, change) === false) return false;
         const isLast = at === changes.length - 1;
@@ -187,8 +187,9 @@ export class Watcher {
 }
 
 /**
- * An entry that writes over an expired key records an expiry and a put with the same revision. Only the put is delivered,
- * so that a consumer cannot take it for a repeat. The expiry stays in the entry's changes, because cursors count those.
+ * An entry that writes over an expired key records an expiry and a put with the same revision. Only the put is
+ * delivered, so that a consumer cannot take it for a repeat. The expiry stays in the entry's changes, because cursors
+ * count those.
  */
 function isReplaced({ type, key }: Change, next: Change | undefined): boolean {
   return type === 'expire' && next?.type === 'put' && Buffer.compare(key, next.key) === 0;

@@ -1,4 +1,4 @@
-/** The merge behind a scan: every key once, in order, whatever the partitions' pieces are like. */
+/** A scan's merge yields every key once and in order, for any page sizes. */
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { prefixEnd } from '../../../../src/base/bytes.ts';
@@ -79,7 +79,7 @@ const byBytes = (one: string, other: string): number => Buffer.compare(Buffer.fr
 const key = fc.string({ unit: fc.constantFrom('a', 'b', 'é', '\u0000', '🚢'), minLength: 1, maxLength: 4 });
 
 describe('a scan', () => {
-  test('gives every key of every partition once, in the order of bytes, however large the pieces are', async () => {
+  test('yields every key of every partition once, in byte order, for any page size', async () => {
     await fc.assert(
       fc.asyncProperty(
         fc.uniqueArray(key, { maxLength: 60 }),
@@ -109,7 +109,7 @@ describe('a scan', () => {
     );
   });
 
-  test('asks no partition for much more than its share of what is wanted', async () => {
+  test('asks no partition for much more than its share of the limit', async () => {
     const parts = Array.from({ length: 10 }, (_, p) =>
       Array.from({ length: 500 }, (_key, i) => `${String(i).padStart(4, '0')}-${p}`),
     );
@@ -125,14 +125,14 @@ describe('a scan', () => {
     expect(store.mostUnderWay).toBe(4);
   });
 
-  test('asks for no more than an answer of another node can carry', async () => {
+  test('asks for no more than fits in a peer response', async () => {
     const store = new Store({ parts: [['a']] });
     store.frameBytesMax = 100_000;
     await keysOf(store);
     expect(store.asked.map(({ range }) => [range.limit, range.bytesMax])).toEqual([[78, 50_000]]);
   });
 
-  test('asks those that soon run dry along with one that has', async () => {
+  test('reads ahead in partitions that are low when one runs dry', async () => {
     const parts = Array.from({ length: 4 }, (_, p) =>
       Array.from({ length: 400 }, (_key, i) => `${String(i).padStart(4, '0')}-${p}`),
     );
@@ -147,14 +147,14 @@ describe('a scan', () => {
     }
   });
 
-  test('asks nobody where there is nothing between its ends', async () => {
+  test('sends no request for an empty range', async () => {
     const store = new Store({ parts: [['a']] });
     expect(await keysOf(store, { from: Buffer.from('b'), to: Buffer.from('a') })).toEqual([]);
     expect(await keysOf(store, { from: Buffer.from('a'), to: Buffer.from('a') })).toEqual([]);
     expect(store.asked).toEqual([]);
   });
 
-  test('fails as the partition did that did not answer', async () => {
+  test('fails with the outcome of the partition that failed', async () => {
     const store = new Store({ parts: [['a'], ['b']] });
     const outcome: KvOutcome = { type: 'no_leader', partition: 2 as PartitionId, detail: 'nobody' };
     store.broken = outcome;
@@ -164,7 +164,7 @@ describe('a scan', () => {
   });
 });
 
-test('a heap gives back what was put into it, sorted', () => {
+test('a heap returns its items in sorted order', () => {
   fc.assert(
     fc.property(fc.array(fc.uint8Array({ maxLength: 3 })), fc.boolean(), (keys, reverse) => {
       const heap = new KeyHeap<{ readonly key: Uint8Array }>(reverse);

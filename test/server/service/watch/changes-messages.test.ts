@@ -1,4 +1,4 @@
-/** How nodes ask each other for changes: what was meant arrives, what makes no sense is refused. */
+/** The `changes` call: valid messages survive a round trip, and malformed ones are refused. */
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
 import {
@@ -36,7 +36,7 @@ const answer: ChangesAnswer = {
   through: { incarnation: 2, index: 50 },
 };
 
-test('what is asked arrives, and nothing besides', () => {
+test('a request survives a round trip, without extra fields', () => {
   expect(decodeQuestion({ ...encodeQuestion(question), more: 1 })).toEqual(question);
 });
 
@@ -51,11 +51,11 @@ test.each<[string, unknown]>([
   ['an index beyond 2^53', { ...encodeQuestion(question), index: 2 ** 53 }],
   ['no bound on bytes', { ...encodeQuestion(question), bytesMax: Infinity }],
   ['half a millisecond', { ...encodeQuestion(question), waitMs: 0.5 }],
-])('%s asks nothing', (_what, payload) => {
+])('%s is not a valid request', (_what, payload) => {
   expect(decodeQuestion(payload)).toBeUndefined();
 });
 
-test('answers arrive, over the wire too', () => {
+test('responses survive a round trip, also over the wire', () => {
   const answers: ChangesAnswer[] = [
     answer,
     { ...answer, entries: [] },
@@ -132,11 +132,11 @@ test.each<[string, unknown]>([
   ['a revision that is a text', { ...encoded, entries: [[41, ['delete', key, 2, '40']]] }],
   ['one bad change among good ones', { ...encoded, entries: [[41, put, ['delete'], put]] }],
   ['one bad entry among good ones', { ...encoded, entries: [[41, put], null, [43, put]] }],
-])('%s is no answer', (_what, payload) => {
+])('%s is not a valid response', (_what, payload) => {
   expect(decodeChanges(payload)).toBeUndefined();
 });
 
-test('whatever comes, nothing is thrown', () => {
+test('decoding never throws', () => {
   const leaf = fc.oneof(fc.constantFrom('put', 'delete', 'changes'), fc.integer(), fc.uint8Array({ maxLength: 4 }));
   const payload = fc.oneof(
     fc.anything(),

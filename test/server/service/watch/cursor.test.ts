@@ -1,4 +1,4 @@
-/** Where a watch is, as text: it says the same when it comes back, and whatever else comes is refused. */
+/** Watch cursors survive a round trip, and any other text is refused. */
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import {
@@ -40,7 +40,7 @@ function cursorWith(...bytes: number[]): string {
 }
 
 describe('a cursor', () => {
-  test('comes back as it went', () => {
+  test('survives a round trip', () => {
     fc.assert(
       fc.property(target, positions, (watched, places) => {
         expect(parseCursor(watched, formatCursor(nameOf(watched), of(places)))).toEqual(of(places));
@@ -49,7 +49,7 @@ describe('a cursor', () => {
   });
 
   // Clients keep them across new versions: what is written here is read for ever.
-  test('is this text', () => {
+  test('has a fixed encoding', () => {
     const places = positionsOf(
       [1, { incarnation: 1, index: 5, done: 0 }],
       [300, { incarnation: 2, index: 2 ** 53 - 1, done: 3 }],
@@ -64,13 +64,13 @@ describe('a cursor', () => {
     [127, [0x7f]],
     [128, [0x80, 0x01]],
     [2 ** 53 - 1, [0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0x0f]],
-  ])('has the number %d as these bytes', (index, bytes) => {
+  ])('encodes the number %d as fixed bytes', (index, bytes) => {
     const places = positionsOf([1, { incarnation: 1, index, done: 0 }]);
     expect(formatCursor(nameOf(orders), of(places))).toBe(cursorWith(1, 1, ...bytes, 0));
     expect(parseCursor(orders, cursorWith(1, 1, ...bytes, 0))).toEqual(of(places));
   });
 
-  test('belongs to what is watched, and to nothing else', () => {
+  test('is valid only for its own target', () => {
     fc.assert(
       fc.property(target, target, positions, (one, other, places) => {
         fc.pre(one.type !== other.type || Buffer.compare(one.bytes, other.bytes) !== 0);
@@ -80,7 +80,7 @@ describe('a cursor', () => {
   });
 });
 
-describe('what is no cursor', () => {
+describe('an invalid cursor', () => {
   test.each([
     ['nothing', ''],
     ['a version alone', 'AQ'],
@@ -98,7 +98,7 @@ describe('what is no cursor', () => {
     expect(parseCursor(orders, text)).toBe('malformed');
   });
 
-  test('never throws, and gives no number that is not exact', () => {
+  test('never throws, and yields only safe integers', () => {
     const bytes = fc.uint8Array({ maxLength: 60 });
     const texts = fc.oneof(
       fc.string(),

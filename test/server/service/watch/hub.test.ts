@@ -1,4 +1,4 @@
-/** Which cursors a node takes. */
+/** Which cursors a node accepts. */
 import { expect, test } from 'vitest';
 import { defaults } from '../../../../src/config/config.ts';
 import type { PartitionMap } from '../../../../src/cluster/map/partition-map.ts';
@@ -58,11 +58,11 @@ const at = (position: Partial<WatchPosition>, of: Partial<WatchCursor> = {}): Wa
   ...of,
 });
 
-test('the tag is the beginning of the id', () => {
+test('the tag is the start of the cluster id', () => {
   expect(cluster).toBe(0x00c0ffee);
 });
 
-test('without a cursor it begins where the partition is, and says so with one of this cluster', async () => {
+test('a watch without a cursor starts at the current position, and sends a cursor of this cluster', async () => {
   const { outcome, bookmarks } = await watch(undefined);
   expect(outcome.type).toBe('watching');
   expect(bookmarks.map((cursor) => parseCursor(target, cursor))).toEqual([at({})]);
@@ -84,7 +84,7 @@ test.each<[string, WatchCursor, WatchOutcome['type']]>([
   expect(bookmarks).toHaveLength(type === 'watching' ? 1 : 0);
 });
 
-test('a node that has not been let into its cluster refuses for now, and not for good: the cursor may be a good one', async () => {
+test('a node that has not been admitted yet refuses only temporarily, because the cursor may be valid', async () => {
   for (const from of [at({}), undefined]) {
     const { outcome, bookmarks } = await watch(from, false);
     expect(outcome).toMatchObject({ type: 'failed', outcome: { type: 'no_leader' } });
@@ -92,6 +92,6 @@ test('a node that has not been let into its cluster refuses for now, and not for
   }
 });
 
-test('a node that is let in while it asks where the partitions are takes the cursor', async () => {
+test('a node that is admitted while it fetches the positions accepts the cursor', async () => {
   expect((await watch(at({}))).outcome.type).toBe('watching');
 });

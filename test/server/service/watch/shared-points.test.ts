@@ -1,4 +1,4 @@
-/** Many who ask how far a partition is share questions, and none of them an answer that may be too old for it. */
+/** Concurrent callers share requests for a position, but never one whose response could predate their call. */
 import { expect, test } from 'vitest';
 import { SharedPoints } from '../../../../src/server/service/watch/shared-points.ts';
 import type { KvOutcome } from '../../../../src/cluster/routing/requests.ts';
@@ -35,7 +35,7 @@ const indexOf = async (outcome: Promise<KvOutcome>): Promise<number | undefined>
   return known.type === 'point' ? known.point.index : undefined;
 };
 
-test('who comes while a question is under way shares the next one, and is not told what came of the first', async () => {
+test('a caller that arrives during a request shares the next one, and does not get the first result', async () => {
   const { asked, points } = newPoints();
   const first = points.ask(one, 5000);
   const later = Array.from({ length: 50 }, (_, at) => points.ask(one, 5000 + at));
@@ -55,7 +55,7 @@ test('who comes while a question is under way shares the next one, and is not to
   expect(asked).toHaveLength(3);
 });
 
-test('partitions are asked apart', async () => {
+test('partitions have separate requests', async () => {
   const { asked, points } = newPoints();
   void points.ask(one, 5000);
   void points.ask(other, 5000);
@@ -63,7 +63,7 @@ test('partitions are asked apart', async () => {
   expect(asked.map(({ partition }) => partition)).toEqual([one, other]);
 });
 
-test('a question that hangs holds up the next one for a moment only', async () => {
+test('a hanging request delays the next one only briefly', async () => {
   const { clock, asked, points } = newPoints();
   void points.ask(one, 5000);
   const second = points.ask(one, 5000);
@@ -78,7 +78,7 @@ test('a question that hangs holds up the next one for a moment only', async () =
   expect(asked).toHaveLength(3);
 });
 
-test('who has less time, or much more, asks for itself', async () => {
+test('a caller with an earlier or much later deadline sends its own request', async () => {
   const { asked, points } = newPoints();
   void points.ask(one, 5000);
   void points.ask(one, 5000);
@@ -88,7 +88,7 @@ test('who has less time, or much more, asks for itself', async () => {
   expect(asked.map(({ deadlineAt }) => deadlineAt)).toEqual([5000, 4999, 5101]);
 });
 
-test('a question that fails is over', async () => {
+test('a failed request is no longer in flight', async () => {
   const clock = new VirtualClock();
   let asked = 0;
   const ask = (): Promise<KvOutcome> => {

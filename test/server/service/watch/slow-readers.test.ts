@@ -1,4 +1,4 @@
-/** Watchers that read slowly, or come back from far behind: what they may cost, and that they are neither forgotten nor cut off for it. */
+/** Slow or lagging watchers have a bounded cost, and are neither forgotten nor disconnected. */
 import { expect, test } from 'vitest';
 import { defaults } from '../../../../src/config/config.ts';
 import type { ChangeSource, Polled, PollOptions } from '../../../../src/server/service/watch/change-source.ts';
@@ -96,7 +96,7 @@ class World {
 
 const at = (index: number, done = 0): WatchPosition => ({ incarnation, index, done });
 
-test('one that comes back is not sent a page of every partition at once, and hears everything in the end', async () => {
+test('a resumed watcher is not sent a page of every partition at once, and eventually gets every event', async () => {
   const world = new World(40);
   // The others are further on, so that it goes through the log by itself.
   await world.watch(undefined);
@@ -112,7 +112,7 @@ test('one that comes back is not sent a page of every partition at once, and hea
   expect(events).toEqual(world.partitions.flatMap((id) => [`${id}@10`, `${id}@9`]).toSorted());
 });
 
-test('one whose reader is slow is not told that nobody could be asked', async () => {
+test('a watcher with a slow reader does not end with no_contact', async () => {
   const world = new World(1);
   await world.watch(undefined);
   world.told.length = 0;
@@ -129,7 +129,7 @@ test('one whose reader is slow is not told that nobody could be asked', async ()
   world.hub.stop();
 });
 
-test('one that is behind asks others where the replica here is further behind', async () => {
+test('a lagging watcher reads from peers if the local replica lags further', async () => {
   const world = new World(1);
   await world.watch(undefined);
   world.told.length = 0;
@@ -142,13 +142,13 @@ test('one that is behind asks others where the replica here is further behind', 
   expect(world.told.filter((what) => what.includes('@'))).toEqual(['1@8', '1@9', '1@10']);
 });
 
-test('whether a cursor is too old is asked of all partitions at once: each may take a while', async () => {
+test('all partitions are checked concurrently for an expired cursor', async () => {
   const world = new World(40);
   await world.watch(at(8));
   expect(world.mostAsked).toBe(40);
 });
 
-test('a cursor within an entry that is not there is ahead, and would leave out what comes', async () => {
+test('a cursor within an entry that does not exist yet is refused, because it would skip events', async () => {
   const world = new World(1);
   expect((await world.watch(at(10, 1))).type).toBe('bad_cursor');
   expect((await world.watch(at(11))).type).toBe('bad_cursor');

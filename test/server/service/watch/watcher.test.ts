@@ -1,4 +1,4 @@
-/** What one watcher is told of what happens, and from where it can go on. */
+/** The events that one watcher receives, and the cursors from which it can resume. */
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { parseCursor, type Positions, type WatchTarget } from '../../../../src/server/service/watch/cursor.ts';
@@ -55,7 +55,7 @@ describe('a watcher', () => {
     ['key', 'ab', ['ab@3', 'ab@6']],
     ['key', 'b', ['b@3']],
     ['key', 'c', []],
-  ])('of the %s %j hears of what concerns it, and is further on whatever it was', (type, text, expected) => {
+  ])('of the %s %j receives only matching changes, and advances past all others', (type, text, expected) => {
     const { watcher, told } = watch({ type, bytes: Buffer.from(text) }, new Map([[one, at(2)]]));
     watcher.tell(one, entries, through(9));
     expect(whats(told)).toEqual(expected.map((what) => `1: delete ${what.replace('@', ' @')}`));
@@ -68,14 +68,14 @@ describe('a watcher', () => {
     expect(whats(told)).toEqual(['1: delete ü @1', '1: delete ó @1']);
   });
 
-  test('has a cursor behind each change of an entry, and behind the last one nothing of it is left', () => {
+  test('has a cursor after each change of an entry, and the last one completes the entry', () => {
     const { watcher, told } = watch(everything, new Map([[one, at(2)], [two, at(7)]])); // prettier-ignore
     watcher.tell(one, [entry(3, 'a', 'b', 'c'), entry(5, 'd')], through(5));
     const places = told.map(({ cursor }) => placesOf(everything, cursor));
     expect(places).toEqual([at(2, 1), at(2, 2), at(3), at(5)].map((place) => new Map([[one, place], [two, at(7)]]))); // prettier-ignore
   });
 
-  test('that looks for one key of an entry goes on behind it, not behind the entry', () => {
+  test('of one key in an entry resumes after that change, not after the entry', () => {
     const target: WatchTarget = { type: 'key', bytes: Buffer.from('b') };
     const { watcher, told } = watch(target, new Map([[one, at(2)]]));
     watcher.tell(one, [entry(3, 'a', 'b', 'c')], through(3));
@@ -83,7 +83,7 @@ describe('a watcher', () => {
     expect(placesOf(target, watcher.cursor())).toEqual(new Map([[one, at(3)]]));
   });
 
-  test('is told nothing twice, and never goes back', () => {
+  test('receives nothing twice, and never moves backwards', () => {
     const { watcher, told } = watch(everything, new Map([[one, at(4)]]));
     watcher.tell(one, entries, through(6));
     watcher.tell(one, entries, through(6));
@@ -143,7 +143,7 @@ const targets = fc.constantFrom<WatchTarget>(
   { type: 'key', bytes: Buffer.from('b') },
 );
 
-test('whoever is cut off behind any change, and goes on from its cursor, has heard everything once', () => {
+test('a watcher that is disconnected after any change and resumes from its cursor receives everything once', () => {
   fc.assert(
     fc.property(history, targets, (pages, target) => {
       const beginning = new Map([[one, at(0)], [two, at(0)]]); // prettier-ignore
