@@ -128,7 +128,7 @@ describe('identity', () => {
         () => rewrite((content) => Object.assign(content, { formatVersion: 2, featureLevel: 9 })),
         {},
         'unsupported_format',
-        /is at feature level 9, but this version supports up to 2$/,
+        /is at feature level 9, but this version supports up to 3$/,
       ],
     ];
     for (const [prepare, options, code, message] of refusals) {
