@@ -43,13 +43,16 @@ async function mapFetched(): Promise<void> {
 
 describe('single keys', () => {
   it('are set, read, replaced and deleted', async () => {
+    const startedAt = Date.now();
     const set = await store.set('plain', 'one', { contentType: 'text/plain', ttl: 3600 });
     expect(set).toMatchObject({ created: true, revision: expect.any(Number) as number });
     expect(set.expiresAt!.getTime() - Date.now()).toBeGreaterThan(3_500_000);
     const entry = await store.get('plain');
     expect(entry).toMatchObject({ revision: set.revision, etag: set.etag, contentType: 'text/plain' });
     expect(entry!.text()).toBe('one');
-    expect(Math.abs(entry!.expiresAt!.getTime() - set.expiresAt!.getTime())).toBeLessThan(600_000);
+    // Each response converts log time to wall time, which is off by as long as its request took.
+    const toleranceMs = 1000 + Date.now() - startedAt;
+    expect(Math.abs(entry!.expiresAt!.getTime() - set.expiresAt!.getTime())).toBeLessThan(toleranceMs);
     expect(await store.set('plain', '')).toMatchObject({ created: false, expiresAt: undefined });
     expect((await store.get('plain'))!.value).toHaveLength(0);
     expect(await store.delete('plain')).toMatchObject({ deleted: true, revision: expect.any(Number) as number });
