@@ -1,7 +1,4 @@
-/**
- * As Promise.all, but a failure is heard only once all have ended: nothing is still reading when the caller closes what they read, and
- * it can close those that came to be.
- */
+/** Like `Promise.all`, but rejects only after all have settled, so the caller can safely close what they use. */
 export async function allOrNone<T extends readonly Promise<unknown>[] | []>(
   promises: T,
 ): Promise<{ -readonly [Position in keyof T]: Awaited<T[Position]> }> {

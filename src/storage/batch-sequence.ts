@@ -1,15 +1,15 @@
 /**
- * Every batch carries a record of its own: its number, gapless over the life of its database, and the checksum of the
- * record before it. LevelDB, replaying its log after a flipped bit, drops whole batches in silence; a dropped batch takes
- * its sequence record along, so at open the hole shows as a gap in numbers or as an end short of the high-water mark.
- * The state database has no mark: without its last batches it is what it was a while ago, and the log has the rest.
+ * Detects lost batches. Every batch includes a sequence record: a number that is gapless over the life of the database,
+ * and the checksum of the previous record. When LevelDB replays a corrupt log file, it silently drops whole batches
+ * along with their sequence records. The loss then shows at open as a gap, or as a chain that ends below the high-water
+ * mark. The state database needs no mark: a lost tail leaves an older state, and the Raft log has the rest.
  *
- * How many are kept. A batch can only be dropped while it is in one of LevelDB's log files: that of the memory table
- * in use and that of the one being written out. LevelDB looks whether a table is full before it puts a batch in it,
- * so one log file holds at most `writeBufferBytes` and one batch more (memory tables count overhead that log files do
- * not have, so they fill sooner), and two of them at most 2 x (writeBufferBytes + batch), a batch being at most `batchBytesMax` or one oversized
- * write. Records covering the last 4 x the larger of the two therefore reach further back than any log file, and
- * what counts as their bytes here is less than what the batch takes there. Small databases keep `recordsMin` anyway.
+ * Retention: the chain must cover every batch that LevelDB could still drop, which is every batch in the log files of
+ * the mutable and the immutable memtable. LevelDB checks whether the memtable is full before it adds a batch, so a log
+ * file holds at most `writeBufferBytes` plus one batch (memtable overhead only makes it switch sooner). A batch is at
+ * most `batchBytesMax`, or one oversized write. Records are kept for the last 4 x max(writeBufferBytes, batchBytesMax)
+ * bytes, which covers both files, and the sizes counted here are below the sizes in the files. At least `recordsMin`
+ * records are always kept.
  */
 import type { Scratch } from '../base/bytes.ts';
 import type { StorageConfig } from '../config/config.ts';
@@ -20,13 +20,13 @@ import { indexKey, nodePartition, RecordKind } from './format/keys.ts';
 import { decodeSequence, encodeSequence } from './format/records.ts';
 
 const recordsMin = 1000;
-/** After a burst of small batches many records fall due at once; they go little by little. */
+/** A large batch can make the records of many small ones obsolete at once. Their deletion is spread out. */
 const deletionsPerBatchMax = 256;
 
 export interface RecoveredSequence {
   readonly last: Mark;
   readonly firstSequence: number;
-  /** Of each batch from `firstSequence` on. */
+  /** The size of each batch from `firstSequence` on. */
   readonly batchBytes: readonly number[];
 }
 
@@ -35,7 +35,7 @@ export class BatchSequence {
   readonly #retainedBytesMin: number;
   #last: Mark;
   #first: number;
-  /** Bytes of the retained batches, the oldest at `#head`. */
+  /** The sizes of the retained batches. The oldest is at `#head`. */
   #batchBytes: number[];
   #head = 0;
   #retainedBytes: number;
@@ -54,7 +54,7 @@ export class BatchSequence {
     this.#retainedBytes = recovered.batchBytes.reduce((sum, bytes) => sum + bytes, 0);
   }
 
-  /** Adds the next record to `batch` and takes out those no longer needed. Returns what the mark must say once it is durable. */
+  /** Adds the next record to `batch` and deletes obsolete ones. Returns the mark to write once it is durable. */
   append(batch: DatabaseBatch, scratch: Scratch, batchBytes: number): Mark {
     this.#deleteOld(batch);
     const sequence = this.#last.sequence + 1;
@@ -90,11 +90,11 @@ export class BatchSequence {
 }
 
 /**
- * Reads and judges one database's chain, from its end backwards: gapless, each record naming its predecessor's checksum, beginning where
- * the newest says that it begins, and reaching `mark`. Throws a StorageDamage that says what is missing.
+ * Verifies one database's chain, from the end backwards. It must be gapless, each record must name its predecessor's
+ * checksum, it must start where the newest record says, and it must reach `mark`. Otherwise throws a StorageDamage.
  *
- * All of it, at each start (safety): what a start finds missing was dropped by LevelDB while it replayed its log for that start, and
- * is in no log file any more at the next one, which must find it as well.
+ * Safety: every start verifies the whole chain, not only the part in LevelDB's log files. After a replay has dropped a
+ * batch, LevelDB deletes the log file, and the next start must still find the gap.
  */
 export async function recoverSequence(
   databases: Databases,
@@ -119,7 +119,7 @@ export async function recoverSequence(
     oldest = record;
     newestFirst.push(record.batchBytes);
     checkMark(record, mark);
-    // What was deleted below it is not stepped over.
+    // Stop here, so that the iterator does not have to skip the tombstones of older records.
     if (record.sequence <= newest.firstSequence) break;
   }
   if (mark !== undefined && (newest?.sequence ?? 0) < mark.sequence) {

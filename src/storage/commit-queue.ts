@@ -5,9 +5,9 @@ import type { Database, DatabaseBatch } from './database.ts';
 import type { Mark } from './high-water.ts';
 
 export interface Queued {
-  /** Grows with each thing handed to the storage, whichever queue it goes in. */
+  /** Position in the order of all writes submitted to the storage, across both queues. */
   readonly ordinal: number;
-  /** What it takes in a batch, at most. */
+  /** Upper bound on the item's size in a batch. */
   readonly bytes: number;
 }
 
@@ -15,18 +15,18 @@ export interface CommitQueueOptions<Item extends Queued> {
   readonly database: Database;
   readonly sequence: BatchSequence;
   readonly batchBytesMax: number;
-  /** Puts the items into the batch. Returns the bytes put. */
+  /** Adds the items to the batch. Returns the bytes added. */
   readonly encode: (items: readonly Item[], batch: DatabaseBatch, scratch: Scratch) => number;
-  /** Runs after the fsync, before the next batch can start. May throw what a failed write would. */
+  /** Runs after the fsync, before the next batch can start. May throw the same errors as a failed write. */
   readonly onDurable: (items: readonly Item[], mark: Mark) => void;
   readonly onFailure: (error: unknown) => void;
-  /** Hears of each batch as it begins to be written; what it returns is called once that is durable. */
+  /** Called when a batch starts to be written. The returned function is called once the batch is durable. */
   readonly onBatch?: ((batch: { readonly items: number; readonly bytes: number }) => () => void) | undefined;
 }
 
 /**
- * What waits to be written to one database. One synced batch is under way at a time, taking a front part of the queue, and
- * what arrives meanwhile goes in the next: so things become durable, and are told of, in the order they were pushed.
+ * The write queue of one database. At most one synced batch is in flight, and it holds a prefix of the queue. Items
+ * therefore become durable, and are reported, in the order in which they were pushed.
  */
 export class CommitQueue<Item extends Queued> {
   readonly #options: CommitQueueOptions<Item>;
@@ -53,7 +53,7 @@ export class CommitQueue<Item extends Queued> {
     return this.#items.length === 0 && this.#inBatch.length === 0;
   }
 
-  /** Of what has not been put into a batch yet. */
+  /** Excludes the batch in flight. */
   waitingBytes(): number {
     return this.#bytes;
   }
@@ -62,12 +62,12 @@ export class CommitQueue<Item extends Queued> {
     return this.#bytes + this.#bytesInBatch;
   }
 
-  /** Of all that is not durable yet; Infinity when all is. */
+  /** The lowest ordinal that is not durable yet, or Infinity if everything is. */
   oldestOrdinal(): number {
     return this.#inBatch[0]?.ordinal ?? this.#items[0]?.ordinal ?? Infinity;
   }
 
-  /** Starts a batch, unless one is under way or nothing pushed before `ordinalEnd` waits. */
+  /** Starts a batch of items with ordinals below `ordinalEnd`, unless there are none or a batch is in flight. */
   start(ordinalEnd = Infinity): void {
     if (this.batchUnderWay()) return;
     const items = this.#takeFront(ordinalEnd);
@@ -91,7 +91,7 @@ export class CommitQueue<Item extends Queued> {
     }
   }
 
-  /** The front of the queue up to `batchBytesMax`, one item at least. */
+  /** Takes a prefix of the queue, up to `batchBytesMax`. The first item is taken whatever its size. */
   #takeFront(ordinalEnd: number): readonly Item[] {
     let count = 0;
     let bytes = 0;

@@ -1,13 +1,12 @@
 import type { PartitionId } from '../core/ports/ids.ts';
 
 /**
- * What was acknowledged and is not there any more, or not as it was written: a record whose checksum does not cover what
- * was read, a gap in a chain, files that end short of what was promised. It is never repaired and never retried here:
- * the node says which record it was, and stops.
+ * Acknowledged data is missing or has changed: a checksum mismatch, a gap in a chain, or a truncated file. Storage
+ * never repairs or retries it. The node reports the record and quarantines the replica or the data directory.
  */
 export class StorageDamage extends Error {
   override readonly name = 'StorageDamage';
-  /** The group whose record it is; undefined for what concerns the whole node. */
+  /** The group that owns the record. Undefined if the corruption affects the whole node. */
   readonly partition: PartitionId | undefined;
 
   constructor(message: string, partition?: PartitionId, options?: ErrorOptions) {
@@ -16,19 +15,16 @@ export class StorageDamage extends Error {
   }
 }
 
-/** Of a bad sector, and of a file that somebody removed. What else keeps a file from being read, as too many that are open, may pass. */
+/** A bad sector and a deleted file. Other read errors, such as too many open files, may be transient. */
 const lossCodes: readonly unknown[] = ['EIO', 'ENOENT'];
 
-/** What it means that `file` could not be read: a StorageDamage where its content is lost, else the error as it is. */
+/** Turns a failed read of `file` into a StorageDamage if its content is lost. Returns other errors unchanged. */
 export function readFailure(file: string, error: unknown): unknown {
   if (!(error instanceof Error && 'code' in error && lossCodes.includes(error.code))) return error;
   return new StorageDamage(`${file} can't be read: ${error.message}`, undefined, { cause: error });
 }
 
-/**
- * What a peer sent of a snapshot is not what the peer read: refused before anything of it is staged. Nothing of this node is in
- * doubt; the transfer starts over.
- */
+/** A peer's snapshot data failed verification. This node's own data is not suspect, and the transfer restarts. */
 export class SnapshotDamage extends Error {
   override readonly name = 'SnapshotDamage';
 }

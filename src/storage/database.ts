@@ -6,13 +6,13 @@ import type { StorageConfig } from '../config/config.ts';
  */
 export interface Database extends DatabaseReader {
   batch(): DatabaseBatch;
-  /** Bytes of the records with from <= key <= to; roughly, and LevelDB leaves out what is not in tables yet. */
+  /** Approximate size of the records with from <= key <= to. LevelDB does not count its memtables. */
   approximateBytes(from: Buffer, to: Buffer): Promise<number>;
   close(): Promise<void>;
 }
 
 export interface StateDatabase extends Database {
-  /** Of this moment: what is written later does not show. To be closed. */
+  /** A point-in-time view that excludes later writes. The caller must close it. */
   snapshot(): DatabaseSnapshot;
   /** A faster `get` for a caller that knows which version it must find, and checks that. */
   getUnverified?(key: Buffer): Buffer | undefined;
@@ -24,20 +24,20 @@ export interface DatabaseReader {
    * rather than miss a record or return an older version because a file is corrupt.
    */
   get(key: Buffer): Buffer | undefined;
-  /** Records with from <= key <= to, in key order, or against it, as they are when it begins. */
+  /** The records with from <= key <= to as of the start of the scan, in ascending or descending key order. */
   scan(range: ScanRange): AsyncIterable<DatabaseRecord>;
-  /** The same in pieces, for whoever reads many: to wait for each record by itself costs more than to read it. */
+  /** Like `scan`, but yields chunks. In a long scan, awaiting each record costs more than reading it. */
   scanPieces(range: ScanRange): AsyncIterable<readonly DatabaseRecord[]>;
 }
 
 export type DatabaseRecord = readonly [key: Buffer, value: Buffer];
 
 export interface DatabaseSnapshot extends DatabaseReader {
-  /** Resolves once no scan of it is under way any more. */
+  /** Resolves once all its scans have ended. */
   close(): Promise<void>;
 }
 
-/** A record in one stretch of memory: its key, and behind it its value but for the last four bytes, which are `checksum`. */
+/** An encoded record. `content` is the key followed by the value without its last four bytes, the `checksum`. */
 export interface SealedBytes {
   readonly content: Buffer;
   readonly keyBytes: number;
@@ -48,15 +48,15 @@ export interface SealedBytes {
 export interface DatabaseBatch {
   /** Copies both before it returns. */
   put(key: Buffer, value: Buffer): void;
-  /** The same as `put` of its key and value, where a database keeps these side by side as well and needs no view of either. */
+  /** Like `put`, for a database that also stores key and value contiguously. Avoids creating a view of each. */
   putSealed?(record: SealedBytes): void;
   /** Copies the key before it returns. */
   delete(key: Buffer): void;
-  /** Resolves once the batch has been fsynced. After a rejection nothing is known of it. */
+  /** Resolves once the batch has been fsynced. After a rejection, it may or may not be on disk. */
   write(): Promise<void>;
 }
 
-/** Raft's records and the state machine's have a database each: in one, every merge of LevelDB would rewrite the one for the other's sake. */
+/** The Raft log and the state are separate databases. In a shared one, each would cause compactions of the other. */
 export const databaseNames = ['log', 'state'] as const;
 export type DatabaseName = (typeof databaseNames)[number];
 export type LogStoreName = StorageConfig['logStore'];
@@ -64,22 +64,22 @@ export interface Databases extends Readonly<Record<DatabaseName, Database>> {
   readonly state: StateDatabase;
 }
 
-const pieceRecords = 3;
+const chunkRecords = 3;
 
-/** For databases that have each record at hand: small pieces, so that what stands at their borders is tried. */
+/** For in-memory databases. The chunks are small, so that tests exercise their boundaries. */
 export async function* inPieces<Item>(items: AsyncIterable<Item>): AsyncGenerator<readonly Item[]> {
-  let piece: Item[] = [];
+  let chunk: Item[] = [];
   for await (const item of items) {
-    piece.push(item);
-    if (piece.length < pieceRecords) continue;
-    yield piece;
-    piece = [];
+    chunk.push(item);
+    if (chunk.length < chunkRecords) continue;
+    yield chunk;
+    chunk = [];
   }
-  if (piece.length > 0) yield piece;
+  if (chunk.length > 0) yield chunk;
 }
 
-export async function* flatten<Item>(pieces: AsyncIterable<readonly Item[]>): AsyncGenerator<Item> {
-  for await (const piece of pieces) yield* piece;
+export async function* flatten<Item>(chunks: AsyncIterable<readonly Item[]>): AsyncGenerator<Item> {
+  for await (const chunk of chunks) yield* chunk;
 }
 
 export interface ScanRange {
@@ -87,8 +87,8 @@ export interface ScanRange {
   readonly to: Buffer;
   readonly reverse?: boolean;
   readonly limit?: number;
-  /** So many are read ahead, if the database wishes: about as many as will be taken. What is read and not taken costs as much. */
+  /** Read-ahead hint: about how many records the caller will consume. Unused records cost as much as used ones. */
   readonly atOnce?: number;
-  /** True: values are not wanted and may come out empty. */
+  /** The caller does not need the values, which may be returned empty. */
   readonly keysOnly?: boolean;
 }

@@ -1,15 +1,15 @@
 /**
- * How the data of a replica that was removed goes, in steps that a crash may part anywhere:
+ * Deletes the data of a removed replica. A crash may interrupt it at any point.
  *
- * 1. One batch of the log: a tombstone, which makes the id and all lower ones dead, and with it hard state, log start and replica
- *    record go. This is what destroys: from here on there is no log any more, whatever entries are still stored.
- * 2. The log's entries, a bounded number in a batch, by their keys. The tombstone says which are left.
- * 3. Both areas of the state (`StagingArea.destroy`), which leaves the machine state of a group that has applied nothing.
+ * 1. One log batch writes a tombstone, which retires the replica's id and all lower ones, and deletes the hard state,
+ *    log start and replica record. This is the commit point: the group now has no log, even if entries remain.
+ * 2. Log entries are deleted by key, in bounded batches. Each batch updates the tombstone's remaining range.
+ * 3. Both state areas are cleared (`StagingArea.destroy`), which leaves the header of an empty state.
  *
- * What is left when the node stops goes at the next start: the tombstone without a log says that it has to.
+ * A start that finds a tombstone without a log resumes the deletion.
  *
- * The tombstone stays for ever, and so does that machine state. Each is the first of its group's keys, so that whoever asks for
- * the group's first record finds it there and walks over nothing that was deleted behind it.
+ * The tombstone and the empty state are permanent. Each has a record that sorts first in its group, so a seek to the
+ * group's first record skips no deleted ones.
  */
 import type { Scratch } from '../base/bytes.ts';
 import type { LogIndex, ReplicaId } from '../core/raft/types.ts';
@@ -23,14 +23,14 @@ import { encodeDead, recordOverheadBytes, type DeadRecord } from './format/recor
 import { putRecord } from './format/sealing.ts';
 import type { StagingArea } from './snapshot/staging-area.ts';
 
-/** Entries that one batch takes out: so few that what else waits for the log hardly notices. */
+/** Entries deleted per batch. Kept small so that other log writes are barely delayed. */
 const entriesPerStepMax = 1024;
 
-/** A part of a log batch that is no replica's own. */
+/** A write to the log database that does not come from a running replica. */
 export interface DestructionWrite {
-  /** At most. */
+  /** Upper bound on its size in a batch. */
   readonly bytes: number;
-  /** Returns the bytes put. */
+  /** Returns the bytes added. */
   readonly encode: (batch: DatabaseBatch, scratch: Scratch) => number;
 }
 
@@ -38,13 +38,13 @@ export interface DestructionOptions {
   readonly partition: PartitionId;
   readonly log: Pick<GroupLog, 'storedEntries'>;
   readonly staging: Pick<StagingArea, 'destroy'>;
-  /** Resolves once the write is durable. Rejects when the storage fails, or is closing. */
+  /** Resolves once the write is durable. Rejects if the storage fails or is closing. */
   readonly push: (write: DestructionWrite) => Promise<void>;
 }
 
 export const nobodyDead: DeadReplicas = { through: noReplica, configuration: undefined, remains: false };
 
-/** All three steps. Nothing else may be handed over for the group from the call on. */
+/** Runs all three steps. The caller must submit no further writes for the group. */
 export async function destroy(
   options: DestructionOptions,
   dead: { readonly through: ReplicaId; readonly configuration: Uint8Array },
@@ -64,7 +64,7 @@ export async function destroy(
   if (left !== undefined) await destroyRemains(options, left);
 }
 
-/** The tombstone is durable: steps 2 and 3. */
+/** Runs steps 2 and 3. The tombstone must be durable. */
 export async function destroyRemains(options: DestructionOptions, dead: DeadRecord): Promise<void> {
   const { partition, push, staging } = options;
   for (let next: number = dead.firstIndex; next <= dead.lastIndex;) {

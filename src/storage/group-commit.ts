@@ -48,21 +48,20 @@ export interface GroupCommitOptions {
   readonly databases: Databases;
   readonly highWater: HighWaterMark;
   readonly config: StorageConfig;
-  /** This start of the node. */
+  /** The node's start counter. */
   readonly incarnation: number;
   readonly after: Clock['after'];
   /**
-   * Runs its callback once those who were just told of a log batch have had their turn, so that what they hand over in it is in the next batch.
-   * Left out, that one begins at once.
+   * Runs its callback after the replicas that were just notified of a durable log batch have run, so that their new
+   * writes join the next batch. If omitted, the next batch starts immediately.
    */
   readonly afterTurn?: ((callback: () => void) => void) | undefined;
-  /** For tables in memory of what clients name: random, where there are any. Left out it is always the same, and what happens can be repeated. */
+  /** Keys the in-memory hash of client keys. Random in production; the fixed default keeps tests deterministic. */
   readonly hashSecret?: HashSecret;
-  /** Runs once, when a batch could not be made durable. The node must stop: what it has in memory is ahead of its disk. */
+  /** Called once, if a batch cannot be made durable. The node must stop, because its memory is ahead of its disk. */
   readonly onFailure: (error: unknown) => void;
-  /** Runs after each fsync, before anybody is told. For tests that cut the power. */
+  /** Called after each fsync, before any durability callback. For power failure tests. */
   readonly onSynced?: (database: DatabaseName) => void;
-  /** Hears of each batch. */
   readonly meter?: StorageMeter | undefined;
 }
 
@@ -83,17 +82,19 @@ interface RecoveredStorage {
 }
 
 /**
- * Group commit over all groups of a node: what waits for the log database goes out in one synced batch, and what waits
- * for the state database in another beside it.
+ * Group commit for all Raft groups of a node. The log database and the state database each have one queue and at most
+ * one synced batch in flight.
  *
- * Safety: machine state is never durable ahead of the log that it covers. A replica hands over entries before it stages
- * what applying them changed, ordinals count both, and a state batch takes only what was staged before the oldest log
- * write that is not durable yet. (A leader may well apply an entry that its followers made durable before itself.) State
- * that lags behind is no loss: a node that starts again applies the rest from its log. Answers wait for log writes
- * alone, so only these move the high-water mark.
+ * Safety: the state is never durable ahead of its log, or a crash would leave an applied index past the end of the log.
+ * This needs enforcing because a leader can apply an entry that only its followers have made durable. A replica submits
+ * an entry before it stages the entry's changes, both get ordinals from one counter, and a state batch takes only
+ * ordinals below that of the oldest log write that is not durable yet.
  *
- * The same rule makes an install one step, though it changes both databases: the log's batch comes first, and only behind
- * it the one that makes the staged snapshot the live state. A crash between the two is made up for at opening (`recovery.ts`).
+ * The state may lag, because a restart reapplies the log. Responses wait only for log writes, so only those advance the
+ * high-water mark.
+ *
+ * The same rule makes a snapshot install atomic across both databases. The log batch is the commit point, and the state
+ * batch that switches areas follows it. After a crash between the two, `recovery.ts` completes the switch.
  */
 export class GroupCommit implements OfflineStorage {
   readonly #options: GroupCommitOptions;
@@ -104,16 +105,16 @@ export class GroupCommit implements OfflineStorage {
   readonly #headerReading: HeaderReading;
   readonly #groups = new Numbered<Group>();
   readonly #snapshots: OpenSnapshots;
-  readonly #traps: StateTraps;
+  readonly #barriers: StateTraps;
   readonly #reads = new Set<Promise<void>>();
-  /** Under way, and whom of their log writes to tell when the storage fails. */
+  /** Replica deletions in progress, and the callbacks that reject their log writes if the storage fails. */
   readonly #destructions = new Set<Promise<void>>();
   readonly #destructionFailed = new Set<(error: unknown) => void>();
   #ordinal = 0;
   #failed = false;
-  /** Set while durable log writes are told of: what their owners hand over goes out together. */
-  #telling = false;
-  /** Set once `close` was called; called when nothing is under way any more. */
+  /** True while durability callbacks run. The writes they queue share the next batch. */
+  #runningCallbacks = false;
+  /** Set by `close`, and called once the queues are idle. */
   #closing: (() => void) | undefined;
 
   constructor(options: GroupCommitOptions, recovered: RecoveredStorage) {
@@ -142,17 +143,17 @@ export class GroupCommit implements OfflineStorage {
       onFailure,
       onBatch: meter && ((batch) => meter.batchBegun('log', batch)),
     });
-    this.#snapshots = new OpenSnapshots(databases.state, (error) => this.#damaged(error));
-    this.#traps = new StateTraps((partition) => this.#snapshots.openReading(partition));
+    this.#snapshots = new OpenSnapshots(databases.state, (error) => this.#onCorruption(error));
+    this.#barriers = new StateTraps((partition) => this.#snapshots.openReading(partition));
     this.#state = new StateQueue({
       database: databases.state,
       sequence: new BatchSequence({ config, incarnation, recovered: recovered.stateSequence }),
       config,
       heads: this.#shared.heads,
       after: options.after,
-      traps: this.#traps,
+      traps: this.#barriers,
       onDue: () => this.flush(),
-      onSynced: () => this.#stillGood(() => this.#synced('state')),
+      onSynced: () => this.#tryStep(() => this.#synced('state')),
       onSettled: () => {
         this.flush();
         this.#resolveIfIdle();
@@ -166,7 +167,7 @@ export class GroupCommit implements OfflineStorage {
       onFailure,
     });
     for (const stored of recovered.groups) {
-      const group = this.#open(stored, isFounded(stored));
+      const group = this.#open(stored, hasLog(stored));
       this.#groups.set(stored.partition, group);
       if (stored.tombstone === undefined) {
         group.staging.recover(stored);
@@ -192,21 +193,21 @@ export class GroupCommit implements OfflineStorage {
 
   destroyGroup(partition: PartitionId, removed: RemovedReplica): Promise<void> {
     const group = this.#group(partition);
-    this.#traps.release(partition);
+    this.#barriers.release(partition);
     return this.#untilDestroyed(group, group.destroy(removed, this.#pushDestruction));
   }
 
   async reincarnate(groups: readonly Reincarnation[]): Promise<void> {
-    const planned = groups.map((anew) => {
-      const group = this.#group(anew.partition);
-      return { anew, group, write: group.reincarnate(anew) };
+    const planned = groups.map((recovery) => {
+      const group = this.#group(recovery.partition);
+      return { recovery, group, write: group.reincarnate(recovery) };
     });
-    // One part of a batch, however large: all groups in one.
+    // A single queue item is never split across batches, whatever its size, so all groups change atomically.
     await this.#pushDestruction({
-      bytes: planned.reduce((sum, { write, anew }) => sum + 2 * bytesOf(write) + anew.configuration.length, 0),
+      bytes: planned.reduce((sum, { write, recovery }) => sum + 2 * bytesOf(write) + recovery.configuration.length, 0),
       encode: (batch, scratch) =>
         planned.reduce(
-          (bytes, { anew, group, write }) => bytes + group.encodeReincarnation(anew, write, batch, scratch),
+          (bytes, { recovery, group, write }) => bytes + group.encodeReincarnation(recovery, write, batch, scratch),
           0,
         ),
     });
@@ -229,27 +230,27 @@ export class GroupCommit implements OfflineStorage {
   }
 
   dueKeys(partition: PartitionId, range: TimeRange): Promise<readonly DueKey[]> {
-    return this.#reading(this.#group(partition).state.dueKeys(range));
+    return this.#trackRead(this.#group(partition).state.dueKeys(range));
   }
 
   values(partition: PartitionId, range: ValueRange): Promise<ValuePage> {
-    return this.#reading(this.#group(partition).state.values(range));
+    return this.#trackRead(this.#group(partition).state.values(range));
   }
 
   rememberedResults(partition: PartitionId, range: TimeRange): Promise<readonly RememberedAt[]> {
-    return this.#reading(this.#group(partition).state.rememberedResults(range));
+    return this.#trackRead(this.#group(partition).state.rememberedResults(range));
   }
 
   leaseIndex(partition: PartitionId, table: LeaseTableName, range: TimeRange): Promise<readonly TimePlace[]> {
-    return this.#reading(this.#group(partition).state.leaseIndex(table, range));
+    return this.#trackRead(this.#group(partition).state.leaseIndex(table, range));
   }
 
-  /** The database is not closed before it ends. */
-  #reading<T>(read: Promise<T>): Promise<T> {
+  /** Tracks a read so that `close` waits for it, and reports the corruption that it finds. */
+  #trackRead<T>(read: Promise<T>): Promise<T> {
     const ended = read.then(
       () => undefined,
       (error: unknown) => {
-        if (error instanceof StorageDamage) this.#damaged(error);
+        if (error instanceof StorageDamage) this.#onCorruption(error);
       },
     );
     this.#reads.add(ended);
@@ -262,9 +263,9 @@ export class GroupCommit implements OfflineStorage {
     const group = this.#group(write.partition);
     const bytes = bytesOf(write) + indexKeyBytes * group.queued(write);
     this.#log.push({ type: 'append', group, ordinal: this.#nextOrdinal(), bytes, write, onDurable });
-    // Pushed behind the log write, it waits for it.
+    // The area switch gets a later ordinal than the log write, so it cannot become durable first.
     if (write.install === undefined) return;
-    this.#traps.release(write.partition);
+    this.#barriers.release(write.partition);
     group.staging.install(write.install);
     this.#headerReading.add(group.state);
   }
@@ -282,7 +283,7 @@ export class GroupCommit implements OfflineStorage {
     const logStart = group.state.keepsChanges ? group.log.firstIndex() : undefined;
     const change = group.state.stage(ordinal, writes, machineState, { configuration, kept, logStart });
     this.#state.push(group.state, change, change.bytes);
-    this.#traps.staged(partition, machineState.appliedIndex, ordinal);
+    this.#barriers.staged(partition, machineState.appliedIndex, ordinal);
   }
 
   durableAppliedIndex(partition: PartitionId): LogIndex {
@@ -299,14 +300,14 @@ export class GroupCommit implements OfflineStorage {
 
   trapState(partition: PartitionId, index: LogIndex): StateTrap | undefined {
     if (this.#failed || this.#closing) return undefined;
-    const trap = this.#traps.set(partition, index, this.#group(partition).state);
+    const barrier = this.#barriers.set(partition, index, this.#group(partition).state);
     this.flush();
-    return trap;
+    return barrier;
   }
 
   beginSnapshot(partition: PartitionId): Promise<void> {
     const group = this.#group(partition);
-    // State without a log would be taken for what a loss has left: the group's first log batch comes before it.
+    // Recovery treats a state without a log as data loss, so the group's first log write must come first.
     if (!group.founded) {
       this.appendLog({ partition, hardState: undefined, truncateFrom: undefined, entries: [] }, () => undefined);
     }
@@ -326,7 +327,7 @@ export class GroupCommit implements OfflineStorage {
   }
 
   flush(): void {
-    if (this.#failed || this.#telling) return;
+    if (this.#failed || this.#runningCallbacks) return;
     this.#log.start();
     this.#state.flush(this.#log.oldestOrdinal(), this.#closing !== undefined);
   }
@@ -344,7 +345,7 @@ export class GroupCommit implements OfflineStorage {
     const idle = new Promise<void>((resolve) => {
       this.#closing = resolve;
     });
-    this.#traps.failed(closed());
+    this.#barriers.failed(closed());
     const headersRead = this.#headerReading.stop();
     this.flush();
     this.#resolveIfIdle();
@@ -359,16 +360,16 @@ export class GroupCommit implements OfflineStorage {
   }
 
   #logDurable(items: readonly QueuedLogWrite[], mark: Mark): void {
-    if (!this.#stillGood(() => this.#synced('log', mark))) return;
+    if (!this.#tryStep(() => this.#synced('log', mark))) return;
     for (const item of items) if (item.type === 'append') item.group.log.durable(item.write);
-    this.#telling = true;
+    this.#runningCallbacks = true;
     for (const { onDurable } of items) onDurable();
-    this.#telling = false;
+    this.#runningCallbacks = false;
     this.#flushAfterTurn();
     this.#resolveIfIdle();
   }
 
-  /** A turn usually ends in a flush of its own, but a batch may have had nobody whom it gave one. */
+  /** A replica's turn usually ends with a flush, but a batch may not have woken any replica. */
   #flushAfterTurn(): void {
     const { afterTurn } = this.#options;
     if (afterTurn === undefined || this.#closing) this.flush();
@@ -380,8 +381,8 @@ export class GroupCommit implements OfflineStorage {
     if (mark !== undefined) this.#options.highWater.write(mark);
   }
 
-  /** Whether neither anything before nor `step` failed; nobody is told of anything otherwise. */
-  #stillGood(step: () => void): boolean {
+  /** Runs `step` unless the storage has failed. Returns whether it succeeded; if not, acknowledge nothing. */
+  #tryStep(step: () => void): boolean {
     if (!this.#failed) {
       try {
         step();
@@ -394,24 +395,24 @@ export class GroupCommit implements OfflineStorage {
     return false;
   }
 
-  /** Nothing is retried: after a failed write or fsync nobody knows what the disk holds, and LevelDB may go on to acknowledge what is lost. */
+  /** Never retries: the disk's content is now unknown, and LevelDB may acknowledge later writes and lose them. */
   #fail(error: unknown): void {
     if (!this.#failed) {
       this.#failed = true;
       this.#options.onFailure(error);
       this.#state.failed(error);
-      this.#traps.failed(error);
+      this.#barriers.failed(error);
       for (const reject of this.#destructionFailed) reject(error);
     }
     this.#resolveIfIdle();
   }
 
-  /** A read met it. Where it is one partition's, it may end a single replica: so whoever asked says what becomes of it. */
-  #damaged(error: StorageDamage): void {
+  /** Corruption within one partition may cost only that replica, so the reader decides how to handle it. */
+  #onCorruption(error: StorageDamage): void {
     if (error.partition === undefined) this.#fail(error);
   }
 
-  /** After a failure what is queued stays so; a batch that is under way must still come to its end before its database is closed. */
+  /** After a failure the queues never drain, but a batch in flight must still end before its database closes. */
   #resolveIfIdle(): void {
     const idle = this.#failed
       ? !this.#log.batchUnderWay() && !this.#state.batchUnderWay()
@@ -426,7 +427,7 @@ export class GroupCommit implements OfflineStorage {
     return durable;
   }
 
-  /** The group is there for another replica once `work` is done; what goes wrong in it fails the storage. */
+  /** Frees the group for a new replica once `work` is done. An error in `work` fails the storage. */
   async #untilDestroyed(group: Group, work: Promise<void>): Promise<void> {
     this.#destructions.add(work);
     try {
@@ -468,13 +469,13 @@ export class GroupCommit implements OfflineStorage {
     return group;
   }
 
-  #open(recovered: StoredGroup, founded: boolean): Group {
+  #open(recovered: StoredGroup, initialized: boolean): Group {
     return new Group({
       databases: this.#options.databases,
       recovered,
       shared: this.#shared,
       inBatch: this.#inBatch,
-      founded,
+      founded: initialized,
       queue: { push: (write) => this.#stage(write) },
       onBackgroundFailure: (error) => {
         if (!this.#closing) this.#fail(error);
@@ -483,13 +484,13 @@ export class GroupCommit implements OfflineStorage {
   }
 }
 
-/** Of what a write puts, at most. */
+/** Upper bound on the bytes that a write puts. */
 function bytesOf({ entries }: LogWrite): number {
   return entries.reduce((bytes, { body }) => bytes + recordOverheadBytes + body.length, 2 * recordOverheadBytes);
 }
 
-/** Whether the log database has a log of it. */
-function isFounded({ replicaId, dead }: StoredGroup): boolean {
+/** Whether the log database holds a log for the group. */
+function hasLog({ replicaId, dead }: StoredGroup): boolean {
   return dead.through === noReplica || replicaId !== undefined;
 }
 
@@ -497,7 +498,7 @@ function closed(): Error {
   return new Error('the storage is closing and accepts no more writes');
 }
 
-/** Reads and judges what is stored, then opens it for writing. Throws a StorageDamage; the caller closes the databases. */
+/** Verifies the stored data and opens it for writing. If it throws a StorageDamage, the caller closes the databases. */
 export async function openGroupCommit(options: GroupCommitOptions): Promise<GroupCommit> {
   const { databases, highWater, incarnation } = options;
   const logSequence = await recoverSequence(databases, 'log', incarnation, highWater.read());

@@ -17,19 +17,19 @@ export interface GroupOptions {
   readonly recovered: StoredGroup;
   readonly shared: SharedState;
   readonly inBatch: EntriesInBatch;
-  /** Whether the log database holds the group already. */
+  /** Whether the log database already holds the group. */
   readonly founded: boolean;
   readonly queue: StagingQueue;
   readonly onBackgroundFailure: (error: unknown) => void;
 }
 
-/** One group's records: what was found at open, its log, its state and what is staged beside it, and their way into a batch. */
+/** One group's storage: the records found at open, its log, its state and its snapshot staging area. */
 export class Group {
   readonly recovered: StoredGroup;
   readonly log: GroupLog;
   readonly state: GroupState;
   readonly staging: StagingArea;
-  #founded: boolean;
+  #initialized: boolean;
   #replicaId: ReplicaId | undefined;
   #dead: DeadReplicas;
 
@@ -45,31 +45,28 @@ export class Group {
       queue: options.queue,
       onBackgroundFailure,
     });
-    this.#founded = founded;
+    this.#initialized = founded;
     this.#dead = recovered.dead;
   }
 
-  /** Whether the log's database has anything of it, or will with the batch made last. */
+  /** Whether the log database holds the group, counting the batch that was encoded last. */
   get founded(): boolean {
-    return this.#founded;
+    return this.#initialized;
   }
 
   get dead(): DeadReplicas {
     return this.#dead;
   }
 
-  /** Before anything is stored of it. */
+  /** Assigns the id of a new replica. Must precede the replica's first write. */
   found(replicaId: ReplicaId): void {
-    assert(!this.#founded, 'a replica comes into being once');
+    assert(!this.#initialized, 'a replica is created only once');
     const { through, remains } = this.#dead;
-    assert(
-      replicaId > through && !remains,
-      () => `replica ${replicaId} can't come into being: ${through} is dead here`,
-    );
+    assert(replicaId > through && !remains, () => `replica ${replicaId} can't be created: ${through} is dead here`);
     this.#replicaId = replicaId;
   }
 
-  /** Returns how many entries it takes out of the front of the log. */
+  /** Returns how many entries the write removes from the front of the log. */
   queued(write: LogWrite): number {
     const { compactThrough, partition } = write;
     if (compactThrough !== undefined) {
@@ -80,37 +77,37 @@ export class Group {
     return this.log.queued(write);
   }
 
-  /** From the call on nothing may be handed over for it any more. `push`: see `destruction.ts`. */
+  /** The caller must submit no further writes for the group. See `destruction.ts`. */
   async destroy({ replicaId, configuration }: RemovedReplica, push: DestructionOptions['push']): Promise<void> {
-    assert(replicaId > this.#dead.through, () => `replica ${replicaId} is dead already`);
+    assert(replicaId > this.#dead.through, () => `replica ${replicaId} was already removed`);
     this.#dead = { through: replicaId, configuration, remains: true };
     await destroy({ ...this.#destructible(), push }, { through: replicaId, configuration });
   }
 
-  /** Returns what is to be encoded, by `encodeReincarnation`. */
-  reincarnate(anew: Reincarnation): LogWrite {
-    if (!this.#founded) this.found(anew.replicaId);
-    const write = reincarnationWrite(anew);
+  /** Queues a forced recovery, and returns the write to pass to `encodeReincarnation`. */
+  reincarnate(recovery: Reincarnation): LogWrite {
+    if (!this.#initialized) this.found(recovery.replicaId);
+    const write = reincarnationWrite(recovery);
     this.log.queued(write);
     return write;
   }
 
-  encodeReincarnation(anew: Reincarnation, write: LogWrite, batch: DatabaseBatch, scratch: Scratch): number {
-    const { partition, replicaId, configuration } = anew;
+  encodeReincarnation(recovery: Reincarnation, write: LogWrite, batch: DatabaseBatch, scratch: Scratch): number {
+    const { partition, replicaId, configuration } = recovery;
     const through = (replicaId - 1) as ReplicaId;
-    assert(through > this.#dead.through && !this.#dead.remains, 'a replica that is dead here does not begin anew');
+    assert(through > this.#dead.through && !this.#dead.remains, 'a removed replica cannot be recovered');
     const dead = { through, firstIndex: 1 as LogIndex, lastIndex: 0 as LogIndex, configuration };
     let bytes = this.encodeLogWrite(write, batch, scratch);
     bytes += putRecord(batch, encodeReplica(scratch, partition, replicaId));
     return bytes + putRecord(batch, encodeDead(scratch, partition, dead));
   }
 
-  /** What the last start left of a destruction. */
+  /** Resumes a deletion that the previous run did not finish. */
   async destroyRemains(tombstone: DeadRecord, push: DestructionOptions['push']): Promise<void> {
     await destroyRemains({ ...this.#destructible(), push }, tombstone);
   }
 
-  /** All of it is destroyed: what is there for the next replica to come. */
+  /** The group as the next replica will find it. Call once the deletion has finished. */
   emptied(): StoredGroup {
     const { partition } = this.recovered;
     const dead = { ...this.#dead, remains: false };
@@ -121,23 +118,23 @@ export class Group {
     return { partition: this.recovered.partition, log: this.log, staging: this.staging };
   }
 
-  /** Install, truncate, append, hard state, compact. Returns the bytes put. */
+  /** Encodes in this order: install, truncate, append, hard state, compact. Returns the bytes added. */
   encodeLogWrite(write: LogWrite, batch: DatabaseBatch, scratch: Scratch): number {
     const { partition, hardState, compactThrough } = write;
-    let bytes = this.#found(batch, scratch) + this.log.encode(write, batch, scratch);
+    let bytes = this.#encodeInitialRecords(batch, scratch) + this.log.encode(write, batch, scratch);
     if (hardState !== undefined) bytes += putRecord(batch, encodeHardState(scratch, partition, hardState));
     if (compactThrough !== undefined) bytes += this.log.encodeCompaction(compactThrough, batch, scratch);
     return bytes;
   }
 
-  /** What the log holds of a group but entries is there from its first batch on: one of them missing at open was lost. */
-  #found(batch: DatabaseBatch, scratch: Scratch): number {
-    if (this.#founded) return 0;
+  /** A group's first batch writes its hard state and log start, so recovery can treat a missing one as data loss. */
+  #encodeInitialRecords(batch: DatabaseBatch, scratch: Scratch): number {
+    if (this.#initialized) return 0;
     assert(
       this.#replicaId !== undefined || this.#dead.through === noReplica,
-      'the replica that the map names is dead here',
+      'the initial replica was removed from this node',
     );
-    this.#founded = true;
+    this.#initialized = true;
     const { partition, hardState, start } = this.recovered;
     let bytes = putRecord(batch, encodeHardState(scratch, partition, hardState));
     bytes += putRecord(batch, encodeLogStart(scratch, partition, start));

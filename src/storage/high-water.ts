@@ -1,11 +1,11 @@
 /**
- * The high-water mark: a small file beside the database that names the last batch anybody was told of. It is written
- * after the batch's fsync and before any answer that depends on it, and never fsynced itself: after the death of the
- * process it is exact (the page cache has it), after a power cut it may be older or torn. So it can show that
- * acknowledged batches are gone and can never raise a false alarm: a missing or torn mark alone means nothing, or one
- * power cut would stop the whole cluster.
+ * The high-water mark: a small file that names the last acknowledged log batch. It is written after the batch's fsync
+ * and before any response that depends on the batch, and is never fsynced itself. It is exact after a process crash,
+ * because the page cache has it, but may be old or torn after a power failure. It is never ahead of the log, so it can
+ * prove that acknowledged batches are lost and cannot raise a false alarm. A missing or torn mark is not an error;
+ * otherwise one power failure could stop the whole cluster.
  *
- * Two slots, written in turns and in different sectors, so that a torn write costs one of them.
+ * Writes alternate between two slots in different sectors, so a torn write destroys only one.
  */
 import fs from 'node:fs';
 import { crc32 } from 'node:zlib';
@@ -14,12 +14,12 @@ import { readU64, writeU64 } from '../base/bytes.ts';
 export interface Mark {
   /** The batch's number; 0 before the first. */
   readonly sequence: number;
-  /** Of the batch's sequence record: another batch of the same number is told apart by it. */
+  /** The checksum of the batch's sequence record, which distinguishes batches with the same number. */
   readonly checksum: number;
 }
 
 export interface HighWaterMark {
-  /** The newest good slot; undefined when there is none. */
+  /** The newest valid slot, if any. */
   read(): Mark | undefined;
   write(mark: Mark): void;
   close(): void;
@@ -29,7 +29,7 @@ const magic = 0x46_48_57_31; // "FHW1"
 const slotBytes = 20;
 const slotDistance = 512;
 
-/** Opens the file, or makes it. */
+/** Creates the file if it is missing. */
 export function openHighWaterFile(path: string): HighWaterMark {
   const file = fs.openSync(path, fs.constants.O_RDWR | fs.constants.O_CREAT, 0o600);
   const slot = Buffer.alloc(slotBytes);
@@ -43,7 +43,7 @@ export function openHighWaterFile(path: string): HighWaterMark {
   };
 }
 
-/** magic u32, sequence u64, checksum of the sequence record u32, CRC-32 over the former three u32. */
+/** u32 magic, u64 sequence, u32 checksum of the sequence record, u32 CRC-32 of those 16 bytes. */
 export function encodeMark(mark: Mark, slot: Buffer = Buffer.alloc(slotBytes)): Buffer {
   slot.writeUInt32BE(magic, 0);
   writeU64(slot, mark.sequence, 4);

@@ -33,37 +33,36 @@ const noHardLinks =
   'use a file system with hard links, and run the node as the owner of its files';
 
 export interface LevelStorageOptions {
-  /** The node's data directory; made when missing. */
+  /** The node's data directory. Created if it is missing. */
   readonly directory: string;
   readonly config: StorageConfig;
-  /** This start of the node, as `openIdentity` counted it. */
+  /** The node's start counter, from `openIdentity`. */
   readonly incarnation: number;
-  /** Runs once, when a batch could not be made durable: the node must stop. */
+  /** Called once, if a batch cannot be made durable. The node must stop. */
   readonly onFailure: (error: unknown) => void;
   readonly logger?: Logger;
-  /** Hears of each batch. */
   readonly meter?: StorageMeter | undefined;
 }
 
 export interface LevelStorage extends OfflineStorage {
-  /** Whether the disk has little room left: then what deleted records take is given back without delay. */
+  /** While the disk is low, the space of deleted records is reclaimed without delay. */
   saveSpace(isLow: boolean): void;
-  /** Of the state's database. */
+  /** The compaction cycle of the state database. */
   readonly mergeCycle: MergeCycle;
   /** The state's tables, and the numbers of keys and tables beyond which requests slow down. */
   capacity(): { readonly cachedKeysMax: number; readonly tables: number; readonly openTablesMax: number };
 }
 
 /**
- * Opens, reads and judges what is stored. Fails with a DataDirectoryError when the directory can't be used, and with a
- * StorageDamage that says what is missing or corrupt; the node then must not take part in anything.
+ * Opens and verifies the stored data. Rejects with a DataDirectoryError if the directory is unusable, and with a
+ * StorageDamage if data is missing or corrupt. The node must then take no part in the cluster.
  */
 export async function openLevelStorage(options: LevelStorageOptions): Promise<LevelStorage> {
   const { directory, config, logger, onFailure } = options;
   const startedAt = performance.now();
   prepareDirectory(directory);
   const logStore = chooseLogStore(options);
-  const mergeThread = await watchMergeThread(after);
+  const compactionThread = await watchMergeThread(after);
   const highWaterFile = path.join(directory, 'HIGHWATER');
   const highWater = openHighWaterFile(highWaterFile);
   const { tableCheckMs } = config;
@@ -96,11 +95,11 @@ export async function openLevelStorage(options: LevelStorageOptions): Promise<Le
       open('log', (storeOptions) => openLogStore(logStore, storeOptions)),
       open('state', openLevelStore),
     ]);
-    mergeThread.giveWay(config.mergeNiceness);
+    compactionThread.giveWay(config.mergeNiceness);
     trust.check([...log.checked.trusted, ...state.checked.trusted]);
     const mergeCycle = new MergeCycle({ database: state.database, onFailure });
     const closeState = async (): Promise<void> => {
-      mergeThread.stop();
+      compactionThread.stop();
       await trust.stop();
       await mergeCycle.stop();
       await state.database.close();
@@ -139,7 +138,7 @@ export async function openLevelStorage(options: LevelStorageOptions): Promise<Le
     });
     return Object.assign(storage, { saveSpace, mergeCycle, capacity });
   } catch (error) {
-    mergeThread.stop();
+    compactionThread.stop();
     await trust.stop();
     for (const database of opened) await database.close();
     highWater.close();

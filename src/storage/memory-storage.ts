@@ -1,6 +1,6 @@
 /**
- * The storage of a node without a disk, for tests and the simulator: the same formats, order and recovery as on LevelDB, over two
- * maps. Whoever drives it says when a batch is durable, when one fails, and when the power goes.
+ * In-memory storage for tests and the simulator. It runs the production formats, write ordering and recovery over two
+ * maps. The caller controls when a batch becomes durable, when one fails, and when the power fails.
  */
 import { assert } from '../base/assert.ts';
 import { defaults, type StorageConfig } from '../config/config.ts';
@@ -19,31 +19,30 @@ import type { HighWaterMark, Mark } from './high-water.ts';
 import type { OfflineStorage } from './reincarnation.ts';
 
 export interface MemoryStorageOptions {
-  /** True: each batch becomes durable by itself, in a later microtask. False: when `completeBatch` says so. */
+  /** If true, each batch becomes durable in a later microtask. Otherwise it waits for `completeBatch`. */
   readonly automatic: boolean;
   readonly config?: StorageConfig;
   readonly incarnation?: number;
-  /** Real timers when left out. */
+  /** Default: real timers. */
   readonly after?: Clock['after'];
   readonly afterTurn?: GroupCommitOptions['afterTurn'];
   readonly onFailure?: (error: unknown) => void;
 }
 
-/** Keys as latin1, one character a byte. */
+/** Keys are Latin-1, one character per byte. */
 export type MemoryRecords = Readonly<Record<DatabaseName, Map<string, Buffer>>>;
 
 export interface MemoryStorage extends OfflineStorage {
-  /** Whether a batch waits to be completed. */
   batchUnderWay(database: DatabaseName): boolean;
-  /** The batch under way becomes durable; resolves once its `onDurable`s have run. */
+  /** Makes the batch in flight durable. Resolves once its `onDurable` callbacks have run. */
   completeBatch(database: DatabaseName): Promise<void>;
-  /** The batch under way fails; resolves once `onFailure` has run. */
+  /** Fails the batch in flight. Resolves once `onFailure` has run. */
   failBatch(database: DatabaseName, error: Error): Promise<void>;
-  /** The power goes: this storage is dead, and what comes back holds what was durable and nothing else. */
+  /** Simulates a power failure: stops this storage and returns a new one with only the durable data. */
   crash(overrides?: Partial<MemoryStorageOptions>): Promise<MemoryStorage>;
-  /** What a crash at this moment would come back as, while this storage goes on. */
+  /** Like `crash`, but leaves this storage running. */
   openCopy(overrides?: Partial<MemoryStorageOptions>): Promise<MemoryStorage>;
-  /** The disk itself: tests damage it between a crash and the next opening. */
+  /** The simulated disk. Tests corrupt it between a crash and the next open. */
   readonly records: MemoryRecords;
 }
 
@@ -124,7 +123,7 @@ async function open(options: MemoryStorageOptions, disk: Disk): Promise<MemorySt
   };
 }
 
-interface BatchUnderWay {
+interface InFlightBatch {
   readonly apply: () => void;
   readonly resolve: () => void;
   readonly reject: (error: Error) => void;
@@ -133,7 +132,7 @@ interface BatchUnderWay {
 class MemoryDatabase implements StateDatabase {
   readonly #records: Map<string, Buffer>;
   readonly #automatic: boolean;
-  #underWay: BatchUnderWay | undefined;
+  #inFlight: InFlightBatch | undefined;
   #dead = false;
 
   constructor(records: Map<string, Buffer>, automatic: boolean) {
@@ -164,7 +163,7 @@ class MemoryDatabase implements StateDatabase {
   }
 
   snapshot(): DatabaseSnapshot {
-    // A batch replaces values and never writes to one.
+    // A shallow copy is enough, because batches replace values and never modify them.
     const copy = new Map(this.#records);
     return {
       get: (key) => copy.get(key.toString('latin1')),
@@ -183,13 +182,13 @@ class MemoryDatabase implements StateDatabase {
   }
 
   batchUnderWay(): boolean {
-    return this.#underWay !== undefined;
+    return this.#inFlight !== undefined;
   }
 
   async settle(error: Error | undefined): Promise<void> {
-    const batch = this.#underWay;
+    const batch = this.#inFlight;
     assert(batch !== undefined, 'a batch is under way');
-    this.#underWay = undefined;
+    this.#inFlight = undefined;
     if (error === undefined) batch.apply();
     await new Promise<void>((settled) => {
       if (error === undefined) batch.resolve();
@@ -199,14 +198,14 @@ class MemoryDatabase implements StateDatabase {
     });
   }
 
-  /** Nothing reaches the disk from here on. */
+  /** Discards the batch in flight and all later ones. */
   cutOff(): void {
     this.#dead = true;
-    this.#underWay = undefined;
+    this.#inFlight = undefined;
   }
 
   #write(changes: readonly [string, Buffer | undefined][]): Promise<void> {
-    assert(this.#underWay === undefined, 'one batch is under way at a time');
+    assert(this.#inFlight === undefined, 'one batch is under way at a time');
     const apply = (): void => {
       for (const [key, value] of changes) {
         if (value === undefined) this.#records.delete(key);
@@ -215,10 +214,10 @@ class MemoryDatabase implements StateDatabase {
     };
     return new Promise((resolve, reject) => {
       if (this.#dead) return;
-      this.#underWay = { apply, resolve, reject };
+      this.#inFlight = { apply, resolve, reject };
       if (!this.#automatic) return;
       queueMicrotask(() => {
-        if (this.#underWay !== undefined) void this.settle(undefined);
+        if (this.#inFlight !== undefined) void this.settle(undefined);
       });
     });
   }
@@ -231,11 +230,11 @@ async function* scanRecords(
   yield* select(records, range);
 }
 
-/** All of one moment, whatever is written while they are gone through. */
+/** Returns a copy, so that writes during the iteration do not affect it. */
 function select(records: ReadonlyMap<string, Buffer>, range: ScanRange): (readonly [Buffer, Buffer])[] {
   const from = range.from.toString('latin1');
   const to = range.to.toString('latin1');
-  // One character a byte: strings compare as their bytes do.
+  // Latin-1 strings compare as their bytes do.
   const chosen = [...records].filter(([key]) => key >= from && key <= to);
   chosen.sort(([one], [other]) => (one < other ? -1 : 1));
   if (range.reverse === true) chosen.reverse();

@@ -1,4 +1,4 @@
-/** What the databases hold of each group, read and judged before anything is served. */
+/** Loads and verifies each group's stored records at startup, before any request is served. */
 import { emptyMachineState } from '../core/kv/machine.ts';
 import type { LogIndex, ReplicaId, Term } from '../core/raft/types.ts';
 import type { PartitionId } from '../core/ports/ids.ts';
@@ -35,26 +35,26 @@ export interface StoredGroup extends RecoveredGroup {
   readonly partition: PartitionId;
   readonly start: LogStart;
   readonly last: ChainPosition;
-  /** Where the values of `machineState` are. */
+  /** The area that holds the values of `machineState`. */
   readonly area: Area;
-  /** Whether the state's database has a machine state of it. */
+  /** Whether the state database has a header for the group. */
   readonly stateFounded: boolean;
   readonly durableAppliedIndex: LogIndex;
   /**
-   * An installed snapshot that the log begins behind, and that is not yet the live state on disk. `machineState`, `configuration`
-   * and `area` are its own.
+   * A snapshot whose install has committed in the log database, but is not yet the live state on disk. If set,
+   * `machineState`, `configuration` and `area` are the snapshot's.
    */
   readonly rollForward: StagedSnapshot | undefined;
-  /** From where on the area that is not live may hold something. */
+  /** The key from which the inactive area may still hold records. */
   readonly unswept: Buffer | undefined;
-  /** Indexes of entries of which something is kept for watchers. */
+  /** The indexes of the entries that have a change record for watchers. */
   readonly kept: readonly LogIndex[];
   readonly dead: DeadReplicas;
-  /** Set when there is no log behind it any more, and something is left to be destroyed. */
+  /** Set if the replica was removed and its deletion is unfinished. */
   readonly tombstone: DeadRecord | undefined;
 }
 
-/** A group never written to. */
+/** A group that has never been written to. */
 export function emptyGroup(partition: PartitionId): StoredGroup {
   return {
     partition,
@@ -77,12 +77,12 @@ export function emptyGroup(partition: PartitionId): StoredGroup {
 }
 
 export interface RecoveredGroups {
-  /** With at least one record. */
+  /** The groups that have at least one record. */
   readonly groups: readonly StoredGroup[];
   readonly heads: StoredHeads;
 }
 
-/** Throws a StorageDamage that names the first record in doubt. */
+/** Throws a StorageDamage that names the first missing or corrupt record. */
 export async function recoverGroups(databases: Databases): Promise<RecoveredGroups> {
   const partitions = await storedPartitions(databases.log);
   const heads = await recoverHeads(databases.state, partitions);
@@ -101,7 +101,7 @@ interface RecoveryContext {
   readonly checked: CheckedAtLeast;
 }
 
-/** A group whose first state batch is still to come has no state at all; with any, its head was in the same batch. */
+/** A group's first state batch includes its header, so state records without a header indicate data loss. */
 async function recoverHeads(state: Database, partitionsWithLog: readonly PartitionId[]): Promise<StoredHeads> {
   const partitions = await storedPartitions(state);
   const stored = await readHeads(state);
@@ -117,10 +117,10 @@ async function recoverHeads(state: Database, partitionsWithLog: readonly Partiti
   return heads;
 }
 
-/** While one is judged the next are read. */
+/** Overlaps verifying one group with reading the next ones. */
 const recoveredAtOnce = 4;
 
-/** In ascending order. What a group has first is never deleted, so nothing that is is stepped over. */
+/** In ascending order. A group's first key is never deleted, so these seeks skip no LevelDB tombstones. */
 async function storedPartitions(database: Database): Promise<PartitionId[]> {
   const partitions: PartitionId[] = [];
   const end = Buffer.alloc(5, 0xff);
@@ -147,18 +147,15 @@ function readReplica(log: Database, partition: PartitionId): ReplicaId | undefin
   return value === undefined ? undefined : decodeReplica(key, value);
 }
 
-/**
- * Behind a tombstone there is no log, or that of a replica with a higher id, and then no entry that the tombstone speaks of. Both are made sure
- * of: the one without the other was left by a loss.
- */
+/** With a tombstone, a log is valid only for a higher replica id, and only if no old entries are left to delete. */
 async function recoverGroup(context: RecoveryContext, partition: PartitionId): Promise<StoredGroup> {
   const { log } = context.databases;
   const tombstone = optional(log, partition, RecordKind.dead, decodeDead);
-  if (tombstone === undefined) return recoverLiving(context, partition, nobodyDead);
+  if (tombstone === undefined) return recoverLiveReplica(context, partition, nobodyDead);
   const hasLog = [RecordKind.hardState, RecordKind.logStart, RecordKind.replica].some(
     (kind) => log.get(groupKey(partition, kind)) !== undefined,
   );
-  if (!hasLog) return recoverDead(context, partition, tombstone);
+  if (!hasLog) return recoverRemovedReplica(context, partition, tombstone);
   const { through, configuration, firstIndex, lastIndex } = tombstone;
   const replicaId = readReplica(log, partition);
   if (replicaId === undefined || replicaId <= through || firstIndex <= lastIndex) {
@@ -168,10 +165,10 @@ async function recoverGroup(context: RecoveryContext, partition: PartitionId): P
       partition,
     );
   }
-  return recoverLiving(context, partition, { through, configuration, remains: false });
+  return recoverLiveReplica(context, partition, { through, configuration, remains: false });
 }
 
-async function recoverDead(
+async function recoverRemovedReplica(
   { databases: { state }, heads }: RecoveryContext,
   partition: PartitionId,
   tombstone: DeadRecord,
@@ -189,12 +186,12 @@ async function recoverDead(
     area,
     stateFounded,
     unswept,
-    // Whatever there is: nobody knows any more where its log began.
+    // The log start record is gone, so search from index 1.
     kept: machineState.appliedIndex > 0 ? await recoverKept(state, partition, 1 as LogIndex) : [],
   };
 }
 
-async function recoverLiving(
+async function recoverLiveReplica(
   { databases: { log, state }, heads, checked }: RecoveryContext,
   partition: PartitionId,
   dead: DeadReplicas,
@@ -206,7 +203,7 @@ async function recoverLiving(
   const rollForward = pendingInstall(state, partition, start, durable);
   const { machineState, area, configuration } = rollForward ?? durable;
   const last = await recoverLogEnd(log, partition, { start, applied: machineState, checked });
-  // A vote or term that came back in an older version: no entry is stored before its term is (paper, figure 2).
+  // Detects a rolled-back hard state. A term is always stored before its entries (Raft paper, figure 2).
   if (hardState.currentTerm < last.term) {
     const older = `hard state has term ${hardState.currentTerm}, but the last log entry has term ${last.term}`;
     throw new StorageDamage(`partition ${partition}: ${older}`, partition);
@@ -232,8 +229,8 @@ async function recoverLiving(
 }
 
 /**
- * The log's batch is what installs a snapshot; the state's that makes it live may have been lost in a crash, and is made up for.
- * Only for exactly the snapshot that the log begins behind. Any other one that is staged was never installed.
+ * Finds an install that committed in the log database but whose state batch was lost in a crash. The staged snapshot
+ * counts only if its index and term match the log start. Any other one was never installed.
  */
 function pendingInstall(
   state: Database,
@@ -248,7 +245,7 @@ function pendingInstall(
   return appliedIndex === firstIndex - 1 && appliedTerm === previousTerm ? staged : undefined;
 }
 
-/** Machine state, where its values are, and the configuration that it names. Throws a StorageDamage when they don't fit. */
+/** The stored machine state, live area and configuration. Throws a StorageDamage if they are inconsistent. */
 export function readDurableState(state: Pick<DatabaseReader, 'get'>, partition: PartitionId): StagedSnapshot {
   return durableStateOf(state, partition, readHead(state, partition));
 }
@@ -285,7 +282,7 @@ function optional<T>(
   return value === undefined ? undefined : decode(key, value);
 }
 
-/** For what some batch has always written before: not being there, it was lost. */
+/** For a record that an earlier batch must have written. Its absence is data loss. */
 function required<T>(
   database: Pick<DatabaseReader, 'get'>,
   partition: PartitionId,

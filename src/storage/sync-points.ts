@@ -1,12 +1,14 @@
 /**
- * For tests that cut the power: how far each file that batches are appended to was written when its database's last batch was durable.
+ * For power failure tests: records the length of each log file whenever a batch of its database becomes durable.
  *
- * After a power cut the disk holds, of what was written since the last fsync, anything or nothing. A test makes the worst of it:
- * stops the process, cuts each log file back to the length recorded here and each one not recorded to nothing, and
- * starts the node again. As one batch of a database is under way at a time, what a log file holds when its batch completes is what
- * was synced; room that was made ahead of it is left out. Only what `storage.sync` made durable is recorded: without it the file says what opening left, and
- * a cut takes every acknowledged write. Table files and manifests need no cutting: LevelDB syncs them before it relies on them.
- * That `sync` does reach fdatasync is not for this file to show; a test watches the system calls.
+ * A power failure may lose any data written since the last fsync. A test simulates the worst case: it kills the
+ * process, truncates each log file to its recorded length (or to 0 if it has none), and restarts the node. Each
+ * database has one batch in flight, so a file's content when a batch completes is exactly what was synced. Preallocated
+ * space is not counted. With `storage.sync` off, only the lengths at open are recorded, so the truncation loses every
+ * acknowledged write.
+ *
+ * Tables and manifests need no truncation, because LevelDB syncs them before it relies on them. A separate test traces
+ * system calls to show that `sync` reaches fdatasync.
  */
 import fs from 'node:fs';
 import path from 'node:path';
@@ -18,10 +20,9 @@ import { parseSegmentName } from './wal/segment.ts';
 /** Lengths in bytes by file name, within the database's directory. */
 export type SyncPoints = Readonly<Record<string, number>>;
 
-/** Beside the database's directory. */
 const syncPointsFile = (databaseDirectory: string): string => `${databaseDirectory}.syncpoints`;
 
-/** Replaces the file whole, so that a killed process leaves the old one or the new one. */
+/** Replaces the file atomically, so a killed process leaves either the old or the new content. */
 export function recordSyncPoints(databaseDirectory: string): void {
   const points: Record<string, number> = {};
   for (const name of fs.readdirSync(databaseDirectory)) {
@@ -32,7 +33,7 @@ export function recordSyncPoints(databaseDirectory: string): void {
   fs.renameSync(`${file}.new`, file);
 }
 
-/** Does to the files of a stopped node what a power cut may do. Returns the bytes cut off. */
+/** Simulates a power failure on a stopped node's files. Returns the bytes removed. */
 export function cutToSyncPoints(directory: string): number {
   return databaseNames.reduce((cut, name) => cut + cutDatabase(path.join(directory, name)), 0);
 }
@@ -50,7 +51,7 @@ function cutDatabase(databaseDirectory: string): number {
   return cut;
 }
 
-/** A segment of the write-ahead log, or a log of LevelDB. */
+/** A write-ahead log segment or a LevelDB log file. */
 function isAppendedTo(name: string): boolean {
   return name.endsWith('.log') || name.endsWith('.wal');
 }
@@ -66,7 +67,7 @@ function writtenBytes(file: string): number {
   }
 }
 
-/** LevelDB removes old log files at any time; one that is gone has no bytes. */
+/** LevelDB may delete an old log file at any time. */
 function fileBytes(file: string): number {
   return fs.statSync(file, { throwIfNoEntry: false })?.size ?? 0;
 }

@@ -1,4 +1,4 @@
-/** Small makers for storage tests. */
+/** Builders for storage tests. */
 import { assert } from '../../src/base/assert.ts';
 import { Scratch } from '../../src/base/bytes.ts';
 import type { MachineState, StateWrite, ValueRecord } from '../../src/core/kv/types.ts';

@@ -1,4 +1,4 @@
-/** What every storage keeps to, whatever it stands on. */
+/** The contract of every storage implementation. */
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
 import type { StorageConfig } from '../../src/config/config.ts';
 import type { LogIndex, ReplicaId } from '../../src/core/raft/types.ts';
@@ -67,7 +67,7 @@ export function storageContract(name: string, makeHarness: () => StorageHarness)
       });
     });
 
-    test('a replica that came into being later is known by its id from its first batch on', async () => {
+    test('a replica created after bootstrap has its id stored with its first batch', async () => {
       storage.foundGroup(p1, 5 as ReplicaId);
       storage = await harness.reopen();
       expect(storage.partitions()).toEqual([]);
@@ -77,10 +77,10 @@ export function storageContract(name: string, makeHarness: () => StorageHarness)
       storage = await harness.reopen();
       expect(storage.partitions()).toEqual([p1, p2]);
       expect([p1, p2].map((partition) => storage.group(partition).replicaId)).toEqual([5, undefined]);
-      expect(() => storage.foundGroup(p1, 6 as ReplicaId)).toThrow('comes into being once');
+      expect(() => storage.foundGroup(p1, 6 as ReplicaId)).toThrow('created only once');
     });
 
-    test('what is durable is there after reopening: hard state, entries of every kind, machine state, values', async () => {
+    test('hard state, entries of every kind, machine state and values survive reopening', async () => {
       const written = [
         { ...entry(1, 1, ''), kind: 0 as const },
         entry(2, 1),
@@ -107,7 +107,7 @@ export function storageContract(name: string, makeHarness: () => StorageHarness)
       expect(storage.state(p1).get(Buffer.from([0, 255, 10]))).toEqual(stored);
     });
 
-    test('entries are cut by bytes, at least one is returned, and none beyond the last', async () => {
+    test('reads are limited by bytes, return at least one entry, and stop at the last', async () => {
       const hundreds = [1, 2, 3, 4].map((index) => entry(index, 1, 'x'.repeat(100)));
       await append(storage, logWrite(p1, { hardState: hardState(1), entries: hundreds }));
       const log = storage.log(p1);
@@ -140,7 +140,7 @@ export function storageContract(name: string, makeHarness: () => StorageHarness)
       expect(order).toEqual(['p1 first', 'p2', 'p1 second']);
     });
 
-    test('the log shows an entry only once it is durable, and then before anyone is told', async () => {
+    test('an entry becomes readable only when durable, and before its callback runs', async () => {
       let seenAtCompletion: number | undefined;
       const finished = new Promise<void>((resolve) => {
         storage.appendLog(logWrite(p1, { entries: entries(1, 3, 1), hardState: hardState(1) }), () => {
@@ -174,7 +174,7 @@ export function storageContract(name: string, makeHarness: () => StorageHarness)
       expect(read(storage, p1, 1, 9)).toEqual(bodies(entries(1, 1, 3)));
     });
 
-    test('entries cut off by a waiting truncation are not read any more, durable or not', async () => {
+    test('entries removed by a queued truncation are unreadable, durable or not', async () => {
       await append(storage, logWrite(p1, { hardState: hardState(1), entries: entries(1, 9, 1) }));
       const done = append(storage, logWrite(p1, { hardState: hardState(2), truncate: 4, entries: entries(4, 5, 2) }));
       expect(storage.log(p1).lastIndex()).toBe(3);
@@ -183,7 +183,7 @@ export function storageContract(name: string, makeHarness: () => StorageHarness)
       expect(storage.log(p1).lastIndex()).toBe(5);
     });
 
-    test('appends and truncations that ride in one batch come out as if written one by one', async () => {
+    test('appends and truncations in one batch act as if written one by one', async () => {
       void append(storage, logWrite(p2, { hardState: hardState(1) }));
       const steps = [
         logWrite(p1, { hardState: hardState(1), entries: entries(1, 5, 1) }),
@@ -198,7 +198,7 @@ export function storageContract(name: string, makeHarness: () => StorageHarness)
       expect(read(await harness.reopen(), p1, 1, 9)).toEqual(expected);
     });
 
-    test('groups that are cut back within one batch each go on from their own entries', async () => {
+    test('groups truncated in one batch each continue their own chain', async () => {
       const steps = [
         logWrite(p1, { hardState: hardState(1), entries: entries(1, 3, 1) }),
         logWrite(p2, { hardState: hardState(2), entries: entries(1, 3, 2) }),
@@ -242,7 +242,7 @@ export function storageContract(name: string, makeHarness: () => StorageHarness)
       expect(value(await harness.reopen(), p1, 'a')).toBeUndefined();
     });
 
-    test('a header tells of the newest record what the record itself would, staged, durable or reopened', async () => {
+    test('a header matches the newest record, whether staged, durable or reopened', async () => {
       const agrees = (key: string): void => {
         const record = storage.state(p1).get(bytes(key));
         const header = storage.state(p1).header(bytes(key));
@@ -265,7 +265,7 @@ export function storageContract(name: string, makeHarness: () => StorageHarness)
       });
     });
 
-    test('closing writes what waits, staged state included', async () => {
+    test('closing flushes queued writes, including staged state', async () => {
       let completed = false;
       storage.appendLog(logWrite(p1, { hardState: hardState(1), entries: entries(1, 2, 1) }), () => {
         completed = true;
@@ -297,7 +297,7 @@ export function storageContract(name: string, makeHarness: () => StorageHarness)
       });
     });
 
-    test('keys are bytes: prefixes, empty values and bytes that are no UTF-8 stay apart', async () => {
+    test('keys are bytes: prefixes, empty values and invalid UTF-8 stay distinct', async () => {
       const keys = ['61', '6100', '6161', '00', 'ff', 'ffff', 'c3', 'c383', '5f5f70726f746f5f5f'].map((hex) =>
         Buffer.from(hex, 'hex'),
       );
@@ -315,7 +315,7 @@ export function storageContract(name: string, makeHarness: () => StorageHarness)
       expect(keys.map((key) => storage.state(p1).get(key))).toEqual(expected);
     });
 
-    test('bytes that wait are counted until they are durable', async () => {
+    test('queued bytes are counted until they are durable', async () => {
       const done = append(storage, logWrite(p1, { hardState: hardState(1), entries: [entry(1, 1, 'x'.repeat(5000))] }));
       storage.stageState(p1, [put('a', 'y'.repeat(3000))], machineState(1));
       expect(storage.pendingBytes()).toBeGreaterThan(8000);
@@ -326,7 +326,7 @@ export function storageContract(name: string, makeHarness: () => StorageHarness)
       expect(storage.pendingBytes()).toBe(0);
     });
 
-    test('more than one batch holds is written in several, in order', async () => {
+    test('writes that exceed one batch are split over several, in order', async () => {
       storage = await harness.open({ batchBytesMax: 10_000 });
       const writes = entries(1, 50, 1).map((one) => ({ ...one, body: Buffer.alloc(1000, one.index) }));
       const order: number[] = [];

@@ -1,6 +1,6 @@
 /**
- * One file of a data directory, damaged at random: opening and reading it gives exactly what was acknowledged, or says what is wrong.
- * 60 damages each time, others each time; DAMAGES=2000 for the full run, DAMAGE_SEED for the same ones again.
+ * Corrupts one file of a data directory at random. Reads must return exactly the acknowledged data or report
+ * corruption. Runs 60 new cases by default; DAMAGES=2000 is the full run, and DAMAGE_SEED repeats one.
  */
 import fs from 'node:fs';
 import { beforeAll, describe, expect, test } from 'vitest';
@@ -201,12 +201,12 @@ function damaged(random: Random): { readonly files: Files; readonly words: strin
 describe.each(logStores)('with the log in %s', (logStore) => {
   beforeAll(() => writeVersions(logStore));
 
-  test('undamaged, everything acknowledged is there', async () => {
+  test('an intact directory has everything that was acknowledged', async () => {
     expect(await judge(present(versions.at(-1)))).toBe('right');
   });
 
   test(
-    `${damages} damages of one file each, seed ${seed}: nothing wrong is ever read`,
+    `${damages} corruptions of one file each, seed ${seed}: no read returns wrong data`,
     { timeout: 600_000 },
     async () => {
       const random = new Random(seed, 'damage');

@@ -1,6 +1,6 @@
 /**
- * Real files, damaged: opening and reading them gives exactly what was acknowledged, or says what is wrong. Never a wrong,
- * an older or a missing value. LevelDB itself opens most of these without a word.
+ * With corrupt files, reads return exactly the acknowledged data or report corruption, never a wrong, old or missing
+ * value. LevelDB itself opens most of these files without an error.
  */
 import fs from 'node:fs';
 import path from 'node:path';
@@ -72,7 +72,7 @@ async function judgeEach(positions: readonly number[], damaged: (position: numbe
 
 const judgedAtOnce = 4;
 
-test('undamaged, everything acknowledged is there', async () => {
+test('an intact directory has everything that was acknowledged', async () => {
   expect(await judge(files)).toBe('right');
 });
 
@@ -88,7 +88,7 @@ describe('a flipped bit', () => {
     expect(flips.filter((_, at) => /^(right|older state)$/.test(verdicts[at] ?? ''))).toEqual([]);
   });
 
-  test('in a batch of the log is found wherever it is, and behind a batch is nothing', async () => {
+  test("is found anywhere in a log batch, and is harmless after the batch's end", async () => {
     for (const name of segments()) {
       const { batches, gaps } = placesIn(name);
       const found = await judgeEach(batches, (position) => flipped(name, position));
@@ -98,13 +98,13 @@ describe('a flipped bit', () => {
     }
   });
 
-  test("in the state's log file leaves an older state, which the log makes good", async () => {
+  test("in the state's log file leaves an older state, which the Raft log brings up to date", async () => {
     const name = nameOf(/^state.*\.log$/);
     const verdicts = await judgeEach(positions(name, 7), (position) => flipped(name, position));
     expect([...new Set(verdicts)]).toEqual(['older state']);
   });
 
-  test('in the high-water mark is nothing: it only ever proves, never accuses', async () => {
+  test('in the high-water mark raises no false alarm', async () => {
     const verdicts = await judgeEach(positions('HIGHWATER', 31), (position) => flipped('HIGHWATER', position));
     expect([...new Set(verdicts)]).toEqual(['right']);
   });
@@ -127,14 +127,14 @@ describe('a bad sector', () => {
     }
   }
 
-  test("in the log, and in the state's table file, is damage as a flipped bit there is", async () => {
+  test('in the log or in a state table is reported as corruption', async () => {
     expect(await judgeUnreadable(/\.wal$/)).toMatch(/\.wal can't be read: EIO/);
     expect(await judgeUnreadable(/\.ldb$/)).toMatch(/^table file \d+\.ldb can't be read: EIO/);
   });
 });
 
 describe('the log', () => {
-  test('with a run of batches lost: the gap is named', async () => {
+  test('with consecutive batches lost reports the gap', async () => {
     for (const name of segments()) {
       const damaged = Buffer.from(present(files.get(name)));
       damaged.fill(0xff, 5 * blockBytes, 7 * blockBytes);
@@ -144,7 +144,7 @@ describe('the log', () => {
     }
   });
 
-  test('cut short of the mark anywhere: what was acknowledged is missed', async () => {
+  test('truncated anywhere before the mark reports the loss', async () => {
     const name = present(segments().at(-1));
     const cuts = placesIn(name).batches.filter((_, at) => at % 9 === 0);
     const verdicts = await judgeEach(cuts, (length) => withFile(name, present(files.get(name)).subarray(0, length)));
@@ -152,7 +152,7 @@ describe('the log', () => {
     for (const verdict of verdicts) expect(verdict).toMatch(/^log batches end at \d+, but 36 was acknowledged$/);
   });
 
-  test('without one of its segments: what was acknowledged is missed', async () => {
+  test('without one of its segments reports the loss', async () => {
     for (const name of segments()) {
       expect(await judge(withFile(name, undefined))).toMatch(/was acknowledged|segment 1 of the log is missing/);
     }
@@ -160,12 +160,12 @@ describe('the log', () => {
 });
 
 describe('files', () => {
-  test('without a high-water mark the rest is believed', async () => {
+  test('a directory without a high-water mark is accepted', async () => {
     expect(await judge(withFile('HIGHWATER', undefined))).toBe('right');
     expect(await judge(withFile('HIGHWATER', Buffer.from('FHW1 torn')))).toBe('right');
   });
 
-  test('with the database gone, no empty one takes its place', async () => {
+  test('a missing database is not replaced by an empty one', async () => {
     const mark = new Map([...files].filter(([name]) => name === 'HIGHWATER'));
     expect(await judge(mark)).toMatch(/no longer contains a write-ahead log/);
     expect(await judge(new Map([...files].filter(([name]) => !name.startsWith('state'))))).toMatch(
@@ -174,7 +174,7 @@ describe('files', () => {
     expect(await judge(withFile('state/CURRENT', undefined))).toMatch(/held a database and holds none now/);
   });
 
-  test('with a table cut or gone', async () => {
+  test('a truncated or missing table is reported', async () => {
     const name = nameOf(/^state.*\.ldb$/);
     const content = present(files.get(name));
     expect(await judge(withFile(name, content.subarray(0, 100)))).toMatch(/has 100 of \d+ bytes/);

@@ -1,6 +1,6 @@
 /**
- * What a removed replica had stored goes in many batches over two databases, and the power may go between any two: the group is there as it was,
- * or its id is dead, for good; what is left goes at the next start. A later replica of the partition sees none of it.
+ * Deleting a replica takes many batches in two databases. A crash between any two leaves it either intact or
+ * permanently tombstoned, and the next start finishes the deletion. A later replica sees none of its data.
  */
 import { describe, expect, test } from 'vitest';
 import { defaults } from '../../src/config/config.ts';
@@ -114,7 +114,7 @@ async function untilGone(storage: MemoryStorage): Promise<void> {
 }
 
 describe('a crash while a replica is destroyed', () => {
-  test('leaves all of it, or a dead id and nothing that is read; each step is bounded', async () => {
+  test('leaves it intact, or tombstoned with nothing readable; each step is bounded', async () => {
     const { moments, gone } = await destroyStepByStep(await livingGroup());
     expect(gone).toBe(true);
     const told = moments.map(
@@ -129,7 +129,7 @@ describe('a crash while a replica is destroyed', () => {
     );
   });
 
-  test('is made up for at the next start, from each moment and cut off again, and a later replica sees none of it', async () => {
+  test('is resumed at the next start from any point, even repeatedly, and a later replica sees no old data', async () => {
     const { moments } = await destroyStepByStep(await livingGroup());
     for (const { disk } of moments.slice(1)) {
       // Once more cut off, after the first batch of the next start.
@@ -168,7 +168,7 @@ describe('a crash while a replica is destroyed', () => {
     }
   });
 
-  test('before anything of it is durable has done nothing', async () => {
+  test('changes nothing before the first batch is durable', async () => {
     const storage = await livingGroup();
     void storage.destroyGroup(p1, removed(1));
     const reopened = await storage.crash(automatic);
@@ -178,7 +178,7 @@ describe('a crash while a replica is destroyed', () => {
   });
 });
 
-test('what was handed over before it is out of the way first: entries, applied changes and an install', async () => {
+test('earlier entries, applied changes and installs are written before the deletion', async () => {
   const storage = await (await livingGroup()).crash(automatic);
   const source = await openMemoryStorage({ automatic: true, config });
   await append(source, logWrite(p1, { hardState: hardState(2), entries: entries(1, 2000, 2) }));
@@ -193,7 +193,7 @@ test('what was handed over before it is out of the way first: entries, applied c
   expect(read(storage, p2, 1, 9)).toEqual(bodies(entries(1, 3, 1)));
 });
 
-test('one destroyed after the other, the highest dead id stays, and no id up to it comes into being again', async () => {
+test('after several deletions the tombstone has the highest id, and no id up to it can be created', async () => {
   const storage = await (await livingGroup()).crash(automatic);
   await storage.destroyGroup(p1, removed(1));
   storage.foundGroup(p1, 4 as ReplicaId);
@@ -209,14 +209,14 @@ test('one destroyed after the other, the highest dead id stays, and no id up to 
   reopened.foundGroup(p1, 7 as ReplicaId);
 });
 
-test('nobody comes into being while something is left', async () => {
+test('no replica can be created while a deletion is unfinished', async () => {
   const storage = await livingGroup();
   void storage.destroyGroup(p1, removed(1));
   expect(storage.dead(p1)).toMatchObject({ through: 1, remains: true });
   expect(() => storage.foundGroup(p1, 5 as ReplicaId)).toThrow();
 });
 
-test('a storage that is closed meanwhile goes on at its next opening', async () => {
+test('a deletion interrupted by a close resumes at the next open', async () => {
   const storage = await livingGroup();
   const destroyed = storage.destroyGroup(p1, removed(1)).catch((error: unknown) => (error as Error).message);
   const closed = storage.close();
@@ -229,7 +229,7 @@ test('a storage that is closed meanwhile goes on at its next opening', async () 
   expect(kindsOf(reopened, 'state')).toEqual([RecordKind.machineState]);
 });
 
-test('a disk that fails meanwhile fails the storage, and whoever waits is told', async () => {
+test('a disk failure during a deletion fails the storage and rejects the caller', async () => {
   const failures: unknown[] = [];
   const storage = await (await livingGroup()).crash({ ...manual, onFailure: (error) => failures.push(error) });
   const destroyed = storage.destroyGroup(p1, removed(1));
@@ -239,7 +239,7 @@ test('a disk that fails meanwhile fails the storage, and whoever waits is told',
   expect(failures).toEqual([error]);
 });
 
-describe('a tombstone is taken as seriously as a log', () => {
+describe('an inconsistent tombstone is corruption', () => {
   async function destroyed(): Promise<{ storage: MemoryStorage; before: Map<string, Buffer> }> {
     const storage = await (await livingGroup()).crash(automatic);
     const before = new Map(storage.records.log);
@@ -248,7 +248,7 @@ describe('a tombstone is taken as seriously as a log', () => {
   }
   const at = (kind: RecordKind): string => groupKey(p1, kind).toString('latin1');
 
-  test.each([RecordKind.hardState, RecordKind.logStart])('record %i of the dead replica is back', async (kind) => {
+  test.each([RecordKind.hardState, RecordKind.logStart])('record %i of the removed replica reappears', async (kind) => {
     const { storage, before } = await destroyed();
     storage.records.log.set(at(kind), present(before.get(at(kind))));
     await expect(storage.crash()).rejects.toThrow('partition 1: replica 1 was removed, but a log exists');

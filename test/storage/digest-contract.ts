@@ -1,4 +1,4 @@
-/** What every storage keeps to when a state is summed up: of exactly one index, and the same for all that have applied the same. */
+/** The digest contract: a digest covers exactly one index, and is equal on replicas that applied the same entries. */
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
 import type { MachineState, StateWrite } from '../../src/core/kv/types.ts';
 import type { LogIndex } from '../../src/core/raft/types.ts';
@@ -96,7 +96,7 @@ export function digestContract(name: string, makeHarness: () => StorageHarness):
 
     const sumOf = ({ sum }: StateDigest): string => Buffer.from(sum).toString('hex');
 
-    test('the state of an index is the same however its changes were gathered in batches', async () => {
+    test('the digest at an index does not depend on batch boundaries', async () => {
       for (let index = 1; index <= last; index += 1) {
         apply(storage, index, index);
         await settled(storage);
@@ -115,7 +115,7 @@ export function digestContract(name: string, makeHarness: () => StorageHarness):
       expect(await digestAt(last)).toEqual(apart);
     });
 
-    test('a state is caught at exactly its index, though changes go on behind it in the same turn', async () => {
+    test('a barrier captures exactly its index, even if more changes follow in the same turn', async () => {
       apply(storage, 1, 12);
       await settled(storage);
       const alone = await digestAt(12);
@@ -132,7 +132,7 @@ export function digestContract(name: string, makeHarness: () => StorageHarness):
       expect([storage.durableAppliedIndex(p1), storage.durableAppliedIndex(p2)]).toEqual([last, 1]);
     });
 
-    test('one that is applied and not durable yet is caught as well, and nothing that comes behind it', async () => {
+    test('a barrier captures an applied index that is not durable yet, and nothing later', async () => {
       apply(storage, 1, 12);
       const trap = present(storage.trapState(p1, 12 as LogIndex));
       apply(storage, 13, last);
@@ -140,7 +140,7 @@ export function digestContract(name: string, makeHarness: () => StorageHarness):
       expect(present(await trap.sprung).machineState.appliedIndex).toBe(12);
     });
 
-    test('it does not wait until more changes have gathered', async () => {
+    test('a barrier does not wait for the flush delay', async () => {
       storage = await filled(60_000);
       apply(storage, 1, 12);
       storage.flush();
@@ -152,7 +152,7 @@ export function digestContract(name: string, makeHarness: () => StorageHarness):
       expect(present(await ahead.sprung).machineState.appliedIndex).toBe(14);
     });
 
-    test('what is read is of that index, whatever is written and read meanwhile, and in pieces of any size', async () => {
+    test('the digest is unaffected by concurrent writes and reads, and by the chunk size', async () => {
       apply(storage, 1, 12);
       await settled(storage);
       const alone = await digestAt(12);
@@ -164,7 +164,7 @@ export function digestContract(name: string, makeHarness: () => StorageHarness):
       expect(await digestOf(await readingOf(storage, last), 1e9)).toEqual(await digestAt(last));
     });
 
-    test('a state that is beyond the index is not opened, nor one that is taken back', async () => {
+    test('a barrier yields no state if its index has passed or it is cancelled', async () => {
       apply(storage, 1, 12);
       expect(storage.trapState(p1, 11 as LogIndex)).toBeUndefined();
       const trap = present(storage.trapState(p1, 13 as LogIndex));
@@ -175,7 +175,7 @@ export function digestContract(name: string, makeHarness: () => StorageHarness):
       expect(storage.durableAppliedIndex(p1)).toBe(last);
     });
 
-    test('a state that was carried by a snapshot, to either area, is the same as the one that was made', async () => {
+    test('a state installed from a snapshot into either area has the digest of the original', async () => {
       const target = await harness.open({ stateFlushDelayMs: 5 });
       // Each install turns to the other area.
       for (const [from, through] of [
@@ -199,7 +199,7 @@ export function digestContract(name: string, makeHarness: () => StorageHarness):
       expect(await digestAt(last, target)).toEqual(await digestAt(last));
     });
 
-    test('the configuration with which a group was founded is the same whether it is stored or not', async () => {
+    test('the bootstrap configuration gives the same digest whether or not it is stored', async () => {
       storage.stageState(p1, [], stateOf({}, 1));
       await settled(storage);
       const unstored = await digestAt(1);
@@ -211,7 +211,7 @@ export function digestContract(name: string, makeHarness: () => StorageHarness):
       expect(await digestAt(1, target)).toEqual(unstored);
     });
 
-    test('a snapshot that takes the place of the state jumps over the index', async () => {
+    test('a snapshot install can skip past a barrier', async () => {
       apply(storage, 1, 12);
       await settled(storage);
       const transfer = await transferFrom(storage, p1);
@@ -238,7 +238,7 @@ export function digestContract(name: string, makeHarness: () => StorageHarness):
         '3 with a TTL',
       ],
       ['a result that was forgotten', { type: 'forget', name: bytes('request 9'), at: 5009 }, '4 idempotency records'],
-    ])('it tells %s, though every checksum is right', async (_what, write, miscounted) => {
+    ])('it detects %s, although every checksum is valid', async (_what, write, miscounted) => {
       apply(storage, 1, 12);
       await settled(storage);
       const right = await digestAt(12);
@@ -249,12 +249,12 @@ export function digestContract(name: string, makeHarness: () => StorageHarness):
       if (miscounted !== undefined) expect(wrong.miscounted).toContain(miscounted);
     });
 
-    test('what nobody ever wrote to has a state too, of index 0', async () => {
+    test('a group that was never written to has a state at index 0', async () => {
       const reading = present(await present(storage.trapState(p2, 0 as LogIndex)).sprung);
       expect(await digestOf(reading)).toMatchObject({ records: 0, bytes: 0, miscounted: undefined });
     });
 
-    test('a storage that closes says so to whoever waits or reads', async () => {
+    test('closing the storage rejects pending barriers and reads', async () => {
       apply(storage, 1, 12);
       const reading = await readingOf(storage, 12);
       const waiting = expect(present(storage.trapState(p1, 20 as LogIndex)).sprung).rejects.toThrow('closing');

@@ -1,4 +1,4 @@
-/** Data directories of small nodes, with a known content, as files to be damaged. */
+/** Small data directories with known content, for tests that corrupt their files. */
 import fs from 'node:fs';
 import os from 'node:os';
 import path from 'node:path';

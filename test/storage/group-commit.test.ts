@@ -1,4 +1,4 @@
-/** How writes share batches, what a failure does, and what a crash leaves: with batches that become durable when told. */
+/** Batching, failures and crashes, with the test controlling when each batch becomes durable. */
 import { describe, expect, test } from 'vitest';
 import { defaults } from '../../src/config/config.ts';
 import { openMemoryStorage, type MemoryStorage } from '../../src/storage/memory-storage.ts';
@@ -49,7 +49,7 @@ const underWay = (storage: MemoryStorage): string[] =>
   (['log', 'state'] as const).filter((name) => storage.batchUnderWay(name));
 
 describe('log writes', () => {
-  test('one batch is under way at a time; what arrives meanwhile, of any group, goes in the next', async () => {
+  test('one batch is in flight at a time, and later writes of all groups share the next', async () => {
     const storage = await openMemoryStorage({ automatic: false });
     const durable: string[] = [];
     const write = (name: string, partition: typeof p1, from: number): void => {
@@ -76,7 +76,7 @@ describe('log writes', () => {
     expect(underWay(storage)).toEqual(['log']);
   });
 
-  test('what completions hand over goes out together in the next batch', async () => {
+  test('writes queued by durability callbacks share the next batch', async () => {
     const storage = await openMemoryStorage({ automatic: false });
     const durable: string[] = [];
     for (const partition of [p1, p2]) {
@@ -92,7 +92,7 @@ describe('log writes', () => {
   });
 });
 
-describe('after a log batch, those who were told have their turn first', () => {
+describe('after a log batch, the notified replicas run first', () => {
   /** With one entry durable, whose owner was told, and another that waits. */
   async function storageBetweenBatches() {
     const turns: (() => void)[] = [];
@@ -108,7 +108,7 @@ describe('after a log batch, those who were told have their turn first', () => {
     return { storage, durable, write, endTurn: () => turns.splice(0).forEach((end) => end()) };
   }
 
-  test('and what they hand over in it shares the next batch with what came meanwhile', async () => {
+  test('and their writes share the next batch with those already queued', async () => {
     const { storage, durable, write, endTurn } = await storageBetweenBatches();
     expect(underWay(storage)).toEqual([]);
     write('in the turn', p1);
@@ -118,13 +118,13 @@ describe('after a log batch, those who were told have their turn first', () => {
     expect(durable).toEqual(['first', 'meanwhile', 'in the turn']);
   });
 
-  test('and what waits goes out though nobody hands over anything', async () => {
+  test('and queued writes are flushed even if they add none', async () => {
     const { storage, endTurn } = await storageBetweenBatches();
     endTurn();
     expect(underWay(storage)).toEqual(['log']);
   });
 
-  test('but a storage that is closed waits for no turn', async () => {
+  test('but a closing storage does not wait for them', async () => {
     const { storage, durable } = await storageBetweenBatches();
     const closed = storage.close();
     await storage.completeBatch('log');
@@ -134,7 +134,7 @@ describe('after a log batch, those who were told have their turn first', () => {
 });
 
 describe('staged state', () => {
-  test('gathers until its delay has passed, whatever the log writes meanwhile', async () => {
+  test('accumulates until its delay has passed, regardless of log writes', async () => {
     const { clock, storage } = await storageAtWork();
     await storage.completeBatch('log');
     storage.stageState(p1, [put('a', 'one')], machineState(1));
@@ -152,7 +152,7 @@ describe('staged state', () => {
     expect([value(stored, p1, 'a'), value(stored, p1, 'b')]).toEqual(['one', 'one']);
   });
 
-  test('takes the place of a value that was read before, durable or not', async () => {
+  test('replaces a value that was read before, durable or not', async () => {
     const { clock, storage } = await storageAtWork();
     await storage.completeBatch('log');
     const settle = async (): Promise<void> => {
@@ -176,7 +176,7 @@ describe('staged state', () => {
     expect(seen).toEqual(each);
   });
 
-  test('goes at once when it is much', async () => {
+  test('is flushed at once when it is large', async () => {
     const { clock, storage } = await storageAtWork({ ...defaults.storage, batchBytesMax: 10_000 });
     await storage.completeBatch('log');
     storage.stageState(p1, [put('a', 'x'.repeat(6000))], machineState(1));
@@ -184,7 +184,7 @@ describe('staged state', () => {
     expect([underWay(storage), clock.waiting.size]).toEqual([['state'], 0]);
   });
 
-  test('waits for the log write that it covers, however long it is due', async () => {
+  test('waits for its log write even when overdue', async () => {
     const { clock, storage } = await storageAtWork();
     storage.stageState(p1, [put('a', 'one')], machineState(1));
     storage.flush();
@@ -194,7 +194,7 @@ describe('staged state', () => {
     expect(underWay(storage)).toEqual(['state']);
   });
 
-  test('that was staged after a log write waits for it; what was staged before does not', async () => {
+  test('waits only for the log writes that were queued before it', async () => {
     const { clock, storage } = await storageAtWork();
     await storage.completeBatch('log');
     storage.stageState(p1, [put('a', 'one')], machineState(1));
@@ -213,7 +213,7 @@ describe('staged state', () => {
     expect(value(await storage.crash(), p1, 'a')).toBe('two');
   });
 
-  test('whose delay ends while a state batch is under way waits a delay of its own', async () => {
+  test('gets a new delay if the first ends while a state batch is in flight', async () => {
     const { clock, storage } = await storageAtWork();
     await storage.completeBatch('log');
     storage.stageState(p1, [put('a', 'one')], machineState(1));

@@ -1,6 +1,6 @@
 /**
- * A snapshot is installed in two databases, and the power may go between any two batches: what opens then is the state before or
- * the state after, whole, and can go on from there. Batches become durable when told.
+ * An install spans two databases. A crash between any two batches leaves the complete old or new state, from which the
+ * replica can continue. The test controls when each batch becomes durable.
  */
 import { describe, expect, test, vi } from 'vitest';
 import { defaults } from '../../src/config/config.ts';
@@ -129,7 +129,7 @@ describe.each([
   const before = `6 of 2: old old - old -, log 1-${last} term 1`;
   const after = '10 of 4: new - new - new, log 11-12 term 2';
 
-  test('leaves the state before or the state after, and what was acknowledged', async () => {
+  test('leaves the old or the new state, with everything acknowledged', async () => {
     const moments = await installStepByStep(await targetWith(last), await transferOf(newValues));
     const told = moments.map(({ disk }) => tell(disk));
     const turn = told.indexOf(after);
@@ -141,7 +141,7 @@ describe.each([
     expect(moments.slice(turn + 1).map(({ batch }) => batch)).toEqual(['state', 'state']);
   });
 
-  test('can go on, from each moment, and be cut off again: nothing of the other area ever shows', async () => {
+  test('can be resumed from any point, even repeatedly, and never exposes the other area', async () => {
     const again = await transferOf({ b: 'again' });
     const moments = await installStepByStep(await targetWith(last), await transferOf(newValues));
     for (const { disk } of moments) {
@@ -165,7 +165,7 @@ describe.each([
     }
   });
 
-  test('in the end nothing is left of what gave way', async () => {
+  test('eventually leaves nothing of the replaced state', async () => {
     const moments = await installStepByStep(await targetWith(last), await transferOf(newValues));
     const { log, state } = present(moments.at(-1)).disk.records;
     const kinds = (records: ReadonlyMap<string, Buffer>): number[] =>
@@ -205,7 +205,7 @@ describe('a state that was staged before an install', () => {
   });
 });
 
-test('entries that become durable while an install waits are those of the log that gives way', async () => {
+test('entries that become durable while an install is queued belong to the replaced log', async () => {
   const target = await targetWith(8);
   const transfer = await transferOf(newValues);
   await completing(target, 'state', stage(target, p1, transfer));
@@ -218,7 +218,7 @@ test('entries that become durable while an install waits are those of the log th
   expect(read(target, p1, 11, 99)).toEqual(bodies(entries(11, 12, 2)));
 });
 
-test('a read that fails while the area is emptied costs one transfer, and the next one begins anew', async () => {
+test('a failed read while the area is cleared fails one transfer, and the next starts over', async () => {
   const target = await (await targetWith(8)).crash(automatic);
   await stage(target, p1, await transferOf(oldValues));
   const reading = vi.spyOn(target.records.state, Symbol.iterator).mockImplementationOnce(() => {
@@ -233,7 +233,7 @@ test('a read that fails while the area is emptied costs one transfer, and the ne
   expect(tell(await target.crash())).toBe('10 of 4: new - new - new, log 11-12 term 2');
 });
 
-test('a completed snapshot is taken back before anything of it is', async () => {
+test('a completed snapshot is invalidated before any of its records is deleted', async () => {
   const target = await targetWith(8);
   await completing(target, 'state', stage(target, p1, await transferOf(newValues)));
   const stagedOn = ({ records }: MemoryStorage): readonly boolean[] =>
@@ -275,13 +275,13 @@ describe('a disk', () => {
     await expect(disk.crash()).rejects.toThrow('partition 1: applied up to 6, but the log holds 11 to 12');
   });
 
-  test('whose staged snapshot has a bit turned', async () => {
+  test('whose staged snapshot has a flipped bit', async () => {
     const disk = await betweenTheTwo();
     flip(disk.records.state, stagedKey);
     await expect(disk.crash()).rejects.toThrow(/^partition 1: staged snapshot is corrupt/);
   });
 
-  test('whose staged snapshot is another than the one that the log begins behind', async () => {
+  test('whose staged snapshot does not match the log start', async () => {
     const disk = await betweenTheTwo();
     const other = await targetWith(8);
     const transfer = await transferOf(newValues);
@@ -341,7 +341,7 @@ describe('a disk', () => {
     await expect(storage.crash()).rejects.toThrow(message);
   });
 
-  test.each([0, 1] as const)('with a value turned by a bit in area %d sends it to nobody', async (area: Area) => {
+  test.each([0, 1] as const)('with a corrupt value in area %d does not send it', async (area: Area) => {
     const storage = await (await targetWith(8)).crash(automatic);
     if (area === 1) {
       const transfer = await transferOf(newValues);
@@ -372,7 +372,7 @@ describe('sweeping', () => {
   const left = (storage: MemoryStorage): number =>
     [...storage.records.state.keys()].filter((key) => key.charCodeAt(4) === RecordKind.area0).length;
 
-  test('goes in steps of some hundred keys, and where it was is where the next start goes on', async () => {
+  test('deletes a few hundred keys per step, and resumes at its position after a restart', async () => {
     const full = await fullTarget(1000);
     const target = await full.crash(manual);
     const transfer = await transferOf(newValues);
@@ -395,7 +395,7 @@ describe('sweeping', () => {
   });
 });
 
-test('install-state-before-index: the power goes before the log is written, and the state is ahead of its log', async () => {
+test('install-state-before-index: a crash before the log write leaves the state ahead of its log', async () => {
   const told = async (open: typeof openMemoryStorage): Promise<string> => {
     const target = await targetWith(8, open);
     const transfer = await transferOf(newValues);

@@ -1,4 +1,4 @@
-/** What every storage keeps of entries for watchers: as long as the log has the entry, through restarts, and no longer. */
+/** The contract of change records: they survive restarts, and last exactly as long as their log entries. */
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
 import type { LogIndex, ReplicaId } from '../../src/core/raft/types.ts';
 import type { Storage } from '../../src/core/ports/storage.ts';
@@ -6,7 +6,7 @@ import { append, bytes, entries, hardState, logWrite, machineState, p1, p2, put,
 import type { StorageHarness } from './contract.ts';
 
 export function keptContract(name: string, makeHarness: () => StorageHarness): void {
-  describe(`what is kept for watchers: ${name}`, () => {
+  describe(`change records for watchers: ${name}`, () => {
     let harness: StorageHarness;
     let storage: Storage;
 
@@ -35,7 +35,7 @@ export function keptContract(name: string, makeHarness: () => StorageHarness): v
       }
     }
 
-    test('it is read at once, and from the database once it is durable', async () => {
+    test('a record is readable at once, and from the database once it is durable', async () => {
       await ten();
       const expectThem = (): void => {
         expect([1, 3, 4, 5, 9, 10].map(kept)).toEqual([undefined, 'of 3', 'of 4', undefined, 'of 9', undefined]);
@@ -48,14 +48,14 @@ export function keptContract(name: string, makeHarness: () => StorageHarness): v
       expect(storage.keptChanges(p2, 3 as LogIndex)).toBeUndefined();
     });
 
-    test('a value that is overwritten within a batch takes nothing of it along', async () => {
+    test('overwriting a value within a batch drops no record', async () => {
       // All ten change the same key, and go out in one batch.
       await ten();
       storage = await harness.reopen();
       expect([3, 4, 9].map(kept)).toEqual(['of 3', 'of 4', 'of 9']);
     });
 
-    test('it goes with the entry, and what is kept of later ones stays', async () => {
+    test('a record is deleted with its entry, and later ones stay', async () => {
       await ten();
       await settled(storage);
       await append(storage, logWrite(p1, { compact: 3 }));
@@ -67,7 +67,7 @@ export function keptContract(name: string, makeHarness: () => StorageHarness): v
       expectThem();
     });
 
-    test('a snapshot that takes the place of the log takes all of it along', async () => {
+    test('a snapshot install deletes all records', async () => {
       await ten();
       await settled(storage);
       await storage.beginSnapshot(p1);
@@ -79,7 +79,7 @@ export function keptContract(name: string, makeHarness: () => StorageHarness): v
       expect([3, 4, 9, 21].map(kept)).toEqual([undefined, undefined, undefined, 'of 21']);
     });
 
-    test('nothing of it is left of a replica that is destroyed', async () => {
+    test('destroying a replica deletes all records', async () => {
       await ten();
       await settled(storage);
       await storage.destroyGroup(p1, { replicaId: 4 as ReplicaId, configuration: bytes('without it') });

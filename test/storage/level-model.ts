@@ -1,4 +1,4 @@
-/** As much of LevelDB as decides when it merges: full memtables become tables, and four of these are merged, with whatever came meanwhile waiting for the next time. */
+/** A model of LevelDB's level 0: full memtables become tables, four are compacted, and later ones wait. */
 export class LevelModel {
   earlyMerges = 0;
   readonly #memtableBytes: number;

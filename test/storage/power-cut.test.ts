@@ -1,4 +1,4 @@
-/** The power goes while writes are under way: log files are cut back to what the last fsync covered, and all that was acknowledged must be there. */
+/** Simulates power failures by truncating log files to their last fsync. No acknowledged write may be lost. */
 import fs from 'node:fs';
 import path from 'node:path';
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
@@ -95,7 +95,7 @@ describe.each(logStores)('with the log in %s', (logStore) => {
     expect(Math.max(...lost)).toBeGreaterThan(0);
   });
 
-  test('a destroyed replica is there whole or dead, and what is left of it goes at the next start', async () => {
+  test('a destroyed replica is either intact or tombstoned, and the next start finishes the deletion', async () => {
     const live = path.join(directory, 'live');
     const storage = await open(live, {
       logStore,

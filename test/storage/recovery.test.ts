@@ -1,4 +1,4 @@
-/** A disk that lost or changed single records: opening, or reading, names what is wrong. */
+/** If single records are lost or changed, opening or reading reports which. */
 import { beforeEach, describe, expect, test } from 'vitest';
 import { defaults } from '../../src/config/config.ts';
 import type { LogIndex } from '../../src/core/raft/types.ts';
@@ -85,7 +85,7 @@ describe('the batch sequence', () => {
     });
   });
 
-  test('a batch of another history in the place of one', async () => {
+  test('a batch replaced by one from another history', async () => {
     const other = await openMemoryStorage({ automatic: true });
     for (let round = 1; round <= 4; round += 1) await append(other, logWrite(p1, { hardState: hardState(7) }));
     putFrom(sequenceKey(4), other);
@@ -100,7 +100,7 @@ describe('the batch sequence', () => {
     await expect(storage.crash()).rejects.toThrow('log batch 7 is not the one that was acknowledged');
   });
 
-  test('a batch that was lost is missed at every start, however many came behind it', async () => {
+  test('a lost batch is reported at every start, however many follow it', async () => {
     for (let round = 1; round <= 500; round += 1)
       await append(storage, logWrite(p1, { hardState: hardState(2 + round) }));
     drop('log', sequenceKey(20));
@@ -116,7 +116,7 @@ describe('the batch sequence', () => {
     );
   });
 
-  test('old records go once what they cover is long out of the log files, and never the last thousand', async () => {
+  test('old records are deleted once their batches have left the log files, but the last 1,000 stay', async () => {
     const config = { ...defaults.storage, writeBufferBytes: 1000, batchBytesMax: 1000 };
     const kept = await openMemoryStorage({ automatic: true, config });
     for (let round = 1; round <= 1500; round += 1) await append(kept, logWrite(p1, { hardState: hardState(round) }));
@@ -154,7 +154,7 @@ describe('a group', () => {
     await expect(unmarked.crash()).rejects.toThrow('partition 1: found state but no log');
   });
 
-  test('whose state lost its newest batches, or all, applies them again from its log', async () => {
+  test('whose state lost some or all batches reapplies them from its log', async () => {
     const older = await storage.openCopy();
     older.records.state.delete(sequenceKey(3));
     older.records.state.delete(name(valueKey(p1, 0, bytes('c'))));
@@ -164,7 +164,7 @@ describe('a group', () => {
     expect((await older.crash()).group(p1).machineState.appliedIndex).toBe(0);
   });
 
-  test('with an older vote than its log speaks of', async () => {
+  test('with a hard state older than its log', async () => {
     putFrom(name(groupKey(p1, RecordKind.hardState)), await storageAtTerm1());
     await expect(storage.crash()).rejects.toThrow(
       'partition 1: hard state has term 1, but the last log entry has term 2',
@@ -176,12 +176,12 @@ describe('a group', () => {
     await expect(storage.crash()).rejects.toThrow('partition 1: log entries 9 to 9 are missing');
   });
 
-  test('with its log cut short of what was applied', async () => {
+  test('with a log that ends before the applied index', async () => {
     drop('log', entryKey(8), entryKey(9), entryKey(10));
     await expect(storage.crash()).rejects.toThrow('partition 1: applied up to 8, but the log holds 1 to 7');
   });
 
-  test('with a truncated entry back in place of its replacement: good by itself, wrong in its chain', async () => {
+  test('with a truncated entry restored over its replacement, which breaks the chain', async () => {
     putFrom(entryKey(9), await storageAtTerm1());
     await expect(storage.crash()).rejects.toThrow('partition 1: log entry 10 does not follow the stored entry 9');
   });
@@ -192,12 +192,12 @@ describe('a group', () => {
     expect(() => storage.log(p1).term(3 as LogIndex)).toThrow('partition 1: log entry 3 is missing');
   });
 
-  test('with an entry of its past while it runs, found when it is read', async () => {
+  test('with an old entry that reappears while it runs, found when it is read', async () => {
     putFrom(entryKey(9), await storageAtTerm1());
     expect(() => read(storage, p1, 8, 10)).toThrow('partition 1: log entry 10 does not follow the stored entry 9');
   });
 
-  test('with a value turned by a bit: the key is named, the others are served', async () => {
+  test('with a corrupt value: the error names the key, and other keys are served', async () => {
     const key = name(valueKey(p1, 0, bytes('a')));
     const turned = Buffer.from(present(storage.records.state.get(key)));
     turned[20] = present(turned[20]) ^ 4;

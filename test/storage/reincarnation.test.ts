@@ -1,6 +1,6 @@
 /**
- * Groups begin anew from the replicas that lie on a node: all of them in one batch, so that a crash leaves each as it was or begun anew, and what
- * comes up after it is a whole replica with a new id, beside a tombstone of all the ids before.
+ * Forced recovery writes all groups in one batch, so a crash leaves all or none recovered. Each becomes a complete
+ * replica with a new id and a tombstone for all earlier ids.
  */
 import fs from 'node:fs';
 import { expect, test } from 'vitest';
@@ -98,7 +98,7 @@ async function prepared(): Promise<MemoryStorage> {
   return storage.crash({ automatic: false });
 }
 
-test('a crash before the batch leaves every group as it was, one behind it has all of them begun anew', async () => {
+test('a crash before the batch changes no group, and one after it leaves all recovered', async () => {
   const storage = await prepared();
   const done = { is: false };
   void storage.reincarnate(all).then(() => {
@@ -117,7 +117,7 @@ test('a crash before the batch leaves every group as it was, one behind it has a
   expect(value(begun, p1, 'a')).toBe('one');
 });
 
-test('what could not be written is refused, and has not happened', async () => {
+test('a failed write rejects and changes nothing', async () => {
   const failures: unknown[] = [];
   const storage = await (await prepared()).crash({ automatic: false, onFailure: (error) => void failures.push(error) });
   const refused = expect(storage.reincarnate(all)).rejects.toThrow('no space');
@@ -127,7 +127,7 @@ test('what could not be written is refused, and has not happened', async () => {
   expect(told(await storage.crash({ automatic: true }))).toEqual(before);
 });
 
-test('the replica that has begun anew goes on like any other, and may begin anew once more', async () => {
+test('a recovered replica works like any other, and can be recovered again', async () => {
   const first = await (await prepared()).crash({ automatic: true });
   await first.reincarnate(all);
   const second = await first.crash();
@@ -147,7 +147,7 @@ function inTerm(term: number): (one: Reincarnation) => Reincarnation {
   return (one) => ({ ...one, entries: one.entries.map((entry) => ({ ...entry, term: term as Term })) });
 }
 
-test('on LevelDB it is there at the next opening', async () => {
+test('on disk, the recovery survives reopening', async () => {
   const directory = temporaryDirectory();
   try {
     const onFailure = (error: unknown): never => {

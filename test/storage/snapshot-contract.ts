@@ -1,4 +1,4 @@
-/** What every storage keeps to when a log is compacted, and when a state is carried to another node and installed there. */
+/** The contract of log compaction and of sending and installing snapshots. */
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
 import { Scratch } from '../../src/base/bytes.ts';
 import type { LogIndex } from '../../src/core/raft/types.ts';
@@ -51,7 +51,7 @@ export function snapshotContract(name: string, makeHarness: () => StorageHarness
     });
     afterEach(() => harness.cleanUp());
 
-    test('a compacted log begins behind what was forgotten, from the call on and after reopening', async () => {
+    test('a compacted log starts after the removed entries, immediately and after reopening', async () => {
       const done = append(storage, logWrite(p1, { compact: 4 }));
       const check = (): void => {
         expect(storage.log(p1).firstIndex()).toBe(5);
@@ -68,7 +68,7 @@ export function snapshotContract(name: string, makeHarness: () => StorageHarness
       expect(read(storage, p1, 5, 99)).toEqual(bodies([...entries(5, 8, 1), ...entries(9, 12, 2)]));
     });
 
-    test('a log may be compacted to nothing and grow again; to compact it again to there does nothing', async () => {
+    test('a log can be compacted to nothing and grow again; repeating a compaction does nothing', async () => {
       storage.stageState(p1, [], stateOf({ a: 'one', b: 'two' }, 10));
       await settled(storage);
       await append(storage, logWrite(p1, { compact: 10 }));
@@ -81,7 +81,7 @@ export function snapshotContract(name: string, makeHarness: () => StorageHarness
       expect(read(storage, p1, 11, 99)).toEqual(bodies(entries(11, 12, 2)));
     });
 
-    test('the bytes of a stored log are known when it is opened, roughly, without what was compacted', async () => {
+    test('the approximate size of a log is known at open, excluding compacted entries', async () => {
       const large = entries(11, 40, 1).map((one) => ({ ...one, body: Buffer.alloc(10_000, one.index) }));
       await append(storage, logWrite(p1, { entries: large }));
       storage = await harness.reopen();
@@ -95,7 +95,7 @@ export function snapshotContract(name: string, makeHarness: () => StorageHarness
       expect(storage.group(p1).logBytes).toBeLessThan(120_000);
     });
 
-    test('nothing is forgotten that the durable state does not cover', async () => {
+    test('the log cannot be compacted past the durable state', async () => {
       storage.stageState(p1, [del('a')], stateOf({ b: 'two' }, 9));
       expect(storage.durableAppliedIndex(p1)).toBe(8);
       expect(() => storage.appendLog(logWrite(p1, { compact: 9 }), nothing)).toThrow(
@@ -108,7 +108,7 @@ export function snapshotContract(name: string, makeHarness: () => StorageHarness
       expect([storage.durableAppliedIndex(p1), storage.log(p1).firstIndex()]).toEqual([9, 10]);
     });
 
-    test('compactions, truncations and appends that ride in one batch come out as if written one by one', async () => {
+    test('compactions, truncations and appends in one batch act as if written one by one', async () => {
       void append(storage, logWrite(p2, { hardState: hardState(1) }));
       const steps = [
         logWrite(p1, { compact: 2, entries: entries(11, 12, 1) }),
@@ -126,7 +126,7 @@ export function snapshotContract(name: string, makeHarness: () => StorageHarness
       check();
     });
 
-    test('a configuration is there with the state that it came with, until another one replaces it', async () => {
+    test('a configuration is stored with its state until another one replaces it', async () => {
       expect(storage.group(p1).configuration).toBeUndefined();
       storage.stageState(p1, [], stateOf({}, 9), configurationOf(9));
       storage.stageState(p1, [put('a', 'four')], stateOf({}, 10));
@@ -176,7 +176,7 @@ export function snapshotContract(name: string, makeHarness: () => StorageHarness
       expect((await transferFrom(source, p1)).machineState.appliedIndex).toBe(10);
     });
 
-    test('a snapshot is read in pieces of the size asked for, and a record larger than that alone', async () => {
+    test('a snapshot is read in chunks of the requested size, and a larger record gets its own', async () => {
       source.stageState(p1, [put('big', 'x'.repeat(5000))], stateOf({ a: 'one', b: 'two', big: 'x'.repeat(5000) }, 8));
       await settled(source);
       const snapshot = source.openSnapshot(p1);
@@ -185,14 +185,14 @@ export function snapshotContract(name: string, makeHarness: () => StorageHarness
       snapshot.close();
     });
 
-    test('a group without any state has an empty snapshot, and it can be installed nowhere', async () => {
+    test('a group without state has an empty snapshot, which cannot be installed', async () => {
       const snapshot = source.openSnapshot(p2);
       expect(snapshot.machineState.appliedIndex).toBe(0);
       expect(await snapshot.read(undefined, 100, memory)).toMatchObject({ last: undefined, done: true });
       snapshot.close();
     });
 
-    test('an empty replica takes over state, configuration and place in the log', async () => {
+    test('an empty replica adopts the state, configuration and log position', async () => {
       const transfer = await transferOf(500, 2000);
       expect(transfer.chunks.length).toBeGreaterThan(10);
       let target = await harness.open({ stateFlushDelayMs: 5 });
@@ -218,7 +218,7 @@ export function snapshotContract(name: string, makeHarness: () => StorageHarness
       });
     });
 
-    test('what was there before gives way, log and state, staged changes included; what follows goes on from there', async () => {
+    test('an install replaces the log and the state, including staged changes, and later writes follow it', async () => {
       const transfer = await transferOf(3);
       let target = await harness.open({ stateFlushDelayMs: 5 });
       await append(target, logWrite(p1, { hardState: hardState(1), entries: entries(1, 20, 1) }));
@@ -248,7 +248,7 @@ export function snapshotContract(name: string, makeHarness: () => StorageHarness
       expect(target.log(p1).lastIndex()).toBe(9);
     });
 
-    test('one snapshot after the other is installed, and nothing of the one before shows through', async () => {
+    test('a second snapshot leaves nothing of the first', async () => {
       let target = await harness.open({ stateFlushDelayMs: 5 });
       const keys = ['k0', 'k4', 'a', 'b', 'c'];
       for (let round = 0; round < 4; round += 1) {
@@ -270,7 +270,7 @@ export function snapshotContract(name: string, makeHarness: () => StorageHarness
       }
     });
 
-    test('a transfer that was begun and given up leaves nothing, before and after reopening', async () => {
+    test('an abandoned transfer leaves nothing, before and after reopening', async () => {
       const transfer = await transferOf(2);
       const abandoned = await transferOf(40);
       let target = await harness.open({ stateFlushDelayMs: 5 });
@@ -291,7 +291,7 @@ export function snapshotContract(name: string, makeHarness: () => StorageHarness
       expect((await transferFrom(target, p1)).machineState.keys).toBe(2);
     });
 
-    test('a chunk that comes twice counts once; one that is missing is missed', async () => {
+    test('a repeated chunk counts once, and a missing one is detected', async () => {
       const transfer = await transferOf(100, 1000);
       const target = await harness.open({ stateFlushDelayMs: 5 });
       const [first, ...rest] = transfer.chunks;
@@ -302,7 +302,7 @@ export function snapshotContract(name: string, makeHarness: () => StorageHarness
       expect(value(target, p1, 'k99')).toBe('v99'.repeat(9));
     });
 
-    test('a chunk that does not verify is refused whole, one of another group too', async () => {
+    test('a corrupt chunk, or one from another group, is rejected whole', async () => {
       const transfer = await transferOf(2);
       const target = await harness.open({ stateFlushDelayMs: 5 });
       await target.beginSnapshot(p1);
@@ -318,7 +318,7 @@ export function snapshotContract(name: string, makeHarness: () => StorageHarness
       await target.completeSnapshot(p1, transfer.machineState, transfer.configuration);
     });
 
-    test('only what was staged, completely and for this very point, is installed', async () => {
+    test('only a complete snapshot at exactly the given index is installed', async () => {
       const transfer = await transferOf(2);
       const target = await harness.open({ stateFlushDelayMs: 5 });
       await expect(target.stageSnapshotChunk(p1, transfer.chunks[0] ?? Buffer.alloc(0))).rejects.toThrow(
@@ -328,10 +328,10 @@ export function snapshotContract(name: string, makeHarness: () => StorageHarness
       const other = await harness.open({ stateFlushDelayMs: 5 });
       await stage(other, p1, transfer);
       const beyond = logWrite(p1, { install: [9, 1] });
-      expect(() => other.appendLog(beyond, nothing)).toThrow('staged is the snapshot of 8, not of 9');
+      expect(() => other.appendLog(beyond, nothing)).toThrow('the staged snapshot is at 8, not at 9');
     });
 
-    test('closing writes a chunk that waits, and ends what needs more than that', async () => {
+    test('closing writes a queued chunk and fails operations that need further writes', async () => {
       const transfer = await transferOf(2);
       const target = await harness.open({ stateFlushDelayMs: 5 });
       await target.beginSnapshot(p1);

@@ -1,4 +1,4 @@
-/** Deleted entries and values stay in LevelDB's tables for a while: nobody walks over them, whatever was deleted and however often it is opened. */
+/** LevelDB keeps deleted records for a while. Opening and sweeping must not have to step over them. */
 import { beforeEach, expect, test } from 'vitest';
 import { defaults } from '../../src/config/config.ts';
 import type { ReplicaId } from '../../src/core/raft/types.ts';
@@ -113,14 +113,14 @@ test('a log compacted to nothing is opened without stepping over what was delete
   expect(await walkedBy(databases.log, { ...wholeLog, reverse: true, limit: 1 })).toBe(3000);
 });
 
-test('of a truncated log only the truncated end is stepped over', async () => {
+test('opening a truncated log steps over only the truncated entries', async () => {
   await append(storage, logWrite(p1, { entries: entries(3001, 3007, 1) }));
   await append(storage, logWrite(p1, { hardState: hardState(2), truncate: 3001 }));
   await append(storage, logWrite(p1, { compact: 2999 }));
   expect(await reopen()).toBe(7);
 });
 
-test('a log that a snapshot took the place of is opened without stepping over what was deleted', async () => {
+test('a log replaced by a snapshot is opened without stepping over what was deleted', async () => {
   const transfer = await transferOf(4000);
   await stage(storage, p1, transfer);
   await append(storage, installOf(p1, transfer));
@@ -129,7 +129,7 @@ test('a log that a snapshot took the place of is opened without stepping over wh
   expect([storage.log(p1).firstIndex(), storage.log(p1).lastIndex()]).toEqual([4001, 4000]);
 });
 
-test('sweeping never steps over what it deleted, in one start or over several, and a transfer behind it does not either', async () => {
+test('neither a sweep, even across restarts, nor the next transfer steps over swept records', async () => {
   const transfer = await transferOf(4000);
   await stage(storage, p1, transfer);
   const before = databases.state.steppedOver;
@@ -145,7 +145,7 @@ test('sweeping never steps over what it deleted, in one start or over several, a
   expect(await walkedBy(databases.state, area)).toBeGreaterThanOrEqual(1000);
 });
 
-test('one start that swept an area does not look through it again to begin a transfer', async () => {
+test('a run that has swept an area does not scan it again for a transfer', async () => {
   const transfer = await transferOf(4000);
   await stage(storage, p1, transfer);
   await append(storage, installOf(p1, transfer));
@@ -154,7 +154,7 @@ test('one start that swept an area does not look through it again to begin a tra
   expect(databases.state.steppedOver).toBeLessThan(5);
 });
 
-test('values deleted one by one are stepped over only by who reads through all of them', async () => {
+test('individually deleted values are stepped over only by a full scan', async () => {
   storage.stageState(
     p1,
     Array.from({ length: 1000 }, (_, key) => del(`key ${key}`)),
@@ -164,7 +164,7 @@ test('values deleted one by one are stepped over only by who reads through all o
   expect(await reopen()).toBe(0);
 });
 
-test('a destroyed group is opened without stepping over what was deleted, and so is one that lives in its place', async () => {
+test('a destroyed group and its successor are opened without stepping over what was deleted', async () => {
   const removed = { replicaId: 1 as ReplicaId, configuration: bytes('') };
   const before = databases.state.steppedOver + databases.log.steppedOver;
   await storage.destroyGroup(p1, removed);

@@ -1,4 +1,4 @@
-/** A table of LevelDB's is damaged while the node runs: the key is gone, or an older value is back, each with a good checksum. */
+/** A table is corrupted while the node runs, so that a key vanishes or an older value with a valid checksum returns. */
 import fs from 'node:fs';
 import path from 'node:path';
 import { expect, test } from 'vitest';
@@ -32,12 +32,12 @@ async function written(): Promise<{ storage: MemoryStorage; older: Buffer }> {
   return { storage, older };
 }
 
-test('undamaged, the newest value is read', async () => {
+test('an intact table returns the newest value', async () => {
   const { storage } = await written();
   expect(value(storage, p1, 'key')).toBe('newer');
 });
 
-test('a value that is not there any more is missed', async () => {
+test('a vanished value is reported', async () => {
   const { storage } = await written();
   storage.records.state.delete(stored);
   expect(() => value(storage, p1, 'key')).toThrow(
@@ -45,7 +45,7 @@ test('a value that is not there any more is missed', async () => {
   );
 });
 
-test('an older one in its place is not taken for it', async () => {
+test('an older version is reported instead of returned', async () => {
   const { storage, older } = await written();
   storage.records.state.set(stored, older);
   expect(() => value(storage, p1, 'key')).toThrow(
@@ -54,7 +54,7 @@ test('an older one in its place is not taken for it', async () => {
 });
 
 /** In files; what is cut off reads as zeros, and LevelDB takes that for tables without records. With `headerCacheBytes` 0 nothing is known in memory. */
-test('where a table is cut under an open storage, nothing is said to be absent, and nothing older comes back', async () => {
+test('a table truncated under an open storage yields no false absence and no older version', async () => {
   const directory = temporaryDirectory();
   const names = Array.from({ length: 200 }, (_, number) => `key ${number}`);
   const remembered = { digest: Buffer.alloc(16), at: 5, result: { type: 'deleted', revision: 1 } as const };

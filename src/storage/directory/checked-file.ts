@@ -1,4 +1,4 @@
-/** Small JSON files with a checksum, replaced whole: after a crash at any point it is the old content or the new one. */
+/** Small checksummed JSON files that are replaced atomically. A crash leaves either the old or the new content. */
 import fs from 'node:fs';
 import path from 'node:path';
 import { crc32 } from 'node:zlib';
@@ -9,7 +9,7 @@ export function readChecked(file: string): unknown {
   return parse(fs.readFileSync(file, 'utf8'));
 }
 
-/** Written aside, fsynced, renamed, directory fsynced: durable when it returns. */
+/** Durable on return: writes and fsyncs a temporary file, renames it, and fsyncs the directory. */
 export function writeChecked(file: string, content: object): void {
   const handle = fs.openSync(`${file}.new`, 'w', 0o600);
   try {
@@ -25,7 +25,7 @@ export function writeChecked(file: string, content: object): void {
   syncDirectory(path.dirname(file));
 }
 
-/** The checksum is over the content's JSON, which parsing and printing again leaves as it is. */
+/** The checksum covers the content's JSON text, which survives a round trip through `JSON.parse` unchanged. */
 function parse(text: string): unknown {
   try {
     const { checksum, content } = JSON.parse(text) as { checksum: number; content: object };

@@ -1,5 +1,6 @@
 import fs from 'node:fs';
 import path from 'node:path';
+import { errorMessage } from '../../base/errors.ts';
 
 export type DataDirectoryProblem =
   | 'locked'
@@ -9,7 +10,7 @@ export type DataDirectoryProblem =
   | 'unsupported_format'
   | 'restore_interrupted';
 
-/** Why a node can't use its data directory. The message is one line for whoever started it; nothing in the directory was changed. */
+/** The node cannot use its data directory, and has not changed it. The message is one line for the operator. */
 export class DataDirectoryError extends Error {
   override readonly name = 'DataDirectoryError';
   readonly code: DataDirectoryProblem;
@@ -20,7 +21,7 @@ export class DataDirectoryError extends Error {
   }
 }
 
-/** Makes the directory (0700: what is in it is nobody else's) durably, and makes sure that it can be written to. Fails with `not_writable`. */
+/** Durably creates the directory with mode 0700 and checks that it is writable. Throws `not_writable`. */
 export function prepareDirectory(directory: string): void {
   try {
     makeDirectory(path.resolve(directory));
@@ -32,7 +33,7 @@ export function prepareDirectory(directory: string): void {
 
 /** An error of the environment, which says nothing about the data. */
 export function unusableError(directory: string, cause: unknown): DataDirectoryError {
-  const reason = cause instanceof Error ? cause.message : String(cause);
+  const reason = errorMessage(cause);
   const remedy = /permission denied/i.test(reason) ? '; give the user that runs the node ownership of its files' : '';
   return new DataDirectoryError('not_writable', `data directory ${directory} can't be used: ${reason}${remedy}`, {
     cause,
@@ -44,7 +45,7 @@ export function exists(file: string): boolean {
   return fs.lstatSync(file, { throwIfNoEntry: false }) !== undefined;
 }
 
-/** Parents first, one by one: Node's own `recursive` never returns where a file system answers ENOENT to every mkdir, as /proc does. */
+/** Node's `recursive` option loops forever where every mkdir fails with ENOENT, as in /proc. */
 function makeDirectory(directory: string): void {
   if (fs.existsSync(directory)) return;
   const parent = path.dirname(directory);
@@ -53,7 +54,7 @@ function makeDirectory(directory: string): void {
   syncDirectory(parent);
 }
 
-/** Makes names in a directory durable: created, renamed and removed ones. */
+/** Makes the creation, renaming and removal of a directory's entries durable. */
 export function syncDirectory(directory: string): void {
   const handle = fs.openSync(directory, 'r');
   try {

@@ -1,9 +1,9 @@
-/** How much room there is where a node's data lie. */
+/** Measures the free space of the data directory's file system. */
 import { existsSync, statfs, type StatsFs } from 'node:fs';
 import path from 'node:path';
 import type { DiskSpace } from '../../core/ports/storage.ts';
 
-/** So little is left that a write might fail: then nobody knows what the disk holds. The node stops before, in order. */
+/** The disk is nearly full. The node stops cleanly before a write fails and leaves the disk's content unknown. */
 export class DiskFullError extends Error {
   override readonly name = 'DiskFullError';
 
@@ -21,7 +21,7 @@ export interface Shortage {
   readonly freeBytesStop: number;
 }
 
-/** Of the file system in which `directory` lies, or will once it is made. */
+/** If `directory` does not exist yet, measures its nearest existing ancestor. */
 export function diskSpaceOf(directory: string): DiskSpace {
   return {
     measure: (then) =>
@@ -46,7 +46,7 @@ function blockBytes({ bsize, frsize = 0 }: Blocks): number {
   return frsize > 0 ? frsize : bsize;
 }
 
-/** Rejects when so little is left that a node that starts would have to stop: opening its databases writes, too. */
+/** Rejects if the free space is already below the stop threshold, because opening the databases writes too. */
 export async function roomToStart(
   disk: DiskSpace,
   { directory, freeBytesStop }: Omit<Shortage, 'freeBytes'>,

@@ -1,7 +1,4 @@
-/**
- * Who this node is, on disk: `identity.json` in the data directory, replaced whole (written aside, fsynced, renamed, directory
- * fsynced), so that after a crash at any point it is the old one or the new one.
- */
+/** The node's identity, in `identity.json`. The file is replaced atomically (`checked-file.ts`). */
 import { randomBytes } from 'node:crypto';
 import path from 'node:path';
 import type {
@@ -29,10 +26,10 @@ import { baseLevel, supportedLevel } from '../../base/feature-levels.ts';
  */
 const formatVersions: Readonly<Record<LogStoreName, number>> = { wal: 4, leveldb: 5 };
 const formatVersionMax = Math.max(...Object.values(formatVersions));
-/** From this one on directories are brought to the newest when they are opened (`wal/upgrade.ts`, `heads-upgrade.ts`). */
+/** Older formats from this one on are upgraded at open (`../wal/upgrade.ts`, `../state/heads-upgrade.ts`). */
 const formatVersionMin = 2;
 
-/** As stored; peers are a list because a node may be called `__proto__`. */
+/** The stored form. Peers are a list because a node may be named `__proto__`. */
 interface IdentityContent extends NodeIdentity {
   readonly formatVersion: number;
   /** Absent for `wal`. Durable before the log is created, and never changed. */
@@ -76,12 +73,12 @@ export interface OpenIdentity extends IdentityStore {
   markRunning(): void;
   /** Declares that the directory holds everything that the node ever acknowledged. */
   markStopped(): void;
-  /** Lets another process have the directory. */
+  /** Releases the directory lock. */
   close(): Promise<void>;
 }
 
 export interface IdentityOptions {
-  /** The node's data directory; made when missing. */
+  /** The node's data directory. Created if it is missing. */
   readonly directory: string;
   readonly nodeId: NodeId;
   readonly clusterName: string;
@@ -90,15 +87,15 @@ export interface IdentityOptions {
 }
 
 /**
- * Locks the directory, checks that it is this node's, and counts this start: a higher incarnation and a fresh nonce are
- * durable when it resolves. Fails with a DataDirectoryError, having changed nothing; with a StorageDamage when the
- * identity is corrupt, or gone while data is there.
+ * Locks the directory, checks that it belongs to this node, and durably records a higher incarnation and a new nonce.
+ * Rejects with a DataDirectoryError without changing anything, or with a StorageDamage if the identity is corrupt, or
+ * is missing although data is present.
  */
 export async function openIdentity(options: IdentityOptions): Promise<OpenIdentity> {
   const { directory, nodeId, clusterName } = options;
   prepareDirectory(directory);
   checkAccess(directory);
-  // Once before the lock too: a directory of another node or a newer program is left as it is, lock file included.
+  // Checked before locking too, so that not even a lock file is created in a directory that must be refused.
   checkUnlocked(options);
   const unlock = await lockDirectory(directory);
   try {
@@ -134,7 +131,7 @@ export async function openIdentity(options: IdentityOptions): Promise<OpenIdenti
   }
 }
 
-/** Whose directory it is; undefined where no node has lived. Locks nothing and changes nothing. Fails with a StorageDamage. */
+/** Undefined if no node has used the directory. Takes no lock and changes nothing. Throws a StorageDamage. */
 export function ownerOf(directory: string): Owner | undefined {
   return readIdentity(directory);
 }
@@ -232,7 +229,7 @@ class StoredIdentity implements OpenIdentity {
     const file = path.join(this.#directory, mapFileName);
     if (!exists(file)) return undefined;
     const map = readChecked(file);
-    // It can be had again, from peers; but of whoever came later than the founders only it knows the addresses.
+    // Peers can resend the map, but only this file has the addresses of nodes that joined after bootstrap.
     if (map === undefined) throw new StorageDamage(`${file} is corrupt`);
     return map;
   }
@@ -285,7 +282,7 @@ function readIdentity(directory: string): IdentityContent | undefined {
   return stored;
 }
 
-/** What is damaged is only said once no other process has the directory. */
+/** Ignores corruption, which is reported only once the directory is locked. */
 function checkUnlocked(options: IdentityOptions): void {
   try {
     check(readIdentity(options.directory), options);

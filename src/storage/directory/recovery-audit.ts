@@ -1,6 +1,6 @@
 /**
- * What was done to this data directory by hand, when a majority was lost for good: `recovery-audit.jsonl`, one JSON text a line, only ever appended
- * to. Each line is fsynced before what it announces is done, and another says that it was.
+ * The append-only record of forced recoveries, `recovery-audit.jsonl`, with one JSON object per line. A `begun` line is
+ * fsynced before the recovery changes anything, and a `done` line follows it.
  */
 import fs from 'node:fs';
 import path from 'node:path';
@@ -8,10 +8,10 @@ import { syncDirectory } from './data-directory.ts';
 
 const fileName = 'recovery-audit.jsonl';
 
-/** One partition that began anew from the replica here. */
+/** A partition that was recovered on this node. */
 export interface AuditedPartition {
   readonly partition: number;
-  /** Undefined where nothing was left, and it began with nothing. */
+  /** Undefined if no replica survived and the partition restarted empty. */
   readonly from:
     | {
         readonly replicaId: number;
@@ -31,7 +31,7 @@ export interface AuditedPartition {
     readonly term: number;
     readonly index: number;
   };
-  /** Replicas on other survivors, which were behind, and go. */
+  /** The discarded replicas on other survivors. */
   readonly givenUp: readonly {
     readonly nodeId: string;
     readonly replicaId: number;
@@ -44,16 +44,15 @@ export interface RecoveryBegun {
   readonly event: 'begun';
   /** ISO time. */
   readonly at: string;
-  /** The decision, which all survivors share. */
+  /** The id of the decision, which is the same on all survivors. */
   readonly decision: string;
   readonly cluster: string;
   readonly clusterId: string;
   readonly node: string;
-  /** Who ran it, where, and how it was confirmed. */
   readonly user: string;
   readonly host: string;
   readonly confirmed: 'typed' | 'option';
-  /** The stay up to which each is given up. */
+  /** Each lost node is fenced up to and including this `stay`. */
   readonly lost: readonly { readonly nodeId: string; readonly stay: number }[];
   readonly partitions: readonly AuditedPartition[];
 }
@@ -69,7 +68,7 @@ export function appendAudit(directory: string, record: AuditRecord): void {
   const file = auditFile(directory);
   const handle = fs.openSync(file, 'a+', 0o600);
   try {
-    // A line that a crash has cut short stays what it is.
+    // If a crash truncated the last line, keep it and start a new one.
     const { size } = fs.fstatSync(handle);
     const last = Buffer.alloc(1);
     const isCut = size > 0 && fs.readSync(handle, last, 0, 1, size - 1) === 1 && last.toString() !== '\n';
@@ -81,7 +80,7 @@ export function appendAudit(directory: string, record: AuditRecord): void {
   syncDirectory(directory);
 }
 
-/** Oldest first; a line that was cut short, or is damaged, says nothing. */
+/** Oldest first. Skips truncated and corrupt lines. */
 export function readAudit(directory: string): readonly AuditRecord[] {
   const file = auditFile(directory);
   if (!fs.existsSync(file)) return [];
@@ -94,13 +93,13 @@ export function readAudit(directory: string): readonly AuditRecord[] {
     });
 }
 
-/** The one that was begun last, if it was not seen to its end. */
+/** The latest recovery, if it has no `done` line. */
 export function unfinishedRecovery(directory: string): RecoveryBegun | undefined {
   const last = readAudit(directory).at(-1);
   return last?.event === 'begun' ? last : undefined;
 }
 
-/** A line in which a bit has turned says nothing either: what it was to tell is told for people, and to begin again does no harm. */
+/** Ignoring a corrupt line is safe: the record is mainly for operators, and repeating a recovery is harmless. */
 function parse(line: string): AuditRecord | undefined {
   let record: unknown;
   try {

@@ -1,4 +1,4 @@
-/** Which replicas of a node are in doubt, beside its databases: those may be damaged, and this has to be known before they are opened. */
+/** The list of quarantined replicas. It is a separate file because the databases may be corrupt. */
 import path from 'node:path';
 import type { ReplicaId } from '../../core/raft/types.ts';
 import type { PartitionId } from '../../core/ports/ids.ts';
@@ -9,32 +9,32 @@ import { exists } from './data-directory.ts';
 
 const fileName = 'replicas-in-doubt.json';
 
-/** Throws a StorageDamage when what is there can't be read: then nobody knows which of the replicas may speak. */
+/** Throws a StorageDamage if the file is corrupt, because any replica might then be a quarantined one. */
 export function openReplicaDoubts(directory: string): ReplicaDoubts {
   const file = path.join(directory, fileName);
-  let doubts = exists(file) ? toDoubts(readChecked(file)) : [];
-  if (doubts === undefined) throw new StorageDamage(`${file} is corrupt`);
+  let records = exists(file) ? decodeRecords(readChecked(file)) : [];
+  if (records === undefined) throw new StorageDamage(`${file} is corrupt`);
   const save = (changed: readonly ReplicaDoubt[]): void => {
     writeChecked(file, { doubts: changed });
-    doubts = changed;
+    records = changed;
   };
   const others = (partition: PartitionId): readonly ReplicaDoubt[] =>
-    (doubts ?? []).filter((doubt) => doubt.partition !== partition);
+    (records ?? []).filter((record) => record.partition !== partition);
   return {
-    all: () => doubts ?? [],
-    put: (doubt) => save([...others(doubt.partition), doubt]),
+    all: () => records ?? [],
+    put: (record) => save([...others(record.partition), record]),
     forget: (partition) => save(others(partition)),
   };
 }
 
-function toDoubts(content: unknown): readonly ReplicaDoubt[] | undefined {
+function decodeRecords(content: unknown): readonly ReplicaDoubt[] | undefined {
   const { doubts } = (content ?? {}) as { readonly doubts?: unknown };
   if (!Array.isArray(doubts)) return undefined;
-  const decoded = doubts.map(toDoubt);
-  return decoded.every((doubt) => doubt !== undefined) ? decoded : undefined;
+  const decoded = doubts.map(decodeRecord);
+  return decoded.every((record) => record !== undefined) ? decoded : undefined;
 }
 
-function toDoubt(value: unknown): ReplicaDoubt | undefined {
+function decodeRecord(value: unknown): ReplicaDoubt | undefined {
   const { partition, replicaId, reason, isGone } = (value ?? {}) as Readonly<Record<string, unknown>>;
   if (typeof partition !== 'number' || typeof replicaId !== 'number') return undefined;
   if (typeof reason !== 'string' || typeof isGone !== 'boolean') return undefined;

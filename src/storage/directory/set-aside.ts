@@ -10,6 +10,7 @@
  */
 import fs from 'node:fs';
 import path from 'node:path';
+import { errorMessage } from '../../base/errors.ts';
 import { readChecked, writeChecked } from './checked-file.ts';
 import { exists, prepareDirectory, syncDirectory } from './data-directory.ts';
 import { lockDirectory } from './directory-lock.ts';
@@ -90,7 +91,7 @@ export async function setAside(
       await unlock();
     }
   } catch (error) {
-    const why = error instanceof Error ? error.message : String(error);
+    const why = errorMessage(error);
     throw new Error(
       `cannot quarantine data directory ${directory} (${reason}): ${why}. No data was deleted; fix the cause and restart`,
       { cause: error },

@@ -1,7 +1,8 @@
 /**
- * Keys on disk: u32 partition (big-endian), one byte for the kind, then what tells records of that kind apart. All of
- * one group lies together, and within it log entries sort by index and values by the unsigned bytes of their key.
- * These numbers are stored: they never change, and a freed one is never used again.
+ * Key layout: u32 partition (big-endian), u8 kind, and a suffix that depends on the kind. A group's records are
+ * contiguous. Within a group, log entries sort by index and values by the unsigned bytes of their key.
+ *
+ * The kind numbers are stored on disk. Never change one, or reuse a retired one.
  */
 import { readU16, readU32, readU64, writeBytes, writeU32, writeU64 } from '../../base/bytes.ts';
 import type { LogIndex } from '../../core/raft/types.ts';
@@ -9,11 +10,11 @@ import type { PartitionId } from '../../core/ports/ids.ts';
 import { StorageDamage } from '../damage.ts';
 
 export const RecordKind = {
-  /** Sorts before all else of its group: see `destruction.ts`. */
+  /** The tombstone, which sorts first in its group. See `../destruction.ts`. */
   dead: 0,
   hardState: 1,
   logStart: 2,
-  /** Says that there is one, before all else of the group's state; what it says lies in `heads`. */
+  /** A marker that sorts first in the group's state. The machine state itself is in a `heads` record. */
   machineState: 3,
   logEntry: 4,
   area0: 5,
@@ -24,7 +25,7 @@ export const RecordKind = {
   area1: 10,
   replica: 12,
   keptChanges: 13,
-  /** Of the node: see `state-heads.ts`. */
+  /** Belongs to the node. See `../state/state-heads.ts`. */
   heads: 14,
 } as const;
 export type RecordKind = (typeof RecordKind)[keyof typeof RecordKind];
@@ -39,14 +40,14 @@ export function otherArea(area: Area): Area {
   return area === 0 ? 1 : 0;
 }
 
-/** Stands where a partition would for records of the node as a whole; no partition ever has this number. */
+/** The partition number of records that belong to the whole node. No real partition has it. */
 export const nodePartition = 0xffff_ffff as PartitionId;
 
 /** Partition and kind. */
 export const keyPrefixBytes = 5;
 export const indexKeyBytes = keyPrefixBytes + 8;
 
-/** Sorts behind the key of any record, and is never one itself. */
+/** Sorts after every record. It is never the key of a record. */
 export const behindAllKeys = Buffer.alloc(keyPrefixBytes, 0xff);
 
 export function writeKeyPrefix(bytes: Buffer, partition: PartitionId, kind: RecordKind): void {
@@ -54,7 +55,7 @@ export function writeKeyPrefix(bytes: Buffer, partition: PartitionId, kind: Reco
   bytes[4] = kind;
 }
 
-/** The key of a record of which a group has one. */
+/** The key of a record that occurs once per group. */
 export function groupKey(partition: PartitionId, kind: RecordKind): Buffer {
   const key = Buffer.allocUnsafe(keyPrefixBytes);
   writeKeyPrefix(key, partition, kind);
@@ -69,7 +70,7 @@ export function indexKey(partition: PartitionId, kind: RecordKind, index: number
   return key;
 }
 
-/** Where a group's records go. */
+/** An area of one group. */
 export interface Place {
   readonly partition: PartitionId;
   readonly area: Area;
@@ -86,7 +87,7 @@ export const valuePrefix = Buffer.of(valueSpace);
 /** Partition, kind and space. */
 export const areaPrefixBytes = keyPrefixBytes + 1;
 
-/** The key of a record in an area. `rest` begins with the byte of its space; empty: where the area begins. */
+/** The key of a record in an area. `rest` starts with the space byte; if it is empty, the key is the area's start. */
 export function areaKey(partition: PartitionId, area: Area, rest: Uint8Array): Buffer {
   const bytes = Buffer.allocUnsafe(keyPrefixBytes + rest.length);
   writeKeyPrefix(bytes, partition, areaKind(area));
@@ -152,10 +153,7 @@ function areaKind(area: Area): RecordKind {
   return area === 0 ? RecordKind.area0 : RecordKind.area1;
 }
 
-/**
- * Where an area ends: above every key in it, and itself never the key of a record. (Of kind 6 there are none in a group, and 11
- * is to stay unused.)
- */
+/** The upper bound of an area. It is never the key of a record: groups have no kind 6, and kind 11 is reserved. */
 export function areaEnd(partition: PartitionId, area: Area): Buffer {
   const bytes = Buffer.allocUnsafe(keyPrefixBytes);
   writeKeyPrefix(bytes, partition, areaKind(area));
@@ -163,12 +161,12 @@ export function areaEnd(partition: PartitionId, area: Area): Buffer {
   return bytes;
 }
 
-/** What tells a record of an area from the others: its space, and what is behind it. */
+/** The key relative to its area, from the space byte on. */
 export function withinArea(key: Buffer): Buffer {
   return key.subarray(keyPrefixBytes);
 }
 
-/** The first key that sorts behind `key`. */
+/** The immediate successor of `key` in byte order. */
 export function keyBehind(key: Uint8Array): Buffer {
   const bytes = Buffer.alloc(key.length + 1);
   writeBytes(bytes, key, 0);
@@ -176,22 +174,22 @@ export function keyBehind(key: Uint8Array): Buffer {
 }
 
 export function partitionOfKey(key: Buffer): PartitionId {
-  if (key.length < keyPrefixBytes) throw strangeKey(key);
+  if (key.length < keyPrefixBytes) throw invalidKey(key);
   return readU32(key, 0) as PartitionId;
 }
 
 export function kindOfKey(key: Buffer): number {
-  if (key.length < keyPrefixBytes) throw strangeKey(key);
+  if (key.length < keyPrefixBytes) throw invalidKey(key);
   return key.readUInt8(4);
 }
 
-/** Fails with a StorageDamage for a key that can't have been written. */
+/** Throws a StorageDamage for a malformed key. */
 export function indexOfKey(key: Buffer): LogIndex {
-  // Above 2^53 - 1 nothing is written, and readU64 would take it for a bug of the caller.
-  if (key.length !== indexKeyBytes || readU16(key, keyPrefixBytes) >= 0x20) throw strangeKey(key);
+  // No index exceeds 2^53 - 1. `readU64` would report a larger one as a bug instead of as corruption.
+  if (key.length !== indexKeyBytes || readU16(key, keyPrefixBytes) >= 0x20) throw invalidKey(key);
   return readU64(key, keyPrefixBytes) as LogIndex;
 }
 
-function strangeKey(key: Buffer): StorageDamage {
+function invalidKey(key: Buffer): StorageDamage {
   return new StorageDamage(`found a record with the invalid key ${key.toString('hex')}`);
 }

@@ -1,4 +1,4 @@
-/** The records of Raft and of the node; those of the state machine are in `state-records.ts`. Golden bytes in `test/storage/format/records.test.ts` hold these layouts still. */
+/** The log database's records. `test/storage/format/records.test.ts` pins their bytes. */
 import { readU32, readU64, type Scratch, viewOf, writeBytes, writeU32, writeU64 } from '../../base/bytes.ts';
 import type { Entry, EntryKind, HardState, LogIndex, ReplicaId, Term } from '../../core/raft/types.ts';
 import type { PartitionId } from '../../core/ports/ids.ts';
@@ -25,33 +25,33 @@ import {
 
 /** version, kind, term, predecessor's checksum */
 const entryHeaderBytes = 1 + 1 + 8 + 4;
-/** What a record adds to its body at most, for counting bytes before they are encoded. */
+/** Upper bound on a record's size without its body, for estimates before encoding. */
 export const recordOverheadBytes = indexKeyBytes + entryHeaderBytes + checksumBytes;
 
-/** The first entry still stored and what came before it, so that the chain and `term` reach one entry further back. */
+/** The first stored index, with the term and checksum of the preceding entry, which is no longer stored. */
 export interface LogStart {
   readonly firstIndex: LogIndex;
-  /** Of the entry at `firstIndex - 1`; 0 and 0 at the beginning of a log. */
+  /** Both refer to the entry at `firstIndex - 1`, and are 0 if the log starts at index 1. */
   readonly previousTerm: Term;
   readonly previousChecksum: number;
 }
 
-/** A log entry as stored, with its place in the chain. */
+/** A stored log entry with its links in the checksum chain. */
 export interface ChainedEntry {
   readonly entry: Entry;
   readonly previousChecksum: number;
   readonly checksum: number;
 }
 
-/** One per batch, under a key of its own. See `batch-sequence.ts`. */
+/** One per batch, each under its own key. See `../batch-sequence.ts`. */
 export interface SequenceRecord {
   /** 1 for the first batch of a database. */
   readonly sequence: number;
-  /** The oldest sequence record still stored once this batch is. */
+  /** The oldest sequence record that remains after this batch. */
   readonly firstSequence: number;
-  /** The start of the node that wrote it. */
+  /** The start counter of the node when it wrote the batch. */
   readonly incarnation: number;
-  /** Keys and values in the batch, this record left out. */
+  /** The size of the batch's keys and values, excluding this record. */
   readonly batchBytes: number;
   readonly previousChecksum: number;
 }
@@ -94,7 +94,7 @@ export function decodeHardState(key: Buffer, value: Buffer): HardState {
   return { currentTerm: currentTerm as Term, votedFor: votedFor as ReplicaId };
 }
 
-/** Which stay of the member a group's records belong to, where the partition map does not say. */
+/** The id of the replica that owns the group's records. Stored only if the partition map does not imply it. */
 export function encodeReplica(scratch: Scratch, partition: PartitionId, replicaId: ReplicaId): EncodedRecord {
   return encodeNumbers(scratch, partition, RecordKind.replica, [replicaId]);
 }
@@ -104,14 +104,14 @@ export function decodeReplica(key: Buffer, value: Buffer): ReplicaId {
   return replicaId as ReplicaId;
 }
 
-/** Which stays of the member are over on this node, for good. */
+/** A tombstone: the replica ids that are permanently retired on this node. */
 export interface DeadRecord {
-  /** This one, and all before it. */
+  /** The highest retired id. All lower ones are retired too. */
   readonly through: ReplicaId;
-  /** What may still be stored of its log; nothing when the first is above the last. */
+  /** The log entries that remain to be deleted. There are none if `firstIndex > lastIndex`. */
   readonly firstIndex: LogIndex;
   readonly lastIndex: LogIndex;
-  /** Body of a configuration that was committed, the newest that it knew. */
+  /** The body of the newest committed configuration that the replica knew. */
   readonly configuration: Uint8Array;
 }
 

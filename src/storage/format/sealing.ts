@@ -1,7 +1,7 @@
 /**
- * What all records on disk have in common. Each is: version byte, fields (big-endian), and last a CRC-32 over its key and
- * everything before the checksum, so that a record read back under another key, of another group, or with one bit turned
- * is told from a good one. The checksum stands last so that key and content are one stretch of memory, summed in one go.
+ * The envelope of every stored value: a version byte, big-endian fields, and a CRC-32 of the key, version and fields.
+ * The checksum detects a flipped bit, and also a record that appears under another key or group. It comes last so that
+ * the bytes it covers are contiguous and take one `crc32` call.
  */
 import { crc32 } from 'node:zlib';
 import { readU32, readU64, type Scratch, viewOf, writeBytes, writeU32, writeU64 } from '../../base/bytes.ts';
@@ -18,18 +18,18 @@ import {
   type RecordKind,
 } from './keys.ts';
 
-/** Of every record but those whose file says otherwise. */
+/** The version of every record that does not declare its own. */
 export const version = 1;
 export const checksumBytes = 4;
 
-/** Views into the scratch memory they were encoded in: good until the next record is encoded there. */
+/** Views into scratch memory, valid until the next record is encoded there. */
 export class EncodedRecord implements SealedBytes {
   readonly #bytes: Buffer;
   readonly content: Buffer;
   readonly keyBytes: number;
   readonly checksum: number;
 
-  /** Writes the checksum of what lies before `end` there. */
+  /** Computes the checksum of the bytes before `end`, and writes it at `end`. */
   constructor(bytes: Buffer, keyBytes: number, end: number) {
     this.#bytes = bytes;
     this.content = viewOf(bytes, 0, end);
@@ -47,17 +47,16 @@ export class EncodedRecord implements SealedBytes {
   }
 }
 
-/** What a row of numbers may carry besides. */
 export interface NumbersOptions {
-  /** Part of the key, where a group has several records of the kind. */
+  /** The key suffix, for kinds of which a group has several records. */
   readonly index?: number;
-  /** 1 when left out. */
+  /** Default: 1. */
   readonly recordVersion?: number;
   /** Bytes after the numbers. */
   readonly body?: Uint8Array;
 }
 
-/** Most records are a row of 64-bit numbers. */
+/** Encodes a record whose fields are u64 numbers, as most are. */
 export function encodeNumbers(
   scratch: Scratch,
   partition: PartitionId,
@@ -104,7 +103,7 @@ export function decodeNumbersAndBody(
   return { fields, body: viewOf(value, 1 + 8 * count, value.length - checksumBytes) };
 }
 
-/** Returns the bytes put. */
+/** Returns the bytes added. */
 export function putRecord(batch: DatabaseBatch, record: EncodedRecord): number {
   if (batch.putSealed === undefined) batch.put(record.key, record.value);
   else batch.putSealed(record);
@@ -115,7 +114,7 @@ export function seal(bytes: Buffer, keyBytes: number, end: number): EncodedRecor
   return new EncodedRecord(bytes, keyBytes, end);
 }
 
-/** Checks checksum, version and least length; returns the checksum. */
+/** Verifies the checksum, version and minimum length. Returns the checksum. */
 export function unseal(
   key: Buffer,
   value: Buffer,

@@ -1,4 +1,4 @@
-/** The records of the state machine's database but values. Golden bytes in `test/storage/format/records.test.ts` hold these layouts still. */
+/** The state database's records outside the areas. `test/storage/format/records.test.ts` pins their bytes. */
 import { type Scratch, writeU64 } from '../../base/bytes.ts';
 import type { MachineState } from '../../core/kv/types.ts';
 import type { LogIndex } from '../../core/raft/types.ts';
@@ -15,39 +15,39 @@ import {
   type EncodedRecord,
 } from './sealing.ts';
 
-/** All of a group's state but its values and its configuration. */
+/** A group's state header. */
 export interface StateHead {
   readonly machineState: MachineState;
-  /** Where the values are. */
+  /** The live area. */
   readonly area: Area;
   /**
-   * Index of the configuration record that belongs to it; undefined when there is none, and the group has the configuration that it
-   * was founded with. Named here so that a configuration that is lost, or an older one, is found out.
+   * The index of the group's configuration record, or undefined if it still has its bootstrap configuration. It is
+   * repeated here so that recovery detects a lost or rolled-back configuration record.
    */
   readonly configurationIndex: LogIndex | undefined;
 }
 
-/** A snapshot that is staged completely: what becomes of the group once it is installed. */
+/** A fully staged snapshot: the group's state after the install. */
 export interface StagedSnapshot {
   readonly machineState: MachineState;
-  /** Where its values are staged. */
+  /** The area in which its records are staged. */
   readonly area: Area;
   readonly configuration: StoredConfiguration | undefined;
 }
 
 const stateFields = 7;
 const headFields = stateFields + 3;
-/** The partition's number comes first. */
+/** Each row starts with the partition number. */
 const headsRowFields = 1 + headFields;
 const headMarkVersion = 2;
 const headMarkBytes = 1 + checksumBytes;
 
 export const headsRowBytes = 8 * headsRowFields;
 
-/** What a record of heads has of one partition: its number, and what its head says. */
+/** Writes one partition's row of a header record. */
 export function writeHeadsRow(rows: Buffer, at: number, partition: PartitionId, head: StateHead): void {
   const { machineState, area, configurationIndex } = head;
-  // Not by `fieldsOf`: all groups that are written to come by here ten times a second.
+  // Avoids the array of `fieldsOf`, because this runs ten times a second for every active group.
   writeU64(rows, partition, at);
   writeU64(rows, machineState.appliedIndex, at + 8);
   writeU64(rows, machineState.appliedTerm, at + 16);
@@ -61,7 +61,7 @@ export function writeHeadsRow(rows: Buffer, at: number, partition: PartitionId, 
   writeU64(rows, configurationIndex ?? 0, at + 80);
 }
 
-/** Record `number` of the node's heads, of rows that `writeHeadsRow` wrote one behind the other. */
+/** Encodes the node's header record `number` from consecutive rows written by `writeHeadsRow`. */
 export function encodeHeads(scratch: Scratch, number: number, rows: Buffer): EncodedRecord {
   return encodeNumbers(scratch, nodePartition, RecordKind.heads, [], { index: number, body: rows });
 }
@@ -82,20 +82,20 @@ export function decodeHeads(key: Buffer, value: Buffer): ReadonlyMap<PartitionId
 }
 
 /**
- * Comes with a group's first head and stays: so a head that is lost is missed, and what the group has first is not behind all that was ever
- * deleted of it.
+ * A permanent marker, written with a group's first header. It reveals a lost header. It also sorts first in the group,
+ * so a seek to the group's first record skips no LevelDB tombstones.
  */
 export function encodeHeadMark(scratch: Scratch, partition: PartitionId): EncodedRecord {
   return encodeNumbers(scratch, partition, RecordKind.machineState, [], { recordVersion: headMarkVersion });
 }
 
-/** Says nothing: a mark that does not verify tells of a damaged disk. */
+/** The marker has no content, so this only verifies it. */
 export function decodeHeadMark(key: Buffer, value: Buffer): true {
   decodeNumbers(key, value, 0, () => 'machine state', headMarkVersion);
   return true;
 }
 
-/** Up to format 3 the head itself stood where its mark is now. Undefined for a mark. */
+/** Up to format 3, the header itself was stored under the marker's key. Returns undefined for a marker. */
 export function decodeOldHead(key: Buffer, value: Buffer): StateHead | undefined {
   if (value.length === headMarkBytes) return undefined;
   const what = (): string => 'machine state';
@@ -124,7 +124,7 @@ export function decodeConfigurationRecord(key: Buffer, value: Buffer): StoredCon
   return { index: fields[0] as LogIndex, body };
 }
 
-/** An empty body says that the snapshot has no configuration of its own: those of entries are never empty. */
+/** An empty body means that the snapshot has no configuration. A real configuration is never empty. */
 export function encodeStagedSnapshot(
   scratch: Scratch,
   partition: PartitionId,
@@ -146,7 +146,7 @@ export function decodeStagedSnapshot(key: Buffer, value: Buffer): StagedSnapshot
   };
 }
 
-/** There while the area that is not live may hold anything: only keys from `from` on. */
+/** Exists while the inactive area may hold records, all of which have keys at or after `from`. */
 export function encodeUnswept(scratch: Scratch, partition: PartitionId, from: Uint8Array): EncodedRecord {
   return encodeNumbers(scratch, partition, RecordKind.unswept, [], { body: from });
 }
@@ -166,7 +166,7 @@ function machineStateOf(fields: readonly number[]): MachineState {
   return { appliedIndex, appliedTerm, logTime, keys, bytes, expiring, remembered };
 }
 
-/** An area, or whether there is something. */
+/** Validates an area number or a boolean. */
 function checkedFlag(key: Buffer, what: () => string, found: number | undefined): Area {
   if (found === 0 || found === 1) return found;
   throw damagedRecord(partitionOfKey(key), what(), `has the invalid flag ${found}: expected 0 or 1`);

@@ -15,7 +15,7 @@ import { areaPrefixBytes, partitionOfKey, valuePrefix, writeValuePrefix, type Ar
 import { nothingCounted, type RecordFamily } from './record-family.ts';
 import { checksumBytes, damagedRecord, seal, unseal, version, type EncodedRecord } from './sealing.ts';
 
-/** version, flags, revision, incarnation */
+/** version, flags, revision, generation */
 const valueHeaderBytes = 1 + 1 + 8 + 4;
 const ValueFlag = { expiresAt: 1, contentType: 2 } as const;
 const knownValueFlags = ValueFlag.expiresAt | ValueFlag.contentType;
@@ -61,7 +61,7 @@ export function encodeValue(
   return seal(bytes, keyBytes, offset + record.value.length);
 }
 
-/** The record `value`, just verified, as it is sealed under `key`: for carrying it from one area to the other. */
+/** Copies a verified record with a new checksum for `key`, in order to move it to the other area. */
 export function sealUnder(scratch: Scratch, key: Buffer, value: Buffer): EncodedRecord {
   const end = key.length + value.length - checksumBytes;
   const bytes = scratch.take(end + checksumBytes);
@@ -108,7 +108,7 @@ export function decodeValue(key: Buffer, value: Buffer): ValueRecord {
 /** Key prefix, header, checksum and the optional fields. */
 const valueOverheadBytes = areaPrefixBytes + valueHeaderBytes + 8 + 2 + checksumBytes;
 
-/** Bytes that a staged value takes, for counting before it is encoded. */
+/** The size of a staged value's record, estimated before encoding. */
 export function valueRecordBytes(userKey: Uint8Array, record: ValueRecord | undefined): number {
   return valueOverheadBytes + userKey.length + (record?.value.length ?? 0) + (record?.contentType.length ?? 0);
 }

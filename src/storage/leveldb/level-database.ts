@@ -20,21 +20,21 @@ import { LiveTables } from './live-tables.ts';
 import { tableDescriptors, type TableDescriptors } from './table-descriptors.ts';
 import { TableLinks } from './table-links.ts';
 
-/** LevelDB, and what it can do beyond what the storage needs of every database. */
+/** The state database, plus operations specific to LevelDB. */
 export interface LevelDatabase extends StateDatabase {
   getUnverified(key: Buffer): Buffer | undefined;
   /**
-   * Merges all tables that hold anything between two keys, so that nothing stays of what was deleted there. Only where little is written: LevelDB begins anew for each table that
-   * is written meanwhile and spans the range, and merges nothing else until there is none.
+   * Compacts all tables that overlap the range, which drops its deleted records. Use it only under light writes:
+   * LevelDB starts over for each new table that overlaps the range, and runs no other compaction until it is done.
    */
   mergeRange(from: Buffer, to: Buffer): Promise<void>;
   /** Like `mergeRange`, but also rewrites the range's deepest tables, which no table above them may overlap. */
   rewriteRange(from: Buffer, to: Buffer): Promise<void>;
-  /** Merges the tables that wait now, and none that come while it does. */
+  /** Compacts the current level-0 tables, but none that are flushed meanwhile. */
   mergeWaiting(): Promise<void>;
   /** Deletes compacted tables that an iterator had kept. LevelDB itself does so only at its next compaction. */
   deleteObsolete(): Promise<void>;
-  /** Tables that were written from memtables and not merged into others yet. */
+  /** The number of level-0 tables. */
   tablesWaiting(): number;
   tableCount(): number;
 }
@@ -120,8 +120,9 @@ function databaseOf(opened: Opened, config: StorageConfig): LevelDatabase {
 }
 
 /**
- * LevelDB merges ranges of keys, and with one table that waits all those that overlap it. So one of them is made to reach to a key that no other has, and the range is that key alone: tables
- * that come later don't reach it. There is no record of that key: a mark that it was deleted does, which is gone with the merge.
+ * LevelDB compacts by key range, and includes every level-0 table that overlaps a selected one. A tombstone at
+ * `behindAllKeys` extends the next flushed table to a key that no other table reaches. Compacting that single key
+ * selects this table and those that overlap it, but no later ones. The compaction drops the tombstone.
  */
 async function mergeWaiting(level: Opened['level']): Promise<void> {
   await level.del(behindAllKeys);
@@ -153,15 +154,15 @@ const noOptions = {};
 function readerOf(opened: Opened, snapshot?: Snapshot): DatabaseReader {
   const { level, tables } = opened;
   const options = snapshot ? { snapshot } : noOptions;
-  const pieces = (range: ScanRange) => verified(scanPieces(level, range, snapshot), range, tables);
+  const chunks = (range: ScanRange) => verified(scanPieces(level, range, snapshot), range, tables);
   return {
     get: (key) => {
       const value = lookUp(opened, key, options);
       tables.verifyLookup(key, snapshot ? 'any' : 'newest');
       return value;
     },
-    scan: (range) => flatten(pieces(range)),
-    scanPieces: pieces,
+    scan: (range) => flatten(chunks(range)),
+    scanPieces: chunks,
   };
 }
 
@@ -170,7 +171,7 @@ function readerOf(opened: Opened, snapshot?: Snapshot): DatabaseReader {
  * covers as many records as the caller is expected to take, up to the read-ahead limit.
  */
 async function* verified(
-  pieces: AsyncIterable<readonly DatabaseRecord[]>,
+  chunks: AsyncIterable<readonly DatabaseRecord[]>,
   range: ScanRange,
   tables: LiveTables,
 ): AsyncGenerator<readonly DatabaseRecord[]> {
@@ -179,13 +180,13 @@ async function* verified(
   let held: (readonly DatabaseRecord[])[] = [];
   let [heldBytes, heldRecords, records] = [0, 0, 0];
   try {
-    for await (const piece of pieces) {
-      held.push(piece);
-      for (const [key, value] of piece) heldBytes += key.length + value.length;
-      heldRecords += piece.length;
-      records += piece.length;
+    for await (const chunk of chunks) {
+      held.push(chunk);
+      for (const [key, value] of chunk) heldBytes += key.length + value.length;
+      heldRecords += chunk.length;
+      records += chunk.length;
       if (records < limit && heldRecords < atOnce && heldBytes < highWaterMarkBytes) continue;
-      const [last] = piece.at(-1) as DatabaseRecord;
+      const [last] = chunk.at(-1) as DatabaseRecord;
       await tables.verifyScan(reverse ? { ...rest, from: last } : { ...rest, to: last });
       rest = reverse ? { ...rest, to: last } : { ...rest, from: last };
       yield* held;
@@ -205,7 +206,7 @@ function lookUp({ level, tables }: Opened, key: Buffer, options: { snapshot?: Sn
     return level.getSync(key, options);
   } catch (error) {
     if (mayBeCorruption(error)) tables.verifyLookup(key, 'any');
-    throw asDamage(error);
+    throw asCorruption(error);
   }
 }
 
@@ -215,8 +216,8 @@ function mayBeCorruption(error: unknown): boolean {
   return error instanceof Error && error.message.startsWith('IO error:');
 }
 
-/** What LevelDB finds for itself: a block or a log that can't be parsed. */
-function asDamage(error: unknown): unknown {
+/** Converts corruption that LevelDB itself detects: a block or log file that it cannot parse. */
+function asCorruption(error: unknown): unknown {
   const isCorrupt = error instanceof Error && 'code' in error && error.code === 'LEVEL_CORRUPTION';
   return isCorrupt ? new StorageDamage(`LevelDB: ${error.message}`, undefined, { cause: error }) : error;
 }
@@ -226,7 +227,7 @@ function openSnapshot(opened: Opened): DatabaseSnapshot {
   return { ...readerOf(opened, snapshot), close: () => snapshot.close() };
 }
 
-/** So much is read ahead of who scans: each time takes a hop to another thread and back. */
+/** A scan's read-ahead. Each read costs a round trip to a worker thread. */
 const highWaterMarkBytes = 256 * 1024;
 const readAtOnceMax = 64;
 
@@ -250,9 +251,11 @@ function scanPieces(
 }
 
 /**
- * As the iterator would by itself, but for its first step, which would read one entry alone. A closed iterator keeps what it read last until the
- * next full collection of garbage, room for as many entries as it was ever asked for and a copy of each: hence short steps, and a last
- * one of a single entry, which lets go of the copies. Without it a million keys scanned in pages left 100 MiB behind.
+ * Like the iterator's own batching, except that its first read would fetch a single entry.
+ *
+ * Until the next full garbage collection, a closed iterator retains space for its largest read and a copy of each entry
+ * that it read last. Steps are therefore short, and a final read of one entry releases the copies. Without this,
+ * scanning a million keys in pages retained 100 MiB.
  */
 async function* inSteps<Item>(iterator: Steps<Item>, step: number): AsyncGenerator<readonly Item[]> {
   let more = true;
@@ -263,9 +266,9 @@ async function* inSteps<Item>(iterator: Steps<Item>, step: number): AsyncGenerat
       if (more) yield items;
     }
   } catch (error) {
-    throw asDamage(error);
+    throw asCorruption(error);
   } finally {
-    // What it says is of no matter any more, and whatever it meets, the iterator is closed.
+    // The result is not needed, and an error must not prevent the close.
     if (more && step > 1) await iterator.nextv(1).catch(() => undefined);
     await iterator.close();
   }
@@ -276,17 +279,17 @@ interface Steps<Item> {
   close(): Promise<void>;
 }
 
-async function* withoutValues(pieces: AsyncIterable<readonly Buffer[]>): AsyncGenerator<readonly DatabaseRecord[]> {
-  for await (const keys of pieces) yield keys.map((key) => [key, noValue] as const);
+async function* withoutValues(chunks: AsyncIterable<readonly Buffer[]>): AsyncGenerator<readonly DatabaseRecord[]> {
+  for await (const keys of chunks) yield keys.map((key) => [key, noValue] as const);
 }
 
 const noValue = Buffer.alloc(0);
 type Snapshot = ReturnType<ClassicLevel<Buffer, Buffer>['snapshot']>;
 
 /**
- * A chained batch: its native side copies each record as it is put, so records can be encoded one after the other in the
- * same memory. Measured at 64 records of 300 bytes: 2 us of JavaScript a record with the encoding, where an array of
- * operations takes 7 us.
+ * A chained batch. Its native code copies each record on `put`, so all records can be encoded in the same buffer. With
+ * 64 records of 300 bytes it takes 2 us of JavaScript per record, including encoding, against 7 us for an array of
+ * operations.
  */
 class LevelBatch implements DatabaseBatch {
   readonly #batch: ReturnType<typeof makeBatch>;
@@ -307,7 +310,7 @@ class LevelBatch implements DatabaseBatch {
 
   write(): Promise<void> {
     return this.#batch.write({ sync: this.#sync }).catch((error: unknown) => {
-      throw asDamage(error);
+      throw asCorruption(error);
     });
   }
 }

@@ -1,12 +1,12 @@
-/** What LevelDB's own files have in common: checksums, and how numbers and strings are written. */
+/** Checksums and field encodings that LevelDB's file formats share. */
 import { crc32c } from '@node-rs/crc32';
 
-/** Logs and manifests are files of records, in fragments that never cross a block (doc/log_format.md). */
+/** Log files and manifests store records in fragments that never cross a block (LevelDB's doc/log_format.md). */
 export const logBlockBytes = 32 * 1024;
 /** Checksum u32, length u16, kind u8; all little-endian. */
 export const fragmentHeaderBytes = 7;
 
-/** Where the last whole fragment of a log file ends: behind it lies room that was made ahead, or what is being written. */
+/** The end of a log file's last complete fragment. Preallocated space or a partial write may follow it. */
 export function endOfFragments(file: Buffer): number {
   let end = 0;
   for (let at = 0; at + fragmentHeaderBytes <= file.length; at = end) {
@@ -16,25 +16,25 @@ export function endOfFragments(file: Buffer): number {
       continue;
     }
     const next = at + fragmentHeaderBytes + file.readUInt16LE(at + 4);
-    const isRoom = file[at + 6] === 0;
-    if (isRoom || next > file.length) break;
+    const isPreallocated = file[at + 6] === 0;
+    if (isPreallocated || next > file.length) break;
     end = next;
   }
   return Math.min(end, file.length);
 }
 
-/** Of bytes[from] up to, without, bytes[to]. A plain view: a Buffer's `subarray` takes as long as the checksum of a block. */
+/** The CRC-32C of bytes[from, to). Avoids `Buffer.subarray`, which takes as long as checksumming a block. */
 export function checksumOf(bytes: Buffer, from: number, to: number): number {
   return crc32c(new Uint8Array(bytes.buffer, bytes.byteOffset + from, to - from));
 }
 
-/** LevelDB stores checksums rotated and offset, so that one over data with checksums in it stays a good one (util/crc32c.h). */
+/** LevelDB masks stored checksums, so that data with embedded checksums can be checksummed (util/crc32c.h). */
 export function unmask(masked: number): number {
   const rotated = (masked - 0xa282_ead8) >>> 0;
   return ((rotated >>> 17) | (rotated << 15)) >>> 0;
 }
 
-/** Reads on from the front; a RangeError where bytes are missing. */
+/** Reads fields in order. Throws a RangeError if the input is truncated. */
 export class FieldReader {
   offset = 0;
   readonly #bytes: Buffer;
@@ -56,14 +56,14 @@ export class FieldReader {
     this.offset += length;
   }
 
-  /** As many bytes as the number before them says; the same memory. */
+  /** A length-prefixed byte string, as a view into the input. */
   prefixed(): Buffer {
     const length = this.varint();
     this.skip(length);
     return this.#bytes.subarray(this.offset - length, this.offset);
   }
 
-  /** Seven bits a byte, the lowest first. */
+  /** Seven bits per byte, least significant first. */
   varint(): number {
     let value = 0;
     for (let scale = 1; scale < 2 ** 50; scale *= 128) {
@@ -72,7 +72,7 @@ export class FieldReader {
       value += (byte & 0x7f) * scale;
       if (byte < 0x80) return value;
     }
-    // LevelDB's own numbers stay far below; only damage is longer.
+    // The numbers that LevelDB writes are far smaller, so this is corruption.
     throw new RangeError('a number is too long');
   }
 }

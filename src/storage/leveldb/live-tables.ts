@@ -64,9 +64,9 @@ export class LiveTables {
     this.#descriptorsLeft = options.heldMax;
     this.#manifest = new Manifest(options.databaseDirectory);
     try {
-      this.#manifest.watch(() => this.#inBackground(() => this.#follow()));
+      this.#manifest.watch(() => this.#inBackground(() => this.#catchUp()));
       for (const table of options.recovered) this.#manifest.changed.push(table);
-      this.#follow();
+      this.#catchUp();
     } catch (error) {
       this.#closeFiles();
       throw error;
@@ -86,7 +86,7 @@ export class LiveTables {
   /** Call after a get. Throws a StorageDamage if its result may be wrong, or if any table was found corrupt before. */
   verifyLookup(key: Buffer, version: 'newest' | 'any'): void {
     this.#guarded(() => {
-      this.#follow();
+      this.#catchUp();
       let mayBeStored = false;
       for (const run of this.#runs.all) {
         for (let at = firstReaching(run, key); at < run.length; at += 1) {
@@ -116,7 +116,7 @@ export class LiveTables {
     try {
       if (this.#failure !== undefined) return;
       this.#inBackground(() => {
-        this.#follow();
+        this.#catchUp();
         this.#inputs.collectDeleted();
         finish(this.#inputs.verify());
         for (const { table } of this.#inputs.all()) this.#options.links.release(table.number);
@@ -127,7 +127,7 @@ export class LiveTables {
   }
 
   *#verifyScan(range: ScannedRange): Verification {
-    this.#follow();
+    this.#catchUp();
     const runs = this.#runs.all;
     yield* this.#inputs.verify();
     // The scan's iterator may be older than a compaction.
@@ -174,7 +174,7 @@ export class LiveTables {
   }
 
   #check(): void {
-    this.#follow();
+    this.#catchUp();
     for (let left = Math.min(tablesPerCheck, this.#live.size); left > 0; left -= 1) {
       if (this.#unchecked.length === 0) this.#unchecked = [...this.#live.keys()];
       this.#live.get(this.#unchecked.pop() as number)?.checkAttributes();
@@ -185,7 +185,7 @@ export class LiveTables {
   }
 
   /** Catches up with the manifest: links new tables and queues compacted ones. */
-  #follow(): void {
+  #catchUp(): void {
     this.#manifest.read();
     const { tables, changed } = this.#manifest;
     if (changed.length === 0) return;

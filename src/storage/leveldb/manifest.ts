@@ -1,6 +1,6 @@
 /**
- * LevelDB's manifest: the file that says which tables are live. It begins anew each time the database is opened, and grows by one
- * record with each change of the tables, which is synced before LevelDB relies on it and before it removes a table.
+ * Reads LevelDB's manifest, which lists the live tables. Each open starts a new manifest, and each change to the tables
+ * appends a record. LevelDB syncs that record before it relies on it or deletes a table.
  *
  * Formats: LevelDB's doc/log_format.md, and db/version_edit.cc for the records.
  */
@@ -9,7 +9,7 @@ import path from 'node:path';
 import { StorageDamage } from '../damage.ts';
 import { checksumOf, FieldReader, fragmentHeaderBytes, logBlockBytes, unmask } from './level-format.ts';
 
-/** Behind a user's key, as LevelDB stores it: a sequence number and a kind. */
+/** The sequence number and record type that follow the user key in an internal key. */
 const internalSuffixBytes = 8;
 const FragmentType = { full: 1, last: 4 } as const;
 const EditTag = {
@@ -23,13 +23,13 @@ const EditTag = {
   previousLogNumber: 9,
 } as const;
 
-/** A table that the manifest names. */
+/** A table that the manifest lists. */
 export interface LiveTable {
   readonly number: number;
   readonly file: string;
-  /** 0: written as it came, and may overlap with others. Tables of any other level do not overlap with each other. */
+  /** Tables in level 0 may overlap each other. Tables within any other level do not. */
   readonly level: number;
-  /** How long it must be. */
+  /** The expected file size. */
   readonly bytes: number;
   readonly smallest: Buffer;
   readonly largest: Buffer;
@@ -39,7 +39,7 @@ export function tableName(number: number): string {
   return `${String(number).padStart(6, '0')}.ldb`;
 }
 
-/** None where there is no database. Throws a StorageDamage when the manifest can't be believed. */
+/** Empty if there is no database. Throws a StorageDamage if the manifest is corrupt. */
 export function liveTables(databaseDirectory: string): readonly LiveTable[] {
   if (!fs.existsSync(path.join(databaseDirectory, 'CURRENT'))) return [];
   const manifest = new Manifest(databaseDirectory);
@@ -51,22 +51,22 @@ export function liveTables(databaseDirectory: string): readonly LiveTable[] {
   }
 }
 
-/** The manifest of a database, read on as it grows. */
+/** Follows a database's manifest as it grows. */
 export class Manifest {
-  /** By number, as of what was read last. */
+  /** The live tables by number, as of the last `read`. */
   readonly tables = new Map<number, LiveTable>();
   /** Tables that entered or left a level, until the reader takes them. `tables` tells which are still live. */
   readonly changed: LiveTable[] = [];
   readonly #directory: string;
   readonly #name: string;
   readonly #file: number;
-  /** Up to where fragments were taken; what lies behind was not whole yet. */
-  #taken = 0;
+  /** The file offset up to which fragments have been parsed. Any bytes after it were incomplete. */
+  #parsedBytes = 0;
   #sizeRead = 0;
   #fragments: Buffer[] = [];
   #watcher: fs.FSWatcher | undefined;
 
-  /** Throws a StorageDamage when there is none. */
+  /** Throws a StorageDamage if the manifest is missing. */
   constructor(databaseDirectory: string) {
     this.#directory = databaseDirectory;
     const current = path.join(databaseDirectory, 'CURRENT');
@@ -78,17 +78,17 @@ export class Manifest {
     this.#file = fs.openSync(file, 'r');
   }
 
-  /** Takes in what is new. Returns whether there was anything. Throws a StorageDamage when it can't be believed. */
+  /** Applies new records, and returns whether the file had grown. Throws a StorageDamage if it is corrupt. */
   read(): boolean {
     const { size } = fs.fstatSync(this.#file);
     if (size === this.#sizeRead) return false;
     if (size < this.#sizeRead)
       throw new StorageDamage(`${this.#name} is truncated: it had ${this.#sizeRead} bytes and now has ${size}`);
-    const bytes = Buffer.allocUnsafe(size - this.#taken);
-    const filled = fs.readSync(this.#file, bytes, 0, bytes.length, this.#taken);
-    this.#sizeRead = this.#taken + filled;
+    const bytes = Buffer.allocUnsafe(size - this.#parsedBytes);
+    const filled = fs.readSync(this.#file, bytes, 0, bytes.length, this.#parsedBytes);
+    this.#sizeRead = this.#parsedBytes + filled;
     try {
-      this.#takeFragments(bytes.subarray(0, filled));
+      this.#parseFragments(bytes.subarray(0, filled));
     } catch (error) {
       if (!(error instanceof RangeError)) throw error;
       throw new StorageDamage(`${this.#name} is corrupt: ${error.message}`);
@@ -112,14 +112,14 @@ export class Manifest {
   }
 
   /**
-   * A record is one fragment, or a first, middles and a last; a fragment never crosses a block. One that is not whole is about to be,
-   * or was cut off by a crash and never counted.
+   * A record is one full fragment, or a first, any middle and a last one. An incomplete record is either still being
+   * written, or was torn by a crash and never took effect.
    */
-  #takeFragments(bytes: Buffer): void {
+  #parseFragments(bytes: Buffer): void {
     let offset = 0;
     while (offset + fragmentHeaderBytes <= bytes.length) {
-      const place = this.#taken + offset;
-      const blockLeft = logBlockBytes - (place % logBlockBytes);
+      const position = this.#parsedBytes + offset;
+      const blockLeft = logBlockBytes - (position % logBlockBytes);
       if (blockLeft < fragmentHeaderBytes) {
         offset += blockLeft;
         continue;
@@ -127,7 +127,7 @@ export class Manifest {
       const end = offset + fragmentHeaderBytes + bytes.readUInt16LE(offset + 4);
       if (end > bytes.length) break;
       if (checksumOf(bytes, offset + 6, end) !== unmask(bytes.readUInt32LE(offset))) {
-        throw new RangeError(`the record at ${place} does not match its checksum`);
+        throw new RangeError(`the record at ${position} does not match its checksum`);
       }
       this.#fragments.push(bytes.subarray(offset + fragmentHeaderBytes, end));
       const type = bytes[offset + 6];
@@ -137,7 +137,7 @@ export class Manifest {
       }
       offset = end;
     }
-    this.#taken += offset;
+    this.#parsedBytes += offset;
   }
 
   #apply(edit: FieldReader): void {

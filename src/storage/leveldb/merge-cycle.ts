@@ -1,9 +1,9 @@
 /**
- * Where LevelDB stands between two of its merges, and how to have one begin earlier, once.
+ * Tracks LevelDB's position between two level-0 compactions, and can start the next one early.
  *
- * It writes a full memtable out as a table, and merges these tables into what is below as soon as there are four. So under steady writes it merges for some time, waits until as much
- * was written again, and merges: a cycle, counted here in bytes that were written, whatever time they take. Nobody is told when a merge begins. But how many tables wait can be asked
- * for, and is, with each batch: where nothing is written, nothing is merged either.
+ * LevelDB flushes each full memtable to level 0, and compacts that level when it has four tables. Steady writes
+ * therefore cause compactions in a cycle, which is measured here in bytes written. LevelDB does not report when a
+ * compaction starts, so the level-0 table count is polled at each batch. Without writes there is nothing to detect.
  */
 import type { LevelDatabase } from './level-database.ts';
 
@@ -19,44 +19,44 @@ export class MergeCycle {
   readonly #options: MergeCycleOptions;
   #onBegan: () => void = () => undefined;
   #tables = 0;
-  #isMerging = false;
-  /** Written since the last merge began, if one was seen to. */
+  #isCompacting = false;
+  /** Bytes written since the last compaction started. Undefined until one has been observed. */
   #bytes: number | undefined;
-  /** Written from one merge to the next, when that was last seen from end to end. */
+  /** Bytes written during the last complete cycle. */
   #cycleBytes: number | undefined;
   #earlyAt = Infinity;
-  #earlyMerge: Promise<void> | undefined;
+  #earlyCompaction: Promise<void> | undefined;
   #stopped = false;
 
   constructor(options: MergeCycleOptions) {
     this.#options = options;
   }
 
-  /** 0 when the last merge began, about 1 when the next one will, more while that is late. Undefined until a whole cycle was seen. */
+  /** 0 when a compaction starts, about 1 when the next is due, more if it is late. Undefined before a full cycle. */
   position(): number | undefined {
     return this.#bytes === undefined || this.#cycleBytes === undefined ? undefined : this.#bytes / this.#cycleBytes;
   }
 
-  /** Calls `listener` whenever a merge has begun, in place of the one before. */
+  /** Calls `listener` whenever a compaction has started. Replaces the previous listener. */
   onBegan(listener: () => void): void {
     this.#onBegan = listener;
   }
 
-  /** A batch of so many bytes is handed to the database. */
+  /** Call for each batch that is submitted to the database. */
   wrote(bytes: number): void {
     if (this.#bytes !== undefined) this.#bytes += bytes;
     const before = this.#tables;
     this.#tables = this.#options.database.tablesWaiting();
     const isDue = this.#tables >= tablesToMerge;
     const hasEnded = this.#tables < before;
-    // One may have begun and ended since the last look, or the next one have begun with what came meanwhile.
-    const hasBegun = isDue ? hasEnded || !this.#isMerging : hasEnded && !this.#isMerging;
-    this.#isMerging = isDue || (this.#isMerging && !hasEnded);
-    if (hasBegun) this.#begun(true);
-    else if ((this.position() ?? 0) >= this.#earlyAt) this.#mergeEarly();
+    // Since the last poll, a compaction may have started and ended, or one may have ended and the next started.
+    const hasBegun = isDue ? hasEnded || !this.#isCompacting : hasEnded && !this.#isCompacting;
+    this.#isCompacting = isDue || (this.#isCompacting && !hasEnded);
+    if (hasBegun) this.#startCycle(true);
+    else if ((this.position() ?? 0) >= this.#earlyAt) this.#compactEarly();
   }
 
-  /** Has the next merge begin at this position already, with the tables that there are by then. The one after it comes a whole cycle later again. */
+  /** Starts the next compaction early, at `position`. The one after it follows a full cycle later. */
   mergeEarlyAt(position: number): void {
     this.#earlyAt = position;
   }
@@ -64,24 +64,24 @@ export class MergeCycle {
   /** Resolves once the database may be closed. */
   async stop(): Promise<void> {
     this.#stopped = true;
-    await this.#earlyMerge;
+    await this.#earlyCompaction;
   }
 
-  #begun(isWholeCycle: boolean): void {
+  #startCycle(isWholeCycle: boolean): void {
     if (isWholeCycle && this.#bytes !== undefined) this.#cycleBytes = this.#bytes;
     this.#bytes = 0;
     this.#earlyAt = Infinity;
     this.#onBegan();
   }
 
-  #mergeEarly(): void {
-    if (this.#stopped || this.#earlyMerge !== undefined) return;
-    this.#isMerging = true;
-    this.#begun(false);
-    this.#earlyMerge = this.#options.database.mergeWaiting().then(
+  #compactEarly(): void {
+    if (this.#stopped || this.#earlyCompaction !== undefined) return;
+    this.#isCompacting = true;
+    this.#startCycle(false);
+    this.#earlyCompaction = this.#options.database.mergeWaiting().then(
       () => {
-        this.#earlyMerge = undefined;
-        this.#isMerging = false;
+        this.#earlyCompaction = undefined;
+        this.#isCompacting = false;
         this.#tables = this.#options.database.tablesWaiting();
       },
       (error: unknown) => this.#options.onFailure(error),

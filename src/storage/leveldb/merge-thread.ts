@@ -1,12 +1,12 @@
 /**
- * LevelDB writes out and merges the tables of all databases of a process in one thread. It gives way here to those that serve requests: nodes that
- * hold the same data merge it at about the same time, for ten seconds and more, and puts then waited up to four seconds for a processor.
+ * Lowers the priority of LevelDB's background thread, which flushes and compacts for all databases of the process.
+ * Nodes with the same data compact at about the same time, for ten seconds or more. At equal priority, puts waited up
+ * to four seconds for a CPU.
  *
- * How far it gives way is a balance. Merges that hardly got a turn would hold up everybody in the end: LevelDB slows writers down, and then stops them,
- * when too many tables wait to be merged.
+ * The priority must not be too low either: LevelDB slows and then stalls writes if level-0 tables accumulate.
  *
- * Only Linux gives a thread a priority of its own. Which one it is nobody tells, and it begins only when there is something to write out: it is the one
- * that was not there yet before this process opened its first database.
+ * Only Linux has per-thread priorities. LevelDB does not expose the thread's id, and starts the thread only when it
+ * first has work. It is identified as the only thread that did not exist before the first database was opened.
  */
 import fs from 'node:fs';
 import os from 'node:os';
@@ -14,36 +14,36 @@ import type { Clock } from '../../base/clock.ts';
 
 const threadsDirectory = '/proc/self/task';
 const nicenessMax = 19;
-const lookMs = 1000;
+const pollMs = 1000;
 
-/** There is one, whatever databases come and go. */
-let known: number | undefined;
+/** The thread's id. A process has only one, however many databases it opens. */
+let threadId: number | undefined;
 
 export interface MergeThread {
-  /** Lowers its priority by `niceness`, from 0 for none to 19, against that of the process, now or when it begins. */
+  /** Sets the thread's niceness to that of the process plus `niceness` (0 to 19), now or when the thread starts. */
   giveWay(niceness: number): void;
-  /** It is not looked for any more. */
+  /** Stops looking for the thread. */
   stop(): void;
 }
 
-/** To be called before a database is opened. */
+/** Call before opening a database. */
 export async function watchMergeThread(after: Clock['after']): Promise<MergeThread> {
   if (!fs.existsSync(threadsDirectory)) return { giveWay: () => undefined, stop: () => undefined };
-  // With any call that does not wait for a file Node starts the threads that it has for such.
+  // An asynchronous file call starts Node's thread pool, so that its threads are not mistaken for LevelDB's.
   await fs.promises.access(threadsDirectory);
   const before = new Set(threads());
   let cancel: () => void = () => undefined;
   const giveWay = (niceness: number): void => {
-    const begun = threads().filter((thread) => !before.has(thread));
-    // Of several nobody can say which one it is: then it stays as it is, which is slower at times and does no harm.
-    if (begun.length === 1) known = Number(begun[0]);
-    if (known !== undefined) lowerPriority(known, niceness);
-    else if (begun.length === 0) cancel = after(lookMs, () => giveWay(niceness));
+    const started = threads().filter((thread) => !before.has(thread));
+    // With several new threads the id is ambiguous. Leaving the priority unchanged costs only latency.
+    if (started.length === 1) threadId = Number(started[0]);
+    if (threadId !== undefined) lowerPriority(threadId, niceness);
+    else if (started.length === 0) cancel = after(pollMs, () => giveWay(niceness));
   };
   return { giveWay, stop: () => cancel() };
 }
 
-/** None when nothing can be opened at the moment. */
+/** Empty if the directory cannot be opened right now. */
 function threads(): readonly string[] {
   try {
     return fs.readdirSync(threadsDirectory);
@@ -56,6 +56,6 @@ function lowerPriority(thread: number, niceness: number): void {
   try {
     os.setPriority(thread, Math.min(os.getPriority() + niceness, nicenessMax));
   } catch {
-    // It was lowered further before, and to raise it takes a privilege.
+    // The priority is already lower, and raising it needs a privilege.
   }
 }

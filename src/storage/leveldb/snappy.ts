@@ -1,7 +1,4 @@
-/**
- * Uncompresses one block of Google's Snappy format (snappy/format_description.txt): LevelDB compresses index blocks too.
- * Throws a RangeError for what is no such block.
- */
+/** Decompresses a Snappy block (snappy/format_description.txt), such as a LevelDB index. Throws a RangeError. */
 export function uncompressSnappy(input: Buffer): Buffer {
   let offset = 0;
   const byte = (): number => {
@@ -22,7 +19,7 @@ export function uncompressSnappy(input: Buffer): Buffer {
     if (next < 0x80) break;
     if (scale > 2 ** 28) throw new RangeError('a compressed block has an invalid length');
   }
-  // No byte of input stands for more than 64 of output; a longer claim would only ask for memory.
+  // A byte of input yields at most 64 bytes of output. The check keeps a corrupt length from exhausting memory.
   if (length > 64 * input.length) throw new RangeError('a compressed block has an invalid length');
 
   const output = Buffer.alloc(length);
@@ -42,7 +39,7 @@ export function uncompressSnappy(input: Buffer): Buffer {
     const distance = (tag & 3) === 1 ? (tag >>> 5) * 256 + byte() : littleEndian((tag & 3) === 2 ? 2 : 4);
     if (distance === 0 || distance > written || written + bytes > length)
       throw new RangeError('a copy is out of range');
-    // Byte by byte: a copy may reach into what it writes.
+    // Byte by byte, because the source of a copy may overlap its destination.
     for (const end = written + bytes; written < end; written += 1)
       output[written] = output[written - distance] as number;
   }

@@ -25,13 +25,13 @@ interface Range {
   to: Buffer;
 }
 
-interface Piece extends Range {
-  /** No key between is to be longer: else a half could be halved for ever. */
+interface Subrange extends Range {
+  /** The maximum length of a split key. Without it, bisection might never end. */
   readonly keyBytes: number;
   readonly isHalf: boolean;
 }
 
-/** Partition, area and space: what lies apart is merged apart. */
+/** Partition, area and space. Each such prefix has its own deleted range, which is compacted separately. */
 const spaceKeyBytes = keyPrefixBytes + 1;
 const tablesAtOnce = 8;
 const restFactor = 4;
@@ -49,18 +49,18 @@ export class SpaceReclaimer {
   #isLow = false;
   #stopped = false;
   #cancel: () => void = () => undefined;
-  #merging: Promise<void> | undefined;
+  #round: Promise<void> | undefined;
 
   constructor(options: SpaceReclaimerOptions) {
     this.#options = options;
   }
 
-  /** The same database, of which it is noticed what is deleted. */
-  noticing<Noticed extends Database>(database: Noticed): Noticed {
-    return { ...database, batch: () => this.#noticingBatch(database.batch()) };
+  /** Wraps the database to track the ranges that its batches delete. */
+  noticing<Observed extends Database>(database: Observed): Observed {
+    return { ...database, batch: () => this.#observeBatch(database.batch()) };
   }
 
-  /** Whether the disk has little room left. */
+  /** Reclaiming runs only while the disk is low. */
   hurry(isLow: boolean): void {
     this.#isLow = isLow;
     this.#cancel();
@@ -76,11 +76,11 @@ export class SpaceReclaimer {
   async stop(): Promise<void> {
     this.#stopped = true;
     this.#cancel();
-    await this.#merging;
+    await this.#round;
   }
 
-  /** Only once it is written: what is merged before that drops nothing. */
-  #noticingBatch(batch: DatabaseBatch): DatabaseBatch {
+  /** Records the deleted ranges only after the write, because an earlier compaction would drop nothing. */
+  #observeBatch(batch: DatabaseBatch): DatabaseBatch {
     const ranges = new Map<string, Range>();
     return {
       put: (key, value) => batch.put(key, value),
@@ -105,10 +105,10 @@ export class SpaceReclaimer {
     if (this.#stopped || !this.#isLow) return;
     this.#cancel();
     this.#cancel = this.#options.after(delayMs, () => {
-      // One that began before the disk was low again may not have come to its end.
-      this.#merging ??= this.#mergeAll().then(
+      // A round from an earlier period of low space may still be running.
+      this.#round ??= this.#compactAll().then(
         (tookMs) => {
-          this.#merging = undefined;
+          this.#round = undefined;
           this.#plan(Math.max(this.#options.config.spaceCheckMs, restFactor * tookMs));
         },
         (error: unknown) => this.#options.onFailure(error),
@@ -116,19 +116,19 @@ export class SpaceReclaimer {
     });
   }
 
-  /** Resolves with how long it took. */
-  async #mergeAll(): Promise<number> {
+  /** Resolves to the duration in ms. */
+  async #compactAll(): Promise<number> {
     const { nowMs } = this.#options;
     const startedAt = nowMs();
     for (const [space, range] of [...this.#deleted]) {
       this.#deleted.delete(space);
       const keyBytes = Math.max(range.from.length, range.to.length);
-      const stoppedAt = await this.#merge({ ...range, keyBytes, isHalf: false });
+      const stoppedAt = await this.#compact({ ...range, keyBytes, isHalf: false });
       if (stoppedAt !== undefined) this.#include(range.from, range.to);
     }
     const from = this.#fullPassFrom;
     if (from !== undefined && nowMs() - this.#fullPassEndedAt >= fullPassIntervalMs) {
-      this.#fullPassFrom = await this.#merge({ from, to: behindAllKeys, keyBytes: fullPassKeyBytes, isHalf: false });
+      this.#fullPassFrom = await this.#compact({ from, to: behindAllKeys, keyBytes: fullPassKeyBytes, isHalf: false });
       if (this.#fullPassFrom === undefined) this.#fullPassEndedAt = nowMs();
     }
     await this.#options.database.deleteObsolete();
@@ -136,19 +136,19 @@ export class SpaceReclaimer {
   }
 
   /** Resolves to the key at which it was interrupted, or undefined when it is done. */
-  async #merge(piece: Piece): Promise<Buffer | undefined> {
-    const { from, to, isHalf } = piece;
+  async #compact(subrange: Subrange): Promise<Buffer | undefined> {
+    const { from, to, isHalf } = subrange;
     const { database, config } = this.#options;
     if (this.#stopped || !this.#isLow) return from;
     const bytes = await database.approximateBytes(from, to);
     if (bytes === 0 && isHalf) return undefined;
-    const middle = middleOf(piece);
+    const middle = middleOf(subrange);
     if (bytes <= tablesAtOnce * config.tableBytesMax || middle === undefined) {
       await database.mergeRange(from, to);
       return undefined;
     }
-    const stoppedAt = await this.#merge({ ...piece, to: middle, isHalf: true });
-    return stoppedAt ?? (await this.#merge({ ...piece, from: middle, isHalf: true }));
+    const stoppedAt = await this.#compact({ ...subrange, to: middle, isHalf: true });
+    return stoppedAt ?? (await this.#compact({ ...subrange, from: middle, isHalf: true }));
   }
 }
 
@@ -156,7 +156,7 @@ function include(ranges: Map<string, Range>, key: Buffer): void {
   if (key.length < spaceKeyBytes) return;
   const space = key.toString('latin1', 0, spaceKeyBytes);
   const range = ranges.get(space);
-  // A copy: the batch's caller goes on using the memory.
+  // Keys are copied because the caller reuses their memory.
   if (range === undefined) {
     const only = Buffer.from(key);
     ranges.set(space, { from: only, to: only });
@@ -164,8 +164,8 @@ function include(ranges: Map<string, Range>, key: Buffer): void {
   else if (key.compare(range.to) > 0) range.to = Buffer.from(key);
 }
 
-/** About half-way between its ends, taken as fractions; undefined where nothing so short lies between them. */
-export function middleOf({ from, to, keyBytes }: Omit<Piece, 'isHalf'>): Buffer | undefined {
+/** The midpoint of two keys, read as fractions. Undefined if no key of `keyBytes` bytes sorts between them. */
+export function middleOf({ from, to, keyBytes }: Omit<Subrange, 'isHalf'>): Buffer | undefined {
   const fraction = (key: Buffer): bigint => BigInt(`0x${key.toString('hex').padEnd(2 * keyBytes, '0')}`);
   const half = (fraction(from) + fraction(to)) / 2n;
   const middle = Buffer.from(half.toString(16).padStart(2 * keyBytes, '0'), 'hex');

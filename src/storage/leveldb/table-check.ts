@@ -1,11 +1,10 @@
 /**
- * Checks every block of LevelDB's table files before LevelDB opens them.
+ * Verifies every block of LevelDB's tables before LevelDB opens them.
  *
- * LevelDB has a checksum on each block and, the way classic-level opens it, never looks at it: a flipped bit in a table
- * makes a key vanish or brings back the version below it, which carries a good checksum of ours. So what our own records
- * can't show is looked for here, once per start: the live tables are those that the manifest names (others are left-overs of a
- * crash, which LevelDB removes), and each of their blocks must match its checksum. What becomes of them while the node runs is
- * for `live-tables.ts`.
+ * Each block has a checksum, but LevelDB never verifies it with the options that classic-level uses. A flipped bit can
+ * then hide a key or expose an older version, and our record checksums reveal neither. Each start therefore verifies
+ * the tables that the manifest lists. Other table files are left over from a crash, and LevelDB deletes them.
+ * `live-tables.ts` takes over while the node runs.
  *
  * Format: LevelDB's doc/table_format.md.
  */
@@ -24,28 +23,27 @@ import {
   type Extent,
 } from './table-format.ts';
 
-/** What to read next; goes on with it, and ends with what is wrong, or undefined. The bytes handed over are not looked at again later. */
+/** Yields each extent to read and receives its bytes, which it does not retain. Returns the problem, if any. */
 type Check = Generator<Extent, string | undefined, Buffer>;
 
 /**
- * So many tables are read side by side: while a piece is checked on this thread, others are on their way from the disk, and the rest of the
- * node is loaded. Node reads files on four threads: one is left to read modules, and none is taken for long at a time. Threads of JavaScript would
- * each take 100 ms of processor time before they check anything.
+ * Tables read concurrently, so that disk reads overlap with checksumming and with loading the program. Node reads files
+ * on four threads, and one is left for modules. Worker threads would each cost 100 ms of CPU time to start.
  */
 const tablesAtOnce = 3;
-/** Small enough to be near the processor still when it is checked, and to need little memory, which is dearer than the reading when it is new. */
-const pieceBytes = 1024 * 1024;
+/** Small enough to stay in the CPU cache until it is verified. Fresh memory also costs more than the read itself. */
+const chunkBytes = 1024 * 1024;
 
 export interface CheckedTables {
-  /** Of those that were checked. */
+  /** The total size of the verified tables. */
   readonly bytes: number;
-  /** Those that are there, are as long as they must be, and were trusted for the rest. */
+  /** The tables of which only the existence and the size were checked. */
   readonly trusted: readonly LiveTable[];
 }
 
 /**
- * Fails with a StorageDamage naming the file. A directory without a database passes. Tables whose files were changed before what `trustedBefore` says for so
- * many tables, in ms since 1970, are left for `checkLater`.
+ * Rejects with a StorageDamage that names the file. A directory without a database passes. Tables last modified before
+ * `trustedBefore(tableCount)`, in ms since 1970, are left for `checkLater`.
  */
 export async function checkTables(
   databaseDirectory: string,
@@ -62,9 +60,9 @@ export async function checkTables(
       const handle = await fs.promises.open(table.file);
       try {
         const { size, mtimeMs } = await handle.stat();
-        if (size !== table.bytes) throw damaged(table, `has ${size} of ${table.bytes} bytes`);
+        if (size !== table.bytes) throw corruptTable(table, `has ${size} of ${table.bytes} bytes`);
         if (mtimeMs < trustedBeforeMs) trusted.push(table);
-        else await expectSound(handle, table, memory);
+        else await verifyBlocks(handle, table, memory);
       } finally {
         await handle.close();
       }
@@ -76,10 +74,13 @@ export async function checkTables(
 }
 
 /**
- * Verifies tables that are in use and awaits `mayGoOn` between reads. Rejects with a StorageDamage. Skips tables that
- * were compacted meanwhile, which `live-tables.ts` verifies. Resolves to whether it verified all others.
+ * Verifies tables that are in use and awaits `shouldContinue` between reads. Rejects with a StorageDamage. Skips tables
+ * that were compacted meanwhile, which `live-tables.ts` verifies. Resolves to whether it verified all others.
  */
-export async function checkLater(tables: readonly LiveTable[], mayGoOn: () => Promise<boolean>): Promise<boolean> {
+export async function checkLater(
+  tables: readonly LiveTable[],
+  shouldContinue: () => Promise<boolean>,
+): Promise<boolean> {
   const memory = new ReadBuffer();
   let all = true;
   for (const table of tables) {
@@ -90,7 +91,7 @@ export async function checkLater(tables: readonly LiveTable[], mayGoOn: () => Pr
       continue;
     }
     try {
-      if (!(await expectSound(handle, table, memory, mayGoOn))) return false;
+      if (!(await verifyBlocks(handle, table, memory, shouldContinue))) return false;
     } finally {
       await handle.close();
     }
@@ -109,34 +110,34 @@ async function openInUse(file: string): Promise<fs.promises.FileHandle | 'remove
   }
 }
 
-/** False when it was to go on no more before it came to the table's end. */
-async function expectSound(
+/** Resolves to false if `shouldContinue` stopped it early. */
+async function verifyBlocks(
   handle: fs.promises.FileHandle,
   table: Pick<LiveTable, 'number' | 'bytes'>,
   memory: ReadBuffer,
-  mayGoOn?: () => Promise<boolean>,
+  shouldContinue?: () => Promise<boolean>,
 ): Promise<boolean> {
   const check = checkTable(table.bytes);
   let step = check.next();
   while (step.done !== true) {
-    const piece = memory.of(step.value);
-    for (let filled = 0; filled < piece.length;) {
+    const chunk = memory.of(step.value);
+    for (let filled = 0; filled < chunk.length;) {
       const { bytesRead } = await handle
-        .read(piece, filled, piece.length - filled, step.value.from + filled)
+        .read(chunk, filled, chunk.length - filled, step.value.from + filled)
         .catch((error: unknown) => {
           throw readFailure(`table file ${tableName(table.number)}`, error);
         });
-      if (bytesRead === 0) throw damaged(table, 'was truncated during a read');
+      if (bytesRead === 0) throw corruptTable(table, 'was truncated during a read');
       filled += bytesRead;
     }
-    step = check.next(piece);
-    if (mayGoOn !== undefined && !(await mayGoOn())) return false;
+    step = check.next(chunk);
+    if (shouldContinue !== undefined && !(await shouldContinue())) return false;
   }
-  if (step.value !== undefined) throw damaged(table, `is corrupt: ${step.value}`);
+  if (step.value !== undefined) throw corruptTable(table, `is corrupt: ${step.value}`);
   return true;
 }
 
-function damaged({ number }: Pick<LiveTable, 'number'>, problem: string): StorageDamage {
+function corruptTable({ number }: Pick<LiveTable, 'number'>, problem: string): StorageDamage {
   return new StorageDamage(`table file ${tableName(number)} ${problem}`);
 }
 
@@ -144,7 +145,7 @@ function damaged({ number }: Pick<LiveTable, 'number'>, problem: string): Storag
 export async function checkTableFile({ number, file }: Pick<LiveTable, 'number' | 'file'>): Promise<void> {
   const handle = await fs.promises.open(file);
   try {
-    await expectSound(handle, { number, bytes: (await handle.stat()).size }, new ReadBuffer());
+    await verifyBlocks(handle, { number, bytes: (await handle.stat()).size }, new ReadBuffer());
   } finally {
     await handle.close();
   }
@@ -180,11 +181,11 @@ export function* checkTable(bytes: number): Check {
       let end = to;
       for (at += 1; at < handles.length; at += 1) {
         const next = extentOf(handles[at] as BlockHandle, bytes);
-        if (next.from !== end || next.to - from > pieceBytes) break;
+        if (next.from !== end || next.to - from > chunkBytes) break;
         end = next.to;
       }
-      const piece = yield { from, to: end };
-      for (const handle of handles.slice(first, at)) checkBlock(piece, from, handle);
+      const chunk = yield { from, to: end };
+      for (const handle of handles.slice(first, at)) checkBlock(chunk, from, handle);
     }
     const covered = [...ends, ...handles].reduce((sum, { size }) => sum + size + blockTrailerBytes, footerBytes);
     return covered === bytes ? undefined : `its blocks cover ${covered} of ${bytes} bytes`;

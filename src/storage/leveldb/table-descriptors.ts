@@ -1,5 +1,6 @@
 /**
- * Divides the tables' share of the file descriptors (`server/node/descriptor-budget.ts`) between LevelDB and verification.
+ * Divides the tables' share of the file descriptors (`server/node/descriptor-budget.ts`) between LevelDB and
+ * verification.
  *
  * LevelDB maps the first 1,000 tables that a process opens, which needs no descriptor, and holds one for each further
  * open table. A read of a table that is not open first reloads its index and filters.

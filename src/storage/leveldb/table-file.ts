@@ -44,13 +44,13 @@ export class TableFile {
     const stats = fs.statSync(this.table.file, { throwIfNoEntry: false });
     if (stats === undefined) {
       // LevelDB updates the manifest before it deletes a table.
-      if (this.#options.isLive(this.table.number)) throw this.#damage('is missing');
+      if (this.#options.isLive(this.table.number)) throw this.#corruption('is missing');
       if (this.#handle !== undefined) this.#checkSize(fs.fstatSync(this.#handle));
       return;
     }
     this.#checkSize(stats);
     // Some file systems keep an inode number stable only while the file is open.
-    if (this.isHeld && stats.ino !== this.#known?.ino) throw this.#damage('was replaced');
+    if (this.isHeld && stats.ino !== this.#known?.ino) throw this.#corruption('was replaced');
     if (stats.mtimeMs === this.#known?.mtimeMs) return;
     finish(this.verifyAll());
     this.#known = { ino: stats.ino, mtimeMs: stats.mtimeMs };
@@ -132,17 +132,17 @@ export class TableFile {
   #failed(error: unknown): void {
     // A scan's verification pauses between steps. The table has since been deleted and verified in full.
     if (this.#closed) return;
-    if (error instanceof RangeError) throw this.#damage(`is corrupt: ${error.message}`);
+    if (error instanceof RangeError) throw this.#corruption(`is corrupt: ${error.message}`);
     // Compacted away before it could be linked or held.
     if ((error as NodeJS.ErrnoException).code === 'ENOENT' && !this.#options.isLive(this.table.number)) return;
     throw readFailure(`table file ${tableName(this.table.number)}`, error);
   }
 
   #checkSize({ size }: fs.Stats): void {
-    if (size !== this.table.bytes) throw this.#damage(`has ${size} of ${this.table.bytes} bytes`);
+    if (size !== this.table.bytes) throw this.#corruption(`has ${size} of ${this.table.bytes} bytes`);
   }
 
-  #damage(problem: string): StorageDamage {
+  #corruption(problem: string): StorageDamage {
     return new StorageDamage(
       `table file ${tableName(this.table.number)} ${problem}; it was changed while it was in use`,
     );

@@ -1,13 +1,12 @@
 /**
- * Which tables a start may use before it has checked them. To go through gigabytes of them takes seconds, and minutes when the disk has to be read,
- * and a node that was only replaced by a newer version, or killed, is to be back at once.
+ * Decides which tables a start may use before it has verified them. Verifying gigabytes takes seconds, or minutes with
+ * a cold cache, and a node that was only upgraded or killed should return at once.
  *
- * Three things damage a table at rest. A crash of the system or a power cut takes what the disk had not stored, though it said so. Somebody
- * writes to the file. And it rots. The first two can be told, and the third is rare enough to be looked for right behind the start, as it is for
- * whatever rots while the node runs.
+ * A table at rest can be corrupted by a system crash that loses writes the disk had acknowledged, by a write to the
+ * file, or by bit rot. The first two can be ruled out cheaply. Bit rot is rare enough to check for in the background.
  *
- * **Safety**: a table is trusted when both hold.
- * - The system has not been started anew since all tables were checked, by the last run of the node. So what was written since is what the kernel has.
+ * Safety: a table is trusted only if both of these hold.
+ * - The previous run verified all tables, and the system has not rebooted since, so the kernel has lost no write.
  * - Its modification time precedes the node's last activity by more than one round of the periodic check in
  *   `live-tables.ts`, which would have noticed an earlier write. (The change time is of no use: linking sets it.)
  *
@@ -24,56 +23,55 @@ import { Pauses } from '../pauses.ts';
 import { checkLater } from './table-check.ts';
 
 const bootIdFile = '/proc/sys/kernel/random/boot_id';
-/** So much later than planned may `live-tables.ts` look, in a process that is held up. */
+/** Allowance for a stalled process that runs the periodic check late. */
 const lateMsMax = 10_000;
-/** Between two pieces of a table, up to a megabyte each, that are checked behind the start. */
+/** The pause between two chunks of the background verification, which have up to 1 MiB each. */
 const pauseMs = 10;
 
-/** What a run of the node leaves for the next one. */
-interface Remembered {
-  /** The kernel's name for the time since the system was started. */
+/** The content of `boot.json`, which a run leaves for the next one. */
+interface BootRecord {
+  /** The kernel's id for the current boot. */
   readonly bootId: string;
-  /** Which file the node writes to with each batch of its log: in a copy of the directory it is another one, and its time says nothing. */
+  /** Detects a copied directory, in which the high-water file's modification time is meaningless. */
   readonly highWaterInode: number;
-  /** `storage.tableCheckMs` of that run. */
+  /** That run's `storage.tableCheckMs`. */
   readonly tableCheckMs: number;
 }
 
 export interface TableTrustOptions {
-  /** The node's. */
+  /** The node's data directory. */
   readonly directory: string;
-  /** Written to with each batch of the log. */
+  /** Written with each log batch, so its modification time shows the node's last activity. */
   readonly highWaterFile: string;
   readonly tableCheckMs: number;
   readonly after: Clock['after'];
-  /** Told of a StorageDamage. */
+  /** Called if the background verification fails, typically with a StorageDamage. */
   readonly onFailure: (error: unknown) => void;
 }
 
-/** One start's. */
 export class TableTrust {
-  /** Of so many tables of a database those are trusted whose files were changed before this, in ms since 1970; -Infinity: none. */
+  /** For a database of `tables` tables: those modified before this time, in ms since 1970, are trusted. */
   readonly before: (tables: number) => number;
   readonly #options: TableTrustOptions;
   readonly #pauses: Pauses;
   #checked: Promise<void> = Promise.resolve();
 
-  /** What the last run left counts once: should a damaged table end this one, nothing is trusted by the next. */
+  /** Consumes `boot.json`. If a corrupt table ends this run, the next one therefore trusts nothing. */
   constructor(options: TableTrustOptions) {
     this.#options = options;
     this.#pauses = new Pauses(options.after);
-    const remembered = takeRemembered(options.directory);
+    const record = takeBootRecord(options.directory);
     const { ino, mtimeMs } = fs.statSync(options.highWaterFile);
-    const counts = remembered?.bootId === currentBootId() && remembered?.highWaterInode === ino;
-    this.before = (tables) => (counts ? mtimeMs - lookRoundMs(tables, remembered.tableCheckMs) - lateMsMax : -Infinity);
+    const isValid = record?.bootId === currentBootId() && record?.highWaterInode === ino;
+    this.before = (tables) => (isValid ? mtimeMs - lookRoundMs(tables, record.tableCheckMs) - lateMsMax : -Infinity);
   }
 
-  /** Checks those that were trusted, in the background. All others are whole. */
+  /** Verifies the trusted tables in the background. The caller has verified all others. */
   check(trusted: readonly LiveTable[]): void {
     this.#checked = this.#check(trusted).catch(this.#options.onFailure);
   }
 
-  /** Resolves once nothing is read any more. */
+  /** Resolves once the background verification has stopped. */
   stop(): Promise<void> {
     this.#pauses.stop();
     return this.#checked;
@@ -84,22 +82,22 @@ export class TableTrust {
     const bootId = currentBootId();
     if (!all || bootId === undefined) return;
     const { directory, highWaterFile, tableCheckMs } = this.#options;
-    const remembered: Remembered = { bootId, highWaterInode: fs.statSync(highWaterFile).ino, tableCheckMs };
-    writeChecked(fileIn(directory), remembered);
+    const record: BootRecord = { bootId, highWaterInode: fs.statSync(highWaterFile).ino, tableCheckMs };
+    writeChecked(fileIn(directory), record);
   }
 }
 
-/** Undefined when there is nothing, or it can't be believed. */
-function takeRemembered(directory: string): Remembered | undefined {
+/** Reads and durably deletes the record. Undefined if it is missing or corrupt. */
+function takeBootRecord(directory: string): BootRecord | undefined {
   const file = fileIn(directory);
   if (!fs.existsSync(file)) return undefined;
-  const remembered = readChecked(file) as Remembered | undefined;
+  const record = readChecked(file) as BootRecord | undefined;
   fs.rmSync(file);
   syncDirectory(directory);
-  return remembered;
+  return record;
 }
 
-/** Undefined where the system does not say. */
+/** Undefined on systems that have no boot id. */
 function currentBootId(): string | undefined {
   try {
     return fs.readFileSync(bootIdFile, 'latin1').trim();

@@ -2,9 +2,9 @@
  * Compacts the ranges in which scans step over many deleted or overwritten records. LevelDB drops those only in
  * compactions, which writes trigger, so a range can otherwise stay slow for ever.
  *
- * LevelDB does not report what an iterator skipped. A slow scan therefore only nominates its range, since a busy machine
- * makes any scan slow. The evidence is a sample of recent deletes, which may still be in the memtable, or tables that
- * hold far more bytes in the range than the scan returned.
+ * LevelDB does not report what an iterator skipped. A slow scan therefore only nominates its range, since a busy
+ * machine makes any scan slow. The evidence is a sample of recent deletes, which may still be in the memtable, or
+ * tables that hold far more bytes in the range than the scan returned.
  *
  * Writes come first: a compaction starts only while they are light and LevelDB has no compaction due, covers a bounded
  * number of bytes, and is followed by a rest many times its duration.
@@ -115,18 +115,18 @@ export class TombstoneCompactor {
 
   async *#observeScan(
     { from, to, reverse = false, limit = Infinity }: ScanRange,
-    pieces: AsyncIterable<readonly DatabaseRecord[]>,
+    chunks: AsyncIterable<readonly DatabaseRecord[]>,
   ): AsyncGenerator<readonly DatabaseRecord[]> {
     const { nowMs } = this.#options;
     const startedAt = nowMs();
     let [records, bytes] = [0, 0];
     let last: Buffer | undefined;
     try {
-      for await (const piece of pieces) {
-        records += piece.length;
-        for (const [key, value] of piece) bytes += key.length + value.length;
-        last = piece.at(-1)?.[0];
-        yield piece;
+      for await (const chunk of chunks) {
+        records += chunk.length;
+        for (const [key, value] of chunk) bytes += key.length + value.length;
+        last = chunk.at(-1)?.[0];
+        yield chunk;
       }
       if (records < limit) last = undefined;
     } finally {

@@ -10,18 +10,18 @@ import { indexKey, keyPrefixBytes, RecordKind } from '../format/keys.ts';
 import { decodeEntry, encodeEntry, encodeLogStart, type ChainedEntry, type LogStart } from '../format/records.ts';
 import { putRecord } from '../format/sealing.ts';
 
-/** The end of a chain: what the next entry's record must name as its predecessor. */
+/** An entry's position in the checksum chain. The next entry's record stores this checksum. */
 export interface ChainPosition {
   readonly index: LogIndex;
   readonly term: Term;
   readonly checksum: number;
 }
 
-/** The entries of all groups in the batch that is being made: not to be found in the database yet. Hardly ever asked, so no group keeps a list of its own. */
+/** The entries of the batch being encoded, not yet in the database. Lookups are rare, so groups share one list. */
 export class EntriesInBatch {
   #positions: (ChainPosition & { readonly partition: PartitionId })[] = [];
 
-  /** Another batch begins. */
+  /** Call when a new batch starts. */
   clear(): void {
     this.#positions = [];
   }
@@ -30,37 +30,37 @@ export class EntriesInBatch {
     this.#positions.push({ partition, index, term, checksum });
   }
 
-  /** Of an entry that the log has: what was put last under its index has replaced all before it. */
+  /** If the batch has several entries at `index`, the last one has replaced the others. */
   find(partition: PartitionId, index: LogIndex): ChainPosition | undefined {
     return this.#positions.findLast((position) => position.index === index && position.partition === partition);
   }
 }
 
 /**
- * One group's log: the durable part as Raft reads it, and its way into a batch. A write passes three stages, each in
- * the order of the calls: `queued` when it is handed over, `encode` when its batch is made, `durable` after the fsync.
+ * One group's Raft log. Writes pass through three stages, each in submission order: `queued` on submission, `encode`
+ * when their batch is built, and `durable` after its fsync.
  *
- * What an install, a truncation or a compaction takes away is not read any more from `queued` on; what entries add is read
- * from `durable` on. Nothing here ever scans: an entry is read by its key, so that no read walks over deleted ones.
+ * Entries removed by an install, a truncation or a compaction are invisible from `queued` on. Appended entries are
+ * visible only from `durable` on. Entries are read by key and never scanned, so no read has to skip tombstones.
  */
 export class GroupLog implements LogReader {
   readonly #database: Database;
   readonly #partition: PartitionId;
-  /** What lies before the first entry that may be read. */
+  /** The index and term that precede the first readable entry. */
   #start: SnapshotPoint;
-  /** The log's start as of the batch made last. */
+  /** The log start as of the last encoded write. */
   #encodedStart: LogStart;
-  /** The last index once all that is queued is written. */
+  /** The last index after all queued writes. */
   #queuedLast: LogIndex;
-  /** The last entry put into a batch, and its checksum as a signed number: V8 keeps that in place, and the next entry of a group needs no look elsewhere. */
+  /** The last encoded entry and its checksum, which is signed so that V8 stores it inline as a small integer. */
   #encodedLast = 0 as LogIndex;
   #encodedChecksum = 0;
   readonly #inBatch: EntriesInBatch;
-  /** What may be read: durable, and not cut off by a truncation that waits. */
+  /** The last entry that is durable and not removed by a pending truncation. */
   #readableLast: LogIndex;
-  /** Where truncations cut that are not durable yet, oldest first. */
+  /** The first index of each truncation that is not durable yet, oldest first. */
   #truncations: LogIndex[] = emptyList();
-  /** Until these are durable, entries that become so lie in the log that gave way. */
+  /** Installs that are not durable yet. Entries that become durable before them belong to the replaced log. */
   #installsWaiting = 0;
 
   constructor(options: {
@@ -96,7 +96,7 @@ export class GroupLog implements LogReader {
   }
 
   entries(from: LogIndex, to: LogIndex, bytesMax: number): readonly Entry[] {
-    assert(from > this.#start.index, () => `entry ${from} lies before the log's first, ${this.firstIndex()}`);
+    assert(from > this.#start.index, () => `entry ${from} precedes the log's first entry, ${this.firstIndex()}`);
     const end = Math.min(to, this.#readableLast);
     const entries: Entry[] = [];
     let bytes = 0;
@@ -112,7 +112,7 @@ export class GroupLog implements LogReader {
     return entries;
   }
 
-  /** Returns how many entries it takes out of the front of the log. */
+  /** Returns how many entries the write removes from the front of the log. */
   queued(write: LogWrite): number {
     let removed = 0;
     if (write.install !== undefined) {
@@ -123,10 +123,10 @@ export class GroupLog implements LogReader {
       this.#installsWaiting += 1;
     }
     if (write.truncateFrom !== undefined) {
-      assert(write.truncateFrom > this.#start.index, 'what was compacted is not truncated');
+      assert(write.truncateFrom > this.#start.index, 'a compacted entry cannot be truncated');
       this.#truncations = appended(this.#truncations, write.truncateFrom);
       this.#queuedLast = Math.min(this.#queuedLast, write.truncateFrom - 1) as LogIndex;
-      // Read from here on, these might already be gone or replaced by the batch that is being written.
+      // Hide them now: a batch in flight may delete or replace them before `durable` is called.
       this.#readableLast = Math.min(this.#readableLast, write.truncateFrom - 1) as LogIndex;
     }
     for (const entry of write.entries) {
@@ -142,7 +142,7 @@ export class GroupLog implements LogReader {
     return removed;
   }
 
-  /** Puts install, truncation and entries into `batch`. Returns the bytes put. */
+  /** Adds the install, the truncation and the entries to `batch`. Returns the bytes added. */
   encode(write: LogWrite, batch: DatabaseBatch, scratch: Scratch): number {
     let bytes = 0;
     if (write.install !== undefined) bytes += this.#install(write.install, batch, scratch);
@@ -156,7 +156,7 @@ export class GroupLog implements LogReader {
     return bytes;
   }
 
-  /** Puts the new start of the log into `batch` and takes out what lies before it. Returns the bytes put. */
+  /** Adds the new log start to `batch` and deletes the entries before it. Returns the bytes added. */
   encodeCompaction(through: LogIndex, batch: DatabaseBatch, scratch: Scratch): number {
     if (through < this.#encodedStart.firstIndex) return 0;
     const previous = this.#positionAt(through);
@@ -164,7 +164,7 @@ export class GroupLog implements LogReader {
     return this.#putStart(previous, batch, scratch);
   }
 
-  /** Those that the database holds once the batch under way is written. */
+  /** The entries that the database will hold once the current batch is written. */
   storedEntries(): { readonly firstIndex: LogIndex; readonly lastIndex: LogIndex } {
     return { firstIndex: this.#encodedStart.firstIndex, lastIndex: this.#encodedLast };
   }
@@ -180,7 +180,7 @@ export class GroupLog implements LogReader {
     for (const from of this.#truncations) this.#readableLast = Math.min(this.#readableLast, from - 1) as LogIndex;
   }
 
-  /** There is no entry to chain to: the first one behind a snapshot names 0, as the first of all does. */
+  /** A snapshot restarts the chain: the next entry stores 0 as its predecessor's checksum, as entry 1 does. */
   #install({ index, term }: SnapshotPoint, batch: DatabaseBatch, scratch: Scratch): number {
     this.#delete(this.#encodedStart.firstIndex, this.#encodedLast, batch);
     const position = { index, term, checksum: 0 };
@@ -218,7 +218,7 @@ export class GroupLog implements LogReader {
     if (index === firstIndex - 1) return { index, term, checksum };
     const inBatch = this.#inBatch.find(this.#partition, index);
     if (inBatch !== undefined) return inBatch;
-    // No other batch is under way while one is made, so what is not in this one is in the database.
+    // No batch is in flight while one is encoded, so an entry that is not in this batch is in the database.
     const record = this.#read(index);
     return { index, term: record.entry.term, checksum: record.checksum };
   }
@@ -233,7 +233,7 @@ export class GroupLog implements LogReader {
   }
 }
 
-/** Each entry's record names the checksum of the one before it: an entry that was replaced and came back does not fit. */
+/** Each entry stores its predecessor's checksum, so a truncated entry that reappears breaks the chain. */
 export function checkChain(partition: PartitionId, previous: ChainedEntry, next: ChainedEntry): void {
   const { index } = next.entry;
   if (index !== previous.entry.index + 1) {

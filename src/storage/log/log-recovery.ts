@@ -1,12 +1,12 @@
 /**
- * The end of a stored log, found and judged without walking over deleted entries: a database may keep these for a while, and have an iterator step over each between
- * where it begins and the first record that is there, and again over those behind the last one asked for (LevelDB does). A compacted log has thousands of them. So:
+ * Finds and verifies the end of a stored log without iterating over deleted entries. A LevelDB iterator steps over
+ * every tombstone before the next live record, and a compacted log has thousands. The reads are ordered to avoid them:
  *
- * - Whether there is any entry is asked forwards from where the log starts: that first entry is right there, and in an empty log
- *   only what a truncation took off its end lies between there and the next group.
- * - Its last entry is asked for backwards from the end of all keys with `limit: 1`: what is there is found before anything
- *   deleted below the start, and there is no second step.
- * - All others lie between these two: they are read backwards from the last one, as many as there must be.
+ * - A forward seek from the log start shows whether there is any entry. If there is, it is found at once. In an empty
+ *   log, only the tombstones of truncated entries precede the next group.
+ * - A backward seek from the highest index, with `limit: 1`, finds the last entry before it reaches the tombstones
+ *   below the log start.
+ * - The other entries are read backwards from the last one, with a limit of exactly the expected count.
  */
 import type { MachineState } from '../../core/kv/types.ts';
 import type { LogIndex } from '../../core/raft/types.ts';
@@ -18,14 +18,15 @@ import { indexKey, indexOfKey, RecordKind } from '../format/keys.ts';
 import { decodeEntry, type ChainedEntry, type LogStart } from '../format/records.ts';
 
 /**
- * So much is checked at the ends of all logs together, evenly, and at least so many entries of each; and always all above the applied
- * index. It is the third look at them: turned bits are found by the check of the tables, lost batches by the batch sequence; and
- * each record is checked again whenever it is read. So the start of a node with many groups need not wait for more.
+ * Limits on the log tails verified at startup. The totals are divided evenly among the groups, with a minimum number of
+ * entries for each. Unapplied entries are always verified. A short tail is enough, and keeps a start with many groups
+ * fast: block checksums detect flipped bits, the batch sequence detects lost batches, and every read verifies its
+ * record.
  */
 const checkedEntries = 1024;
 const checkedEntriesOfEach = 16;
 const checkedBytes = 4 * 1024 * 1024;
-/** Read at once. */
+/** Entries per scan. */
 const chunkEntries = 256;
 
 export interface CheckedAtLeast {
@@ -33,12 +34,12 @@ export interface CheckedAtLeast {
   readonly bytes: number;
 }
 
-/** Of one of so many groups, whichever is reached first. */
+/** One group's share. Verification stops at whichever limit it reaches first. */
 export function checkedOfEach(groups: number): CheckedAtLeast {
   return { entries: Math.max(checkedEntriesOfEach, Math.ceil(checkedEntries / groups)), bytes: checkedBytes / groups };
 }
 
-/** Reads the log from its end backwards as far as must be checked. Returns its end; throws a StorageDamage. */
+/** Verifies the log's tail, reading backwards, and returns its last position. Throws a StorageDamage. */
 export async function recoverLogEnd(
   database: Database,
   partition: PartitionId,
@@ -49,7 +50,7 @@ export async function recoverLogEnd(
   const beforeFirst = (start.firstIndex - 1) as LogIndex;
   const lastIndex = await lastStored(database, partition, start);
   if (appliedIndex > lastIndex || appliedIndex < beforeFirst) {
-    throw damaged(partition, `applied up to ${appliedIndex}, but the log holds ${start.firstIndex} to ${lastIndex}`);
+    throw corruptLog(partition, `applied up to ${appliedIndex}, but the log holds ${start.firstIndex} to ${lastIndex}`);
   }
   checkAppliedTerm(beforeFirst, start.previousTerm);
   let last: ChainPosition = { index: beforeFirst, term: start.previousTerm, checksum: start.previousChecksum };
@@ -66,17 +67,17 @@ export async function recoverLogEnd(
     if (index <= appliedIndex && enough) return last;
   }
   if (next !== undefined && next.previousChecksum !== start.previousChecksum) {
-    throw damaged(partition, `log entry ${start.firstIndex} does not follow the log start record`);
+    throw corruptLog(partition, `log entry ${start.firstIndex} does not follow the log start record`);
   }
   return last;
 
   function checkAppliedTerm(index: number, term: number): void {
     if (index !== appliedIndex || term === appliedTerm) return;
-    throw damaged(partition, `log entry ${index} has term ${term}, but the applied entry had term ${appliedTerm}`);
+    throw corruptLog(partition, `log entry ${index} has term ${term}, but the applied entry had term ${appliedTerm}`);
   }
 }
 
-/** From the last to the first; throws a StorageDamage where one is missing. */
+/** Throws a StorageDamage if an entry is missing. */
 async function* entriesBackwards(
   database: Database,
   partition: PartitionId,
@@ -86,19 +87,19 @@ async function* entriesBackwards(
   let expected: number = lastIndex;
   for (let to: number = lastIndex; to >= first; to -= chunkEntries) {
     const from = Math.max(first, to - chunkEntries + 1);
-    // As many as there must be: looking for one more would step over what was deleted below the first.
+    // The limit is exact, because looking for one more entry would step over the tombstones below the first.
     const range = { from: keyOf(from), to: keyOf(to), reverse: true, limit: to - from + 1 };
     for await (const [key, value] of database.scan(range)) {
       const index = indexOfKey(key);
-      if (index !== expected) throw damaged(partition, `log entries ${index + 1} to ${expected} are missing`);
+      if (index !== expected) throw corruptLog(partition, `log entries ${index + 1} to ${expected} are missing`);
       yield { index, value };
       expected -= 1;
     }
-    if (expected >= from) throw damaged(partition, `log entries ${from} to ${expected} are missing`);
+    if (expected >= from) throw corruptLog(partition, `log entries ${from} to ${expected} are missing`);
   }
 }
 
-/** Roughly the bytes of the entries up to `last`. */
+/** The approximate size of the entries up to `last`. */
 export async function storedLogBytes(
   database: Database,
   partition: PartitionId,
@@ -115,7 +116,7 @@ async function lastStored(database: Database, partition: PartitionId, { firstInd
   const to = indexKey(partition, RecordKind.logEntry, Number.MAX_SAFE_INTEGER);
   const first = await firstOf(database.scan({ from, to, limit: 1 }));
   if (first === undefined) return (firstIndex - 1) as LogIndex;
-  if (first > firstIndex) throw damaged(partition, `log entries ${firstIndex} to ${first - 1} are missing`);
+  if (first > firstIndex) throw corruptLog(partition, `log entries ${firstIndex} to ${first - 1} are missing`);
   return (await firstOf(database.scan({ from, to, reverse: true, limit: 1 }))) ?? first;
 }
 
@@ -124,6 +125,6 @@ async function firstOf(records: AsyncIterable<readonly [Buffer, Buffer]>): Promi
   return undefined;
 }
 
-function damaged(partition: PartitionId, problem: string): StorageDamage {
+function corruptLog(partition: PartitionId, problem: string): StorageDamage {
   return new StorageDamage(`partition ${partition}: ${problem}`, partition);
 }

@@ -6,21 +6,21 @@ import { DurableReading } from '../state/state-reading.ts';
 import { OverlaidView, type StagedState } from '../state/state-view.ts';
 import { DurableSnapshot } from './state-snapshot.ts';
 
-/** What is made of one moment of the state's database. */
+/** Options of every reader that is built on a snapshot of the state database. */
 export interface MomentOptions {
   readonly snapshot: DatabaseSnapshot;
   readonly partition: PartitionId;
-  /** Told once, of when the database has let go of it. */
+  /** Called once, on close. `closed` resolves when the database snapshot has been released. */
   readonly onClose: (closed: Promise<void>) => void;
-  /** Told as well as whoever reads: they may take it for something that failed. */
+  /** Called in addition to rejecting the read, because the reader may treat that as an ordinary failure. */
   readonly onDamage: (error: StorageDamage) => void;
 }
 
-/** Snapshots and readings of a state: the database is not closed before each of them is. */
+/** Tracks the open snapshots, digest readers and views, so that all of them are closed before the database. */
 export class OpenSnapshots {
   readonly #database: StateDatabase;
   readonly #open = new Set<{ close(): void }>();
-  /** Closed, and still held by a read. */
+  /** Closed snapshots that a read is still using. */
   readonly #closing = new Set<Promise<void>>();
 
   readonly #onDamage: (error: StorageDamage) => void;
@@ -31,15 +31,15 @@ export class OpenSnapshots {
   }
 
   open(partition: PartitionId): StateSnapshot {
-    return this.#opened(partition, (options) => new DurableSnapshot(options));
+    return this.#openReader(partition, (options) => new DurableSnapshot(options));
   }
 
   openReading(partition: PartitionId): StateReading {
-    return this.#opened(partition, (options) => new DurableReading(options));
+    return this.#openReader(partition, (options) => new DurableReading(options));
   }
 
   openView(staged: StagedState): StateView {
-    return this.#opened(staged.place.partition, (options) => new OverlaidView(options, staged));
+    return this.#openReader(staged.place.partition, (options) => new OverlaidView(options, staged));
   }
 
   async close(): Promise<void> {
@@ -47,7 +47,10 @@ export class OpenSnapshots {
     await Promise.all(this.#closing);
   }
 
-  #opened<Moment extends { close(): void }>(partition: PartitionId, make: (options: MomentOptions) => Moment): Moment {
+  #openReader<Reader extends { close(): void }>(
+    partition: PartitionId,
+    make: (options: MomentOptions) => Reader,
+  ): Reader {
     const snapshot = this.#database.snapshot();
     try {
       const opened = make({
@@ -56,18 +59,18 @@ export class OpenSnapshots {
         onDamage: this.#onDamage,
         onClose: (closed) => {
           this.#open.delete(opened);
-          this.#letGo(closed);
+          this.#trackClose(closed);
         },
       });
       this.#open.add(opened);
       return opened;
     } catch (error) {
-      this.#letGo(snapshot.close());
+      this.#trackClose(snapshot.close());
       throw error;
     }
   }
 
-  #letGo(closed: Promise<void>): void {
+  #trackClose(closed: Promise<void>): void {
     this.#closing.add(closed);
     void closed.then(() => this.#closing.delete(closed));
   }

@@ -1,17 +1,17 @@
 /**
- * Records of a snapshot on their way from one node to another. Final like the records themselves; golden bytes in
- * `test/storage/snapshot/snapshot-chunk.test.ts`. Integers are big-endian.
+ * The wire format of snapshot records. Like the stored formats it must not change; golden bytes in
+ * `test/storage/snapshot/snapshot-chunk.test.ts` pin it. Integers are big-endian.
  *
  * ```
  *  0  u8   version (1)
  *  1  u32  partition
- *  5  u32  number of records
- *     each: u16 key's length | u32 value's length | key | value
- *     u32  CRC-32 of all that stands before it
+ *  5  u32  record count
+ *     each: u16 key length | u32 value length | key | value
+ *     u32  CRC-32 of everything above
  * ```
  *
- * A record's key is where it lies within its area. Each value is the stored record of area 0, with its own checksum over partition, key and content, whichever area it was read
- * from and goes to. So what was verified at one end is verified again at the other.
+ * Keys are relative to their area. Each value keeps its own checksum, computed as if the record were in area 0,
+ * whichever areas the two nodes use. Sender and receiver therefore both verify every record.
  */
 import { crc32 } from 'node:zlib';
 import { assert } from '../../base/assert.ts';
@@ -28,22 +28,22 @@ const headerBytes = 9;
 const recordHeaderBytes = 6;
 
 export interface ChunkRecord {
-  /** Where it lies within its area. */
+  /** The key relative to its area. */
   readonly name: Buffer;
-  /** Sealed as in area 0. */
+  /** Checksummed as if it were in area 0. */
   readonly value: Buffer;
-  /** What it adds to what the machine state counts. */
+  /** The record's contribution to the machine state's counters. */
   readonly counts: AreaCounts;
 }
 
-/** Puts one chunk together, in memory that the next may be put together in. */
+/** Builds one chunk in reusable memory. */
 export class ChunkWriter {
   readonly #partition: PartitionId;
   readonly #bytesMax: number;
   readonly #memory: Scratch;
   #chunk: Buffer;
   #records = 0;
-  /** Of the last record. */
+  /** The end of the last record. */
   #end = headerBytes;
 
   constructor(partition: PartitionId, { bytesMax, memory }: { readonly bytesMax: number; readonly memory: Scratch }) {
@@ -53,16 +53,16 @@ export class ChunkWriter {
     this.#chunk = memory.take(Math.max(bytesMax, headerBytes + checksumBytes));
   }
 
-  /** Whether a record of these sizes goes in as well. The first one does, whatever it takes. */
+  /** Whether the record fits. The first one always does. */
   hasRoom(name: Uint8Array, value: Uint8Array): boolean {
     return this.#records === 0 || this.#bytesWith(name, value) <= this.#bytesMax;
   }
 
-  /** Copies both. `area` is the one that the value was sealed in. */
+  /** Copies the record. `area` is the one for which its checksum was computed. */
   add(name: Buffer, value: Buffer, area: Area): void {
     assert(this.hasRoom(name, value), 'a chunk has room for what is added to it');
     const bytes = this.#bytesWith(name, value);
-    // If so, then it is the first, and nothing is lost.
+    // Only the first record can exceed the buffer, so there is nothing to copy over.
     if (bytes > this.#chunk.length) this.#chunk = this.#memory.take(bytes);
     const at = this.#end + recordHeaderBytes;
     this.#chunk.writeUInt16BE(name.length, this.#end);
@@ -74,7 +74,7 @@ export class ChunkWriter {
     if (area !== 0) sealInArea0(this.#partition, this.#chunk.subarray(at, this.#end));
   }
 
-  /** A view, good until the memory is used again. */
+  /** Returns a view that is valid until the memory is reused. */
   finish(): Buffer {
     const chunk = this.#chunk.subarray(0, this.#end + checksumBytes);
     chunk[0] = version;
@@ -89,7 +89,7 @@ export class ChunkWriter {
   }
 }
 
-/** A record's name and value, one behind the other: its checksum becomes that of area 0. */
+/** Recomputes the checksum for area 0. `record` is the name followed by the value. */
 function sealInArea0(partition: PartitionId, record: Buffer): void {
   const end = record.length - checksumBytes;
   record.writeUInt32BE(crc32(record.subarray(0, end), crc32(areaKey(partition, 0, noName))), end);
@@ -97,31 +97,31 @@ function sealInArea0(partition: PartitionId, record: Buffer): void {
 
 const noName = Buffer.alloc(0);
 
-/** All records, verified, in ascending order of their keys. Throws a SnapshotDamage. Views into `chunk`. */
+/** Verifies the chunk and returns its records in key order, as views into `chunk`. Throws a SnapshotDamage. */
 export function decodeChunk(partition: PartitionId, chunk: Buffer): readonly ChunkRecord[] {
   const end = chunk.length - checksumBytes;
-  if (end < headerBytes) throw damaged(partition, `is truncated: ${chunk.length} bytes`);
-  if (crc32(chunk.subarray(0, end)) !== chunk.readUInt32BE(end)) throw damaged(partition, 'is corrupt');
-  if (chunk[0] !== version) throw damaged(partition, `has version ${chunk[0]}, but this node supports ${version}`);
+  if (end < headerBytes) throw corruptChunk(partition, `is truncated: ${chunk.length} bytes`);
+  if (crc32(chunk.subarray(0, end)) !== chunk.readUInt32BE(end)) throw corruptChunk(partition, 'is corrupt');
+  if (chunk[0] !== version) throw corruptChunk(partition, `has version ${chunk[0]}, but this node supports ${version}`);
   const found = chunk.readUInt32BE(1);
-  if (found !== partition) throw damaged(partition, `belongs to partition ${found}`);
+  if (found !== partition) throw corruptChunk(partition, `belongs to partition ${found}`);
   const records: ChunkRecord[] = [];
   let at = headerBytes;
   for (let left = chunk.readUInt32BE(5); left > 0; left -= 1) {
-    if (at + recordHeaderBytes > end) throw damaged(partition, 'ends within a record');
+    if (at + recordHeaderBytes > end) throw corruptChunk(partition, 'ends within a record');
     const keyAt = at + recordHeaderBytes;
     const valueAt = keyAt + chunk.readUInt16BE(at);
     const next = valueAt + chunk.readUInt32BE(at + 2);
-    if (next > end) throw damaged(partition, 'ends within a record');
+    if (next > end) throw corruptChunk(partition, 'ends within a record');
     const record = verified(partition, chunk.subarray(keyAt, valueAt), chunk.subarray(valueAt, next));
     const previous = records.at(-1);
     if (previous !== undefined && previous.name.compare(record.name) >= 0) {
-      throw damaged(partition, 'has keys out of order');
+      throw corruptChunk(partition, 'has keys out of order');
     }
     records.push(record);
     at = next;
   }
-  if (at !== end) throw damaged(partition, 'has bytes after its records');
+  if (at !== end) throw corruptChunk(partition, 'has bytes after its records');
   return records;
 }
 
@@ -134,6 +134,6 @@ function verified(partition: PartitionId, name: Buffer, value: Buffer): ChunkRec
   }
 }
 
-function damaged(partition: PartitionId, problem: string): SnapshotDamage {
+function corruptChunk(partition: PartitionId, problem: string): SnapshotDamage {
   return new SnapshotDamage(`partition ${partition}: a snapshot chunk ${problem}`);
 }

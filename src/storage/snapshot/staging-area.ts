@@ -17,41 +17,42 @@ import { decodeChunk, type ChunkRecord } from './snapshot-chunk.ts';
 import { decodeUnswept, encodeStagedSnapshot, encodeUnswept, type StagedSnapshot } from '../format/state-records.ts';
 import { sealUnder } from '../format/value-record.ts';
 
-/** Keys that one batch takes out of a dead area: so few that what else waits for the state's queue hardly notices. */
+/** Keys deleted per batch. Kept small so that other state writes are barely delayed. */
 const sweptKeysMax = 256;
-/** What deleting one costs in a batch, roughly. */
+/** The approximate size of one delete in a batch. */
 const sweptKeyBytes = 64;
 
-/** Something other than an applied change that goes into the state's queue. */
+/** A write to the state database other than an applied entry. */
 export interface StagingWrite {
-  /** At most. */
+  /** Upper bound on its size in a batch. */
   readonly bytes: number;
-  /** Somebody waits for it: its batch does not gather for `stateFlushDelayMs`. */
+  /** A caller is waiting, so the batch starts without the `stateFlushDelayMs` delay. */
   readonly urgent: boolean;
-  /** Returns the bytes put. */
+  /** Returns the bytes added. */
   readonly encode: (batch: DatabaseBatch, scratch: Scratch) => number;
 }
 
-/** The state's queue, as far as staging needs it. */
+/** The part of the state queue that staging uses. */
 export interface StagingQueue {
-  /** Resolves once `write` is durable. Rejects when the storage fails, or is closing. */
+  /** Resolves once `write` is durable. Rejects if the storage fails or is closing. */
   push(write: StagingWrite): Promise<void>;
 }
 
 type Phase =
   | { readonly type: 'idle' }
   | { readonly type: 'emptying'; readonly emptied: Promise<void> }
-  /** What was staged: `last` is the highest, and there are no others below it. */
+  /** `last` is the highest staged key, and `counts` covers all records up to it. */
   | { readonly type: 'staging'; last: Buffer | undefined; counts: AreaCounts }
   | { readonly type: 'completing' }
   | { readonly type: 'complete'; readonly snapshot: StagedSnapshot };
 
 /**
- * The area of one group that is not live. A snapshot is staged there, beside the state that goes on being read and written,
- * and becomes the live one when it is installed; what was live is then swept.
+ * A group's inactive area. A snapshot is staged here while the live area keeps serving. The install swaps the two
+ * areas, and the old one is then swept: its records are deleted in the background.
  *
- * Safety: nothing but the snapshot that is being staged may be in the area when it becomes the live one, so staging begins with
- * emptying it. Sweeping reads the database, and so begins only once all that was queued for the area is durable.
+ * Safety: when the area becomes live it must hold nothing but the snapshot, or stale keys would reappear. Staging
+ * therefore starts by clearing it. A sweep finds keys by scanning the database, so it starts only after all queued
+ * writes to the area are durable.
  */
 export class StagingArea {
   readonly #database: Database;
@@ -60,9 +61,9 @@ export class StagingArea {
   readonly #queue: StagingQueue;
   readonly #onBackgroundFailure: (error: unknown) => void;
   #phase: Phase = { type: 'idle' };
-  /** The newest installation and sweeping of this start: emptying the area waits for both. */
+  /** The latest install or sweep of this run. Clearing the area waits for it. */
   #background: Promise<void> = Promise.resolve();
-  /** The area is known to be empty: swept from its beginning by this start, or the last one left no mark; and not written to since. */
+  /** This run swept the whole area, or the previous one left no cleanup position, and nothing was staged since. */
   #empty: boolean;
   #destroyed = false;
 
@@ -71,7 +72,7 @@ export class StagingArea {
     readonly recovered: StoredGroup;
     readonly state: GroupState;
     readonly queue: StagingQueue;
-    /** What goes wrong where nobody waits for it. */
+    /** Called for errors in work that no caller awaits. */
     readonly onBackgroundFailure: (error: unknown) => void;
   }) {
     this.#database = options.database;
@@ -83,7 +84,7 @@ export class StagingArea {
     this.#empty = unswept === undefined && rollForward === undefined;
   }
 
-  /** Goes on where the last start ended: an installation whose log begins behind it already, or a sweep. */
+  /** Resumes the previous run's work: an install that has committed in the log, or a sweep. */
   recover({ rollForward, unswept }: StoredGroup): void {
     if (rollForward !== undefined) this.#makeLive(rollForward);
     else if (unswept !== undefined) this.#inBackground(() => this.#sweep(unswept));
@@ -94,7 +95,7 @@ export class StagingArea {
     if (this.#phase.type === 'emptying') return this.#phase.emptied;
     const emptied = this.#emptyArea();
     this.#phase = { type: 'emptying', emptied };
-    // A read that failed may go well the next time: whoever begins then empties it anew.
+    // The failure may be transient, so the next call tries again.
     emptied.catch(() => (this.#phase = { type: 'idle' }));
     return emptied;
   }
@@ -104,12 +105,12 @@ export class StagingArea {
     const staging = this.#phase;
     if (this.#destroyed || staging.type !== 'staging') throw this.#notStaging();
     for (const { name, counts } of records) {
-      // A chunk that comes again brings what is there already.
+      // The records of a retransmitted chunk must not be counted twice.
       if (staging.last !== undefined && staging.last.compare(name) >= 0) continue;
       staging.last = name;
       staging.counts = addCounts(staging.counts, counts);
     }
-    // The chunk's memory is not to be held for one key.
+    // Copy the key, so that it does not retain the whole chunk.
     if (staging.last !== undefined) staging.last = Buffer.from(staging.last);
     this.#empty = false;
     const area = otherArea(this.#state.area);
@@ -123,10 +124,10 @@ export class StagingArea {
   async complete(machineState: MachineState, configuration: StoredConfiguration | undefined): Promise<void> {
     const staging = this.#phase;
     if (this.#destroyed || staging.type !== 'staging') throw this.#notStaging();
-    const [staged, said] = [describeCounts(staging.counts), describeCounts(machineState)];
-    if (staged !== said) {
+    const [staged, declared] = [describeCounts(staging.counts), describeCounts(machineState)];
+    if (staged !== declared) {
       throw new SnapshotDamage(
-        `partition ${this.#partition}: staged ${staged}, but the snapshot declares ${said}: send it again`,
+        `partition ${this.#partition}: staged ${staged}, but the snapshot declares ${declared}: send it again`,
       );
     }
     const snapshot = { machineState, configuration, area: otherArea(this.#state.area) };
@@ -141,14 +142,14 @@ export class StagingArea {
     this.#phase = { type: 'complete', snapshot };
   }
 
-  /** In memory the snapshot is live from here on; on disk once it is durable. */
+  /** The snapshot becomes live in memory at once, and on disk with a later state batch. */
   install({ index, term }: SnapshotPoint): void {
     const complete = this.#phase;
     assert(complete.type === 'complete', () => `partition ${this.#partition}: no complete snapshot is staged`);
     const { machineState } = complete.snapshot;
     assert(
       machineState.appliedIndex === index && machineState.appliedTerm === term,
-      () => `partition ${this.#partition}: staged is the snapshot of ${machineState.appliedIndex}, not of ${index}`,
+      () => `partition ${this.#partition}: the staged snapshot is at ${machineState.appliedIndex}, not at ${index}`,
     );
     assert(index > this.#state.appliedIndex, () => `partition ${this.#partition}: ${index} is applied already`);
     this.#state.install(complete.snapshot);
@@ -156,9 +157,9 @@ export class StagingArea {
   }
 
   /**
-   * Empties both areas, behind the log's tombstone: this one; then an empty state, as if it were a snapshot, takes the place of the
-   * live one, which is swept as ever. So at each moment the stored state is the one that was, or an empty one. Resolves once
-   * all is durable.
+   * Clears both areas. The log's tombstone must be durable. The inactive area is swept first; then an empty state is
+   * installed like a snapshot, which sweeps the other. A crash therefore leaves either the old state or an empty one.
+   * Resolves once everything is durable.
    */
   async destroy(): Promise<void> {
     this.#destroyed = true;
@@ -166,32 +167,29 @@ export class StagingArea {
     if (!this.#state.founded) return;
     const stagedKey = groupKey(this.#partition, RecordKind.stagedSnapshot);
     await this.#queue.push({ bytes: sweptKeyBytes, urgent: false, encode: (batch) => (batch.delete(stagedKey), 0) });
-    // All that was queued for either area is durable with it.
+    // The queue is ordered, so all earlier writes to either area are durable now.
     const markKey = groupKey(this.#partition, RecordKind.unswept);
     const mark = this.#database.get(markKey);
     if (mark !== undefined) await this.#sweep(decodeUnswept(markKey, mark));
     if (this.#state.appliedIndex === 0) return;
     const empty = { machineState: emptyMachineState, configuration: undefined, area: otherArea(this.#state.area) };
     this.#state.install(empty);
-    await this.#takeOver(empty);
+    await this.#switchArea(empty);
   }
 
-  /** Once nothing of it runs any more, well or not: the queue takes nothing more from it when the storage is closing. */
+  /** Resolves once all background work has ended. At shutdown it ends early, because the queue rejects its writes. */
   async settled(): Promise<void> {
     await this.#background;
     if (this.#phase.type === 'emptying') await Promise.allSettled([this.#phase.emptied]);
   }
 
   #makeLive(snapshot: StagedSnapshot): void {
-    const live = this.#takeOver(snapshot);
+    const live = this.#switchArea(snapshot);
     this.#inBackground(() => live);
   }
 
-  /**
-   * Puts the installed snapshot's record in the state's queue, behind the log write that it must not overtake; then what was live
-   * is swept.
-   */
-  async #takeOver(snapshot: StagedSnapshot): Promise<void> {
+  /** Queues the area switch, which must not overtake the install's log write, and then sweeps the old area. */
+  async #switchArea(snapshot: StagedSnapshot): Promise<void> {
     this.#phase = { type: 'idle' };
     this.#empty = false;
     await this.#queue.push({
@@ -199,7 +197,7 @@ export class StagingArea {
       urgent: true,
       encode: (batch, scratch) => {
         batch.delete(groupKey(this.#partition, RecordKind.stagedSnapshot));
-        // What was live is dead now, from its first key on.
+        // The whole old area now needs sweeping.
         const bytes = putRecord(batch, encodeUnswept(scratch, this.#partition, noKey));
         return bytes + this.#state.encodeInstalled(snapshot, batch, scratch);
       },
@@ -210,14 +208,14 @@ export class StagingArea {
 
   async #emptyArea(): Promise<void> {
     await this.#background;
-    const founding = this.#state.found();
-    // Takes back a completed snapshot before anything of it is touched. All that was staged before it is durable with it.
+    const firstHeader = this.#state.found();
+    // Invalidates any completed snapshot before its records are deleted, and waits for all earlier writes.
     await this.#queue.push({
       bytes: 4 * sweptKeyBytes,
       urgent: true,
       encode: (batch, scratch) => {
         batch.delete(groupKey(this.#partition, RecordKind.stagedSnapshot));
-        if (founding !== undefined) this.#state.encodeFounding(founding);
+        if (firstHeader !== undefined) this.#state.encodeFounding(firstHeader);
         return putRecord(batch, encodeUnswept(scratch, this.#partition, noKey));
       },
     });
@@ -226,9 +224,9 @@ export class StagingArea {
   }
 
   /**
-   * Takes out what the area holds from `from` on. Each step scans from behind the last key that it deleted, so no step walks
-   * over the deleted ones of another, and notes that key on disk, so the next start does not either. `markAfter`
-   * is what is noted in the end: nothing, or from where on the area is to be used.
+   * Deletes the inactive area's records from `from` on. Each step resumes after the last deleted key and stores that
+   * position, so neither the next step nor the next start has to skip tombstones. `markAfter` is the position to leave
+   * at the end, if the area is about to be used.
    */
   async #sweep(from: Buffer, markAfter?: Buffer): Promise<void> {
     const area = otherArea(this.#state.area);
@@ -246,7 +244,7 @@ export class StagingArea {
         bytes: (keys.length + 1) * sweptKeyBytes,
         urgent: this.#phase.type === 'emptying',
         encode: (batch, scratch) => {
-          // Without all of its values it must not be taken for complete.
+          // A staged snapshot must not count as complete once any of its records is deleted.
           if (first) batch.delete(groupKey(this.#partition, RecordKind.stagedSnapshot));
           for (const key of keys) batch.delete(key);
           if (mark !== undefined) return putRecord(batch, encodeUnswept(scratch, this.#partition, mark));
@@ -269,7 +267,7 @@ export class StagingArea {
     return bytes;
   }
 
-  /** What goes wrong in here fails the storage or ends with it, and whoever waits for the queue is told. */
+  /** An error here either fails the storage or results from its shutdown. */
   #inBackground(work: () => Promise<void>): void {
     this.#background = work().catch(this.#onBackgroundFailure);
   }

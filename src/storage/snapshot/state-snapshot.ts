@@ -13,9 +13,9 @@ import { ChunkWriter } from './snapshot-chunk.ts';
 import { StateScan } from '../state/state-scan.ts';
 
 /**
- * One partition's durable state of one moment. Machine state and values are of the same moment because the database's own
- * snapshot is, and because both are only ever written together. One scan serves all
- * reads that follow on one another; nothing but what was read ahead is held in memory, and the chunk under way in that of whoever asked for it.
+ * A point-in-time snapshot of one partition's durable state. The machine state matches the values, because both are
+ * written in the same batch and read from the same database snapshot. Consecutive reads share one scan. Only its
+ * read-ahead is held here; the caller supplies the memory for each chunk.
  */
 export class DurableSnapshot implements StateSnapshot {
   readonly machineState: MachineState;
@@ -24,18 +24,18 @@ export class DurableSnapshot implements StateSnapshot {
   readonly #area: Area;
   readonly #snapshot: DatabaseSnapshot;
   readonly #onClose: (closed: Promise<void>) => void;
-  readonly #onDamage: (error: StorageDamage) => void;
+  readonly #onCorruption: (error: StorageDamage) => void;
   #scan: StateScan | undefined;
   #closed = false;
   #reading = false;
 
-  /** Throws a StorageDamage when the machine state can't be believed. */
+  /** Throws a StorageDamage if the machine state is corrupt. */
   constructor(options: MomentOptions) {
     const { snapshot, partition } = options;
     this.#snapshot = snapshot;
     this.#partition = partition;
     this.#onClose = options.onClose;
-    this.#onDamage = options.onDamage;
+    this.#onCorruption = options.onDamage;
     const { machineState, area, configuration } = readDurableState(snapshot, partition);
     this.machineState = machineState;
     this.configuration = configuration;
@@ -49,7 +49,7 @@ export class DurableSnapshot implements StateSnapshot {
     try {
       return await this.#read(after, new ChunkWriter(this.#partition, { bytesMax, memory }));
     } catch (error) {
-      if (error instanceof StorageDamage) this.#onDamage(error);
+      if (error instanceof StorageDamage) this.#onCorruption(error);
       throw error;
     } finally {
       this.#reading = false;
@@ -65,7 +65,7 @@ export class DurableSnapshot implements StateSnapshot {
   }
 
   async #read(after: Uint8Array | undefined, chunk: ChunkWriter): Promise<SnapshotChunk> {
-    const scan = await this.#scanBehind(after);
+    const scan = await this.#scanAfter(after);
     let last: Buffer | undefined;
     for (;;) {
       const record = await scan.peek();
@@ -83,8 +83,8 @@ export class DurableSnapshot implements StateSnapshot {
     return { records: chunk.finish(), last, done: false };
   }
 
-  /** The scan goes on where the last chunk ended, if the next one is asked for: what was read ahead need not be read again. */
-  async #scanBehind(after: Uint8Array | undefined): Promise<StateScan> {
+  /** Reuses the open scan and its read-ahead if the caller continues where the last chunk ended. */
+  async #scanAfter(after: Uint8Array | undefined): Promise<StateScan> {
     const open = this.#scan;
     this.#scan = undefined;
     if (open !== undefined) {

@@ -91,8 +91,8 @@ export class GroupState implements StateReader {
   /** Kept instead of the newest machine state: storing a new object in an old one costs a write barrier in V8. */
   #appliedIndex: number;
   #durableAppliedIndex: LogIndex;
-  #founded: boolean;
-  /** The newest machine state for as long as `#founded` is false. */
+  #hasHeader: boolean;
+  /** The newest machine state for as long as `#hasHeader` is false. */
   readonly #firstState: MachineState;
 
   constructor(database: StateDatabase, recovered: StoredGroup, shared: SharedState) {
@@ -110,7 +110,7 @@ export class GroupState implements StateReader {
     this.#configurationIndex = recovered.configuration?.index;
     this.#appliedIndex = machineState.appliedIndex;
     this.#durableAppliedIndex = recovered.durableAppliedIndex;
-    this.#founded = stateFounded;
+    this.#hasHeader = stateFounded;
     this.#firstState = machineState;
   }
 
@@ -121,7 +121,7 @@ export class GroupState implements StateReader {
 
   /** Whether a written or queued batch has the group's state header. */
   get founded(): boolean {
-    return this.#founded;
+    return this.#hasHeader;
   }
 
   get keepsChanges(): boolean {
@@ -169,8 +169,8 @@ export class GroupState implements StateReader {
     return this.#values.dueKeys(range);
   }
 
-  readHeaders(mayGoOn: () => Promise<boolean>): Promise<void> {
-    return this.#values.readHeaders(mayGoOn);
+  readHeaders(shouldContinue: () => Promise<boolean>): Promise<void> {
+    return this.#values.readHeaders(shouldContinue);
   }
 
   remembered(name: RequestName, expectedAt?: number): IdempotencyRecord | undefined {
@@ -235,7 +235,7 @@ export class GroupState implements StateReader {
     this.#newestOrdinal = ordinal;
     this.#pendingOrdinal = ordinal;
     this.#appliedIndex = machineState.appliedIndex;
-    this.#founded = true;
+    this.#hasHeader = true;
     if (configuration !== undefined) this.#configurationIndex = configuration.index;
     if (kept !== undefined) {
       this.#kept ??= new KeptChanges(this.#database, this.partition, []);
@@ -303,7 +303,7 @@ export class GroupState implements StateReader {
     this.#pendingOrdinal = undefined;
     this.#appliedIndex = machineState.appliedIndex;
     this.#configurationIndex = configuration?.index;
-    this.#founded = true;
+    this.#hasHeader = true;
   }
 
   /** Makes the installed snapshot the live state on disk. Returns the bytes added. */
@@ -333,8 +333,8 @@ export class GroupState implements StateReader {
    * its first state batch on, so recovery treats records without one as corruption.
    */
   found(): StateHead | undefined {
-    if (this.#founded) return undefined;
-    this.#founded = true;
+    if (this.#hasHeader) return undefined;
+    this.#hasHeader = true;
     return { machineState: this.#firstState, area: this.#area, configurationIndex: this.#configurationIndex };
   }
 

@@ -116,10 +116,10 @@ export class GroupValues {
   }
 
   /**
-   * Loads the headers of all stored keys into the cache, as far as they fit. Awaits `mayGoOn` between chunks, and stops
-   * if it resolves to false or a snapshot has replaced the state.
+   * Loads the headers of all stored keys into the cache, as far as they fit. Awaits `shouldContinue` between chunks,
+   * and stops if it resolves to false or a snapshot has replaced the state.
    */
-  async readHeaders(mayGoOn: () => Promise<boolean>): Promise<void> {
+  async readHeaders(shouldContinue: () => Promise<boolean>): Promise<void> {
     const [partition, area, group] = [this.#partition, this.#area, this.#cacheGroup];
     const range = { from: valueKey(partition, area, noBytes), to: valuesEnd(partition, area) };
     for await (const chunk of this.#database.scanPieces(range)) {
@@ -128,7 +128,7 @@ export class GroupValues {
         const known = headerOf(decodeValue(key, value));
         if (!this.#headers.learn(group, key.subarray(areaPrefixBytes), known)) return;
       }
-      if (!(await mayGoOn())) return;
+      if (!(await shouldContinue())) return;
     }
     this.#headers.learntAll(group);
   }

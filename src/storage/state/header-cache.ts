@@ -1,43 +1,45 @@
 /**
- * What is known of keys without reading the database: their headers, or that there is no record of them. Each write needs that of its key before, and
- * LevelDB is slow to say: besides its own work, a read that has to look into more than one table counts against the first of them, which is
- * merged into the next level after so many. Measured with 5 million keys, nearly all of the disk's and half of the processor's work came from there.
+ * Caches each key's header, or the fact that it has no record. Every write needs its key's previous header, and LevelDB
+ * lookups are expensive: one that touches several tables also counts towards a seek compaction of the first. With 5
+ * million keys, these lookups caused nearly all disk I/O and half of the CPU time.
  *
- * So as many keys as can be are kept in little memory, outside V8's heap: each by a hash of 96 bits under a secret, in 28 bytes. A key has two buckets
- * of 16 places, by two words of its hash, and goes into the emptier one; when both are full, a key of one that has room in its other moves there. So
- * nobody has to give way before 97 of 100 places are taken (M. Mitzenmacher, "The power of two choices in randomized load balancing", 1996; R. Pagh and
- * F. Rodler, "Cuckoo hashing", 2001). The table begins small, and doubles where it lies while it fills.
+ * Entries take 28 bytes outside V8's heap, and identify their key by a 96-bit keyed hash. Two words of the hash select
+ * two buckets of 16 slots, and the key goes into the emptier one. If both are full, a resident key moves to its
+ * alternate bucket. Evictions therefore start only at 97% load (M. Mitzenmacher, "The power of two choices in
+ * randomized load balancing", 1996; R. Pagh and F. Rodler, "Cuckoo hashing", 2001). The table starts small and doubles
+ * in place.
  *
- * **Safety**: a key may be taken for another only if their whole hashes are the same. Among 5 million keys one lookup in 10^22 errs, if nobody chooses
- * keys for it, and for that one would have to know the secret.
+ * Safety: two keys are confused only if all 96 bits match. With 5 million keys that affects one lookup in 10^22, and a
+ * client cannot choose colliding keys without the secret.
  */
 import { revisionOf } from '../../core/kv/revision.ts';
 import type { RecordHeader } from '../../core/kv/types.ts';
 import { KeyedHash, type HashSecret } from './keyed-hash.ts';
 
-/** What is known of a key: its record's header, or that it has none. */
+/** A key's header, or `absent` if it has no record. */
 export type Known = RecordHeader | 'absent';
 
 const bucketKeys = 16;
 /**
- * A bucket is 16 first words of hashes, 0 for none, which lie together as they are all looked at, and behind them the rest of each key:
- * the hash's second and third word | revision, low half | 16 bits each of revision and due time | due time, low half | u24 size, u8 number of the incarnation
+ * A bucket starts with the first hash word of each of its 16 slots (0 if empty), so that a probe reads them together.
+ * Six more words per slot follow: second hash word | third hash word | low 32 bits of the revision | high 16 bits each
+ * of revision and expiry time | low 32 bits of the expiry time | u8 generation number, u24 value size
  */
 const Word = { second: 0, third: 1, revision: 2, high: 3, expiresAt: 4, size: 5 } as const;
 const restWords = 6;
 const bucketWords = bucketKeys * (1 + restWords);
 export const bucketBytes = 4 * bucketWords;
-/** Numbers above it are rare, and their keys are read from the database each time. */
+/** Larger values are rare, and their keys are read from the database every time. */
 const numberEnd = 2 ** 48;
 const sizeEnd = 2 ** 24;
-/** An incarnation's number that says: this key is here, and what it has is not known. */
+/** The generation number of an entry whose header does not fit, and must be read from the database. */
 const unknown = 255;
 
 const bucketsMin = 16;
-/** It doubles when so much of it is full. */
+/** The load factor at which the table doubles. */
 const growsAt = 0.9;
-/** So many buckets are divided with each key that is added, so that no write waits for all of them. */
-const dividedAtOnce = 4;
+/** Buckets split per insert while the table doubles, so that no write waits for the whole resize. */
+const splitsPerInsert = 4;
 
 /** About how many keys a cache of this size holds before it evicts any. */
 export function cachedKeysMax(bytesMax: number): number {
@@ -47,52 +49,54 @@ export function cachedKeysMax(bytesMax: number): number {
 export class HeaderCache {
   readonly #hash: KeyedHash;
   readonly #bucketsMax: number;
-  /** The kernel gives memory only to what is written to. */
+  /** Allocated at full size. The kernel commits only the pages that are written. */
   readonly #words: Uint32Array;
-  /** By bucket, 1: a key has given way here. */
-  readonly #lossy: Uint8Array;
+  /** 1 for each bucket that has evicted a key. */
+  readonly #hasEvicted: Uint8Array;
   #buckets: number;
-  /** While the table doubles: buckets from this one on were divided. */
-  #undivided: number;
-  readonly #dividing = new Uint32Array(bucketWords);
+  /** While the table doubles, the buckets from this one on have been split. */
+  #unsplit: number;
+  readonly #splitBuffer = new Uint32Array(bucketWords);
   #keys = 0;
-  #nextOut = 0;
-  readonly #incarnations: number[] = [];
-  /** By group: whether all its keys came by here. */
-  readonly #whole: boolean[] = [];
+  #nextVictim = 0;
+  readonly #generations: number[] = [];
+  /** By group: whether every one of its keys has been inserted. */
+  readonly #isComplete: boolean[] = [];
 
-  /** `bytesMax`: for all groups together; 0 switches it off. */
+  /** `bytesMax` is shared by all groups. 0 disables the cache. */
   constructor(bytesMax: number, secret: HashSecret) {
     this.#hash = new KeyedHash(secret);
     let buckets = Math.floor(bytesMax / (bucketBytes + 1));
     const doublings = Math.max(0, Math.floor(Math.log2(buckets / bucketsMin)));
     buckets = Math.floor(buckets / 2 ** doublings);
     this.#buckets = buckets;
-    this.#undivided = buckets;
+    this.#unsplit = buckets;
     this.#bucketsMax = buckets * 2 ** doublings;
     this.#words = new Uint32Array(this.#bucketsMax * bucketWords);
-    this.#lossy = new Uint8Array(this.#bucketsMax);
+    this.#hasEvicted = new Uint8Array(this.#bucketsMax);
   }
 
   /**
-   * Names a group's state for as long as it lives. One that takes its place has another name, under which nothing is known yet. `isEmpty`: it has no keys now, and
-   * each that it gets will be put here (safety: what is not found is taken to be absent, where no key had to give way).
+   * Returns a cache id for a group's state. A state that replaces it gets a new id, which invalidates the old entries.
+   *
+   * Safety: `isEmpty` promises that the state has no keys and that every write will call `put`. A miss then means that
+   * the key is absent, unless one of its buckets has evicted a key.
    */
   newGroup(isEmpty: boolean): number {
-    return this.#whole.push(isEmpty) - 1;
+    return this.#isComplete.push(isEmpty) - 1;
   }
 
   get(group: number, key: Uint8Array): Known | undefined {
     if (this.#bucketsMax === 0) return undefined;
     this.#hash.take(group, key);
     const at = this.#find();
-    if (at < 0) return this.#whole[group] === true && !this.#mayHaveGivenWay() ? 'absent' : undefined;
+    if (at < 0) return this.#isComplete[group] === true && !this.#mayHaveEvicted() ? 'absent' : undefined;
     const size = this.#word(at + Word.size);
     if (size >>> 24 === unknown) return undefined;
     const high = this.#word(at + Word.high);
     const revision = this.#word(at + Word.revision) + (high >>> 16) * 2 ** 32;
     if (revision === 0) return 'absent';
-    const incarnation = this.#incarnations[size >>> 24] as number;
+    const incarnation = this.#generations[size >>> 24] as number;
     return {
       valueBytes: size % sizeEnd,
       revision: incarnation < 0 ? revisionOf(-incarnation, revision) : revision,
@@ -110,25 +114,26 @@ export class HeaderCache {
   }
 
   /**
-   * Puts what a scan found of a key, unless something is known of it, or was and had to give way. False: there is no room, and nobody has to give way to it.
+   * Inserts a header found by a scan, unless the key is cached or may have been evicted. Never evicts, and returns
+   * false if there is no space.
    *
-   * Safety: the scan began after the group had its name. Whatever was written since was put here then, so a key of which nothing is known still has the header
-   * that the scan found.
+   * Safety: the scan must start after `newGroup`. Every later write has called `put`, so a key that is neither cached
+   * nor evicted has not changed since the scan read it.
    */
   learn(group: number, key: Uint8Array, known: Known): boolean {
     if (this.#bucketsMax === 0) return false;
     this.#hash.take(group, key);
-    if (this.#find() >= 0 || this.#mayHaveGivenWay()) return true;
-    const at = this.#addWithoutLoss();
+    if (this.#find() >= 0 || this.#mayHaveEvicted()) return true;
+    const at = this.#addWithoutEviction();
     if (at < 0) return false;
     this.#write(at, known);
     this.#maybeGrow();
     return true;
   }
 
-  /** All that the database had of the group when a scan of it began was handed to `learn`, and there was room: what is not found from now on is absent. */
+  /** Call after `learn` has accepted every key of a full scan. From then on a miss can prove a key absent. */
   learntAll(group: number): void {
-    this.#whole[group] = true;
+    this.#isComplete[group] = true;
   }
 
   #write(at: number, known: Known): void {
@@ -152,14 +157,14 @@ export class HeaderCache {
     words[at + Word.size] = number * sizeEnd + valueBytes;
   }
 
-  /** Groups of one node have few. */
+  /** Maps a generation to a one-byte number. A node's groups have few distinct generations. */
   #numberOf(incarnation: number): number {
-    const known = this.#incarnations.indexOf(incarnation);
+    const known = this.#generations.indexOf(incarnation);
     if (known >= 0) return known;
-    return this.#incarnations.length === unknown ? unknown : this.#incarnations.push(incarnation) - 1;
+    return this.#generations.length === unknown ? unknown : this.#generations.push(incarnation) - 1;
   }
 
-  /** Where the rest of the key is that was hashed last; -1 for nowhere. */
+  /** The offset of the entry for the key that was hashed last, or -1. */
   #find(): number {
     const at = this.#findIn(this.#bucketOf(this.#hash.third));
     return at < 0 ? this.#findIn(this.#bucketOf(this.#hash.second)) : at;
@@ -170,39 +175,39 @@ export class HeaderCache {
     const from = bucket * bucketWords;
     const { second, third } = this.#hash;
     const first = this.#hash.first || 1;
-    for (let place = 0; place < bucketKeys; place += 1) {
-      const word = words[from + place];
+    for (let slot = 0; slot < bucketKeys; slot += 1) {
+      const word = words[from + slot];
       if (word === 0) return -1;
       if (word !== first) continue;
-      const at = restOf(bucket, place);
+      const at = entryOffset(bucket, slot);
       if (words[at + Word.second] === second && words[at + Word.third] === third) return at;
     }
     return -1;
   }
 
-  #mayHaveGivenWay(): boolean {
+  #mayHaveEvicted(): boolean {
     const { second, third } = this.#hash;
-    return this.#lossy[this.#bucketOf(third)] !== 0 || this.#lossy[this.#bucketOf(second)] !== 0;
+    return this.#hasEvicted[this.#bucketOf(third)] !== 0 || this.#hasEvicted[this.#bucketOf(second)] !== 0;
   }
 
-  /** A place for the key that was hashed last. */
+  /** Allocates an entry for the key that was hashed last, evicting another if necessary. */
   #add(): number {
-    const at = this.#addWithoutLoss();
+    const at = this.#addWithoutEviction();
     if (at >= 0) return at;
     const bucket = this.#emptierBucket();
-    this.#lossy[bucket] = 1;
-    this.#nextOut = (this.#nextOut + 1) % bucketKeys;
-    return this.#occupy(bucket, this.#nextOut);
+    this.#hasEvicted[bucket] = 1;
+    this.#nextVictim = (this.#nextVictim + 1) % bucketKeys;
+    return this.#occupy(bucket, this.#nextVictim);
   }
 
-  /** The same; -1 when another key would have to give way. */
-  #addWithoutLoss(): number {
+  /** Like `#add`, but returns -1 instead of evicting. */
+  #addWithoutEviction(): number {
     const bucket = this.#emptierBucket();
     const filled = this.#filled(bucket);
-    const place = filled < bucketKeys ? filled : this.#moveOne(bucket);
-    if (place < 0) return -1;
+    const slot = filled < bucketKeys ? filled : this.#moveOne(bucket);
+    if (slot < 0) return -1;
     this.#keys += 1;
-    return this.#occupy(bucket, place);
+    return this.#occupy(bucket, slot);
   }
 
   #emptierBucket(): number {
@@ -210,78 +215,78 @@ export class HeaderCache {
     return this.#filled(one) <= this.#filled(other) ? one : other;
   }
 
-  /** Returns where the rest of the key is to go that was hashed last. */
-  #occupy(bucket: number, place: number): number {
+  /** Stores the last hash in a slot, and returns the offset of its entry. */
+  #occupy(bucket: number, slot: number): number {
     const { first, second, third } = this.#hash;
-    this.#words[bucket * bucketWords + place] = first || 1;
-    const at = restOf(bucket, place);
+    this.#words[bucket * bucketWords + slot] = first || 1;
+    const at = entryOffset(bucket, slot);
     this.#words[at + Word.second] = second;
     this.#words[at + Word.third] = third;
     return at;
   }
 
-  /** How many places of a bucket are taken: the first ones. */
+  /** The number of occupied slots, which are always the first ones. */
   #filled(bucket: number): number {
     const from = bucket * bucketWords;
-    let place = 0;
-    while (place < bucketKeys && this.#words[from + place] !== 0) place += 1;
-    return place;
+    let slot = 0;
+    while (slot < bucketKeys && this.#words[from + slot] !== 0) slot += 1;
+    return slot;
   }
 
-  /** Frees a place in a full bucket by moving a key to its other one; -1 when all of those are full, too. */
+  /** Frees a slot of a full bucket by moving a key to its alternate bucket. Returns -1 if those are all full. */
   #moveOne(bucket: number): number {
-    for (let place = 0; place < bucketKeys; place += 1) {
-      const at = restOf(bucket, place);
+    for (let slot = 0; slot < bucketKeys; slot += 1) {
+      const at = entryOffset(bucket, slot);
       const one = this.#bucketOf(this.#word(at + Word.third));
       const other = one === bucket ? this.#bucketOf(this.#word(at + Word.second)) : one;
       if (this.#filled(other) === bucketKeys) continue;
-      this.#copy(other, this.#word(bucket * bucketWords + place), this.#words.subarray(at, at + restWords));
-      return place;
+      this.#copy(other, this.#word(bucket * bucketWords + slot), this.#words.subarray(at, at + restWords));
+      return slot;
     }
     return -1;
   }
 
-  /** Into the next free place of `bucket`. */
+  /** Copies an entry into the next free slot of `bucket`. */
   #copy(bucket: number, first: number, rest: Uint32Array): void {
-    const place = this.#filled(bucket);
-    this.#words[bucket * bucketWords + place] = first;
-    this.#words.set(rest, restOf(bucket, place));
+    const slot = this.#filled(bucket);
+    this.#words[bucket * bucketWords + slot] = first;
+    this.#words.set(rest, entryOffset(bucket, slot));
   }
 
-  /** Buckets divide a word's range evenly, in its order: so the two that one becomes lie at twice its place. */
+  /** Buckets divide the range of a word evenly and in order, so bucket n splits into 2n and 2n + 1. */
   #bucketOf(word: number): number {
     const bucket = Math.floor((word * this.#buckets) / 2 ** 32);
-    return bucket < this.#undivided ? bucket : Math.floor((word * this.#buckets * 2) / 2 ** 32);
+    return bucket < this.#unsplit ? bucket : Math.floor((word * this.#buckets * 2) / 2 ** 32);
   }
 
-  /** From the last bucket to the first: where it is divided to, nothing is left by then. */
+  /** Splits from the last bucket to the first, so that the destination buckets are already vacant. */
   #maybeGrow(): void {
-    if (this.#undivided === this.#buckets) {
+    if (this.#unsplit === this.#buckets) {
       const isDue = this.#keys > growsAt * bucketKeys * this.#buckets && this.#buckets < this.#bucketsMax;
       if (!isDue) return;
     }
-    for (let count = 0; count < dividedAtOnce && this.#undivided > 0; count += 1) this.#divide(this.#undivided - 1);
-    if (this.#undivided > 0) return;
+    for (let count = 0; count < splitsPerInsert && this.#unsplit > 0; count += 1) this.#split(this.#unsplit - 1);
+    if (this.#unsplit > 0) return;
     this.#buckets *= 2;
-    this.#undivided = this.#buckets;
+    this.#unsplit = this.#buckets;
   }
 
-  #divide(bucket: number): void {
+  #split(bucket: number): void {
     const words = this.#words;
     const from = bucket * bucketWords;
-    const old = this.#dividing;
+    const old = this.#splitBuffer;
     old.set(words.subarray(from, from + bucketWords));
     words.fill(0, from, from + bucketWords);
-    const lossy = this.#lossy[bucket] as number;
-    this.#undivided = bucket;
-    this.#lossy[2 * bucket] = lossy;
-    this.#lossy[2 * bucket + 1] = lossy;
-    for (let place = 0; place < bucketKeys; place += 1) {
-      const first = old[place] as number;
+    const hasEvicted = this.#hasEvicted[bucket] as number;
+    this.#unsplit = bucket;
+    this.#hasEvicted[2 * bucket] = hasEvicted;
+    this.#hasEvicted[2 * bucket + 1] = hasEvicted;
+    for (let slot = 0; slot < bucketKeys; slot += 1) {
+      const first = old[slot] as number;
       if (first === 0) break;
-      const at = restOf(0, place);
+      const at = entryOffset(0, slot);
       const to = this.#bucketOf(old[at + Word.third] as number);
-      // It was here by its third word or by its second.
+      // Either the third or the second hash word selected this bucket.
       const isHere = to >> 1 === bucket;
       this.#copy(
         isHere ? to : this.#bucketOf(old[at + Word.second] as number),
@@ -296,7 +301,7 @@ export class HeaderCache {
   }
 }
 
-/** Where a key's words begin but for the first. */
-function restOf(bucket: number, place: number): number {
-  return bucket * bucketWords + bucketKeys + place * restWords;
+/** The offset of a slot's entry: all its words except the first hash word. */
+function entryOffset(bucket: number, slot: number): number {
+  return bucket * bucketWords + bucketKeys + slot * restWords;
 }

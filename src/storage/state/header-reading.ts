@@ -1,19 +1,19 @@
 /**
- * Reads the headers of all keys into memory after a start, and after a snapshot has taken the place of a state. A node that came with millions of keys would
- * else read the database before nearly each write, for as long as it takes to write each key once; see `header-cache.ts` for what that costs.
+ * Warms the header cache after a start or a snapshot install. Otherwise nearly every write would need a database lookup
+ * until each key had been written once; `header-cache.ts` describes the cost.
  *
- * It reads group after group, as many keys at a time as LevelDB hands out at once, and pauses in between, so that requests hardly notice.
+ * Groups are scanned one at a time, with a pause after each chunk to protect request latency.
  */
 import type { Clock } from '../../base/clock.ts';
 import { StorageDamage } from '../damage.ts';
 import type { GroupState } from './group-state.ts';
 import { Pauses } from '../pauses.ts';
 
-/** A node that starts has other things to do first: its logs, its groups' leaders. */
+/** Lets a starting node recover its logs and elect leaders first. */
 const beginsAfterMs = 1000;
 
 export interface HeaderReadingOptions {
-  /** Between two pieces; 0 for no reading at all. */
+  /** The pause between two chunks. 0 disables warming. */
   readonly pauseMs: number;
   readonly after: Clock['after'];
   readonly onFailure: (error: unknown) => void;
@@ -23,7 +23,7 @@ export class HeaderReading {
   readonly #options: HeaderReadingOptions;
   readonly #waiting = new Set<GroupState>();
   readonly #pauses: Pauses;
-  /** Resolves once nothing is read any more; undefined while nothing is. */
+  /** Undefined while no scan is running or scheduled. */
   #reading: Promise<void> | undefined;
   #stopped = false;
 
@@ -32,14 +32,14 @@ export class HeaderReading {
     this.#pauses = new Pauses(options.after);
   }
 
-  /** There are keys in `state` whose headers are not in memory. */
+  /** Queues a state whose headers are not cached. */
   add(state: GroupState): void {
     if (this.#stopped || this.#options.pauseMs === 0) return;
     this.#waiting.add(state);
     this.#reading ??= this.#readAll();
   }
 
-  /** Resolves once it has let go of the database. */
+  /** Resolves once the database may be closed. */
   async stop(): Promise<void> {
     this.#stopped = true;
     this.#pauses.stop();
@@ -51,7 +51,7 @@ export class HeaderReading {
       await this.#pauses.pause(beginsAfterMs);
       for (const state of this.#waiting) {
         if (this.#stopped) return;
-        // Added again while it is read, it is read again.
+        // Removed first, so that a state that is added during its scan is scanned again.
         this.#waiting.delete(state);
         await this.#read(state);
       }
@@ -63,8 +63,8 @@ export class HeaderReading {
   }
 
   /**
-   * Damage ends the reading of a state, and no more. Whoever needs the record meets it as well, and replicas are compared for the rest; while one that is in doubt
-   * for it waits to be replaced, its records are still here, and may not be held against its node again.
+   * Corruption only ends this state's scan. A request that needs the record, or a scrub, will report it. Reporting it
+   * here would fail the node over the records of a replica that is already quarantined and awaits replacement.
    */
   async #read(state: GroupState): Promise<void> {
     try {

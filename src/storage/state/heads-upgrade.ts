@@ -1,6 +1,6 @@
 /**
- * Up to format 3 the state of each group had a record of its own for its machine state, where its mark is now. All are gathered in one batch, before anything
- * else is written: so there are either all of the old ones or all of the new.
+ * Upgrades from format 3, in which each group had its own header record under the key of today's marker. One batch
+ * converts all headers before anything else is written, so the two layouts never mix.
  */
 import { Scratch } from '../../base/bytes.ts';
 import type { PartitionId } from '../../core/ports/ids.ts';
@@ -9,7 +9,7 @@ import { groupKey, RecordKind } from '../format/keys.ts';
 import { StateHeads, type StoredHeads } from './state-heads.ts';
 import { decodeOldHead, type StateHead } from '../format/state-records.ts';
 
-/** For a database without heads, which holds something of `partitions`. Returns what it found. Throws a StorageDamage for a record that does not verify. */
+/** Call for a database without header records. Returns the converted headers. Throws a StorageDamage. */
 export async function upgradeHeads(state: Database, partitions: readonly PartitionId[]): Promise<StoredHeads> {
   const found = new Map<PartitionId, StateHead>();
   for (const partition of partitions) {

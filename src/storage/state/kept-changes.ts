@@ -1,11 +1,10 @@
 /**
- * What is kept of entries whose changes can't be told from the entries alone (`core/kv/changes.ts`), by their index: durable with the applied
- * index that covers them, for as long as the log has the entry.
+ * Change records for watchers, for entries that do not show their own effect (`core/kv/changes.ts`). A record is
+ * written in the same batch as its applied index, and kept for as long as the log has its entry. Snapshots and digests
+ * exclude these records, because log lengths differ between nodes.
  *
- * They are no part of the state: neither snapshots nor digests have them, as how long a log is differs from node to node.
- *
- * Safety: one is deleted only by a change that was staged after the log's beginning had moved past it. A state batch takes nothing that was staged
- * before a log write which is not durable yet, so by then the entry is gone for good.
+ * Safety: a record never disappears before its entry. It is deleted only by a change that was staged after the log
+ * compaction was queued, and a state batch waits for all earlier log writes to be durable.
  */
 import type { Scratch } from '../../base/bytes.ts';
 import { appended, emptyList } from '../../base/lists.ts';
@@ -17,12 +16,12 @@ import { indexKey, indexOfKey, RecordKind } from '../format/keys.ts';
 import { decodeNumbersAndBody, encodeNumbers, putRecord } from '../format/sealing.ts';
 
 /**
- * So many entries before the log's first one are looked at when a node starts: what a crash has left between the log's batch and the state's.
- * Not all from the first on, since that would walk over all that was ever deleted.
+ * How far before the log start recovery looks for records left by a crash between the log batch and the state batch.
+ * Scanning from index 1 would step over the tombstones of all deleted records.
  */
 const leftOverEntriesMax = 20_000;
 
-/** In ascending order, those of entries that are gone already too. */
+/** The indexes of the stored records in ascending order, including leftovers of compacted entries. */
 export async function recoverKept(
   database: Database,
   partition: PartitionId,
@@ -42,7 +41,7 @@ export async function recoverKept(
 export class KeptChanges {
   readonly #database: Database;
   readonly #partition: PartitionId;
-  /** All that are stored or staged, in ascending order. */
+  /** The indexes of all stored and staged records, in ascending order. */
   #indexes: LogIndex[];
   /** Staged, and not yet durable. */
   readonly #staged = new Map<LogIndex, Uint8Array>();
@@ -53,7 +52,7 @@ export class KeptChanges {
     this.#indexes = recovered.length === 0 ? emptyList() : [...recovered];
   }
 
-  /** Undefined: the entry did all that it says, if it is applied. Throws a StorageDamage for a record that does not verify, or is gone. */
+  /** Undefined if an applied entry shows its own effect. Throws a StorageDamage for a corrupt or lost record. */
   get(index: LogIndex): Uint8Array | undefined {
     const staged = this.#staged.get(index);
     if (staged !== undefined) return staged;
@@ -72,7 +71,7 @@ export class KeptChanges {
     this.#indexes = appended(this.#indexes, index);
   }
 
-  /** Returns the bytes put. */
+  /** Returns the bytes added. */
   encode(index: LogIndex, kept: Uint8Array, batch: DatabaseBatch, scratch: Scratch): number {
     return putRecord(batch, encodeNumbers(scratch, this.#partition, RecordKind.keptChanges, [], { index, body: kept }));
   }
@@ -81,7 +80,7 @@ export class KeptChanges {
     this.#staged.delete(index);
   }
 
-  /** Those of entries below `firstIndex` go. */
+  /** Deletes the records of the entries before `firstIndex`. */
   encodeForgotten(firstIndex: LogIndex, batch: DatabaseBatch): void {
     if ((this.#indexes[0] ?? Infinity) >= firstIndex) return;
     const at = this.#indexes.findIndex((index) => index >= firstIndex);

@@ -1,17 +1,18 @@
 /**
- * HalfSipHash-1-3 (SipHash by J.-P. Aumasson and D. J. Bernstein in words of 32 bits, github.com/veorq/SipHash; Linux keeps its hash tables by
- * it): who does not know the secret can't choose keys that share a hash. It goes on to a third word as it comes to its second.
+ * HalfSipHash-1-3, the 32-bit SipHash of J.-P. Aumasson and D. J. Bernstein (github.com/veorq/SipHash), which Linux
+ * uses for hash tables. Colliding keys cannot be chosen without the secret. The output is extended to a third word by
+ * repeating the step that produces the second.
  */
 
 /** Two u32. */
 export type HashSecret = readonly [number, number];
 
-/** How many rounds each word of the hash takes. */
+/** Finalization rounds per output word. */
 const lastRounds = 3;
 
 export class KeyedHash {
   readonly #secret: HashSecret;
-  /** Of what was hashed last: three u32. */
+  /** The last hash, as three u32. */
   first = 0;
   second = 0;
   third = 0;
@@ -20,7 +21,7 @@ export class KeyedHash {
     this.#secret = secret;
   }
 
-  /** Of `group`, a u32, with `key` behind it. */
+  /** Hashes `group`, a u32, followed by `key`. */
   take(group: number, key: Uint8Array): void {
     const [k0, k1] = this.#secret;
     let v0 = k0 | 0;
@@ -28,7 +29,7 @@ export class KeyedHash {
     let v2 = k0 ^ 0x6c796765;
     let v3 = k1 ^ 0x74656462;
     let word = group | 0;
-    // The group is one word, the last one has what is left of the key and the length.
+    // One word for the group, and a last one for the key's remaining bytes and the length.
     const words = (key.length >>> 2) + 2;
     for (let round = 1; ; round += 1) {
       if (round <= words) v3 ^= word;
@@ -62,7 +63,7 @@ export class KeyedHash {
   }
 }
 
-/** Four bytes of a key, the lowest first; where it ends before, its length with the group's takes the highest. */
+/** Four bytes of the key, little-endian. In the last word, the top byte is the input length, including the group. */
 function wordAt(key: Uint8Array, at: number): number {
   const { length } = key;
   if (at + 4 <= length) {

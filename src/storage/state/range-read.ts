@@ -1,6 +1,6 @@
 /**
- * Reading values in the order of their keys: what is durable, by a scan of one moment, and what is staged beside it, which
- * comes before it. Both are taken when the read begins, so that it shows the state of that moment and nothing that comes after it.
+ * Reads values in key order by merging a database scan with the staged values, which take precedence. Both are captured
+ * when the read starts, so it sees the state at one point in time.
  */
 import { afterFolder, afterKey, folderOf, isEmptyRange, isInFolder } from '../../core/kv/folders.ts';
 import { isDue, type DueKey, type KeyValue, type ValueRecord } from '../../core/kv/types.ts';
@@ -14,11 +14,11 @@ import { decodeValue } from '../format/value-record.ts';
 export type StagedValue = readonly [key: Buffer, record: ValueRecord | undefined];
 
 export interface RangeSource {
-  /** Of the moment in which the read begins. */
+  /** A snapshot taken when the read starts. */
   readonly database: DatabaseReader;
   readonly partition: PartitionId;
   readonly area: Area;
-  /** Of the same moment, in any order; each key once. */
+  /** Captured at the same time, in any order, with each key at most once. */
   readonly staged: Iterable<StagedValue>;
 }
 
@@ -26,24 +26,24 @@ export async function readRange(source: RangeSource, range: ValueRange): Promise
   const staged = stagedWithin(source.staged, range);
   const page = new Page(range);
   let next = 0;
-  // Enough mostly: what is read ahead and not taken costs as much as what is.
+  // Usually enough for the page. Reading further ahead would be wasted work.
   const atOnce = range.limit + 1 + staged.length;
-  const pieces =
+  const chunks =
     range.folding === undefined ? storedWithin(source, range, { atOnce }) : skipFolders(source, range, page);
-  for await (const piece of pieces) {
-    for (const [storedKey, value] of piece) {
+  for await (const chunk of chunks) {
+    for (const [storedKey, value] of chunk) {
       const stored = storedKey.subarray(areaPrefixBytes);
-      // A scan takes both its ends in, a range its first alone.
+      // A scan includes its upper bound, but a range does not.
       if (range.to !== undefined && Buffer.compare(stored, range.to) >= 0) continue;
-      let overtaken = false;
+      let isShadowed = false;
       for (; next < staged.length; next += 1) {
         const [key, record] = staged[next] as StagedValue;
         const order = compare(key, stored, range);
         if (order > 0) break;
-        if (order === 0) overtaken = true;
+        if (order === 0) isShadowed = true;
         if (!page.add(key, record)) return page.cutOff();
       }
-      if (!overtaken && !page.add(stored, decodeValue(storedKey, value))) return page.cutOff();
+      if (!isShadowed && !page.add(stored, decodeValue(storedKey, value))) return page.cutOff();
     }
   }
   for (; next < staged.length; next += 1) {
@@ -76,9 +76,9 @@ async function* skipFolders(
     const skippedBefore = page.skipped;
     const run: DatabaseRecord[] = [];
     let bytes = 0;
-    for await (const piece of storedWithin(source, rest, { limit })) {
-      run.push(...piece);
-      bytes += piece.reduce((sum, [, value]) => sum + value.length, 0);
+    for await (const chunk of storedWithin(source, rest, { limit })) {
+      run.push(...chunk);
+      bytes += chunk.reduce((sum, [, value]) => sum + value.length, 0);
       if (bytes > range.bytesMax && run.length > 1) break;
     }
     const last = run.at(-1)?.[0].subarray(areaPrefixBytes);
@@ -133,7 +133,7 @@ class Page {
     this.#range = range;
   }
 
-  /** False when there is no more room: then it was not taken. The first one always is. */
+  /** Returns false, without adding the record, if the page is full. The first value always fits. */
   add(key: Buffer, record: ValueRecord | undefined): boolean {
     if (record === undefined) return true;
     if (isInFolder(key, this.folder)) {

@@ -1,9 +1,10 @@
 /**
- * The machine states of a node's groups, many to a record: while all groups are written to, each batch of the state changes all of them, and a record for
- * each cost as much as the values themselves.
+ * The state headers of a node's groups, packed many to a record. When all groups are active, every state batch changes
+ * every header, and a record for each would cost as much as the values.
  *
- * Safety: a batch brings the heads of all groups that it changes anything of, as they are behind its last change, and other groups' as the batch before
- * left them. So what is stored of a group is of one moment, as if its head had a record to itself.
+ * Safety: a batch writes the header of every group that it modifies, as of that group's last change in the batch. Other
+ * headers in the record keep the value of the previous batch. Each stored header therefore matches its group's stored
+ * records.
  */
 import { type Scratch, viewOf } from '../../base/bytes.ts';
 import type { PartitionId } from '../../core/ports/ids.ts';
@@ -20,37 +21,37 @@ import {
   writeHeadsRow,
 } from '../format/state-records.ts';
 
-/** Partitions to a record. A change of only one writes the others' heads once more, less than 3 KiB of them. */
+/** A change to one partition also rewrites the other headers of its record, less than 3 KiB. */
 const partitionsPerRecord = 32;
 
 export type StoredHeads = ReadonlyMap<PartitionId, StateHead>;
 
-/** Kept as it is stored: a head is encoded while its group is at hand, and a batch looks at no group for it. */
+/** Kept in encoded form, so that writing a record does not have to visit its groups. */
 interface HeadsRecord {
-  /** In the order of their rows. */
+  /** In row order. */
   readonly partitions: PartitionId[];
   readonly rows: Buffer;
 }
 
 export class StateHeads {
-  /** By their numbers. */
+  /** By record number. */
   readonly #records = new Map<number, HeadsRecord>();
-  /** Numbers of the records that are to be written again. */
+  /** The numbers of the records to rewrite in the current batch. */
   readonly #changed = new Set<number>();
-  /** Those that had no head before. */
+  /** Partitions that got their first header in the current batch, and so need a marker. */
   #unmarked: PartitionId[] = [];
 
   constructor(stored: StoredHeads) {
     for (const [partition, head] of stored) this.#write(partition, head);
   }
 
-  /** From within the encoding of a batch, which `encode` ends. */
+  /** Call while a batch is being encoded, before `encode`. */
   set(partition: PartitionId, head: StateHead): void {
     if (this.#write(partition, head) === 'added') this.#unmarked.push(partition);
     this.#changed.add(recordNumber(partition));
   }
 
-  /** Puts the heads that were set since the last batch. Returns the bytes put. */
+  /** Adds the headers that were set since the last batch. Returns the bytes added. */
   encode(batch: DatabaseBatch, scratch: Scratch): number {
     let bytes = 0;
     for (const partition of this.#unmarked) bytes += putRecord(batch, encodeHeadMark(scratch, partition));
@@ -82,8 +83,8 @@ export class StateHeads {
 }
 
 /**
- * Of one group; undefined while it has no state. Damage is told as that group's: the others go on, and the next batch of any of them writes all heads of the record
- * again from memory.
+ * Undefined if the group has no state yet. Corruption is attributed to this group alone. The others can continue,
+ * because their next batch rewrites the whole record from memory.
  */
 export function readHead(state: Pick<DatabaseReader, 'get'>, partition: PartitionId): StateHead | undefined {
   const key = indexKey(nodePartition, RecordKind.heads, recordNumber(partition));

@@ -14,12 +14,12 @@ interface QueuedChange extends Queued {
   readonly change: StagedChange;
 }
 
-/** Applied changes, or something that has to do with a snapshot. */
+/** An applied change, or a write of the staging area. */
 type QueuedStateWrite =
   | QueuedChange
   | (Queued & { readonly type: 'staging'; readonly write: StagingWrite; readonly waiting: Waiting });
 
-/** Who waits for a staging write to be durable. */
+/** Settles the promise of a staging write. */
 interface Waiting {
   readonly resolve: () => void;
   readonly reject: (error: unknown) => void;
@@ -30,33 +30,32 @@ export interface StateQueueOptions extends Pick<
   'database' | 'sequence' | 'onFailure' | 'onBatch'
 > {
   readonly config: StorageConfig;
-  /** Items set those of their groups as they are encoded. */
+  /** Items set their groups' headers while they are encoded. */
   readonly heads: Pick<StateHeads, 'encode'>;
   readonly after: Clock['after'];
   readonly traps: Pick<StateTraps, 'ordinalEnd' | 'durable'>;
-  /** Staged state has waited long enough for more of it. */
+  /** Called when the flush delay has expired. */
   readonly onDue: () => void;
-  /** Runs after the fsync; nothing counts as durable when it says no. */
+  /** Called after the fsync. If it returns false, nothing is reported as durable. */
   readonly onSynced: () => boolean;
-  /** All that the batch held has been told of. */
+  /** Called after all items of a batch have been reported as durable. */
   readonly onSettled: () => void;
 }
 
 /**
- * What waits for the state's database. It gathers for a while, since a few large batches cost less than many small ones, and nobody
- * waits for applied changes; a transfer waits for each chunk, and a comparison for the state of an index: so that goes at once and takes along
- * what there is, up to that index.
+ * The write queue of the state database. Applied changes accumulate for `stateFlushDelayMs`, because large batches are
+ * cheaper and no client waits for them. A snapshot transfer waits for each chunk, and a scrub for its barrier, so those
+ * start a batch at once. A batch never extends past a barrier.
  */
 export class StateQueue {
   readonly #options: StateQueueOptions;
   readonly #queue: CommitQueue<QueuedStateWrite>;
   readonly #waiting = new Set<Waiting>();
-  /** Writes that somebody waits for. */
+  /** The number of urgent writes that are not durable yet. */
   #urgent = 0;
-  /** Cancels the wait of staged state for more of it. */
   #cancelFlush: (() => void) | undefined;
   #due = false;
-  /** Of the batch under way, in the order in which they were encoded. */
+  /** The items of the batch in flight, in encoding order. */
   #inBatch: readonly QueuedStateWrite[] = [];
 
   constructor(options: StateQueueOptions) {
@@ -87,7 +86,7 @@ export class StateQueue {
     this.#queue.push({ type: 'applied', ordinal: change.ordinal, bytes, partition, state, change });
   }
 
-  /** Resolves once it is durable, rejects when the storage fails before. */
+  /** Resolves once the write is durable. Rejects if the storage fails first. */
   pushStaging(ordinal: number, write: StagingWrite): Promise<void> {
     return new Promise((resolve, reject) => {
       const waiting = { resolve, reject };
@@ -97,29 +96,29 @@ export class StateQueue {
     });
   }
 
-  /** Starts a batch of what was pushed before `ordinalEnd`, if it is due, or `now`, and none is under way. */
+  /** Starts a batch of ordinals below `ordinalEnd` if none is in flight, and one is due or `now` is set. */
   flush(ordinalEnd: number, now: boolean): void {
     if (this.#queue.waitingBytes() === 0 || this.#queue.batchUnderWay()) return;
     const { config, after, traps } = this.#options;
-    const trapped = traps.ordinalEnd();
-    const much = this.#urgent > 0 || trapped < Infinity || this.#queue.waitingBytes() > config.batchBytesMax / 2;
-    if (!much && !this.#due && !now) {
+    const barrierEnd = traps.ordinalEnd();
+    const isUrgent = this.#urgent > 0 || barrierEnd < Infinity || this.#queue.waitingBytes() > config.batchBytesMax / 2;
+    if (!isUrgent && !this.#due && !now) {
       this.#cancelFlush ??= after(config.stateFlushDelayMs, this.#onDue);
       return;
     }
-    this.#queue.start(Math.min(ordinalEnd, trapped));
+    this.#queue.start(Math.min(ordinalEnd, barrierEnd));
     if (!this.#queue.batchUnderWay()) return;
     this.stop();
     this.#due = false;
   }
 
-  /** Nothing more becomes due by itself. */
+  /** Cancels the flush timer. */
   stop(): void {
     this.#cancelFlush?.();
     this.#cancelFlush = undefined;
   }
 
-  /** Whoever waits is told of it: nothing will be durable any more. */
+  /** Rejects all staging writes that are not durable yet. */
   failed(error: unknown): void {
     for (const waiting of this.#waiting) waiting.reject(error);
   }
@@ -162,19 +161,20 @@ export class StateQueue {
 }
 
 /**
- * Changes of a group one after the other, in their order, and groups in that of their keys: LevelDB goes through its memtable from the top for each record, and finds
- * what lies near the last one in the processor's caches; so does whoever turns to the groups themselves. Changes of different groups have nothing to do with each other; what belongs to a snapshot stays where it is.
+ * Sorts a batch's changes by partition, keeping each group's order. LevelDB searches its memtable from the top for
+ * every record, so nearby keys hit the CPU cache, as do consecutive accesses to one group. This is safe because changes
+ * of different groups are independent. A batch with a staging write keeps its order.
  */
 function byGroup(items: readonly QueuedStateWrite[]): readonly QueuedStateWrite[] {
   if (!items.every(isChange)) return items;
-  // As numbers, which sort several times as fast as objects do: the group, and behind it the place in the queue.
-  const placeEnd = 2 ** (32 - Math.clz32(items.length));
-  const places = new Float64Array(items.length);
-  for (let place = 0; place < items.length; place += 1) {
-    places[place] = (items[place] as QueuedChange).partition * placeEnd + place;
+  // Packs partition and queue position into one number, because numbers sort several times faster than objects.
+  const positionEnd = 2 ** (32 - Math.clz32(items.length));
+  const sortKeys = new Float64Array(items.length);
+  for (let position = 0; position < items.length; position += 1) {
+    sortKeys[position] = (items[position] as QueuedChange).partition * positionEnd + position;
   }
   const sorted: QueuedChange[] = [];
-  for (const place of places.sort()) sorted.push(items[place & (placeEnd - 1)] as QueuedChange);
+  for (const position of sortKeys.sort()) sorted.push(items[position & (positionEnd - 1)] as QueuedChange);
   return sorted;
 }
 

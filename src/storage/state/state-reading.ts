@@ -10,7 +10,7 @@ import { readDurableState } from '../recovery.ts';
 import { StateScan } from './state-scan.ts';
 import { StateSum, sumVersion } from './state-sum.ts';
 
-/** One partition's durable state of one moment, read once from the first record to the last. Holds no more than was read ahead. */
+/** Computes the digest of one partition's durable state in one pass over a snapshot, holding only the read-ahead. */
 export class DurableReading implements StateReading {
   readonly machineState: MachineState;
   readonly #snapshot: DatabaseSnapshot;
@@ -24,7 +24,7 @@ export class DurableReading implements StateReading {
   #done = false;
   #closed = false;
 
-  /** Throws a StorageDamage when the machine state can't be believed. */
+  /** Throws a StorageDamage if the machine state is corrupt. */
   constructor({ snapshot, partition, onClose }: MomentOptions) {
     this.#snapshot = snapshot;
     this.#onClose = onClose;
@@ -82,10 +82,10 @@ export class DurableReading implements StateReading {
     return true;
   }
 
-  /** Only for people: counted wrongly alike by all replicas it would be no loss. */
+  /** Diagnostic only. Counters that are equally wrong on all replicas indicate no data loss. */
   #miscounted(): string | undefined {
-    const [stored, said] = [describeCounts(this.#counts), describeCounts(this.machineState)];
-    return stored === said ? undefined : `found ${stored}, but the machine state records ${said}`;
+    const [stored, recorded] = [describeCounts(this.#counts), describeCounts(this.machineState)];
+    return stored === recorded ? undefined : `found ${stored}, but the machine state records ${recorded}`;
   }
 }
 

@@ -1,26 +1,26 @@
 import type { DatabaseRecord } from '../database.ts';
 
-/** Records in the order of their keys, each looked at before it is taken. */
+/** A scan in key order that can peek at the next record. */
 export class StateScan {
-  /** Behind which key the last part that was read ended; undefined while none has. */
+  /** The last key of the previous snapshot chunk, if there was one. */
   last: Buffer | undefined;
-  readonly #pieces: AsyncIterator<readonly DatabaseRecord[]>;
-  #piece: readonly DatabaseRecord[] = [];
+  readonly #chunks: AsyncIterator<readonly DatabaseRecord[]>;
+  #chunk: readonly DatabaseRecord[] = [];
   #at = 0;
 
-  constructor(pieces: AsyncIterable<readonly DatabaseRecord[]>) {
-    this.#pieces = pieces[Symbol.asyncIterator]();
+  constructor(chunks: AsyncIterable<readonly DatabaseRecord[]>) {
+    this.#chunks = chunks[Symbol.asyncIterator]();
   }
 
   /** Undefined at the end. */
   async peek(): Promise<DatabaseRecord | undefined> {
-    while (this.#at === this.#piece.length) {
-      const next = await this.#pieces.next();
+    while (this.#at === this.#chunk.length) {
+      const next = await this.#chunks.next();
       if (next.done === true) return undefined;
-      this.#piece = next.value;
+      this.#chunk = next.value;
       this.#at = 0;
     }
-    return this.#piece[this.#at];
+    return this.#chunk[this.#at];
   }
 
   take(): void {
@@ -28,7 +28,7 @@ export class StateScan {
   }
 
   async close(): Promise<void> {
-    this.#piece = [];
-    await this.#pieces.return?.();
+    this.#chunk = [];
+    await this.#chunks.return?.();
   }
 }

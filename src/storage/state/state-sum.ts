@@ -1,20 +1,20 @@
 /**
- * One number for a whole state. Two replicas that have applied the same entries get the same one, whichever area their state lies in, and
- * however it came there.
+ * The digest of a group's state. Replicas that have applied the same entries get the same digest, whichever area is
+ * live and whether or not they installed a snapshot.
  *
- * It is the SHA-256 over this, integers being big-endian:
+ * It is the SHA-256 of the following, with big-endian integers:
  *
  * ```
  * u8 version (1)
- * the machine state's seven numbers, each u64, as its record has them
- * u64 index of the configuration that was applied last; 0: the one that the group was founded with
- *     u32 length | its body; not for index 0: only who was sent a snapshot has stored that one
- * each record of the live area in the order of the keys:
- *     u16 key's length | u32 content's length | key, from its space on | content, without checksum
+ * the machine state's seven counters, each u64, in their stored order
+ * u64 index of the last applied configuration, or 0 for the bootstrap configuration
+ *     u32 length | body; omitted for index 0, which only replicas that received a snapshot have stored
+ * each record of the live area, in key order:
+ *     u16 key length | u32 content length | key, from its space byte on | content, without checksum
  * ```
  *
- * The checksum is left out as it covers where the record lies. A change of this layout, or of what a record's content looks like, is a new
- * version: nodes that do not agree on it must not compare.
+ * Record checksums are omitted because they depend on the area. Changing this layout or any record's content needs a
+ * new version, and digests of different versions must not be compared.
  */
 import { createHash } from 'node:crypto';
 import { writeU64 } from '../../base/bytes.ts';
@@ -47,7 +47,7 @@ export class StateSum {
     this.#hash.update(head).update(body);
   }
 
-  /** `value`: as it is stored, and just verified. */
+  /** `value` is the stored record, which the caller has verified. */
   add(key: Buffer, value: Buffer): void {
     const name = withinArea(key);
     const content = value.subarray(0, value.length - checksumBytes);

@@ -1,6 +1,7 @@
 /**
- * Who wants a state of exactly one index waits here for it. The state's queue ends a batch right behind the change that brings that index, and
- * once it is durable, before the next batch begins, the database's snapshot is opened: nothing of later can be in it.
+ * Applied-index barriers, which capture a group's state at exactly one index. The state queue ends a batch right after
+ * the change with that index. The database snapshot is opened once that batch is durable and before the next one
+ * starts, so it contains no later change.
  */
 import { assert } from '../../base/assert.ts';
 import type { LogIndex } from '../../core/raft/types.ts';
@@ -8,17 +9,17 @@ import type { PartitionId } from '../../core/ports/ids.ts';
 import type { StateReading, StateTrap } from '../../core/ports/storage.ts';
 import { StorageDamage } from '../damage.ts';
 
-/** The state of a group as the queue has it. */
+/** A group's state, including its queued changes. */
 export interface TrappedState {
   readonly appliedIndex: number;
   durableAppliedIndex(): LogIndex;
-  /** Of the newest change, while that is not durable. */
+  /** The ordinal of the newest change, until it is durable. */
   readonly pendingOrdinal: number | undefined;
 }
 
-interface Trap {
+interface Barrier {
   readonly index: LogIndex;
-  /** Of the change that brings the index; undefined until it is staged. */
+  /** The ordinal of the change with that index. Undefined until it is staged. */
   ordinal: number | undefined;
   readonly resolve: (reading: StateReading | undefined) => void;
   readonly reject: (error: unknown) => void;
@@ -26,89 +27,89 @@ interface Trap {
 
 export class StateTraps {
   readonly #open: (partition: PartitionId) => StateReading;
-  readonly #traps = new Map<PartitionId, Trap>();
+  readonly #barriers = new Map<PartitionId, Barrier>();
 
   constructor(open: (partition: PartitionId) => StateReading) {
     this.#open = open;
   }
 
-  /** Undefined when the state is beyond the index. */
+  /** Returns undefined if the state is already past the index. */
   set(partition: PartitionId, index: LogIndex, state: TrappedState): StateTrap | undefined {
-    assert(!this.#traps.has(partition), () => `partition ${partition}: one trap at a time`);
+    assert(!this.#barriers.has(partition), () => `partition ${partition}: one barrier at a time`);
     const { appliedIndex, pendingOrdinal } = state;
     if (appliedIndex > index) return undefined;
     const isHere = appliedIndex === index;
     const isDurable = state.durableAppliedIndex() === index;
-    // A snapshot that is being installed: its end is not waited for.
+    // A snapshot at this index is being installed. Barriers do not wait for installs.
     if (isHere && !isDurable && pendingOrdinal === undefined) return undefined;
     const { promise, ...settle } = deferred();
-    const trap: Trap = { index, ordinal: isHere ? pendingOrdinal : undefined, ...settle };
-    if (isHere && isDurable) this.#spring(partition, trap);
-    else this.#traps.set(partition, trap);
+    const barrier: Barrier = { index, ordinal: isHere ? pendingOrdinal : undefined, ...settle };
+    if (isHere && isDurable) this.#fire(partition, barrier);
+    else this.#barriers.set(partition, barrier);
     return {
       sprung: promise,
       takeBack: () => {
-        if (this.#traps.get(partition) === trap) this.release(partition);
+        if (this.#barriers.get(partition) === barrier) this.release(partition);
       },
     };
   }
 
-  /** A change was staged. */
+  /** Call for each staged change. */
   staged(partition: PartitionId, appliedIndex: number, ordinal: number): void {
-    if (this.#traps.size === 0) return;
-    const trap = this.#traps.get(partition);
-    if (trap?.index === appliedIndex) trap.ordinal = ordinal;
+    if (this.#barriers.size === 0) return;
+    const barrier = this.#barriers.get(partition);
+    if (barrier?.index === appliedIndex) barrier.ordinal = ordinal;
   }
 
-  /** The state was replaced, or the group is over. */
+  /** Resolves the barrier without a reader, as when the state is replaced or the replica is deleted. */
   release(partition: PartitionId): void {
-    const trap = this.#traps.get(partition);
-    if (trap === undefined) return;
-    this.#traps.delete(partition);
-    trap.resolve(undefined);
+    const barrier = this.#barriers.get(partition);
+    if (barrier === undefined) return;
+    this.#barriers.delete(partition);
+    barrier.resolve(undefined);
   }
 
-  /** The next batch may take what was pushed before this. */
+  /** The next batch may take only ordinals below this. */
   ordinalEnd(): number {
     let end = Infinity;
-    for (const { ordinal } of this.#traps.values()) if (ordinal !== undefined) end = Math.min(end, ordinal + 1);
+    for (const { ordinal } of this.#barriers.values()) if (ordinal !== undefined) end = Math.min(end, ordinal + 1);
     return end;
   }
 
-  /** All up to and with `ordinal` is durable, and nothing beyond it is written. */
+  /** Call when everything through `ordinal` is durable and nothing later has been written. */
   durable(ordinal: number): void {
-    for (const [partition, trap] of this.#traps) {
-      if (trap.ordinal === undefined || trap.ordinal > ordinal) continue;
-      this.#traps.delete(partition);
-      this.#spring(partition, trap);
+    for (const [partition, barrier] of this.#barriers) {
+      if (barrier.ordinal === undefined || barrier.ordinal > ordinal) continue;
+      this.#barriers.delete(partition);
+      this.#fire(partition, barrier);
     }
   }
 
   failed(error: unknown): void {
-    const traps = [...this.#traps.values()];
-    this.#traps.clear();
-    for (const trap of traps) trap.reject(error);
+    const barriers = [...this.#barriers.values()];
+    this.#barriers.clear();
+    for (const barrier of barriers) barrier.reject(error);
   }
 
-  #spring(partition: PartitionId, trap: Trap): void {
+  #fire(partition: PartitionId, barrier: Barrier): void {
     let reading: StateReading;
     try {
       reading = this.#open(partition);
     } catch (error) {
-      trap.reject(error);
+      barrier.reject(error);
       return;
     }
     const { appliedIndex } = reading.machineState;
-    if (appliedIndex === trap.index) return trap.resolve(reading);
+    if (appliedIndex === barrier.index) return barrier.resolve(reading);
     reading.close();
-    const found = `the stored state is at index ${appliedIndex}, but the last write was at index ${trap.index}`;
-    trap.reject(new StorageDamage(`partition ${partition}: ${found}`, partition));
+    const found = `the stored state is at index ${appliedIndex}, but the last write was at index ${barrier.index}`;
+    barrier.reject(new StorageDamage(`partition ${partition}: ${found}`, partition));
   }
 }
 
-function deferred(): Pick<Trap, 'resolve' | 'reject'> & { readonly promise: StateTrap['sprung'] } {
-  let resolve: Trap['resolve'] = () => undefined;
-  let reject: Trap['reject'] = () => undefined;
+function deferred(): Pick<Barrier, 'resolve' | 'reject'> & { readonly promise: StateTrap['sprung'] } {
+  let resolve: Barrier['resolve'] = () => undefined;
+  let reject: Barrier['reject'] = () => undefined;
   const promise: StateTrap['sprung'] = new Promise((...settle) => ([resolve, reject] = settle));
   return { promise, resolve, reject };
 }

@@ -17,8 +17,8 @@ export interface StagedState {
 }
 
 /**
- * One group's applied state at one moment: a database snapshot, overlaid with what was staged in the same turn. Unlike a
- * trap, it waits for no disk write, and any number can be open at once.
+ * One group's applied state at one moment: a database snapshot, overlaid with the changes staged at that time. Unlike a
+ * barrier, it waits for no disk write, and any number can be open at once.
  */
 export class OverlaidView implements StateView {
   readonly #options: MomentOptions;
@@ -86,8 +86,8 @@ export class OverlaidView implements StateView {
     }
     const range = { from: namedKey(place, table.prefix, first), to: namedKey(place, table.prefix, last) };
     const nameAt = range.from.length - first.length;
-    for await (const piece of this.#options.snapshot.scanPieces(range)) {
-      for (const [key, value] of piece) {
+    for await (const chunk of this.#options.snapshot.scanPieces(range)) {
+      for (const [key, value] of chunk) {
         const name = overlayKey(key.subarray(nameAt));
         if (staged?.has(name) !== true) visit(name, decodeRow(table, key, value));
       }

@@ -1,6 +1,6 @@
 /**
- * Reading what an area orders by time: what is durable, by a scan, and what is staged beside it. What the scan finds may be stale, as
- * it is deleted with the next batch only: each is held against the state as it is now.
+ * Reads a time index by merging a database scan with the staged items. A stored entry may be obsolete, with its delete
+ * still queued, so each is checked against the current state.
  */
 import type { TimePlace, TimeRange } from '../../core/ports/storage.ts';
 import type { Database } from '../database.ts';
@@ -12,9 +12,9 @@ export interface TimeOrder<Item> {
   readonly prefix: Buffer;
   readonly decode: (key: Buffer, value: Buffer) => Item;
   readonly placeOf: (item: Item) => TimePlace;
-  /** Whether the state still has it. */
+  /** Whether the item is in the current state. */
   readonly isLive: (item: Item) => boolean;
-  /** All that is staged and not durable yet, in any order. */
+  /** The items that are staged and not yet durable, in any order. */
   readonly staged: () => Iterable<Item>;
 }
 
@@ -22,7 +22,7 @@ export interface TimeOrder<Item> {
 export async function readTimeOrder<Item>(order: TimeOrder<Item>, range: TimeRange): Promise<readonly Item[]> {
   const { database, place, prefix, decode, isLive, placeOf } = order;
   const { after, through, limit } = range;
-  // Before the scan: what becomes durable meanwhile is not staged any more behind it, and the scan does not see it.
+  // Captured before the scan. An item that becomes durable during it leaves the overlay, but is not in the scan.
   const staged = [...order.staged()].filter((item) => {
     const position = placeOf(item);
     return position.at <= through && (after === undefined || comparePlaces(position, after) > 0);
@@ -37,12 +37,12 @@ export async function readTimeOrder<Item>(order: TimeOrder<Item>, range: TimeRan
     durable.push(item);
     if (durable.length === limit) break;
   }
-  // What was staged may have been found twice.
+  // An item may be both staged and durable.
   const all = new Map([...durable, ...staged].filter(isLive).map((item) => [textOf(placeOf(item)), item]));
   const sorted = [...all.values()].sort((one, other) => comparePlaces(placeOf(one), placeOf(other)));
   const last = durable[limit - 1];
   if (last === undefined) return sorted.slice(0, limit);
-  // The scan stopped early. If some of its items were deleted meanwhile, it must go on, or the result would have a gap.
+  // The scan stopped at the limit. If some of its items were deleted meanwhile, continue it to avoid a gap.
   const scanned = sorted.filter((item) => comparePlaces(placeOf(item), placeOf(last)) <= 0).slice(0, limit);
   if (scanned.length === limit) return scanned;
   return [
@@ -51,7 +51,7 @@ export async function readTimeOrder<Item>(order: TimeOrder<Item>, range: TimeRan
   ];
 }
 
-export function comparePlaces(one: TimePlace, other: TimePlace): number {
+function comparePlaces(one: TimePlace, other: TimePlace): number {
   return one.at - other.at || Buffer.compare(one.name, other.name);
 }
 

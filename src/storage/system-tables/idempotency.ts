@@ -1,6 +1,6 @@
 /**
- * The records that make writes exactly-once: results by idempotency key, and client sessions (`core/kv/sessions.ts`). The
- * sweeper finds old ones by time. Rows:
+ * The records that make writes exactly-once: results by idempotency key, and client sessions (`core/kv/sessions.ts`).
+ * The sweeper finds old ones by time. Rows:
  *
  * ```
  * result   u64 log time | digest | result

@@ -1,4 +1,4 @@
-/** The records of transactions that span partitions (`core/kv/intents.ts`), in numbered slots (`core/kv/transaction-table.ts`). */
+/** The records of cross-partition transactions (`core/kv/intents.ts`), by slot (`core/kv/transaction-table.ts`). */
 import { ByteWriter } from '../../core/kv/byte-writer.ts';
 import { encodeTransactionRecord, readTransactionRecord, type TransactionRecord } from '../../core/kv/intents.ts';
 import { TransactionTable } from '../../core/kv/transaction-table.ts';

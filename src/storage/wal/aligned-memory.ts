@@ -1,9 +1,6 @@
-/**
- * Memory that begins with a page, as direct I/O needs it: the system takes such bytes from where they are, without a copy in its cache. JavaScript
- * can't say where memory is to lie, but a WebAssembly memory always begins with a page.
- */
+/** Page-aligned buffers for direct I/O. JavaScript cannot request alignment, but WebAssembly memory always has it. */
 
-/** Node has it, and its types are only those of browsers. */
+/** Node has this global, but only the browser type definitions declare it. */
 declare const WebAssembly: {
   readonly Memory: new (size: { readonly initial: number; readonly maximum: number }) => {
     readonly buffer: ArrayBuffer;
@@ -11,11 +8,11 @@ declare const WebAssembly: {
 };
 
 const unitBytes = 64 * 1024;
-/** Each takes some GiB of address space beside what it holds: so they are used again, by whoever needs as much. */
+/** A pool, because each WebAssembly memory reserves several GiB of address space. */
 const spare: Buffer[] = [];
 const spareMax = 4;
 
-/** At least `bytes`, with whatever was in it before. */
+/** Returns at least `bytes` bytes, which may hold old content. */
 export function takeMemory(bytes: number): Buffer {
   const units = Math.ceil(bytes / unitBytes);
   const at = spare.findIndex(({ length }) => length === units * unitBytes);
@@ -29,7 +26,7 @@ export function takeMemory(bytes: number): Buffer {
   }
 }
 
-/** Nothing of it may be in use any more. */
+/** The caller must no longer use any view of `memory`. */
 export function giveBackMemory(memory: Buffer): void {
   if (spare.length < spareMax) spare.push(memory);
 }

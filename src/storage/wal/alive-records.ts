@@ -3,7 +3,7 @@ import type { BatchMemory } from './record-batch.ts';
 import { endOfRecord, type RecordIndex } from './record-index.ts';
 import type { Segment } from './segment.ts';
 
-/** Goes through a segment's bytes for the records that no later one has replaced or deleted. */
+/** Iterates over a segment's live records: those that no later record has replaced or deleted. */
 export class AliveRecords {
   readonly #bytes: Buffer;
   readonly #segment: Segment;
@@ -24,7 +24,7 @@ export class AliveRecords {
     return this.#isDone;
   }
 
-  /** Copies the next of them, as they are now, until they come to `bytes`. */
+  /** Copies the next records that are live now, until the batch has at least `bytes` bytes. */
   copyTo(batch: BatchMemory, bytes: number): void {
     while (batch.length < bytes && !this.#isDone) {
       if (this.#at === this.#frameEnd) this.#beginFrame();

@@ -1,20 +1,21 @@
 /**
- * How one batch lies in a segment of the write-ahead log: a frame, which begins with a block of the disk and is all there or counts for nothing.
+ * Each batch of the write-ahead log is one frame. A frame starts on a block boundary, and counts only if it is
+ * complete.
  *
- *   u32 CRC-32 of the rest of the header, begun with the segment's salt
+ *   u32 CRC-32 of the rest of the header, seeded with the segment's salt
  *   u32 CRC-32 of the records
- *   u32 bytes of the records
- *   u64 number: gapless over all segments
+ *   u32 length of the records
+ *   u64 frame number, gapless across segments
  *   u64 number of the oldest segment that is still needed
- *   records, each: u8 length of its key, u32 length of its value + 1 (0: the key is deleted), key, value
- *   zeros up to the next block
+ *   records, each: u8 key length, u32 value length + 1 (0 deletes the key), key, value
+ *   zero padding to the next block
  *
- * The salt is drawn for each segment: what a file held in an earlier use, or what a client wrote into a value, is never taken for a frame.
+ * Each segment has a random salt, so neither a recycled file's old content nor a client's value passes for a frame.
  */
 import { crc32 } from 'node:zlib';
 import { readU32, readU64, viewOf, writeU32, writeU64 } from '../../base/bytes.ts';
 
-/** What disks write as one, and what memory, place and length of direct I/O have to be multiples of. */
+/** The disk's write unit. Direct I/O needs buffer addresses, offsets and lengths that are multiples of it. */
 export const blockBytes = 4096;
 export const frameHeaderBytes = 28;
 export const recordHeaderBytes = 5;
@@ -25,7 +26,7 @@ export interface FrameHead {
 }
 
 export interface Frame extends FrameHead {
-  /** Where its records begin and end, and where the next frame begins. */
+  /** The records are in [from, to). The next frame starts at `end`. */
   readonly from: number;
   readonly to: number;
   readonly end: number;
@@ -35,7 +36,7 @@ export function wholeBlocks(bytes: number): number {
   return Math.ceil(bytes / blockBytes) * blockBytes;
 }
 
-/** Makes a frame at `at` of the `recordBytes` that lie behind the room for its header. Returns where it ends. */
+/** Writes the header at `at` and the padding, around records that are already in place. Returns the frame's end. */
 export function sealFrame(
   bytes: Buffer,
   { at, recordBytes, salt }: { readonly at: number; readonly recordBytes: number; readonly salt: number },
@@ -53,14 +54,14 @@ export function sealFrame(
   return end;
 }
 
-/** What a frame that was begun at `at` says of itself; undefined where none was. */
+/** The frame header at `at`, if it is valid. The frame's records may be incomplete. */
 function readHead(bytes: Buffer, at: number, salt: number): FrameHead | undefined {
   if (at + frameHeaderBytes > bytes.length) return undefined;
   if (readU32(bytes, at) !== crc32(viewOf(bytes, at + 4, at + frameHeaderBytes), salt)) return undefined;
   return { number: readU64(bytes, at + 12), oldestSegment: readU64(bytes, at + 20) };
 }
 
-/** The frame at `at`; undefined where none is whole. */
+/** The frame at `at`, if it is complete and valid. */
 function readFrame(bytes: Buffer, at: number, salt: number): Frame | undefined {
   const head = readHead(bytes, at, salt);
   if (head === undefined) return undefined;
@@ -70,7 +71,7 @@ function readFrame(bytes: Buffer, at: number, salt: number): Frame | undefined {
   return { ...head, from, to, end: wholeBlocks(to) };
 }
 
-/** The number of a frame that was begun at `at` or behind it, whole or not, and has a higher number than `number`; undefined when there is none. */
+/** Searches from `at` for a frame, complete or not, with a number above `number`. Returns its number. */
 export function frameBegunAfter(
   bytes: Buffer,
   { at, salt, number }: { readonly at: number; readonly salt: number; readonly number: number },
@@ -83,8 +84,8 @@ export function frameBegunAfter(
 }
 
 /**
- * The whole frames of a segment, from its beginning on. Their numbers grow: one in 2^32 salts lets a block of zeros, or what the file held before, pass for
- * a frame, and these have lower numbers.
+ * The complete frames from the start of a segment. Numbers must increase: with one salt in 2^32, a block of zeros or a
+ * recycled file's old content passes the checksum, but such a frame has a lower number.
  */
 export function* framesOf(bytes: Buffer, salt: number): Generator<Frame> {
   let [end, number] = [0, 0];
@@ -95,12 +96,12 @@ export function* framesOf(bytes: Buffer, salt: number): Generator<Frame> {
   }
 }
 
-/** Where the last whole frame ends. */
+/** The end of the last complete frame. */
 export function endOfFrames(bytes: Buffer, salt: number): number {
   return [...framesOf(bytes, salt)].at(-1)?.end ?? 0;
 }
 
-/** Writes what stands before a record's key and value. */
+/** `valueBytes` is undefined for a delete. */
 export function writeRecordHeader(bytes: Buffer, at: number, keyBytes: number, valueBytes: number | undefined): void {
   bytes[at] = keyBytes;
   writeU32(bytes, valueBytes === undefined ? 0 : valueBytes + 1, at + 1);

@@ -1,6 +1,6 @@
 import { assert } from '../../base/assert.ts';
 
-/** Where a record's value lies. */
+/** The location of a record's value. */
 export interface Place {
   /** The segment's number. */
   readonly segment: number;
@@ -9,19 +9,19 @@ export interface Place {
 }
 
 const slotsMin = 16;
-/** More would be no log: some 200 MiB for one group. */
+/** A sanity limit: about 200 MiB of index for one group. */
 const slotsMax = 2 ** 24;
 
 /**
- * Places of records that are numbered and lie close together, as entries of a log do: 12 bytes for each, in a ring. Nothing of it is an object that the
- * garbage collector has to look at, as there may be millions.
+ * The locations of records with nearly consecutive indexes, such as log entries. There may be millions, so they are
+ * kept in a typed-array ring, at 12 bytes each, which the garbage collector does not scan.
  */
 export class IndexRun {
   #first = 0;
-  /** From the first to the last, with what is missing between them. */
+  /** The number of indexes from the first to the last, including holes. */
   #span = 0;
   #count = 0;
-  /** Three numbers a slot: segment, place, and length + 1, which is 0 where there is none. A record lies in slot `index % capacity`. */
+  /** Three numbers per slot: segment, offset, and length + 1 (0 for a hole). A record's slot is `index % capacity`. */
   #slots = new Uint32Array(3 * slotsMin);
   #capacity = slotsMin;
 
@@ -29,7 +29,7 @@ export class IndexRun {
     return this.#count;
   }
 
-  /** Undefined when there is none. */
+  /** Undefined if the run is empty. */
   get first(): number | undefined {
     return this.#count === 0 ? undefined : this.#first;
   }
@@ -46,16 +46,16 @@ export class IndexRun {
       : { segment: this.#at(slot), at: this.#at(slot + 1), bytes: length - 1 };
   }
 
-  /** 0 where there is none. */
+  /** 0 if there is no such record. */
   bytesOf(index: number): number {
     const slot = this.#slotOf(index);
     return slot === undefined ? 0 : Math.max(0, this.#at(slot + 2) - 1);
   }
 
   put(index: number, { segment, at, bytes }: Place): void {
-    // Beyond the span there is none, and no look at the slot: with many groups it is in no cache, and a write need not wait for it.
+    // A slot outside the span is known to be empty. Not reading it avoids a CPU cache miss with many groups.
     const isNew = this.#slotOf(index) === undefined;
-    this.#reach(index);
+    this.#extendTo(index);
     const slot = 3 * (index % this.#capacity);
     if (isNew || this.#at(slot + 2) === 0) this.#count += 1;
     this.#slots[slot] = segment;
@@ -79,8 +79,8 @@ export class IndexRun {
     while (this.#isHole(this.#first + this.#span - 1)) this.#span -= 1;
   }
 
-  /** Makes the span reach to `index`. */
-  #reach(index: number): void {
+  /** Extends the span to include `index`. */
+  #extendTo(index: number): void {
     if (this.#count === 0) {
       this.#first = index;
       this.#span = 1;

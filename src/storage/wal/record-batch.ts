@@ -4,15 +4,15 @@ import { checksumBytes } from '../format/sealing.ts';
 import { recordHeaderBytes, writeRecordHeader } from './frames.ts';
 
 const firstBytes = 64 * 1024;
-/** Memory of a batch that was larger is not kept for the next. */
+/** A buffer that has grown beyond this is not reused. */
 const keptBytesMax = 1024 * 1024;
 
-/** What the records of one batch are put together in; used again by later ones. */
+/** A reusable buffer for the records of one batch. */
 export class BatchMemory {
   bytes: Buffer = Buffer.allocUnsafeSlow(firstBytes);
   length = 0;
 
-  /** Room for so many bytes behind what is there. Returns where they begin. */
+  /** Reserves `bytes` at the end, and returns their offset. */
   take(bytes: number): number {
     const at = this.length;
     this.length += bytes;

@@ -1,6 +1,6 @@
 /**
- * Where the newest version of each record lies, in memory for all of them: so a record is read at once, or known not to be there. Most are numbered, as
- * a log's entries are; of all others each group has a handful.
+ * The in-memory index of the write-ahead log: the location of each key's newest version. A get takes at most one read.
+ * Most keys are numbered, like log entries, and each group has only a few others.
  */
 import { readU32, readU64 } from '../../base/bytes.ts';
 import type { PartitionId } from '../../core/ports/ids.ts';
@@ -14,7 +14,7 @@ export interface KeyRange {
   readonly to: Buffer;
 }
 
-/** A part of a segment's bytes that holds whole records. */
+/** A byte range of a segment that holds complete records. */
 export interface Records {
   readonly segment: number;
   readonly from: number;
@@ -28,20 +28,20 @@ interface KeyGroup {
 }
 
 export class RecordIndex {
-  /** By partition and kind, as one number that sorts as their bytes do. */
+  /** Keyed by partition and kind, packed into one number that sorts as their bytes do. */
   readonly #runs = new Map<number, IndexRun>();
-  /** By keys as latin1, which sorts as their bytes do. */
+  /** Keyed by Latin-1 strings, which sort as their bytes do. */
   readonly #single = new Map<string, Place>();
   /** Built on demand and dropped by any write. Ranges are read during recovery, when nothing is written. */
   #sorted: readonly KeyGroup[] | undefined;
-  readonly #onAlive: (segment: number, bytes: number) => void;
+  readonly #onLiveBytes: (segment: number, bytes: number) => void;
 
-  /** `onAlive` hears by how many bytes what is alive of a segment grows, or shrinks: then they are negative. */
-  constructor(onAlive: (segment: number, bytes: number) => void) {
-    this.#onAlive = onAlive;
+  /** `onLiveBytes` receives each change in a segment's live bytes, negative for a decrease. */
+  constructor(onLiveBytes: (segment: number, bytes: number) => void) {
+    this.#onLiveBytes = onLiveBytes;
   }
 
-  /** These take the place of earlier records under their keys. */
+  /** Indexes the records, which replace earlier ones with the same keys. */
   apply(bytes: Buffer, { segment, from, to }: Records): void {
     this.#sorted = undefined;
     let written = 0;
@@ -56,7 +56,7 @@ export class RecordIndex {
       if (place !== undefined) written += end - at;
       at = end;
     }
-    if (written > 0) this.#onAlive(segment, written);
+    if (written > 0) this.#onLiveBytes(segment, written);
   }
 
   find(key: Buffer): Place | undefined {
@@ -64,7 +64,7 @@ export class RecordIndex {
     return this.#runs.get(runOf(key, 0))?.find(readU64(key, keyPrefixBytes));
   }
 
-  /** Of all records with from <= key <= to. */
+  /** The total size of the values with from <= key <= to. */
   bytes(range: KeyRange): number {
     let sum = 0;
     for (const { key, run } of this.#groups(range, false)) {
@@ -77,7 +77,7 @@ export class RecordIndex {
     return sum;
   }
 
-  /** Keys of records with from <= key <= to, in ascending order or against it. */
+  /** The keys with from <= key <= to, in ascending or descending order. */
   *keys(range: KeyRange, backwards: boolean): Generator<Buffer> {
     for (const { key, run } of this.#groups(range, backwards)) {
       if (run === undefined) yield key;
@@ -123,11 +123,11 @@ export class RecordIndex {
   }
 
   #replaced(keyBytes: number, before: Place | undefined): void {
-    if (before !== undefined) this.#onAlive(before.segment, -recordHeaderBytes - keyBytes - before.bytes);
+    if (before !== undefined) this.#onLiveBytes(before.segment, -recordHeaderBytes - keyBytes - before.bytes);
   }
 }
 
-/** `length` as it is stored: one more than the value's, or 0. */
+/** `length` is the stored field: the value's length + 1, or 0 for a delete. */
 export function endOfRecord(valueAt: number, length: number): number {
   return length === 0 ? valueAt : valueAt + length - 1;
 }
@@ -154,7 +154,7 @@ function keyOf(prefix: Buffer, index: number): Buffer {
   return indexKey(readU32(prefix, 0) as PartitionId, prefix[keyPrefixBytes - 1] as RecordKind, index);
 }
 
-/** The first index of the run that is not below the range, and the first that is above it. */
+/** The run's indexes within the range, as a half-open interval. */
 function within(
   prefix: Buffer,
   { first = 0, last = -1 }: IndexRun,

@@ -1,10 +1,13 @@
 /**
- * Reads a write-ahead log from its files, and judges it.
+ * Reads and verifies the write-ahead log at startup.
  *
- * A frame is begun only when the one before is durable. So one that is not whole is what a crash interrupted, and nobody was told of it, exactly when no later one was ever begun; else it was damaged, and
- * acknowledged. What is damaged at the very end is for the high-water mark to find. After each start a log goes on in a new segment, which begins with the number that the interrupted frame had.
+ * Safety: a frame is written only after the previous one is durable. An invalid frame that is followed by a later one,
+ * even a partial one, was therefore acknowledged, and is corruption. An invalid last frame is treated as a torn,
+ * unacknowledged write; if it was acknowledged, the high-water mark reveals the loss. Each start continues in a new
+ * segment and reuses the torn frame's number.
  *
- * Each frame says which segment is the oldest that is still needed. So files of older ones may stay or go in any order: what they hold is not read.
+ * Every frame names the oldest segment that is still needed. Older files are ignored, so they can be deleted in any
+ * order.
  */
 import fs from 'node:fs';
 import path from 'node:path';
@@ -14,15 +17,15 @@ import type { RecordIndex } from './record-index.ts';
 import { parseSegmentName, Segment } from './segment.ts';
 
 export interface Replayed {
-  /** From the oldest that is needed to the newest that holds anything. */
+  /** From the oldest needed segment to the newest one with a frame. */
   readonly segments: readonly Segment[];
-  /** Files that hold nothing that is needed. */
+  /** Obsolete and empty files. */
   readonly unused: readonly Segment[];
-  /** Of the last frame; 0 when there is none. */
+  /** The number of the last frame, or 0 if there is none. */
   readonly lastNumber: number;
 }
 
-/** Throws a StorageDamage that says what is missing. `found` hears of each segment before the index does. */
+/** Throws a StorageDamage for lost data. Calls `found` for each segment before its records are indexed. */
 export async function replay(
   directory: string,
   index: RecordIndex,
@@ -49,11 +52,11 @@ export async function replay(
   return { segments, unused: all.filter((segment) => !segments.includes(segment)), lastNumber };
 }
 
-/** Reads whole segments into the same memory: new memory for each, and the garbage that it becomes, made a start's look at the log a quarter longer. */
+/** Reads all segments into one buffer. Allocating a buffer for each made replay 25% slower. */
 class SegmentReader {
   #memory = Buffer.alloc(0);
 
-  /** Good until the next one is read. */
+  /** The result is valid until the next call. */
   async read({ path: file, fileBytes }: Segment): Promise<Buffer> {
     if (fileBytes > this.#memory.length) this.#memory = Buffer.allocUnsafeSlow(fileBytes);
     const handle = await fs.promises.open(file, 'r');
@@ -71,7 +74,7 @@ class SegmentReader {
   }
 }
 
-/** In the order of their numbers. */
+/** Sorted by number. */
 function storedSegments(directory: string): Segment[] {
   return fs
     .readdirSync(directory)
@@ -93,7 +96,7 @@ async function lastFrame(
   return undefined;
 }
 
-/** `next` is the number that the first frame has to have: undefined for the oldest segment. Returns that of the next segment's. */
+/** `next` is the expected first frame number, undefined in the oldest segment. Returns the next segment's. */
 function applyFrames(
   bytes: Buffer,
   segment: Segment,
@@ -113,7 +116,7 @@ function applyFrames(
   return expected;
 }
 
-/** Behind what is whole only the frame that comes next may have been begun. */
+/** After the last complete frame, only the next frame may have been started. */
 function expectNoneAfter(
   bytes: Buffer,
   segment: Segment,

@@ -1,6 +1,6 @@
 /**
- * A file of the write-ahead log, `<number>-<salt>.wal`, both in hexadecimal. Numbers grow by one. The salt is part of its frames' checksums, so that nothing is taken for one of them that the
- * file held before it was used again.
+ * A file of the write-ahead log, named `<number>-<salt>.wal` in hexadecimal. Numbers are consecutive. The salt seeds
+ * the frame checksums, so the old content of a recycled file does not pass for a frame.
  */
 import fs from 'node:fs';
 import path from 'node:path';
@@ -13,14 +13,14 @@ export interface SegmentName {
 
 const namePattern = /^(?<number>[0-9a-f]{8})-(?<salt>[0-9a-f]{8})\.wal$/;
 
-/** As its number is stored for each record. */
+/** The index stores segment numbers as u32. */
 export const segmentNumberMax = 0xffff_ffff;
 
-export function segmentFileName({ number, salt }: SegmentName): string {
+function segmentFileName({ number, salt }: SegmentName): string {
   return `${[number, salt].map((part) => part.toString(16).padStart(8, '0')).join('-')}.wal`;
 }
 
-/** Undefined for files that are none. */
+/** Undefined if the file is not a segment. */
 export function parseSegmentName(fileName: string): SegmentName | undefined {
   const { number, salt } = namePattern.exec(fileName)?.groups ?? {};
   if (number === undefined || salt === undefined) return undefined;
@@ -32,16 +32,15 @@ const openSegmentsMax = 16;
 /** In the order they were opened. Reads are synchronous, so any of them can be closed between two reads. */
 const openSegments = new Set<Segment>();
 
-/** What is known of a segment while the log is open, and what is read of it. */
 export class Segment implements SegmentName {
   readonly number: number;
   readonly salt: number;
   readonly path: string;
-  /** The file's length: what it takes on the disk. */
+  /** The space that the file takes on disk. */
   fileBytes: number;
-  /** Of records that no later one has replaced or deleted. */
+  /** The size of the records that no later record has replaced or deleted. */
   aliveBytes = 0;
-  /** What it holds, as long as it is in memory: that is so of the newest two. */
+  /** The segment's content. Only the newest two segments are kept in memory. */
   memory: Buffer | undefined;
   #file: number | undefined;
 
@@ -52,7 +51,7 @@ export class Segment implements SegmentName {
     this.fileBytes = fileBytes;
   }
 
-  /** A copy. Throws a StorageDamage where the file has ended. */
+  /** Returns a copy. Throws a StorageDamage if the file is too short. */
   read(at: number, length: number): Buffer {
     const bytes = Buffer.allocUnsafe(length);
     if (this.memory !== undefined) {
@@ -65,7 +64,7 @@ export class Segment implements SegmentName {
     return bytes;
   }
 
-  /** It is read no more, unless it is opened again by that. */
+  /** Releases the descriptor. A later read reopens the file. */
   close(): void {
     if (this.#file !== undefined) fs.closeSync(this.#file);
     this.#file = undefined;

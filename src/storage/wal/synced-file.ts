@@ -1,34 +1,35 @@
 /**
- * A file whose writes are on the disk when they return. An fsync behind each write takes a second call of the system and, while the file grows, has to store its
- * new length and where its new blocks lie as well. A write of whole blocks to where the file already is, past the system's cache, writes these and nothing else.
+ * A file whose writes are durable on completion. It uses O_DSYNC and O_DIRECT on preallocated blocks, so a write is one
+ * system call that touches only its data. A separate fsync would be a second call, and a growing file would also have
+ * to persist its size and block map.
  */
 import fs from 'node:fs';
 import { giveBackMemory, takeMemory } from './aligned-memory.ts';
 import { blockBytes } from './frames.ts';
 
-/** Elsewhere O_DSYNC may leave the bytes in the disk's own cache: there it is an fdatasync, which Node knows to make enough of. */
+/** On other systems, O_DSYNC may leave data in the disk's cache. They use Node's fdatasync, which flushes it. */
 const syncsByFlag = process.platform === 'linux';
-/** What a file is made longer by at a time, ahead of what is written: twice as much each time, as long as it takes no longer than so many ms. A disk that is slower gains nothing by it. */
-const roomBytesMin = 16 * 1024;
-const roomBytesMax = 1024 * 1024;
-const roomMsMax = 10;
+/** Preallocation doubles its step each time. It stops if a step exceeds the time limit: a slow disk gains nothing. */
+const preallocateBytesMin = 16 * 1024;
+const preallocateBytesMax = 1024 * 1024;
+const preallocateMsMax = 10;
 
 export interface SyncedFileOptions {
   readonly path: string;
-  /** False only in tests that show what it protects. */
+  /** False only in tests that demonstrate the loss without it. */
   readonly sync: boolean;
-  /** Room is made up to here: a multiple of a block, as all places and lengths here are. */
-  readonly roomEnd: number;
+  /** Preallocation stops here. Like all offsets and lengths in this file, it is a multiple of the block size. */
+  readonly preallocateEnd: number;
 }
 
 export class SyncedFile {
   readonly #file: number;
   readonly #options: SyncedFileOptions;
-  /** Up to here something was written, zeros at least. */
+  /** The file has been written up to here, with data or zeros. */
   #length: number;
-  #makingRoom: Promise<void> | undefined;
-  /** How much is made next; 0 for none any more. */
-  #roomBytes = roomBytesMin;
+  #preallocating: Promise<void> | undefined;
+  /** The size of the next preallocation step. 0 once preallocation has stopped. */
+  #stepBytes = preallocateBytesMin;
 
   private constructor(file: number, options: SyncedFileOptions) {
     this.#file = file;
@@ -36,12 +37,12 @@ export class SyncedFile {
     this.#length = fs.fstatSync(file).size;
   }
 
-  /** Opens it, or makes it. What its first block held is gone: by writing that it is found out whether it can be written so. */
+  /** Opens or creates the file. Zeroes its first block, which tests whether direct I/O works. */
   static async open(options: SyncedFileOptions): Promise<SyncedFile> {
     const { O_RDWR, O_CREAT, O_DSYNC, O_DIRECT } = fs.constants;
     const plain = O_RDWR | O_CREAT | (options.sync && syncsByFlag ? O_DSYNC : 0);
     if (options.sync) {
-      // Some file systems refuse direct I/O when a file is opened, some at its first write; some systems have no such flag, and nothing is changed by it.
+      // Some file systems reject O_DIRECT at open, others at the first write. Where it is undefined, it has no effect.
       const file = await openWith(plain | O_DIRECT, options).catch((error: unknown) => {
         if (!isRefused(error)) throw error;
       });
@@ -61,44 +62,45 @@ export class SyncedFile {
     }
   }
 
-  /** What lies between `from` and `to` goes to the same place in the file. Resolves once it is durable; after a rejection nothing is known of it. */
+  /** Writes bytes[from, to) at offset `from`. Resolves once durable. After a rejection that range is undefined. */
   write(bytes: Buffer, from: number, to: number): Promise<void> {
-    // Zeros that are on their way there would come to lie over it.
-    const room = to > this.#length ? this.#makingRoom : undefined;
-    const written = room === undefined ? this.#write(bytes, from, to) : room.then(() => this.#write(bytes, from, to));
+    // Wait for a preallocation of the same range, whose zeros could otherwise overwrite this data.
+    const zeroing = to > this.#length ? this.#preallocating : undefined;
+    const written =
+      zeroing === undefined ? this.#write(bytes, from, to) : zeroing.then(() => this.#write(bytes, from, to));
     return written.then(() => {
       this.#length = Math.max(this.#length, to);
-      const isRoomLeft = this.#length < this.#options.roomEnd;
-      if (isRoomLeft && this.#length - to < this.#roomBytes / 2) this.#makingRoom ??= this.#makeRoom();
+      const canGrow = this.#length < this.#options.preallocateEnd;
+      if (canGrow && this.#length - to < this.#stepBytes / 2) this.#preallocating ??= this.#preallocate();
     });
   }
 
   async close(): Promise<void> {
-    await this.#makingRoom;
+    await this.#preallocating;
     fs.closeSync(this.#file);
   }
 
-  /** Without room it is slower, and what is wrong with the disk the next write will say: so this does not fail. */
-  async #makeRoom(): Promise<void> {
+  /** Never rejects. Preallocation is only an optimization, and the next write reports any disk error. */
+  async #preallocate(): Promise<void> {
     const begunAt = performance.now();
     try {
-      await this.#lengthen(this.#roomBytes);
-      const isQuick = performance.now() - begunAt <= roomMsMax;
-      this.#roomBytes = isQuick ? Math.min(2 * this.#roomBytes, roomBytesMax) : 0;
+      await this.#lengthen(this.#stepBytes);
+      const isQuick = performance.now() - begunAt <= preallocateMsMax;
+      this.#stepBytes = isQuick ? Math.min(2 * this.#stepBytes, preallocateBytesMax) : 0;
     } catch {
-      this.#roomBytes = 0;
+      this.#stepBytes = 0;
     } finally {
-      this.#makingRoom = undefined;
+      this.#preallocating = undefined;
     }
   }
 
   async #lengthen(bytes: number): Promise<void> {
-    const to = Math.min(this.#options.roomEnd, this.#length + bytes);
+    const to = Math.min(this.#options.preallocateEnd, this.#length + bytes);
     if (to > this.#length) await this.#writeZeros(this.#length, to);
   }
 
   async #writeZeros(from: number, to: number): Promise<void> {
-    const zeros = takeMemory(roomBytesMax).fill(0);
+    const zeros = takeMemory(preallocateBytesMax).fill(0);
     try {
       await this.#write(zeros, 0, to - from, from);
       this.#length = Math.max(this.#length, to);
@@ -107,12 +109,12 @@ export class SyncedFile {
     }
   }
 
-  /** By a callback, as several promises for each of the log's batches can be seen in what a put costs. */
-  #write(bytes: Buffer, from: number, to: number, place = from): Promise<void> {
+  /** Uses callbacks, because several promises per log batch add measurably to the cost of a put. */
+  #write(bytes: Buffer, from: number, to: number, position = from): Promise<void> {
     return new Promise((resolve, reject) => {
-      fs.write(this.#file, bytes, from, to - from, place, (error, count) => {
+      fs.write(this.#file, bytes, from, to - from, position, (error, count) => {
         if (error !== null) reject(error);
-        else if (count < to - from) resolve(this.#write(bytes, from + count, to, place + count));
+        else if (count < to - from) resolve(this.#write(bytes, from + count, to, position + count));
         else if (this.#options.sync && !syncsByFlag)
           fs.fdatasync(this.#file, (failure) => (failure ? reject(failure) : resolve()));
         else resolve();

@@ -1,14 +1,15 @@
 /**
- * Files that hold nothing that is needed of the log: a few are kept to be used again, the others removed. It does no harm that they are still there after a crash: a start
- * does not read those older than all that is needed, and finds no frame in the others.
+ * Obsolete segment files. A few are kept for recycling and the rest are deleted. Leftovers are harmless after a crash:
+ * replay ignores files older than the oldest needed segment, and finds no frame in the others.
  *
- * They go one at a time, off the event loop. Removing one takes 10 to 30 ms where the file system tells the disk of it, and with many groups a hundred are let go at once,
- * on all nodes in the same second: whoever stood still for that long would lose its leaderships.
+ * Files are deleted one at a time, off the event loop. A delete takes 10 to 30 ms on file systems that discard blocks.
+ * With many groups, a hundred files become obsolete at once on every node, and blocking that long would cost the node
+ * its leaderships.
  */
 import fs from 'node:fs';
 import type { Segment } from './segment.ts';
 
-/** Files that are kept to be used again. */
+/** Files kept for recycling. */
 const keptMax = 2;
 
 export class UnusedSegments {
@@ -16,19 +17,18 @@ export class UnusedSegments {
   readonly #onFailure: (error: unknown) => void;
   #removed: Promise<void> = Promise.resolve();
 
-  /** `onFailure` hears why a file could not be removed. */
+  /** `onFailure` is called if a file cannot be deleted. */
   constructor(onFailure: (error: unknown) => void) {
     this.#onFailure = onFailure;
   }
 
-  /** `isUseful`: it may be used again. */
-  add(segment: Segment, isUseful: boolean): void {
+  add(segment: Segment, isRecyclable: boolean): void {
     segment.close();
-    if (isUseful && this.#kept.length < keptMax) this.#kept.push(segment);
+    if (isRecyclable && this.#kept.length < keptMax) this.#kept.push(segment);
     else this.#remove(segment);
   }
 
-  /** One to be used again, if any was kept. */
+  /** A file to recycle, if there is one. */
   take(): Segment | undefined {
     return this.#kept.pop();
   }
@@ -37,7 +37,7 @@ export class UnusedSegments {
     for (const segment of this.#kept.splice(0)) this.#remove(segment);
   }
 
-  /** Resolves once none waits to be removed any more. */
+  /** Resolves once all queued deletes have finished. */
   settled(): Promise<void> {
     return this.#removed;
   }

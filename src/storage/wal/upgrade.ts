@@ -1,6 +1,7 @@
 /**
- * Up to format 2 the log was a LevelDB in the directory where its files are now. What it holds is written anew beside it, and then takes its place by two
- * renames: a start that is interrupted is followed by one that begins again, or goes on where only the second was missing.
+ * Converts a format 2 log, which is a LevelDB, to a write-ahead log. The records are copied to `log.new`, which then
+ * replaces `log` in two renames. After a crash between the renames, the next start performs the second one. After an
+ * earlier crash it starts over.
  */
 import fs from 'node:fs';
 import path from 'node:path';
@@ -12,7 +13,7 @@ import { checkTables } from '../leveldb/table-check.ts';
 import { openWriteAheadLog } from './write-ahead-log.ts';
 
 export interface UpgradeOptions {
-  /** Of the log. */
+  /** The log's directory. */
   readonly directory: string;
   readonly config: StorageConfig;
   readonly after: Clock['after'];
@@ -21,7 +22,7 @@ export interface UpgradeOptions {
 
 const batchBytes = 1024 * 1024;
 
-/** Fails with a StorageDamage where the old log is damaged, and leaves it as it is. */
+/** Rejects with a StorageDamage, and keeps the old log, if that log is corrupt. */
 export async function maybeUpgradeLog(options: UpgradeOptions): Promise<void> {
   const { directory } = options;
   const [written, replaced] = [`${directory}.new`, `${directory}.old`];

@@ -1,10 +1,11 @@
 /**
- * The database of Raft's records: batches are appended to files, and where the newest version of each record lies is known in memory. What is in a log is
- * written once, read hardly ever, and deleted from its front. A tree of sorted tables would write all of it two times more, and while it merges hold up those who wait for
- * an fsync. (After Bitcask, and after Raft Engine, which took the place of RocksDB for the same purpose in TiKV.)
+ * The default store for Raft records: append-only segment files with an in-memory index. Log entries are written once,
+ * rarely read, and deleted from the front. An LSM tree would write each of them twice more, and its compactions would
+ * delay fsyncs. The design follows Bitcask, and Raft Engine, which replaced RocksDB for this purpose in TiKV.
  *
- * Safety: an older version of a record, or one that was deleted, must not come back. A segment goes only once a later, durable frame has said that it is not needed, and the oldest ones go
- * first: so what replaced or deleted a record is never gone before it.
+ * Safety: an overwritten or deleted record must never reappear in a replay. A segment is dropped only after a later
+ * durable frame has declared it obsolete, and segments become obsolete oldest first. The record that replaced or
+ * deleted another therefore never disappears before it.
  */
 import { viewOf, writeBytes } from '../../base/bytes.ts';
 import { randomInt } from 'node:crypto';
@@ -27,11 +28,11 @@ import { UnusedSegments } from './unused-segments.ts';
 export interface WriteAheadLogOptions {
   readonly directory: string;
   readonly config: Pick<StorageConfig, 'sync' | 'logSegmentBytes' | 'logUnusedBytesMax'>;
-  /** False: there was a log, which must not be replaced by an empty one. */
+  /** False if a log must exist already, so that an empty one never replaces it. */
   readonly mayCreate: boolean;
 }
 
-/** Where the next frame goes. */
+/** The active segment. The next frame is written at `end`. */
 interface Head {
   readonly segment: Segment;
   readonly file: SyncedFile;
@@ -41,13 +42,13 @@ interface Head {
 
 type Prepared = Pick<Head, 'segment' | 'file'>;
 
-/** What is alive in old segments is written anew in frames of about so much: nobody waits long behind one. */
-const movedBytes = 256 * 1024;
-const pieceRecords = 64;
-/** Hardly anything is read soon after it was written. So the index is told of frames together: what it has of a group is fetched once for several entries. */
+/** Live records of old segments are rewritten in frames of about this size, which bounds the delay for appends. */
+const rewriteFrameBytes = 256 * 1024;
+const chunkRecords = 64;
+/** New records are rarely read, so they are indexed lazily. That touches a group's index once for several entries. */
 const unindexedBytesMax = 512 * 1024;
 
-/** Fails with a DataDirectoryError or a StorageDamage. */
+/** Rejects with a DataDirectoryError or a StorageDamage. */
 export async function openWriteAheadLog(options: WriteAheadLogOptions): Promise<WriteAheadLog> {
   prepareDirectory(options.directory);
   const log = new WriteAheadLog(options);
@@ -57,28 +58,28 @@ export async function openWriteAheadLog(options: WriteAheadLogOptions): Promise<
 
 export class WriteAheadLog implements Database {
   readonly #options: WriteAheadLogOptions;
-  /** In the order of their numbers; the last one is written to. */
+  /** In ascending order. The last one is the active segment. */
   readonly #segments = new Map<number, Segment>();
-  /** Up to date only behind `#bringUpIndex`. */
+  /** Up to date only after `#updateIndex`. */
   readonly #index: RecordIndex;
-  /** Frames that it does not know yet, in their order: all of the segment that is written to. */
+  /** The frames that are not indexed yet, in order. All are in the active segment. */
   #unindexed: Records[] = [];
   #unindexedBytes = 0;
-  #aliveBytes = 0;
+  #liveBytes = 0;
   #fileBytes = 0;
   readonly #unused = new UnusedSegments((error) => void this.#refuseWrites(error));
   #newestSegment = 0;
   #lastFrame = 0;
   #head: Head | undefined;
-  /** What the head was before: its memory is still read from. */
+  /** The previous active segment, which is still read from memory. */
   #previous: Segment | undefined;
   #next: Promise<Prepared> | undefined;
-  /** Frames are written one after the other. */
+  /** The last queued write. Frames are written one at a time. */
   #written: Promise<void> = Promise.resolve();
-  /** Those under way, and those that wait for them; one that has failed counts for good. */
+  /** Writes that are queued or in flight. A failed write is never subtracted, so all later ones chain to it. */
   #unwritten = 0;
   #memory: BatchMemory | undefined;
-  #tidying: Promise<void> | undefined;
+  #collecting: Promise<void> | undefined;
   #isLow = false;
   #closed = false;
 
@@ -86,25 +87,26 @@ export class WriteAheadLog implements Database {
     this.#options = options;
     this.#index = new RecordIndex((number, bytes) => {
       const segment = this.#segments.get(number);
-      assert(segment !== undefined, () => `segment ${number} holds a record and is not there`);
+      assert(segment !== undefined, () => `segment ${number} is indexed but unknown`);
       segment.aliveBytes += bytes;
-      this.#aliveBytes += bytes;
+      this.#liveBytes += bytes;
     });
   }
 
-  /** Reads what is stored. To be called once, before all else. */
+  /** Replays the stored log. Call once, before any other method. */
   async open(): Promise<void> {
     const { directory, config, mayCreate } = this.#options;
     const found = await replay(directory, this.#index, (segment) => this.#add(segment));
     if (found.lastNumber === 0 && !mayCreate)
       throw new StorageDamage(`${directory} no longer contains a write-ahead log`);
-    // Where writes are synced in a second step, a process that was killed between the two has left its last batch in the system's cache alone. What follows relies on it.
+    // Without O_DSYNC, a process killed between write and sync leaves its last frame only in the page cache. Later
+    // frames rely on that one, so it must be durable first.
     const newest = found.segments.at(-1);
     if (config.sync && newest !== undefined) await sync(newest.path);
     this.#lastFrame = found.lastNumber;
     this.#newestSegment = Math.max(0, ...[...found.segments, ...found.unused].map(({ number }) => number));
-    for (const segment of found.unused) this.#unuse(segment);
-    await this.#turnTo(0);
+    for (const segment of found.unused) this.#retire(segment);
+    await this.#rotate(0);
   }
 
   batch(): DatabaseBatch {
@@ -114,50 +116,50 @@ export class WriteAheadLog implements Database {
   }
 
   get(key: Buffer): Buffer | undefined {
-    this.#bringUpIndex();
+    this.#updateIndex();
     const place = this.#index.find(key);
     return place && this.#segments.get(place.segment)?.read(place.at, place.bytes);
   }
 
   async *scan(range: ScanRange): AsyncGenerator<DatabaseRecord> {
-    for await (const piece of this.scanPieces(range)) yield* piece;
+    for await (const chunk of this.scanPieces(range)) yield* chunk;
   }
 
   async *scanPieces({ from, to, reverse = false, limit = Infinity }: ScanRange): AsyncGenerator<DatabaseRecord[]> {
-    let piece: DatabaseRecord[] = [];
+    let chunk: DatabaseRecord[] = [];
     let left = limit;
-    this.#bringUpIndex();
+    this.#updateIndex();
     for (const key of this.#index.keys({ from, to }, reverse)) {
       if (left === 0) break;
       left -= 1;
       const value = this.get(key);
       assert(value !== undefined, 'nothing is deleted while the log is scanned');
-      piece.push([key, value]);
-      if (piece.length < pieceRecords) continue;
-      yield piece;
-      piece = [];
+      chunk.push([key, value]);
+      if (chunk.length < chunkRecords) continue;
+      yield chunk;
+      chunk = [];
     }
-    if (piece.length > 0) yield piece;
+    if (chunk.length > 0) yield chunk;
   }
 
   async approximateBytes(from: Buffer, to: Buffer): Promise<number> {
-    this.#bringUpIndex();
+    this.#updateIndex();
     return this.#index.bytes({ from, to });
   }
 
-  /** Whether the disk has little room left: then what is not needed goes without delay. */
+  /** While the disk is low, unused space is reclaimed without delay. */
   hurry(isLow: boolean): void {
     this.#isLow = isLow;
     if (!isLow) return;
-    this.#bringUpIndex();
+    this.#updateIndex();
     this.#unused.removeKept();
-    this.#maybeTidy();
+    this.#maybeCollectGarbage();
   }
 
   async close(): Promise<void> {
     this.#closed = true;
-    await this.#tidying;
-    // Whoever waited for what could not be written was told so.
+    await this.#collecting;
+    // A failed write has already been reported to its caller.
     await this.#written.catch(() => undefined);
     await this.#unused.settled();
     const prepared = await this.#next?.catch(() => undefined);
@@ -165,12 +167,12 @@ export class WriteAheadLog implements Database {
     if (prepared !== undefined) fs.rmSync(prepared.segment.path, { force: true });
     await this.#head?.file.close();
     for (const segment of this.#segments.values()) segment.close();
-    for (const segment of [this.#head?.segment, this.#previous]) if (segment !== undefined) forget(segment);
+    for (const segment of [this.#head?.segment, this.#previous]) if (segment !== undefined) releaseMemory(segment);
   }
 
-  /** `fill` says what is to be written when all before it is durable. */
+  /** Queues a frame. `fill` supplies its records once all earlier frames are durable. */
   #append(fill: () => BatchMemory): Promise<void> {
-    // After a failure nothing is written any more: the next frame would stand behind one of which nothing is known.
+    // A failure rejects all later writes, because no frame may follow one that might be torn.
     this.#written = this.#unwritten === 0 ? this.#write(fill) : this.#written.then(() => this.#write(fill));
     this.#unwritten += 1;
     this.#written.catch(() => undefined);
@@ -181,31 +183,31 @@ export class WriteAheadLog implements Database {
     const records = fill();
     const recordBytes = records.length;
     const frameBytes = wholeBlocks(frameHeaderBytes + recordBytes);
-    const head = this.#headWithRoom(frameBytes) ?? (await this.#turnTo(frameBytes));
+    const head = this.#headWithSpace(frameBytes) ?? (await this.#rotate(frameBytes));
     const { segment, file, memory, end: at } = head;
     const from = at + frameHeaderBytes;
     writeBytes(memory, viewOf(records.bytes, 0, recordBytes), from);
     records.clear();
     this.#memory ??= records;
     const number = this.#lastFrame + 1;
-    const oldestSegment = this.#oldestAlive().number;
+    const oldestSegment = this.#oldestLive().number;
     const end = sealFrame(memory, { at, recordBytes, salt: segment.salt }, { number, oldestSegment });
     await file.write(memory, at, end);
     this.#lastFrame = number;
     head.end = end;
     this.#unindexed.push({ segment: segment.number, from, to: from + recordBytes });
     this.#unindexedBytes += recordBytes;
-    if (this.#isLow || this.#unindexedBytes > unindexedBytesMax) this.#bringUpIndex();
+    if (this.#isLow || this.#unindexedBytes > unindexedBytesMax) this.#updateIndex();
     this.#dropBefore(oldestSegment);
     this.#unwritten -= 1;
-    this.#maybeTidy();
+    this.#maybeCollectGarbage();
   }
 
   /**
-   * Until then a segment may seem to hold what was replaced since, and is kept longer. None can seem to hold less than it does: what is not counted yet lies in the one that is written
-   * to, which is always kept.
+   * Safety: a lagging index never causes a needed segment to be dropped. It only overestimates the live bytes of older
+   * segments. The records that it has not counted are in the active segment, which is always kept.
    */
-  #bringUpIndex(): void {
+  #updateIndex(): void {
     const memory = this.#head?.memory;
     if (memory === undefined || this.#unindexed.length === 0) return;
     for (const records of this.#unindexed) this.#index.apply(memory, records);
@@ -213,47 +215,47 @@ export class WriteAheadLog implements Database {
     this.#unindexedBytes = 0;
   }
 
-  #headWithRoom(frameBytes: number): Head | undefined {
+  #headWithSpace(frameBytes: number): Head | undefined {
     const head = this.#head;
     return head !== undefined && head.end + frameBytes <= head.memory.length ? head : undefined;
   }
 
-  /** Goes on in a new segment, whose first frame has so many bytes. */
-  async #turnTo(frameBytes: number): Promise<Head> {
+  /** Switches to a new segment that can hold a frame of `frameBytes`. */
+  async #rotate(frameBytes: number): Promise<Head> {
     const { logSegmentBytes } = this.#options.config;
     const bytes = Math.max(logSegmentBytes, frameBytes);
     let next = await (this.#next ?? this.#prepare(logSegmentBytes));
     if (bytes > logSegmentBytes) {
       await next.file.close();
-      this.#unuse(next.segment);
+      this.#retire(next.segment);
       next = await this.#prepare(bytes);
     }
-    this.#bringUpIndex();
+    this.#updateIndex();
     const before = this.#head;
     const { segment } = next;
     segment.memory = takeMemory(bytes);
     this.#head = { ...next, memory: segment.memory, end: 0 };
     this.#add(segment);
     this.#next = this.#prepare(logSegmentBytes);
-    // Whoever needs it hears why it is not there.
+    // The next rotation reports any error.
     this.#next.catch(() => undefined);
     if (before !== undefined) {
       await before.file.close();
-      if (this.#previous !== undefined) forget(this.#previous);
+      if (this.#previous !== undefined) releaseMemory(this.#previous);
       this.#previous = before.segment;
     }
     return this.#head;
   }
 
-  /** The next segment, with its name on the disk before anything is in it. */
+  /** Creates or recycles the next segment's file. Its name is durable before any frame is written to it. */
   async #prepare(bytes: number): Promise<Prepared> {
     const { directory, config } = this.#options;
     this.#newestSegment += 1;
-    assert(this.#newestSegment <= segmentNumberMax, 'the numbers of segments last for ever');
+    assert(this.#newestSegment <= segmentNumberMax, 'the segment number fits in 32 bits');
     const segment = new Segment(directory, { number: this.#newestSegment, salt: randomInt(2 ** 32) }, bytes);
     const reused = bytes === config.logSegmentBytes ? this.#unused.take() : undefined;
     if (reused !== undefined) await fs.promises.rename(reused.path, segment.path);
-    const file = await SyncedFile.open({ path: segment.path, sync: config.sync, roomEnd: wholeBlocks(bytes) });
+    const file = await SyncedFile.open({ path: segment.path, sync: config.sync, preallocateEnd: wholeBlocks(bytes) });
     await sync(directory);
     return { segment, file };
   }
@@ -263,69 +265,69 @@ export class WriteAheadLog implements Database {
     this.#fileBytes += segment.fileBytes;
   }
 
-  #oldestAlive(): Segment {
+  #oldestLive(): Segment {
     let newest: Segment | undefined;
     for (const segment of this.#segments.values()) {
       if (segment.aliveBytes > 0) return segment;
       newest = segment;
     }
-    assert(newest !== undefined, 'the segment that is written to is there');
+    assert(newest !== undefined, 'the active segment exists');
     return newest;
   }
 
-  /** A durable frame has said that they are not needed. */
+  /** Call only after a durable frame has named `oldest` as the oldest needed segment. */
   #dropBefore(oldest: number): void {
     for (const segment of this.#segments.values()) {
       if (segment.number >= oldest) return;
       this.#segments.delete(segment.number);
       this.#fileBytes -= segment.fileBytes;
       if (segment === this.#previous) this.#previous = undefined;
-      forget(segment);
-      this.#unuse(segment);
+      releaseMemory(segment);
+      this.#retire(segment);
     }
   }
 
-  #unuse(segment: Segment): void {
+  #retire(segment: Segment): void {
     this.#unused.add(segment, !this.#isLow && segment.fileBytes <= this.#options.config.logSegmentBytes);
   }
 
-  /** Whether files take too much beside what is alive: at least as much as that, so that each byte that is moved makes room for another. */
+  /** Requires more garbage than live data, so that rewriting frees at least one byte for each byte it copies. */
   #isWasteful(): boolean {
     const { logSegmentBytes, logUnusedBytesMax } = this.#options.config;
-    const bytesMax = Math.max(this.#aliveBytes, this.#isLow ? logSegmentBytes : logUnusedBytesMax);
-    if (this.#closed || this.#oldestAlive() === this.#head?.segment) return false;
-    return this.#fileBytes - this.#aliveBytes > bytesMax;
+    const bytesMax = Math.max(this.#liveBytes, this.#isLow ? logSegmentBytes : logUnusedBytesMax);
+    if (this.#closed || this.#oldestLive() === this.#head?.segment) return false;
+    return this.#fileBytes - this.#liveBytes > bytesMax;
   }
 
-  #maybeTidy(): void {
-    if (this.#tidying !== undefined || !this.#isWasteful()) return;
-    this.#tidying = this.#tidy()
-      // Of damage whoever writes next hears, as of a write that failed. What else went wrong is tried again behind that.
+  #maybeCollectGarbage(): void {
+    if (this.#collecting !== undefined || !this.#isWasteful()) return;
+    this.#collecting = this.#collectGarbage()
+      // Corruption fails the next write. After any other error, the next write triggers another attempt.
       .catch((error: unknown) => (error instanceof StorageDamage ? this.#refuseWrites(error) : undefined))
       .catch(() => undefined)
-      .finally(() => (this.#tidying = undefined));
+      .finally(() => (this.#collecting = undefined));
   }
 
-  /** Writes anew what is alive in the oldest segments, so that they can go. */
-  async #tidy(): Promise<void> {
+  /** Rewrites the live records of the oldest segments, so that those segments can be dropped. */
+  async #collectGarbage(): Promise<void> {
     while (this.#isWasteful()) {
-      const oldest = this.#oldestAlive();
-      const records = new AliveRecords(await readAlive(oldest), oldest, this.#index);
+      const oldest = this.#oldestLive();
+      const records = new AliveRecords(await readSegment(oldest), oldest, this.#index);
       while (!records.isDone && !this.#closed) {
-        // In its turn: what is alive then is older than all that is written behind it.
+        // Liveness is checked when the frame's turn comes, so a copy never overwrites a newer version.
         await this.#append(() => {
-          this.#bringUpIndex();
+          this.#updateIndex();
           const batch = new BatchMemory();
-          records.copyTo(batch, movedBytes);
+          records.copyTo(batch, rewriteFrameBytes);
           return batch;
         });
       }
-      this.#bringUpIndex();
+      this.#updateIndex();
       if (records.isDone && oldest.aliveBytes > 0) {
         throw new StorageDamage(`${oldest.path} has lost ${oldest.aliveBytes} bytes of live records`);
       }
     }
-    // Says that they are not needed.
+    // An empty frame records that the old segments are obsolete.
     await this.#append(() => new BatchMemory());
   }
 
@@ -336,8 +338,8 @@ export class WriteAheadLog implements Database {
   }
 }
 
-/** All of a segment's file. Fails with a StorageDamage where that is lost while something in it is needed: else it may be in use again, under another name. */
-async function readAlive(segment: Segment): Promise<Buffer> {
+/** Reads a whole segment. A missing file is corruption only if it has live records; else it may be recycled. */
+async function readSegment(segment: Segment): Promise<Buffer> {
   try {
     return await fs.promises.readFile(segment.path);
   } catch (error) {
@@ -345,13 +347,13 @@ async function readAlive(segment: Segment): Promise<Buffer> {
   }
 }
 
-/** It is read from the disk from now on. */
-function forget(segment: Segment): void {
+/** Releases a segment's buffer. Later reads go to the file. */
+function releaseMemory(segment: Segment): void {
   if (segment.memory !== undefined) giveBackMemory(segment.memory);
   segment.memory = undefined;
 }
 
-/** A file, or the names in a directory. */
+/** Fsyncs a file or a directory. */
 async function sync(path: string): Promise<void> {
   const handle = await fs.promises.open(path, 'r');
   try {

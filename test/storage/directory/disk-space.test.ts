@@ -1,4 +1,4 @@
-/** How much room there is where a node's data lie, or will, and whether that is enough to start on. */
+/** Measuring a data directory's free space, and the check at startup. */
 import { existsSync, statfsSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -11,7 +11,7 @@ function measured(directory: string): Promise<number | undefined> {
   return new Promise((resolve) => diskSpaceOf(directory).measure(resolve));
 }
 
-test('it is that of the file system, also before the directory is made', async () => {
+test('free space is that of the file system, even before the directory exists', async () => {
   const { blocks, bsize } = statfsSync(tmpdir());
   for (const directory of [tmpdir(), join(tmpdir(), 'not', 'made', 'yet'), 'not-made-yet']) {
     expect(await measured(directory), directory).toBeGreaterThan(0);
@@ -19,11 +19,11 @@ test('it is that of the file system, also before the directory is made', async (
   expect(await measured(tmpdir())).toBeLessThanOrEqual(blocks * bsize);
 });
 
-test.skipIf(!existsSync('/proc/self'))('is unknown where a file system does not say', async () => {
+test.skipIf(!existsSync('/proc/self'))('free space is unknown if the file system does not report it', async () => {
   expect(await measured('/proc')).toBeUndefined();
 });
 
-test('a node starts with what it needs at least, or where nobody knows', async () => {
+test('a node starts with the minimum free space, or if the space is unknown', async () => {
   const bound = { directory: '/data/n1', freeBytesStop: 100 * MiB };
   const disk = (freeBytes: number | undefined) => ({
     measure: (then: (bytes: typeof freeBytes) => void) => then(freeBytes),

@@ -48,7 +48,7 @@ function rewrite(change: (content: Record<string, unknown>) => void): void {
 }
 
 describe('identity', () => {
-  test('a first start makes a private directory and counts 1', async () => {
+  test('the first start creates a private directory and has incarnation 1', async () => {
     const { incarnation, nonce, ...rest } = (await start()).identity();
     expect(rest).toEqual({ nodeId, clusterName: 'dev', formation: { phase: 'unformed' } });
     expect(incarnation).toBe(1);
@@ -56,7 +56,7 @@ describe('identity', () => {
     expect(fs.statSync(directory).mode & 0o777).toBe(0o700);
   });
 
-  test('each start counts one higher and draws another nonce, on disk before it is told', async () => {
+  test('each start durably records a higher incarnation and a new nonce before it resolves', async () => {
     const nonces = new Set<string>();
     for (let incarnation = 1; incarnation <= 4; incarnation += 1) {
       const opened = (await start()).identity();
@@ -143,7 +143,7 @@ describe('identity', () => {
     }
   });
 
-  test('a second process is kept out, and let in once the first is gone', async () => {
+  test('a second process is locked out until the first has ended', async () => {
     const first = (await start()).identity();
     const secondProcess = (): string => {
       const program = `
@@ -168,14 +168,14 @@ describe('identity', () => {
     expect((await start()).identity().incarnation).toBe(2);
   });
 
-  test('a directory that cannot be made is refused at once', async () => {
+  test('a directory that cannot be created is refused at once', async () => {
     fs.writeFileSync(path.join(path.dirname(directory), 'file'), '');
     directory = path.join(path.dirname(directory), 'file', 'data');
     await expect(start()).rejects.toMatchObject({ code: 'not_writable' });
     directory = path.dirname(directory);
   });
 
-  test('a corrupt identity, or none beside data, is damage and not a new node', async () => {
+  test('a corrupt identity, or data without one, is corruption and not a new node', async () => {
     await start();
     const good = stored();
     for (const position of [3, Math.floor(good.length / 2), good.length - 10]) {
@@ -205,7 +205,7 @@ function everything(root: string): Record<string, string> {
   return files;
 }
 
-test('a directory that can never be made is refused at once, not waited for', async () => {
+test('a directory that can never be created is refused without hanging', async () => {
   const opening = openIdentity({ directory: '/proc/flotilla/n1', nodeId: 'n1' as NodeId, clusterName: 'dev' });
   await expect(opening).rejects.toMatchObject({ name: 'DataDirectoryError', code: 'not_writable' });
 });

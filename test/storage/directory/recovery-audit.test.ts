@@ -1,4 +1,4 @@
-/** What was begun anew by hand is told at each start, which must come to its end whatever the file has become. */
+/** Every start reads the audit file, so no content of it may prevent a start. */
 import fs from 'node:fs';
 import os from 'node:os';
 import path from 'node:path';
@@ -35,7 +35,7 @@ const begun: RecoveryBegun = {
   ],
 };
 
-test('a line that a crash has cut short says nothing, and the next one is whole', () => {
+test('a line truncated by a crash is skipped, and the next one is intact', () => {
   appendAudit(directory, begun);
   fs.appendFileSync(auditFile(directory), '{"event":"do');
   appendAudit(directory, { event: 'done', at: begun.at, decision: begun.decision });
@@ -43,7 +43,7 @@ test('a line that a crash has cut short says nothing, and the next one is whole'
   expect(unfinishedRecovery(directory)).toBeUndefined();
 });
 
-test('whichever bit of it has turned, whoever reads it comes to an end', () => {
+test('reading succeeds with any bit flipped', () => {
   appendAudit(directory, begun);
   const written = fs.readFileSync(auditFile(directory));
   let told = 0;

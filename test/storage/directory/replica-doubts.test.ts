@@ -1,4 +1,4 @@
-/** Which replicas are in doubt outlives the process; where it can't be read, none of them may speak. */
+/** The list of quarantined replicas survives restarts. If it is corrupt, no replica may run. */
 import fs from 'node:fs';
 import os from 'node:os';
 import path from 'node:path';
@@ -22,7 +22,7 @@ const doubtOf = (partition: number, replicaId: number, isGone = false): ReplicaD
   isGone,
 });
 
-test('one for each partition, the newest, over any start, until it is forgotten', () => {
+test('keeps the newest record of each partition across restarts, until it is removed', () => {
   const doubts = openReplicaDoubts(directory);
   expect(doubts.all()).toEqual([]);
   doubts.put(doubtOf(3, 2));
@@ -33,7 +33,7 @@ test('one for each partition, the newest, over any start, until it is forgotten'
   expect(openReplicaDoubts(directory).all()).toEqual([doubtOf(3, 2, true)]);
 });
 
-test('whatever has become of the file, it is read as it was written or the directory is damaged', () => {
+test('a modified file either reads as written or is reported as corrupt', () => {
   openReplicaDoubts(directory).put(doubtOf(3, 2));
   const [name = ''] = fs.readdirSync(directory);
   const file = path.join(directory, name);

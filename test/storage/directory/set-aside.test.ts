@@ -31,7 +31,7 @@ const when: SetAsideOptions = {
 };
 const damaged = { ...when, doubt: { kind: 'damaged', reason: 'table file 000005.ldb is corrupt' } as const };
 
-test('the directory is kept whole beside its place, under a name that says when, and a new one says why it is there', async () => {
+test('the directory is renamed intact with a timestamp, and its replacement records the reason', async () => {
   const note = await setAside(data, when);
   expect(note).toEqual({
     kind: 'old copy',
@@ -46,25 +46,25 @@ test('the directory is kept whole beside its place, under a name that says when,
   expect(fs.readdirSync(data)).toEqual([]);
 });
 
-test('a damaged one is named so', async () => {
+test('a corrupt directory has that kind in its name', async () => {
   const { movedTo } = await setAside(data, damaged);
   expect(path.basename(movedTo)).toBe('data.damaged-2026-12-01T18-00-00.000Z');
 });
 
-test('nothing is replaced: where that name is taken it says what to do', async () => {
+test('an existing target is not replaced, and the error says what to do', async () => {
   fs.mkdirSync(path.join(root, 'data.old-2026-12-01T18-00-00.000Z'));
   await expect(setAside(data, when)).rejects.toThrow(/n2 has seen start 6.*already exists; move it away/);
   expect(fs.readFileSync(path.join(data, 'identity.json'), 'utf8')).toBe('old');
 });
 
-test('one that another process has is left alone', async () => {
+test('a directory locked by another process is left alone', async () => {
   const unlock = await lockDirectory(data);
   await expect(setAside(data, when)).rejects.toThrow(/is in use by another process/);
   await unlock();
   expect(fs.existsSync(path.join(data, 'identity.json'))).toBe(true);
 });
 
-test('after so many it is the disk that has to be looked after', async () => {
+test('at the limit, the error says to check the disk', async () => {
   await setAside(data, when);
   await setAside(data, damaged);
   const once = { ...when, wallMs: when.wallMs + 1 };
@@ -74,7 +74,7 @@ test('after so many it is the disk that has to be looked after', async () => {
   expect(fs.existsSync(data)).toBe(true);
 });
 
-test('what was found in a running node is there at its next start, whatever became of the file that says it', () => {
+test('a finding of a running node persists to its next start, even if the marker is corrupt', () => {
   expect(markedDoubt(data)).toBeUndefined();
   markInDoubt(data, damaged.doubt);
   expect(markedDoubt(data)).toEqual(damaged.doubt);
@@ -82,7 +82,7 @@ test('what was found in a running node is there at its next start, whatever beca
   expect(markedDoubt(data)).toMatchObject({ kind: 'damaged', reason: expect.stringContaining('is corrupt') as string });
 });
 
-test('a damaged lock holds up nobody, and is still a lock', async () => {
+test('a corrupt lock database does not prevent a start, and still locks', async () => {
   await (
     await lockDirectory(data)
   )();
@@ -96,7 +96,7 @@ test('a damaged lock holds up nobody, and is still a lock', async () => {
   await unlock();
 });
 
-describe('a directory that can not be renamed, as a mount point can not', () => {
+describe('a directory that cannot be renamed, such as a mount point', () => {
   const renameReal = fs.renameSync;
   /** Of the others, so many are done before the machine dies. */
   let renamesLeft = Infinity;
@@ -115,7 +115,7 @@ describe('a directory that can not be renamed, as a mount point can not', () => 
     vi.restoreAllMocks();
   });
 
-  test('keeps what it held in a directory within it', async () => {
+  test('moves its content into a subdirectory', async () => {
     const { movedTo } = await setAside(data, damaged);
     expect(movedTo).toBe(path.join(data, 'set-aside.damaged-2026-12-01T18-00-00.000Z'));
     expect(fs.readFileSync(path.join(movedTo, 'identity.json'), 'utf8')).toBe('old');
@@ -125,7 +125,7 @@ describe('a directory that can not be renamed, as a mount point can not', () => 
     expect(rebuildNote(data)?.movedTo).toBe(movedTo);
   });
 
-  test('is in doubt until all of it is moved, wherever that ends', async () => {
+  test('stays marked until the move is complete, wherever it is interrupted', async () => {
     for (renamesLeft = 0; ;) {
       const some = renamesLeft;
       const outcome = await setAside(data, { ...damaged, wallMs: when.wallMs + some, setAsideMax: 10 }).catch(
@@ -140,7 +140,7 @@ describe('a directory that can not be renamed, as a mount point can not', () => 
     expect(fs.existsSync(path.join(data, 'identity.json'))).toBe(false);
   });
 
-  test('counts what was set aside before, like any', async () => {
+  test('counts earlier quarantines against the limit too', async () => {
     await setAside(data, when);
     await setAside(data, damaged);
     await expect(setAside(data, { ...when, wallMs: when.wallMs + 1 })).rejects.toThrow(
@@ -149,7 +149,7 @@ describe('a directory that can not be renamed, as a mount point can not', () => 
   });
 });
 
-test('a directory that is filled from nothing says so, unless it says more already', () => {
+test('a rebuild from an empty directory is noted, unless a note exists', () => {
   fs.rmSync(data, { recursive: true, force: true });
   fs.mkdirSync(data);
   expect(rebuildNote(data)).toBeUndefined();

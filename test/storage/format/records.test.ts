@@ -1,6 +1,6 @@
 /**
- * The formats on disk, byte by byte. They are final: a change here makes every data directory unreadable, so it comes with
- * a new version byte and a way to read the old.
+ * Golden bytes of the on-disk formats. A change here would make existing directories unreadable, so it needs a new
+ * version byte and a reader for the old one.
  */
 import { describe, expect, test } from 'vitest';
 import { crc32 } from 'node:zlib';
@@ -337,7 +337,7 @@ describe.each(Object.entries(written))('%s', (_name, golden) => {
     expect(golden.decode(key, stored)).toEqual(golden.content);
   });
 
-  test('is refused with any bit of it turned, cut anywhere, or under another key', () => {
+  test('is rejected with any bit flipped, when truncated, or under another key', () => {
     const refused = (wrongKey: Buffer, wrongValue: Buffer): void =>
       expect(() => golden.decode(wrongKey, wrongValue)).toThrow(expect.objectContaining({ name: 'StorageDamage' }));
     for (let bit = 0; bit < 8 * stored.length; bit += 1) refused(key, turned(stored, bit));
@@ -345,19 +345,19 @@ describe.each(Object.entries(written))('%s', (_name, golden) => {
     for (let bit = 0; bit < 8 * key.length; bit += 1) refused(turned(key, bit), stored);
   });
 
-  test('of a version from the future is refused by name', () => {
+  test('is rejected with an unknown version, which the error names', () => {
     const newer = sealed(key, Buffer.concat([Buffer.from([2]), fromHex(golden.value).subarray(1)]));
     expect(() => golden.decode(key, newer)).toThrow('has version 2, but this node supports up to 1');
   });
 });
 
-test('a machine state as it was up to format 3 is read', () => {
+test('a machine state of format 3 is still readable', () => {
   const key = fromHex('01020304 03');
   const head = decodeOldHead(key, sealed(key, fromHex(`01 ${goldenHead}`)));
   expect(head).toEqual({ machineState, area: 1, configurationIndex: 17 });
 });
 
-test('the mark of a machine state, where it was itself', () => {
+test('the state marker uses the key of the old machine state', () => {
   const key = fromHex('01020304 03');
   const mark = encodeHeadMark(scratch, partition);
   expect([mark.key, mark.value]).toEqual([key, sealed(key, fromHex('02'))]);
@@ -381,7 +381,7 @@ test.each([
     '01020304 08',
     `01 ${'0000000000000000'.repeat(7)} 0000000000000003 ${'0000000000000000'.repeat(2)}`,
   ],
-])('%s: a good checksum alone is not believed', (message, hexKey, hex) => {
+])('%s: a valid checksum is not enough', (message, hexKey, hex) => {
   const key = fromHex(hexKey);
   const decode = { 3: decodeOldHead, 5: decodeValue, 8: decodeStagedSnapshot, 14: decodeHeads }[
     key[4] as 3 | 5 | 8 | 14
@@ -395,7 +395,7 @@ function turned(bytes: Buffer, bit: number): Buffer {
   return copy;
 }
 
-test('these are the checksums, worked out once and for all', () => {
+test('the checksums have these fixed values', () => {
   const checksums = Object.values(written).map((golden) => golden.encode().checksum.toString(16));
   expect(checksums).toMatchInlineSnapshot(`
     [

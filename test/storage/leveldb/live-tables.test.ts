@@ -1,4 +1,4 @@
-/** Tables that somebody changes under an open LevelDB: it notices nothing, and answers that keys are absent. */
+/** Tables that are modified under an open LevelDB, which notices nothing and reports keys as absent. */
 import fs from 'node:fs';
 import path from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
@@ -80,14 +80,14 @@ function get(key: Buffer): Buffer | undefined {
   return database.get(key);
 }
 
-test('undisturbed, what is there is found and what is not there is absent', async () => {
+test('with intact tables, stored keys are found and others are absent', async () => {
   await oneTable();
   expect(get(keyOf(7))).toEqual(Buffer.alloc(50, 'v'));
   expect(get(keyOf(keys))).toBeUndefined();
 });
 
-describe('a table cut within its last page', () => {
-  test('makes keys absent in LevelDB, and that is not believed', async () => {
+describe('a table truncated within its last page', () => {
+  test('hides keys from LevelDB, which is reported as corruption', async () => {
     const table = await oneTable();
     expect(database.get(keyOf(keys - 1))).toBeDefined();
     cutWithinLastPage(table);
@@ -100,7 +100,7 @@ describe('a table cut within its last page', () => {
     }
   });
 
-  test('ends a scan of what it holds, and none of what it does not hold', async () => {
+  test('fails scans of its range, but no others', async () => {
     const table = await oneTable();
     await write([5_000_000], Buffer.from('elsewhere'));
     cutWithinLastPage(table);
@@ -111,7 +111,7 @@ describe('a table cut within its last page', () => {
     await snapshot.close();
   });
 
-  test('is found once it was merged into others', async () => {
+  test('is found after it has been compacted', async () => {
     cutWithinLastPage(await oneTable());
     await write([1], Buffer.from('newer'));
     await database.mergeRange(first, last);
@@ -120,7 +120,7 @@ describe('a table cut within its last page', () => {
   });
 });
 
-test('a bit that is turned by a write to the file is found, whatever it did', async () => {
+test('a bit flipped by a write to the file is found, whatever its effect', async () => {
   const table = await oneTable();
   const file = fs.openSync(table, 'r+');
   const byte = Buffer.alloc(1);
@@ -131,7 +131,7 @@ test('a bit that is turned by a write to the file is found, whatever it did', as
   expect(() => get(keyOf(keys - 1))).toThrow(/table file \d+\.ldb is corrupt: block at 0 does not match its checksum/);
 });
 
-test('no more tables are held open than may be, and the others are looked at all the same', async () => {
+test('held descriptors stay within the limit, and the other tables are still checked', async () => {
   const table = await oneTable();
   const opened = vi.spyOn(fs, 'openSync');
   const options = {
@@ -154,12 +154,12 @@ test('no more tables are held open than may be, and the others are looked at all
   }
 });
 
-test('a table that is removed is missed', async () => {
+test('a deleted table is reported', async () => {
   fs.rmSync(await oneTable());
   expect(() => get(keyOf(7))).toThrow(/table file \d+\.ldb is missing/);
 });
 
-test('a table that was only touched is whole', async () => {
+test('a table with only a new modification time passes', async () => {
   const table = await oneTable();
   fs.utimesSync(table, new Date(), new Date());
   expect(get(keyOf(7))).toBeDefined();
@@ -168,7 +168,7 @@ test('a table that was only touched is whole', async () => {
   expect(() => get(keyOf(7))).toThrow(StorageDamage);
 });
 
-test('a manifest that is cut short is found', async () => {
+test('a truncated manifest is found', async () => {
   await oneTable();
   get(keyOf(7));
   const manifest = present(fs.readdirSync(directory).find((name) => name.startsWith('MANIFEST')));
@@ -176,7 +176,7 @@ test('a manifest that is cut short is found', async () => {
   expect(() => get(keyOf(7))).toThrow(/MANIFEST-\d+ is truncated/);
 });
 
-test('what nobody reads is found as well, and told once', async () => {
+test('corruption is found without any read, and reported once', async () => {
   const table = await oneTable();
   await database.close();
   await open(5);
@@ -189,7 +189,7 @@ test('what nobody reads is found as well, and told once', async () => {
   expect(found[0]).toBeInstanceOf(StorageDamage);
 });
 
-test('tables that are merged away while they are being looked at are not taken for those that came in their place', async () => {
+test('tables compacted during verification are not confused with their replacements', async () => {
   await oneTable();
   await write([5_000_000], Buffer.alloc(50, 'v'));
   await database.mergeRange(keyOf(5_000_000), last);
@@ -219,7 +219,7 @@ test('tables that are merged away while they are being looked at are not taken f
   expect(get(keyOf(0))).toEqual(Buffer.alloc(200, 'newer'));
 });
 
-test('while tables come and go, nothing is found damaged', { timeout: 30_000 }, async () => {
+test('compactions cause no false alarms', { timeout: 30_000 }, async () => {
   await database.close();
   await open(1);
   const value = Buffer.alloc(1000, 'x');

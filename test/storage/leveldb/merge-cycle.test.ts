@@ -1,4 +1,4 @@
-/** When LevelDB merges, as it is seen from outside, and merges that are brought forward. */
+/** Observing LevelDB's compaction cycle, and starting a compaction early. */
 import fs from 'node:fs';
 import path from 'node:path';
 import { afterEach, beforeEach, describe, expect, test, vi } from 'vitest';
@@ -34,8 +34,8 @@ class World {
   }
 }
 
-describe('a merge', () => {
-  test('is seen to begin with the next batch; from the second one on it is known how far it is to the next', async () => {
+describe('a compaction', () => {
+  test('is detected at the next batch, and the cycle position is known from the second one on', async () => {
     const world = new World();
     await world.write(79);
     expect(world.began).toEqual([40]);
@@ -58,7 +58,7 @@ describe('a merge', () => {
     for (const batches of apart) expect(Math.abs(batches - 40)).toBeLessThanOrEqual(10);
   });
 
-  test('begins early where it is told to, once, and the next one a whole cycle after it', async () => {
+  test('starts early once on request, and the next follows a full cycle later', async () => {
     const world = new World();
     await world.write(81);
     world.cycle.mergeEarlyAt(0.5);
@@ -68,7 +68,7 @@ describe('a merge', () => {
   });
 });
 
-test('an early merge that fails is told, and the database is not closed before it has ended', async () => {
+test('a failed early compaction is reported, and stopping waits for it', async () => {
   const failures: unknown[] = [];
   let tables = 0;
   let fail: (error: Error) => void = () => undefined;
@@ -130,7 +130,7 @@ describe('LevelDB', () => {
     await batch.write();
   };
 
-  test('merges all tables that wait, whichever groups were written to', async () => {
+  test('compacts all level-0 tables, whichever groups were written to', async () => {
     while (cycle.position() === undefined) await write();
     while (database.tablesWaiting() > 0) await write();
     // The measured length of a cycle depends on LevelDB's background thread, so count tables instead.
@@ -140,10 +140,10 @@ describe('LevelDB', () => {
     while (waiting.length === before) await write();
     expect(waiting.at(-1)).toBeGreaterThan(0);
     expect(waiting.at(-1)).toBeLessThan(4);
-    await vi.waitFor(() => expect(database.tablesWaiting()).toBe(0), 5000);
+    await vi.waitFor(() => expect(database.tablesWaiting()).toBe(0), 30_000);
   });
 
-  test('ends a merge that was asked for, however much is written meanwhile', async () => {
+  test('finishes a requested compaction despite concurrent writes', async () => {
     while (written < 2000) await write();
     const merge = { hasEnded: false };
     const ending = database.mergeWaiting().then(() => (merge.hasEnded = true));

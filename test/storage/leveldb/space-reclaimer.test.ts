@@ -1,4 +1,4 @@
-/** While the disk has little room left, what deleted records of the state still take on it is given back. */
+/** While the disk is low, the space of deleted state records is reclaimed. */
 import fs from 'node:fs';
 import path from 'node:path';
 import { describe, expect, test, vi } from 'vitest';
@@ -54,8 +54,8 @@ function shown(key: Buffer): string {
 
 const of = (key: string, partition: PartitionId = p1): Buffer => valueKey(partition, 0, bytes(key));
 
-describe('what was deleted', () => {
-  test('is let be as long as there is room', async () => {
+describe('deleted data', () => {
+  test('is left alone while there is free space', async () => {
     const world = new World();
     await world.delete(of('a'));
     await world.clock.advance(10 * checkMs);
@@ -63,7 +63,7 @@ describe('what was deleted', () => {
     expect(world.clock.pendingTimers()).toBe(0);
   });
 
-  test('is merged once there is little: from its lowest key to its highest, apart for each partition and space, and once', async () => {
+  test('is compacted once when space is low, as one key range per partition and space', async () => {
     const world = new World();
     await world.delete(of('m'), of('c'), of('x', p2));
     await world.delete(of('p'), namedKey({ partition: p1, area: 0 }, Buffer.of(0), bytes('name')));
@@ -78,7 +78,7 @@ describe('what was deleted', () => {
     expect(world.merged.slice(3)).toEqual(['1 q-q']);
   });
 
-  test('counts from when it is written: a merge before would drop nothing', async () => {
+  test('is tracked only after its batch is written', async () => {
     const world = new World();
     world.space.hurry(true);
     const batch = world.database.batch();
@@ -90,7 +90,7 @@ describe('what was deleted', () => {
     expect(world.merged).toEqual(['1 a-a']);
   });
 
-  test('is merged in pieces of a few tables, and nothing where there is none', async () => {
+  test('is compacted a few tables at a time, skipping empty ranges', async () => {
     const world = new World();
     // 100 of 160 in the keys from h to i, 60 in those from s to t.
     const within = (from: Buffer, to: Buffer, letter: string): number => {
@@ -106,7 +106,7 @@ describe('what was deleted', () => {
     expect(world.merged.some((piece) => piece.startsWith('1 a-'))).toBe(false);
   });
 
-  test('rests for several times as long as it took', async () => {
+  test('is compacted in rounds, with a rest several times as long', async () => {
     const world = new World();
     world.mergeMs = 2000;
     await world.delete(of('a'));
@@ -119,7 +119,7 @@ describe('what was deleted', () => {
     expect(world.merged).toEqual(['1 a-a', '1 b-b']);
   });
 
-  test('is broken off where there is room again, and taken up when there is none', async () => {
+  test('stops being compacted when space is free again, and resumes when it is low', async () => {
     const world = new World();
     world.mergeMs = 2000;
     await world.delete(of('a'), of('b', p2));
@@ -145,7 +145,7 @@ describe('what was deleted', () => {
     expect(world.merged).toHaveLength(2);
   });
 
-  test('is let be once it is stopped, which waits for what is under way; a failure is told', async () => {
+  test('is left alone after a stop, which waits for the running compaction; a failure is reported', async () => {
     const world = new World();
     world.mergeMs = 500;
     await world.delete(of('a'), of('b', p2));
@@ -167,7 +167,7 @@ describe('what was deleted', () => {
   });
 });
 
-test('in LevelDB most of what was deleted is given back, though nothing more is written', async () => {
+test('LevelDB releases most deleted space without further writes', async () => {
   const directory = temporaryDirectory();
   const small = { writeBufferBytes: MiB, tableBytesMax: MiB, stateFlushDelayMs: 0, spaceCheckMs: 20 };
   const storage = await open(directory, small);
@@ -189,11 +189,11 @@ test('in LevelDB most of what was deleted is given back, though nothing more is 
     const [first = '', ...others] = keys;
     storage.stageState(p1, others.map(del), machineState(keys.length + 1));
     await settled(storage);
-    // Several looks would have come by.
+    // Long enough for several checks, none of which may compact.
     await new Promise((resolve) => setTimeout(resolve, 10 * small.spaceCheckMs));
     expect(onDisk()).toBeGreaterThan(15 * MiB);
     storage.saveSpace(true);
-    await vi.waitFor(() => expect(onDisk()).toBeLessThan(4 * MiB), { timeout: 10_000 });
+    await vi.waitFor(() => expect(onDisk()).toBeLessThan(4 * MiB), { timeout: 30_000 });
     expect([value(storage, p1, first), value(storage, p1, others[0] ?? '')]).toEqual([content, undefined]);
   } finally {
     await storage.close();

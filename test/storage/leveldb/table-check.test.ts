@@ -21,7 +21,7 @@ test('Snappy: literals, copies with one and two byte distances, copies into them
   expect(block(`46 f0 45 ${'7a'.repeat(70)}`)).toBe('z'.repeat(70));
 });
 
-test('Snappy: what is no block is refused', () => {
+test('Snappy: invalid input is rejected', () => {
   for (const hex of ['', '05', '0510686c', '02 00 78', '0a 04 6162 11 03', 'ffffffff7f 00 78', '0a 00 78 22 0000']) {
     expect(() => uncompressSnappy(Buffer.from(hex.replaceAll(' ', ''), 'hex')), hex).toThrow(RangeError);
   }

@@ -1,4 +1,4 @@
-/** A start uses tables first and checks them later, where nothing can have damaged them but rot. */
+/** A start defers the verification of tables that only bit rot can have corrupted. */
 import fs from 'node:fs';
 import os from 'node:os';
 import path from 'node:path';
@@ -49,7 +49,7 @@ function damageTable(): void {
   fs.writeFileSync(table, content);
 }
 
-test('what rots is found behind the start', async () => {
+test('bit rot is found in the background after the start', async () => {
   damageTable();
   livedOn();
   const told: unknown[] = [];
@@ -60,7 +60,7 @@ test('what rots is found behind the start', async () => {
   await storage.close();
 });
 
-test('tables that are found whole are trusted by the next start as well', async () => {
+test('verified tables are trusted by the next start too', async () => {
   livedOn();
   const told: unknown[] = [];
   const storage = await open(directory, {}, (error) => told.push(error));
@@ -69,7 +69,7 @@ test('tables that are found whole are trusted by the next start as well', async 
   expect(told).toEqual([]);
 });
 
-test('while no file can be opened tables are neither damaged nor whole', async () => {
+test('tables that cannot be opened for lack of descriptors count as neither corrupt nor verified', async () => {
   const state = path.join(directory, 'state');
   const tables = liveTables(state);
   expect(tables.length).toBeGreaterThan(0);

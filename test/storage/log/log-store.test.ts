@@ -131,7 +131,7 @@ describe.each(logStores)('a directory created with %s', (created) => {
     expect(logStoreIn(directory)).toBe(created);
   });
 
-  test('gives back the space of compacted entries when the disk is low', async () => {
+  test('reclaims the space of compacted entries when the disk is low', async () => {
     const logBytes = (): number => {
       const log = path.join(directory, 'log');
       const files = fs.readdirSync(log).map((name) => fs.statSync(path.join(log, name), { throwIfNoEntry: false }));

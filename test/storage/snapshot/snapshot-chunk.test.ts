@@ -1,4 +1,4 @@
-/** Records of a snapshot on the wire, byte by byte; and what is refused of a chunk that is not as it was made. */
+/** Golden bytes of snapshot chunks, and the rejection of corrupt ones. */
 import { crc32 } from 'node:zlib';
 import { describe, expect, test } from 'vitest';
 import { Scratch } from '../../../src/base/bytes.ts';
@@ -49,14 +49,14 @@ test('a chunk is written as these bytes, and read back from them', () => {
   expect(decodeChunk(partition, chunkOf([]))).toEqual([]);
 });
 
-test('records of the other area are written as those of area 0 are', () => {
+test('records of area 1 are encoded as if they were in area 0', () => {
   const writer = new ChunkWriter(partition, { bytesMax: 1000, memory: new Scratch() });
   for (const key of ['a', 'bc'])
     writer.add(nameOf(key), encodeValue(scratch, partition, 1, bytes(key), value).value, 1);
   expect(writer.finish()).toEqual(chunkOf(['a', 'bc']));
 });
 
-test('a chunk is put together where the last one was, and has room for what was asked for, or for one record', () => {
+test('a chunk reuses its memory, and holds the requested size or one record', () => {
   const memory = new Scratch(200);
   const record = sealedValue('a');
   const write = (bytesMax: number): Buffer => {
@@ -78,7 +78,7 @@ test('a chunk is put together where the last one was, and has room for what was 
   expect(decodeChunk(partition, writer.finish())).toMatchObject([{ counts: { keys: 1, bytes: 5001 } }]);
 });
 
-test('a value carried to the other area is what would have been written there', () => {
+test('a value moved to the other area equals one written there', () => {
   const key = valueKey(partition, 1, bytes('a'));
   const carried = sealUnder(scratch, key, sealedValue('a'));
   const expected = encodeValue(new Scratch(), partition, 1, bytes('a'), value);
@@ -92,7 +92,7 @@ describe('is refused', () => {
     expect(() => decodeChunk(partition, wrong)).toThrow(message);
   };
 
-  test('with any bit turned, and cut anywhere', () => {
+  test('with any bit flipped, or truncated anywhere', () => {
     for (let bit = 0; bit < 8 * chunk.length; bit += 1) {
       const turned = Buffer.from(chunk);
       turned[bit >> 3] = present(turned[bit >> 3]) ^ (1 << (bit & 7));
@@ -101,7 +101,7 @@ describe('is refused', () => {
     for (let length = 0; length < chunk.length; length += 1) refused(chunk.subarray(0, length));
   });
 
-  test('with any bit turned, and cut anywhere, even under a good checksum of the chunk', () => {
+  test('with any bit flipped, or truncated anywhere, even if the chunk checksum is valid', () => {
     const content = chunk.length - 4;
     for (let bit = 0; bit < 8 * content; bit += 1) {
       refused(

@@ -1,4 +1,4 @@
-/** A key that is written again and again costs the database one record a batch. */
+/** A key that is written repeatedly costs one record per batch. */
 import { expect, test } from 'vitest';
 import { Scratch } from '../../../src/base/bytes.ts';
 import type { DatabaseBatch, StateDatabase } from '../../../src/storage/database.ts';
@@ -15,7 +15,7 @@ const changes = [[put('b', 'b1'), put('a', 'a1')], [put('c', 'c2')], [put('a', '
 test.each([
   { batchEnd: 4, expected: ['b1', 'c2', 'a3', 'd4'] },
   { batchEnd: 2, expected: ['b1', 'a1', 'c2'] },
-])('a batch up to change $batchEnd leaves out what it overwrites itself, and no more', ({ batchEnd, expected }) => {
+])('a batch up to change $batchEnd omits only the values that it overwrites', ({ batchEnd, expected }) => {
   const shared = { headers: new HeaderCache(0, [1, 2]), values: new ValueCache(0), heads: new StateHeads(new Map()) };
   const state = new GroupState({} as StateDatabase, emptyGroup(p1), shared);
   const besides = { configuration: undefined, kept: undefined, logStart: undefined };

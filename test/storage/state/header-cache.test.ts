@@ -1,4 +1,4 @@
-/** Headers of records in memory: always what a read of the database would find, and never more than allowed. */
+/** The header cache always agrees with the database, and stays within its size. */
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { revisionOf as revisionAt } from '../../../src/core/kv/revision.ts';
@@ -22,7 +22,7 @@ function revisionOf(known: Known | undefined): number | undefined {
   return known === 'absent' ? 0 : known?.revision;
 }
 
-test('what was put is found, number by number, also that a key has no record', () => {
+test('returns every field as it was put, and remembers absent keys', () => {
   const cache = cacheOf(64);
   const group = cache.newGroup(false);
   const large = {
@@ -44,7 +44,7 @@ test.each([
   ['value', { valueBytes: 2 ** 24 }],
   ['revision', { revision: 2 ** 48 }],
   ['due time', { expiresAt: 2 ** 48 }],
-])('a %s too large for its field makes the key one that nothing is known of, until the next write', (_, change) => {
+])('a %s too large for its field makes the key unknown until the next write', (_, change) => {
   const cache = cacheOf(64);
   const group = cache.newGroup(true);
   cache.put(group, bytes('a'), header(1));
@@ -64,7 +64,7 @@ test.each([16, 17, 512])('keys of generation %i, which a restore can choose, are
   }
 });
 
-test('so are the keys of one incarnation too many', () => {
+test('keys beyond the limit of distinct generations are unknown', () => {
   const cache = cacheOf(64);
   const group = cache.newGroup(true);
   for (let incarnation = 1; incarnation <= 256; incarnation += 1) {
@@ -74,7 +74,7 @@ test('so are the keys of one incarnation too many', () => {
   }
 });
 
-test('a group that begins anew knows nothing of what it was, and no group anything of another', () => {
+test('a new cache id sees no entries of its predecessor or of other groups', () => {
   const cache = cacheOf(64);
   const [one, other] = [cache.newGroup(false), cache.newGroup(false)];
   cache.put(one, bytes('a'), header(1));
@@ -97,7 +97,7 @@ const steps = fc.array(
   { minLength: 100, maxLength: 1000 },
 );
 
-test('whatever gives way, and however the table grows: what is found is what was put last, and what is absent was never put', () => {
+test('under eviction and growth, a hit is the last put and an absent key was never put', () => {
   const seen = { found: 0, forgotten: 0, absent: 0 };
   const holds = fc.property(fc.constantFrom(0, 1, 2, 5, 16, 40, 1000), steps, (buckets, all) => {
     const cache = cacheOf(buckets);
@@ -124,7 +124,7 @@ test('whatever gives way, and however the table grows: what is found is what was
   for (const count of Object.values(seen)) expect(count).toBeGreaterThan(1000);
 });
 
-test('a key that gave way before the table grew is not learnt: it may have been written', () => {
+test('a key evicted before the table grew is not learnt, because it may have been written', () => {
   const cache = cacheOf(64);
   const group = cache.newGroup(false);
   const hash = new KeyedHash(secret);
@@ -143,7 +143,7 @@ test('a key that gave way before the table grew is not learnt: it may have been 
   }
 });
 
-test('whatever is written while a scan is learnt: what is found is newest, and nobody gives way to what is learnt', () => {
+test('learning during writes never returns a stale header and never evicts', () => {
   const seen = { learnt: 0, refused: 0, absent: 0, newer: 0 };
   const writes = fc.array(
     fc.record({
@@ -184,7 +184,7 @@ test('whatever is written while a scan is learnt: what is found is newest, and n
   for (const count of Object.values(seen)) expect(count).toBeGreaterThan(30);
 });
 
-test('while it grows every key is known, and of every other one that it is absent', () => {
+test('during growth, stored keys are found and all others are absent', () => {
   const cache = cacheOf(16 * 1024);
   const group = cache.newGroup(true);
   const count = 100_000;
@@ -201,7 +201,7 @@ test('while it grows every key is known, and of every other one that it is absen
   expect([known, absent, meanwhile]).toEqual([count, count, count]);
 });
 
-test('before 97 of 100 places are taken no key gives way, and beyond that few do', () => {
+test('no key is evicted below 97% load, and few above it', () => {
   const cache = cacheOf(4096);
   const group = cache.newGroup(true);
   const [most, all] = [0.97, 1].map((share) => Math.floor(share * 4096 * 16)) as [number, number];
@@ -216,7 +216,7 @@ test('before 97 of 100 places are taken no key gives way, and beyond that few do
   expect(knownOf(all)).toBeGreaterThan(0.99 * all);
 });
 
-test('writing one key again and again pushes nothing else out', () => {
+test('rewriting one key evicts nothing', () => {
   const cache = cacheOf(16);
   const group = cache.newGroup(false);
   cache.put(group, bytes('other'), header(1));

@@ -1,4 +1,4 @@
-/** After a start the headers of all keys are read into memory, while others write: what is known then is what was written last, without a look at the database. */
+/** The header cache is warmed after a start, during writes, and then returns current headers without a read. */
 import { expect, test } from 'vitest';
 import { defaults } from '../../../src/config/config.ts';
 import { valueKey } from '../../../src/storage/format/keys.ts';
@@ -71,7 +71,7 @@ function known(storage: MemoryStorage): (number | undefined)[] {
   return revisions;
 }
 
-test('what is stored is known, and what is not', async () => {
+test('both stored and absent keys are known', async () => {
   const pauses = new PausesByHand();
   const storage = await restarted(pauses);
   while (await pauses.end()) continue;
@@ -84,7 +84,7 @@ test('what is stored is known, and what is not', async () => {
   await storage.close();
 });
 
-test('what is written meanwhile is newer than what the reading finds', async () => {
+test('a concurrent write takes precedence over the scan', async () => {
   for (let pieces = 0; pieces <= 5; pieces += 1) {
     const pauses = new PausesByHand();
     const storage = await restarted(pauses);
@@ -102,7 +102,7 @@ test('what is written meanwhile is newer than what the reading finds', async () 
   }
 });
 
-test('a snapshot that takes the place of the state is read as well, and nothing more of what was', async () => {
+test('an installed snapshot is scanned too, and the scan of the old state stops', async () => {
   const source = await openMemoryStorage({ automatic: true, config });
   await append(source, logWrite(p1, { hardState: hardState(2), entries: entries(1, 12, 2) }));
   const held = names.slice(2, 7);
@@ -125,7 +125,7 @@ test('a snapshot that takes the place of the state is read as well, and nothing 
   }
 });
 
-test('a damaged record ends the reading there, and is found by whoever needs it', async () => {
+test('a corrupt record ends the scan, and is reported to the reader that needs it', async () => {
   const pauses = new PausesByHand();
   const storage = await restarted(pauses);
   const key = valueKey(p1, 0, bytes('key 4')).toString('latin1');
@@ -137,7 +137,7 @@ test('a damaged record ends the reading there, and is found by whoever needs it'
   await storage.close();
 });
 
-test('a storage that closes waits for no pause', async () => {
+test('closing does not wait for a pause', async () => {
   const pauses = new PausesByHand();
   const storage = await restarted(pauses);
   await pauses.end();
@@ -145,7 +145,7 @@ test('a storage that closes waits for no pause', async () => {
   expect(await pauses.end()).toBe(false);
 });
 
-test('where there is no room for all, those that are known are known rightly', async () => {
+test('if not all headers fit, the cached ones are correct', async () => {
   const pauses = new PausesByHand();
   const first = await openMemoryStorage({ automatic: true, config });
   await append(first, logWrite(p1, { hardState: hardState(1), entries: entries(1, 9, 1) }));

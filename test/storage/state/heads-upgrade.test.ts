@@ -1,4 +1,4 @@
-/** Up to format 3 each group's machine state was a record of its own: such a state is taken over as it is. */
+/** Upgrading from format 3, in which each group's machine state had its own record. */
 import { beforeEach, expect, test } from 'vitest';
 import { Scratch } from '../../../src/base/bytes.ts';
 import { defaults } from '../../../src/config/config.ts';
@@ -44,7 +44,7 @@ function putOld(at: number, fields: readonly number[]): void {
   storage.records.state.set(present(oldKeys[at]), Buffer.from(record));
 }
 
-test('all that it held is there, and marks stand where it was', async () => {
+test('all data is kept, and markers replace the old records', async () => {
   for (let start = 1; start <= 2; start += 1) {
     storage = await storage.crash();
     expect([p1, p2].map((partition) => storage.group(partition).machineState)).toEqual([
@@ -57,12 +57,12 @@ test('all that it held is there, and marks stand where it was', async () => {
   }
 });
 
-test('a group whose old record is missing is damaged', async () => {
+test('a group whose old record is missing is corrupt', async () => {
   storage.records.state.delete(present(oldKeys[1]));
   await expect(storage.crash()).rejects.toThrow('partition 2: machine state is missing');
 });
 
-test('once it is taken over, heads that are lost are not looked for in its place', async () => {
+test('after the upgrade, lost headers are not looked for in the old records', async () => {
   storage = await storage.crash();
   expect(storage.records.state.delete(headsKey)).toBe(true);
   await expect(storage.crash()).rejects.toThrow('partition 1: machine state is missing');

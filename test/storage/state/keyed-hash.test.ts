@@ -1,4 +1,4 @@
-/** A hash that nobody can choose keys for. */
+/** The keyed hash, which prevents chosen collisions. */
 import { expect, test } from 'vitest';
 import { KeyedHash } from '../../../src/storage/state/keyed-hash.ts';
 

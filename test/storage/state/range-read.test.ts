@@ -1,4 +1,4 @@
-/** Values in the order of their keys, over what is durable and what is staged beside it. */
+/** Range reads over durable and staged values. */
 import { beforeEach, describe, expect, test } from 'vitest';
 import type { StateWrite } from '../../../src/core/kv/types.ts';
 import type { ValuePage, ValueRange } from '../../../src/core/ports/storage.ts';
@@ -54,7 +54,7 @@ async function read(range: Partial<ValueRange> = {}): Promise<string> {
 }
 
 describe('a range', () => {
-  test('shows what is staged in the place of what is durable, in the order of the keys', async () => {
+  test('returns staged values in place of durable ones, in key order', async () => {
     expect(await read()).toBe('b1 c2 d2 g2');
     expect(await read({ reverse: true })).toBe('g2 d2 c2 b1');
     await settled(storage);
@@ -62,7 +62,7 @@ describe('a range', () => {
     expect(await read({ reverse: true })).toBe('g2 d2 c2 b1');
   });
 
-  test('takes its beginning in and its end not, whichever way it is read', async () => {
+  test('includes its start and excludes its end, in both directions', async () => {
     for (const reverse of [false, true]) {
       const turned = (text: string): string => (reverse ? text.split(' ').reverse().join(' ') : text);
       expect(await read({ from: bytes('c'), to: bytes('g'), reverse })).toBe(turned('c2 d2'));
@@ -72,7 +72,7 @@ describe('a range', () => {
     }
   });
 
-  test('ends with as many as were asked for, and says whether there are more', async () => {
+  test('stops at the limit and reports whether there are more', async () => {
     expect(await read({ limit: 2 })).toBe('b1 c2 …');
     expect(await read({ limit: 3, reverse: true })).toBe('g2 d2 c2 …');
     expect(await read({ limit: 4 })).toBe('b1 c2 d2 g2');
@@ -81,7 +81,7 @@ describe('a range', () => {
     expect(await read({ limit: 1, from: bytes('d'), to: bytes('g') })).toBe('d2');
   });
 
-  test('ends before it grows too large, and has one value at least', async () => {
+  test('stops at the byte limit, but returns at least one value', async () => {
     expect(await read({ bytesMax: 6 })).toBe('b1 c2 …');
     expect(await read({ bytesMax: 8 })).toBe('b1 c2 …');
     expect(await read({ bytesMax: 9 })).toBe('b1 c2 d2 …');
@@ -106,7 +106,7 @@ describe('a range', () => {
     expect(await read()).toBe(order);
   });
 
-  test('leaves values out, and counts none of their bytes, where only keys are wanted', async () => {
+  test('omits values and does not count their bytes in a keys-only read', async () => {
     const { values, moreAfter } = await storage.values(p1, { ...all, keysOnly: true, bytesMax: 3 });
     expect(values.map(({ key, record }) => `${String(key)}=${String(record.value)} ${record.value.length}`)).toEqual([
       'b= 0',
@@ -116,7 +116,7 @@ describe('a range', () => {
     expect(String(moreAfter)).toBe('d');
   });
 
-  test('names apart what is due, which counts as no value, and stops at so many of them', async () => {
+  test('lists expired keys separately, up to their own limit', async () => {
     const due = (key: string, expiresAt: number): StateWrite => ({
       type: 'put',
       key: bytes(key),

@@ -1,4 +1,4 @@
-/** Groups share the record of their machine states, and no more than that: damage in it is met by each for itself. */
+/** Groups share a header record, but corruption in it affects only the group that reads it. */
 import { expect, test } from 'vitest';
 import { defaults } from '../../../src/config/config.ts';
 import { indexKey, nodePartition, RecordKind } from '../../../src/storage/format/keys.ts';
@@ -7,7 +7,7 @@ import { append, entries, hardState, logWrite, machineState, p1, p2, present, pu
 
 const headsKey = indexKey(nodePartition, RecordKind.heads, 0).toString('latin1');
 
-test('a damaged record is the damage of the group that reads it, and whole again behind the next write of any', async () => {
+test("a corrupt record is attributed to the group that reads it, and repaired by any group's next write", async () => {
   const storage = await openMemoryStorage({ automatic: true, config: { ...defaults.storage, stateFlushDelayMs: 0 } });
   for (const partition of [p1, p2]) {
     await append(storage, logWrite(partition, { hardState: hardState(1), entries: entries(1, 4, 1) }));

@@ -13,7 +13,7 @@ function headerOf({ value, revision, incarnation, expiresAt }: ValueRecord) {
   return { valueBytes: value.length, revision, incarnation, expiresAt };
 }
 
-test('gives back the record that the header is of, and no other', () => {
+test('returns only the record that matches the header', () => {
   const cache = new ValueCache(4096);
   const seventh = record(7, 'seven', 'text/plain');
   cache.put(1, key, seventh);
@@ -23,7 +23,7 @@ test('gives back the record that the header is of, and no other', () => {
   expect(cache.get(1, Buffer.from('kex'), headerOf(seventh))).toBeUndefined();
 });
 
-test('what it gives is a copy, which no later value changes', () => {
+test('returns a copy that later values do not change', () => {
   const cache = new ValueCache(1024);
   const first = record(1, 'first');
   cache.put(1, key, first);
@@ -32,7 +32,7 @@ test('what it gives is a copy, which no later value changes', () => {
   expect(given).toEqual(first);
 });
 
-test('a value that is too long is not kept, and pushes nothing out', () => {
+test('an oversized value is not cached and evicts nothing', () => {
   const cache = new ValueCache(1024, 100);
   const [short, long] = [record(1, 'short'), record(1, Buffer.alloc(101))];
   cache.put(1, key, short);
@@ -41,14 +41,14 @@ test('a value that is too long is not kept, and pushes nothing out', () => {
   expect(cache.get(1, key, headerOf(short))).toEqual(short);
 });
 
-test('of no size it holds nothing', () => {
+test('a cache of size 0 holds nothing', () => {
   const cache = new ValueCache(0);
   const one = record(1, 'x');
   cache.put(1, key, one);
   expect(cache.get(1, key, headerOf(one))).toBeUndefined();
 });
 
-test('whatever is put and asked for in whatever order, over many laps: nothing comes back but what was put under that name and revision', () => {
+test('over many wraparounds, a hit is always the value put for that key and revision', () => {
   const step = fc.record({
     isPut: fc.boolean(),
     group: fc.integer({ min: 1, max: 2 }),

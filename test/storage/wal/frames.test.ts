@@ -13,7 +13,7 @@ function saltOfZeros(): number {
   return ~state >>> 0;
 }
 
-test('room that was made ahead is no batch, whatever the salt', () => {
+test('preallocated space is not a frame, whatever the salt', () => {
   const salt = saltOfZeros();
   expect(crc32(Buffer.alloc(frameHeaderBytes - 4), salt)).toBe(0);
   const bytes = Buffer.alloc(4 * blockBytes);
@@ -23,7 +23,7 @@ test('room that was made ahead is no batch, whatever the salt', () => {
   expect(endOfFrames(bytes, salt)).toBe(blockBytes);
 });
 
-test('what a file held before it was used again is no batch, even with the same salt', () => {
+test("a recycled file's old content is not a frame, even with the same salt", () => {
   const bytes = Buffer.alloc(3 * blockBytes);
   for (const [block, number] of [8, 4, 5].entries()) {
     sealFrame(bytes, { at: block * blockBytes, recordBytes: 10, salt: 3 }, { number, oldestSegment: 1 });

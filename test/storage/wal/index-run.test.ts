@@ -1,4 +1,4 @@
-/** Places of numbered records are found as in a Map of them, whatever is put and deleted in which order. */
+/** An index run behaves like a Map under any order of puts and deletes. */
 import { expect, test } from 'vitest';
 import { Random } from '../../../src/testing/sim/random.ts';
 import { IndexRun, type Place } from '../../../src/storage/wal/index-run.ts';

@@ -1,4 +1,4 @@
-/** A directory from before the log had files of its own is taken over as it is, also by a start that comes after an interrupted one. */
+/** Converting a format 2 log to a write-ahead log, including after an interrupted attempt. */
 import fs from 'node:fs';
 import path from 'node:path';
 import { afterEach, beforeEach, expect, test } from 'vitest';
@@ -59,9 +59,9 @@ async function expectAll(): Promise<void> {
   expect(fs.existsSync(path.join(directory, 'log', 'CURRENT'))).toBe(false);
 }
 
-test('all that it held is there', expectAll);
+test('all records are kept', expectAll);
 
-test('an upgrade that was interrupted while it wrote begins again', async () => {
+test('an upgrade interrupted while copying starts over', async () => {
   fs.mkdirSync(path.join(directory, 'log.new'));
   fs.writeFileSync(path.join(directory, 'log.new', '00000001-00000000.wal'), 'half of it');
   await expectAll();
@@ -76,7 +76,7 @@ test('one that was interrupted between its renames is finished', async () => {
   await expectAll();
 });
 
-test('one that was interrupted before it had tidied up leaves nothing', async () => {
+test('one that was interrupted before its cleanup leaves nothing', async () => {
   const before: Files = readFiles(path.join(directory, 'log'));
   const storage = await open(directory);
   await storage.close();

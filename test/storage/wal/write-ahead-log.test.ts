@@ -1,4 +1,4 @@
-/** The log's own files: whatever is written, moved, reopened or interrupted, what it says is what the last batches said. */
+/** The write-ahead log reflects its latest batches across writes, garbage collection, restarts and crashes. */
 import fs from 'node:fs';
 import path from 'node:path';
 import { afterEach, beforeEach, describe, expect, test, vi } from 'vitest';
@@ -83,7 +83,7 @@ test('what was just written is found at once, and what was just deleted is not',
   expect(log.get(key)).toBeUndefined();
 });
 
-test('a log that grows, loses its front and its end, and is reopened, holds what the last batches said', async () => {
+test('a log reflects its latest batches after appends, compactions, truncations and reopening', async () => {
   const random = new Random(Number(process.env['WAL_SEED'] ?? Math.floor(Math.random() * 2 ** 31)), 'wal');
   const model: Model = new Map();
   const ends = new Map([1, 2, 300].map((partition) => [partition, { first: 1, last: 0 }]));
@@ -119,7 +119,7 @@ test('a log that grows, loses its front and its end, and is reopened, holds what
   expect(taken).toBeLessThan(3 * alive + 2 * config.logUnusedBytesMax);
 });
 
-test('a scan keeps to its range and its limit, and a missing record is passed over', async () => {
+test('a scan respects its range and limit, and skips missing records', async () => {
   const changes = [3, 4, 6, 7].map((index) => [entryKey(2, index), Buffer.from(String(index))] as const);
   await write(new Map(), [[stateKey(2), Buffer.from('state')], [entryKey(1, 9), Buffer.from('other')], ...changes]);
   const found = async (
@@ -156,11 +156,11 @@ test('a batch that is larger than a segment has one of its own', async () => {
   expect(await contentOf(log)).toEqual(contentOfModel(model));
 });
 
-test('where there was a log, none is made', async () => {
+test('a missing log is not replaced by an empty one', async () => {
   await expect(open(path.join(root, 'gone'), false)).rejects.toThrow(/no longer contains a write-ahead log/);
 });
 
-test('on a full disk what is not needed goes at once', async () => {
+test('a low disk reclaims unused space at once', async () => {
   const model: Model = new Map();
   const kept = [entryKey(2, 1), Buffer.from('kept')] as const;
   await write(model, [kept]);
@@ -175,7 +175,7 @@ test('on a full disk what is not needed goes at once', async () => {
   expect(log.get(kept[0])).toEqual(kept[1]);
 });
 
-describe('files that are not needed any more', () => {
+describe('obsolete segments', () => {
   /** Many segments at once. */
   async function leaveBehind(model: Model): Promise<void> {
     const keys = Array.from({ length: 20 }, (_, index) => entryKey(1, index + 1));
@@ -196,7 +196,7 @@ describe('files that are not needed any more', () => {
     return contentOf(reopened).finally(() => reopened.close());
   }
 
-  test('go one at a time, while writes go on; a crash meanwhile loses nothing, and closing waits for them', async () => {
+  test('are deleted one at a time during writes; a crash loses nothing, and closing waits for them', async () => {
     const { rm } = fs.promises;
     let release = (): void => undefined;
     const slow = new Promise<void>((resolve) => (release = resolve));
@@ -226,7 +226,7 @@ describe('files that are not needed any more', () => {
     await expect(writeOn()).rejects.toThrow('EIO');
   });
 
-  test('an empty one that a large batch passed over may still be there after a crash', async () => {
+  test('an empty one that a large batch skipped may remain after a crash', async () => {
     const model: Model = new Map();
     await write(model, [[stateKey(1), Buffer.from('before')]]);
     // The crash comes before anything is used again under another name.
@@ -237,7 +237,7 @@ describe('files that are not needed any more', () => {
   });
 });
 
-describe('what is alive in an old segment is moved, and missed where it is not there any more', () => {
+describe('live records of an old segment are rewritten, and their loss is reported', () => {
   /** Goes on writing until the log has gone through its oldest segment, which holds a record that is still needed. Resolves to whether it could. */
   async function writeOn(spoil: (file: string) => void): Promise<void> {
     const kept = [entryKey(2, 1), Buffer.from('kept')] as const;
@@ -251,11 +251,11 @@ describe('what is alive in an old segment is moved, and missed where it is not t
     expect(log.get(kept[0])).toEqual(kept[1]);
   }
 
-  test('whole, it goes', async () => {
+  test('an intact segment is dropped', async () => {
     await writeOn(() => undefined);
   });
 
-  test('a batch in it has rotted', async () => {
+  test('a batch in it is corrupt', async () => {
     const rot = (file: string): void => {
       const descriptor = fs.openSync(file, 'r+');
       fs.writeSync(descriptor, Buffer.from('rot'), 0, 3, frameHeaderBytes);
@@ -274,7 +274,7 @@ describe('what is alive in an old segment is moved, and missed where it is not t
     });
   });
 
-  test('the disk does not read it, and other reads fail for a while', async () => {
+  test('reading it fails with an I/O error, or with a transient one', async () => {
     const failing = (code: string, times: number) => (): void => {
       const reading = vi.spyOn(fs.promises, 'readFile');
       for (let time = 0; time < times; time += 1) {
@@ -330,7 +330,7 @@ describe('after a crash', () => {
     );
   }
 
-  test('a batch that was interrupted is not there at all, whichever of its blocks are', async () => {
+  test('a torn batch is discarded, whichever of its blocks were written', async () => {
     const files = await tenBatches();
     const [name, begin] = [written(files), 9 * blockBytes];
     expect(await found(files)).toBe(10);
@@ -343,7 +343,7 @@ describe('after a crash', () => {
     }
   });
 
-  test('a batch that is damaged, and has others behind it, is missed', async () => {
+  test('a corrupt batch that is followed by others is reported', async () => {
     const files = await tenBatches();
     for (let batch = 0; batch < 9; batch += 1) {
       for (const at of [0, 5, 9, 19, 27, 40, 800]) {
@@ -358,7 +358,7 @@ describe('after a crash', () => {
     }
   });
 
-  test('a segment that is gone is missed', async () => {
+  test('a missing segment is reported', async () => {
     for (let index = 1; index <= 40; index += 1)
       await write(new Map(), [[entryKey(1, index), Buffer.alloc(9000, index)]]);
     const files = readFiles(directory);
@@ -369,7 +369,7 @@ describe('after a crash', () => {
     }
   });
 
-  test('what a client wrote is never taken for a batch', async () => {
+  test("a client's value is never mistaken for a batch", async () => {
     await tenBatches();
     // A value of which a part begins with a block of the disk, and would be a later batch if it had the segment's salt.
     const forged = Buffer.alloc(2 * blockBytes);
