@@ -1,4 +1,4 @@
-/** From the surveys of all that are left to what is done: the same on whichever of them it is worked out. Pure. */
+/** Derives the recovery decision from the surveys of all survivors. Pure, so every survivor gets the same result. */
 import { createHash } from 'node:crypto';
 import { LiveMap } from '../../cluster/map/live-map.ts';
 import type { MapChange } from '../../cluster/map/records.ts';
@@ -9,23 +9,23 @@ import { directoryOf, type Directory } from './directory.ts';
 import { mapOfFounding, type Survey } from './survey.ts';
 import { verdictOf, type Beginning, type Verdict } from './verdicts.ts';
 
-/** A node that is never to be heard again as what it was. */
+/** A node that the operator has declared lost. */
 export interface Lost {
   readonly nodeId: NodeId;
-  /** The last stay that it can come back with. */
+  /** Its latest known membership (`stayOf`). This one and all earlier ones are fenced. */
   readonly stay: number;
 }
 
 export interface Decision {
-  /** The same for the same surveys: so that whoever does it on several nodes can see that they agree. */
+  /** A hash of the decision, by which the operator confirms that all survivors agree. */
   readonly name: string;
   readonly lost: readonly Lost[];
   /** The metadata group first. */
   readonly verdicts: readonly Verdict[];
   readonly beginnings: readonly Beginning[];
-  /** What the metadata group is to say, where it begins anew. */
+  /** The metadata writes, if the metadata group is recovered too. */
   readonly directory: Directory | undefined;
-  /** The newest map that can be had. */
+  /** The newest known partition map, including those writes. */
   readonly map: MapChange;
 }
 
@@ -38,11 +38,11 @@ export function decide(unsorted: readonly Survey[], names: readonly NodeId[]): D
   const surveys = unsorted.toSorted((a, b) => compareText(a.nodeId, b.nodeId));
   const [first] = surveys;
   if (first === undefined) return { type: 'refused', problems: ['no plan of a surviving node was supplied'] };
-  const strangers = surveys.filter(({ clusterId, founding }) => {
+  const foreign = surveys.filter(({ clusterId, founding }) => {
     return clusterId !== first.clusterId || founding !== first.founding;
   });
-  if (strangers.length > 0) {
-    const problems = strangers.map(
+  if (foreign.length > 0) {
+    const problems = foreign.map(
       ({ nodeId, clusterId }) => `${nodeId} belongs to cluster ${clusterId}, ${first.nodeId} to ${first.clusterId}`,
     );
     return { type: 'refused', problems };
@@ -69,8 +69,8 @@ function newestMap(surveys: readonly Survey[]): LiveMap {
 }
 
 /**
- * Safety: whoever is neither lost nor surveyed may hold what nobody here knows of, and may serve it. So every member has to be one or the
- * other. One that waits to be let in holds nothing.
+ * Safety: every member must be either surveyed or declared lost. Otherwise a partition could still have a majority on
+ * nodes that were not examined, and would run twice. A joining node is exempt because it holds no data.
  */
 function nodeProblems(map: LiveMap, surveys: readonly Survey[], names: readonly NodeId[]): readonly string[] {
   const problems: string[] = [];

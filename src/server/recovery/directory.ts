@@ -1,7 +1,7 @@
 /**
- * What the metadata group says once it has begun anew: that the lost nodes are no members any more, who holds the partitions that began anew
- * with it, and what the survivors know of the rest that it may not have heard before its majority went. Only a directory, as ever; but by it nodes
- * find each other and the controller decides what is to be mended.
+ * Builds the log entries for a recovered metadata group. They remove the lost nodes, record the placement of the
+ * recovered partitions, and restore map changes that a survivor knows but the recovered log lacks. Each group's own log
+ * remains authoritative, but nodes use these records to find each other, and the controller to plan repairs.
  */
 import type { LiveMap } from '../../cluster/map/live-map.ts';
 import {
@@ -23,9 +23,9 @@ import type { Lost } from './decide.ts';
 import { compareLogs, type Held, type Verdict } from './verdicts.ts';
 
 export interface Directory {
-  /** They follow the entry that brings the configuration. */
+  /** Appended after the new configuration entry. */
   readonly entries: readonly Entry[];
-  /** The same as it will be known, by the revisions that they will have. */
+  /** The same records as a map change, with the revisions that they will have. */
   readonly change: MapChange;
 }
 
@@ -35,19 +35,23 @@ export interface DirectoryInput {
   readonly lost: readonly Lost[];
 }
 
-/** So many records in an entry. */
+/** Records per log entry. */
 const recordsMax = 256;
 
-/** Undefined where the metadata group goes on as it is: only its own majority may write to it. */
+/** Undefined if the metadata group is not being recovered, because only its own majority may write to it. */
 export function directoryOf(input: DirectoryInput): Directory | undefined {
   const { map, verdicts } = input;
   const own = verdicts.find(({ partition }) => partition === metadataPartition);
   if (own === undefined || !('beginning' in own)) return undefined;
   const { beginning } = own;
   const { incarnation, term } = beginning;
-  // What lies at or below it, its log holds already.
-  const holds = own.type === 'empty' ? 0 : lastRevision(own.from);
-  const records = [...nodeRecords(input, holds), ...partitionRecords(input, holds), ...singleRecords(map, holds)];
+  // The recovered log already has every record up to this revision.
+  const logRevision = own.type === 'empty' ? 0 : lastRevision(own.from);
+  const records = [
+    ...nodeRecords(input, logRevision),
+    ...partitionRecords(input, logRevision),
+    ...singleRecords(map, logRevision),
+  ];
   const stamp = {
     logTime: own.type === 'empty' ? 0 : own.from.replica.logTime,
     rangeEpoch: map.founding.metadata.epoch,
@@ -80,8 +84,8 @@ function itemOf(record: MetadataRecord) {
   return { operation, dedup: undefined };
 }
 
-function nodeRecords({ map, lost }: DirectoryInput, holds: number): readonly MetadataRecord[] {
-  const { nodes } = map.changesSince(holds);
+function nodeRecords({ map, lost }: DirectoryInput, logRevision: number): readonly MetadataRecord[] {
+  const { nodes } = map.changesSince(logRevision);
   const gone = lost.flatMap(({ nodeId, stay }): NodeRecord[] => {
     const node = map.node(nodeId);
     if (node === undefined) return [];
@@ -91,21 +95,22 @@ function nodeRecords({ map, lost }: DirectoryInput, holds: number): readonly Met
     return [{ nodeId, http, peer, labels, weight, standing: 'removed', stay, nonce }];
   });
   const isLost = (nodeId: NodeId): boolean => lost.some((one) => one.nodeId === nodeId);
-  const unheard = nodes.map(({ record }) => record).filter(({ nodeId }) => !isLost(nodeId));
-  return [...gone, ...unheard].map((record) => ({ type: 'node', record }));
+  const missing = nodes.map(({ record }) => record).filter(({ nodeId }) => !isLost(nodeId));
+  return [...gone, ...missing].map((record) => ({ type: 'node', record }));
 }
 
 /** A survivor may have learned of a change of the factor, or of a revocation, that the recovered log lacks. */
-function singleRecords(map: LiveMap, holds: number): readonly MetadataRecord[] {
-  const { replication, revocations } = map.changesSince(holds);
+function singleRecords(map: LiveMap, logRevision: number): readonly MetadataRecord[] {
+  const { replication, revocations } = map.changesSince(logRevision);
   const records: MetadataRecord[] = [];
-  if (replication && replication.revision > holds) records.push({ type: 'replication', record: replication.record });
+  if (replication && replication.revision > logRevision)
+    records.push({ type: 'replication', record: replication.record });
   if (revocations) records.push({ type: 'revocations', record: revocations.record });
   return records;
 }
 
-function partitionRecords({ map, verdicts }: DirectoryInput, holds: number): readonly MetadataRecord[] {
-  const unheard = new Set(map.changesSince(holds).partitions.map(({ record }) => record.id));
+function partitionRecords({ map, verdicts }: DirectoryInput, logRevision: number): readonly MetadataRecord[] {
+  const missing = new Set(map.changesSince(logRevision).partitions.map(({ record }) => record.id));
   return verdicts.flatMap((verdict): MetadataRecord[] => {
     const known = map.partition(verdict.partition);
     if (known === undefined) return [];
@@ -116,9 +121,9 @@ function partitionRecords({ map, verdicts }: DirectoryInput, holds: number): rea
       const record = { id, epoch: epoch + 1, incarnation: own, replicas, preferredLeader: nodeId };
       return [{ type: 'partition', record }];
     }
-    const members = membersBy(verdict.held);
+    const members = currentVoters(verdict.held);
     const isSame = members === undefined || sameNodes(members, known.replicas);
-    if (isSame && !unheard.has(id)) return [];
+    if (isSame && !missing.has(id)) return [];
     const record: PartitionRecord = isSame
       ? { id, epoch, incarnation, replicas: known.replicas, preferredLeader }
       : { id, epoch: epoch + 1, incarnation, replicas: members, preferredLeader };
@@ -126,8 +131,8 @@ function partitionRecords({ map, verdicts }: DirectoryInput, holds: number): rea
   });
 }
 
-/** By the most up to date of those that are left: its group's own log, and not what was written down of it. */
-function membersBy(held: readonly Held[]): PartitionRecord['replicas'] | undefined {
+/** The voters according to the most up-to-date surviving log, which may be newer than the partition map. */
+function currentVoters(held: readonly Held[]): PartitionRecord['replicas'] | undefined {
   const [best] = held.toSorted((a, b) => compareLogs(b.replica, a.replica));
   if (best === undefined) return undefined;
   const { voters, hosts } = best.replica.configuration;

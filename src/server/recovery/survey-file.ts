@@ -1,4 +1,4 @@
-/** A survey as a file, to be carried to the other survivors: all of them decide by the same surveys. */
+/** The file format in which surveys are copied between survivors, so that all decide from the same input. */
 import { parseFounding } from '../../cluster/bootstrap/founding.ts';
 import { decodeMapChange, encodeMapChange } from '../../cluster/map/records.ts';
 import { isCount, isFields, type Fields } from '../../base/shapes.ts';
@@ -18,7 +18,7 @@ export function encodeSurvey(survey: Survey): string {
   return `${JSON.stringify(content, undefined, 2)}\n`;
 }
 
-/** Undefined for what `encodeSurvey` has not written. */
+/** Undefined if the text is not a valid survey. */
 export function decodeSurvey(text: string): Survey | undefined {
   const fields = parse(text);
   if (fields['surveyVersion'] !== surveyVersion) return undefined;

@@ -1,4 +1,4 @@
-/** What a stopped node's data directory holds of each partition, and knows of the cluster: all that a recovery is decided by. */
+/** A survey lists the replicas and the cluster map in a stopped node's directory. It is the input of a recovery. */
 import { parseFounding } from '../../cluster/bootstrap/founding.ts';
 import { LiveMap } from '../../cluster/map/live-map.ts';
 import { decodeMapChange, givenUpNonce, metadataPartition, stayOf, type MapChange } from '../../cluster/map/records.ts';
@@ -14,25 +14,25 @@ import type { IdentityStore, PeerIncarnation } from '../../core/ports/identity.t
 import type { NodeId, PartitionId, ReplicaDescriptor } from '../../core/ports/ids.ts';
 import type { ReplicaDoubts, Storage } from '../../core/ports/storage.ts';
 
-/** One replica as it lies on a disk. */
+/** One stored replica. */
 export interface SurveyedReplica {
   readonly partition: PartitionId;
   readonly replicaId: ReplicaId;
   readonly currentTerm: Term;
-  /** 0 and 0 for one that has nothing. */
+  /** Both are 0 for an empty replica. */
   readonly lastIndex: LogIndex;
   readonly lastTerm: Term;
-  /** Durably applied, and so known to be committed. What lies above may be, or not. */
+  /** Durably applied, and so known to be committed. Later entries may or may not be committed. */
   readonly appliedIndex: LogIndex;
-  /** The rest as of the applied index; ms of log time. */
+  /** Log time in ms. It and the two counters are as of the applied index. */
   readonly logTime: number;
   readonly keys: number;
   readonly bytes: number;
-  /** In force: the newest of its log, committed or not. */
+  /** The newest configuration in its log, committed or not. */
   readonly configuration: Configuration;
-  /** It votes by that one, or by another that may be in force. */
+  /** Whether it is a voter in that configuration, or in an earlier one that may still be in force. */
   readonly votes: boolean;
-  /** A committed configuration has left it out, and it was not destroyed yet. */
+  /** A committed configuration has removed it, but its data has not been deleted yet. */
   readonly removed: boolean;
   /** The unfinished transactions across partitions, as of the applied index. Absent if there are none. */
   readonly transactions?: readonly SurveyedTransaction[];
@@ -46,11 +46,11 @@ export interface SurveyedTransaction {
   readonly keys: readonly string[];
 }
 
-/** Ids that never come back on this node. */
+/** The replica ids that a tombstone has retired on this node. */
 export interface SurveyedDead {
   readonly partition: PartitionId;
   readonly through: ReplicaId;
-  /** By the configuration that left the last of them out. */
+  /** The highest id issued, according to the tombstone's configuration. */
   readonly replicaIdMax: ReplicaId;
 }
 
@@ -58,11 +58,11 @@ export interface Survey {
   readonly nodeId: NodeId;
   readonly clusterName: string;
   readonly clusterId: string;
-  /** The founders' list. */
+  /** The encoded bootstrap member list. */
   readonly founding: string;
-  /** All records of the map that are known here. */
+  /** All records of the partition map that this node knows. */
   readonly map: MapChange;
-  /** Of other nodes, the stay of the latest start that was seen. */
+  /** For each peer, the membership (`stayOf`) of the latest start that this node has seen. */
   readonly seen: readonly { readonly nodeId: NodeId; readonly stay: number }[];
   readonly replicas: readonly SurveyedReplica[];
   readonly dead: readonly SurveyedDead[];
@@ -74,7 +74,7 @@ export interface SurveyParts {
   readonly doubts: Pick<ReplicaDoubts, 'all'>;
 }
 
-/** Founders hold replicas that may never have been written to; a node that is not formed holds nothing at all. */
+/** Includes initial replicas that have never been written to. Refuses a node that is not a cluster member. */
 export async function surveyOf(parts: SurveyParts): Promise<Survey | { readonly refused: string }> {
   const { identity, storage, doubts } = parts;
   const { nodeId, clusterName, formation } = identity.identity();
@@ -83,15 +83,17 @@ export async function surveyOf(parts: SurveyParts): Promise<Survey | { readonly 
       refused: `${nodeId} is not a cluster member yet; if its data was quarantined, run flotilla unquarantine first`,
     };
   const { clusterId, founding } = formation;
-  const founded = mapOfFounding(founding);
-  const map = new LiveMap(founded);
+  const initialMap = mapOfFounding(founding);
+  const map = new LiveMap(initialMap);
   map.take(decodeMapChange(identity.map()) ?? { nodes: [], partitions: [] });
-  const partitions = [founded.metadata, ...founded.partitions];
+  const partitions = [initialMap.metadata, ...initialMap.partitions];
   const replicas = partitions.flatMap((partition) => {
-    const replicaId = livingReplica(storage, nodeId, partition);
-    // What can't be believed is nothing to go on from. Its node has it left out once it runs again.
-    const isInDoubt = doubts.all().some((doubt) => doubt.partition === partition.id && doubt.replicaId === replicaId);
-    return replicaId === undefined || isInDoubt ? [] : [surveyReplica(storage, partition, replicaId)];
+    const replicaId = hostedReplica(storage, nodeId, partition);
+    // A quarantined replica cannot be trusted as a source. Its node has it removed after the restart.
+    const isQuarantined = doubts
+      .all()
+      .some((entry) => entry.partition === partition.id && entry.replicaId === replicaId);
+    return replicaId === undefined || isQuarantined ? [] : [surveyReplica(storage, partition, replicaId)];
   });
   if (replicas.some(({ partition }) => partition === metadataPartition)) await readRecords(storage, map);
   return {
@@ -114,26 +116,26 @@ export async function surveyOf(parts: SurveyParts): Promise<Survey | { readonly 
   };
 }
 
-/** Throws for a list that this version does not read. */
+/** Throws if this version cannot parse the bootstrap member list. */
 export function mapOfFounding(founding: string): PartitionMap {
   const parsed = parseFounding(founding);
   if (parsed.type === 'unreadable') throw new Error(`invalid bootstrap member list: ${parsed.reason}`);
   return buildPartitionMap(parsed.bootstrap);
 }
 
-/** Given up, it is noted with a start that it never made, of the stay that would be its next. */
+/** A fenced peer is recorded with a fictitious start in its next membership, which must not be counted. */
 function lastStay({ incarnation, nonce }: PeerIncarnation): number {
   return stayOf(incarnation) - (nonce === givenUpNonce ? 1 : 0);
 }
 
-/** The one that would live here if the node were started. */
-function livingReplica(
+/** The replica that this node would run if it were started. */
+function hostedReplica(
   storage: SurveyParts['storage'],
   nodeId: NodeId,
   { id, replicas }: PartitionDescriptor,
 ): ReplicaId | undefined {
-  const founder = replicas.find((replica) => replica.nodeId === nodeId)?.replicaId;
-  const replicaId = (storage.partitions().includes(id) ? storage.group(id).replicaId : undefined) ?? founder;
+  const initialId = replicas.find((replica) => replica.nodeId === nodeId)?.replicaId;
+  const replicaId = (storage.partitions().includes(id) ? storage.group(id).replicaId : undefined) ?? initialId;
   return replicaId === undefined || replicaId <= storage.dead(id).through ? undefined : replicaId;
 }
 
@@ -173,9 +175,9 @@ function surveyReplica(
   };
 }
 
-function surveyTransaction(record: TransactionRecord): SurveyedTransaction {
-  const keys = record.type === 'intent' ? record.keys.map((key) => Buffer.from(key).toString('base64')) : [];
-  return { id: formatTransactionId(record.id), committed: record.type === 'commit', keys };
+function surveyTransaction(entry: TransactionRecord): SurveyedTransaction {
+  const keys = entry.type === 'intent' ? entry.keys.map((key) => Buffer.from(key).toString('base64')) : [];
+  return { id: formatTransactionId(entry.id), committed: entry.type === 'commit', keys };
 }
 
 function readRecords(storage: SurveyParts['storage'], map: LiveMap): Promise<void> {

@@ -1,6 +1,7 @@
-/** The data directory of a stopped node that is left, opened for looking at it and for beginning anew from it. */
+/** Opens a stopped survivor's data directory, to survey it and to apply a forced recovery. */
 import fs from 'node:fs';
 import os from 'node:os';
+import { asError } from '../../base/errors.ts';
 import { defaults } from '../../config/config.ts';
 import { encodeMapChange, givenUpNonce, incarnationOf, metadataPartition } from '../../cluster/map/records.ts';
 import { encodeConfiguration } from '../../core/raft/configuration.ts';
@@ -27,28 +28,22 @@ export interface Survivor {
   readonly survey: Survey;
   /** The node has promised to require tokens. Recovery leaves that as it is. */
   readonly requiresTokens: boolean;
-  /**
-   * A recovery whose partitions have begun anew here, and that was not seen to its end: the rest is missing. One that did not come so far
-   * has done nothing.
-   */
+  /** A recovery that was interrupted after its log batch. One that was interrupted earlier has changed nothing. */
   readonly unfinished: RecoveryBegun | undefined;
-  /** Begins anew what is to begin on this node, and gives up the lost ones. Returns the file that tells of it. */
+  /** Recovers this node's partitions and fences the lost nodes. Returns the path of the audit file. */
   recover(decision: Decision, confirmed: RecoveryBegun['confirmed']): Promise<string>;
-  /** The rest of a recovery whose partitions have begun anew. */
+  /** Completes a recovery whose log batch is durable. Returns the path of the audit file. */
   finish(begun: RecoveryBegun): string;
-  /** Lets others have the directory. */
+  /** Releases the directory lock. */
   close(): Promise<void>;
 }
 
 export type Opened =
   | { readonly type: 'opened'; readonly survivor: Survivor }
-  /** In words; nothing was changed. */
+  /** `problem` is a message for the operator. No data was changed. */
   | { readonly type: 'refused'; readonly problem: string };
 
-/**
- * Locks the directory, which counts as a start of the node, and reads and judges all that is in it as a start does. Rejects with a StorageDamage
- * where it can't be believed.
- */
+/** Locks the directory and runs the startup checks, which counts as a node start. Rejects with a StorageDamage. */
 export async function openSurvivor(directory: string): Promise<Opened> {
   const owner = fs.existsSync(directory) ? ownerOf(directory) : undefined;
   if (owner === undefined) return { type: 'refused', problem: `${directory} contains no Flotilla data` };
@@ -62,9 +57,9 @@ export async function openSurvivor(directory: string): Promise<Opened> {
   }
   const open: { close(): Promise<void> }[] = [identity];
   try {
-    const doubt = markedDoubt(directory);
-    if (doubt !== undefined)
-      return { type: 'refused', problem: `${directory} is marked for quarantine: ${doubt.reason}` };
+    const marker = markedDoubt(directory);
+    if (marker !== undefined)
+      return { type: 'refused', problem: `${directory} is marked for quarantine: ${marker.reason}` };
     const disk = await openDisk(directory, identity);
     open.unshift(disk.storage);
     const survey = await surveyOf({ identity, storage: disk.storage, doubts: openReplicaDoubts(directory) });
@@ -87,9 +82,9 @@ interface Disk {
 async function openDisk(directory: string, identity: OpenIdentity): Promise<Disk> {
   let fail: (error: unknown) => void = () => undefined;
   const failed = new Promise<never>((_, reject) => {
-    fail = (error) => reject(error instanceof Error ? error : new Error(String(error)));
+    fail = (error) => reject(asError(error));
   });
-  // Heard by whoever writes; without anything to write nothing depends on it.
+  // Only writers await this. Without a write, the failure does not matter.
   failed.catch(() => undefined);
   const { incarnation } = identity.identity();
   const storage = await openLevelStorage({ directory, config: defaults.storage, incarnation, onFailure: fail });
@@ -116,13 +111,14 @@ class StoppedNode implements Survivor {
     this.#identity = parts.identity;
     this.#disk = parts.disk;
     const begun = unfinishedRecovery(parts.directory);
-    const isUnderWay = begun !== undefined && begun.partitions.length > 0 && isStored(begun, parts.survey.replicas);
-    this.unfinished = isUnderWay ? begun : undefined;
+    const isCommitted = begun !== undefined && begun.partitions.length > 0 && isStored(begun, parts.survey.replicas);
+    this.unfinished = isCommitted ? begun : undefined;
   }
 
   /**
-   * In this order: word that it begins; the one batch by which it has begun; the lost ones are given up; the map; word that it is done. A crash before the
-   * batch has changed nothing; behind it `finish` does the rest.
+   * The steps, in order: audit the start, write one log batch, store the map, fence the lost nodes, audit the
+   * completion. The batch is the commit point. A crash before it changes nothing; after it, `finish` fences and audits the
+   * recovery.
    */
   async recover(decision: Decision, confirmed: RecoveryBegun['confirmed']): Promise<string> {
     const own = decision.beginnings.filter(({ nodeId }) => nodeId === this.survey.nodeId);
@@ -130,7 +126,7 @@ class StoppedNode implements Survivor {
     appendAudit(this.#directory, begun);
     if (own.length > 0) {
       const { storage, failed } = this.#disk;
-      // What a dead replica of before had stored goes by itself, now that the directory is open.
+      // Opening the storage resumed any unfinished replica deletions. Wait for them.
       while (own.some(({ partition }) => storage.dead(partition).remains)) await Promise.race([pause(), failed]);
       await Promise.race([storage.reincarnate(own.map((beginning) => reincarnationOf(beginning, decision))), failed]);
       await this.#reopen(begun);
@@ -140,7 +136,8 @@ class StoppedNode implements Survivor {
   }
 
   finish({ lost, decision }: RecoveryBegun): string {
-    // From here on none of their earlier stays is let back: they find that out before they take part in anything (`server/node/lifecycle/old-copy.ts`).
+    // Fence the lost nodes. One that returns with its old data learns that it is stale before it takes part in any
+    // group (`server/node/lifecycle/old-copy.ts`).
     for (const { nodeId, stay } of lost) {
       const incarnation = incarnationOf(stay + 1);
       const seen = this.#identity.peer(nodeId as NodeId);
@@ -158,7 +155,7 @@ class StoppedNode implements Survivor {
     await this.#identity.close();
   }
 
-  /** What the node will find at its next start is found now. */
+  /** Reopens the storage to verify what the node will find at its next start. */
   async #reopen(begun: RecoveryBegun): Promise<void> {
     await this.#disk.storage.close();
     this.#disk = await openDisk(this.#directory, this.#identity);
@@ -190,7 +187,7 @@ class StoppedNode implements Survivor {
   }
 }
 
-/** Between two looks at what still has to go. */
+/** The polling interval for unfinished replica deletions. */
 const pauseMs = 20;
 
 function pause(): Promise<void> {
@@ -239,7 +236,7 @@ function reincarnationOf(beginning: Beginning, { directory }: Decision): Reincar
   return {
     partition,
     replicaId,
-    // As if it had led that term: it appended its entries.
+    // As if the new replica had been elected in that term and had appended these entries.
     hardState: { currentTerm: term, votedFor: replicaId },
     entries: [first, ...more],
     configuration,

@@ -1,7 +1,4 @@
-/**
- * What becomes of one partition, from what the survivors hold of it and nothing else.
- * Pure; docs/forced-recovery.md gives the safety argument.
- */
+/** Decides whether and how one partition is recovered. Pure; docs/forced-recovery.md has the safety argument. */
 import { compareText } from '../../cluster/placement/ring.ts';
 import type { PartitionDescriptor } from '../../cluster/map/descriptors.ts';
 import { isQuorum } from '../../core/raft/quorum.ts';
@@ -9,29 +6,29 @@ import type { Configuration, LogIndex, ReplicaId, Term } from '../../core/raft/t
 import type { NodeId, PartitionId } from '../../core/ports/ids.ts';
 import type { Survey, SurveyedReplica } from './survey.ts';
 
-/** A replica and where it lies. */
+/** A surviving replica and its node. */
 export interface Held {
   readonly nodeId: NodeId;
   readonly replica: SurveyedReplica;
 }
 
-/** How the partition begins anew. */
+/** The new sole replica of a recovered partition. */
 export interface Beginning {
   readonly partition: PartitionId;
   readonly nodeId: NodeId;
   readonly replicaId: ReplicaId;
   readonly incarnation: number;
-  /** Of the entry that brings the configuration. */
+  /** The index and term of the new configuration entry. */
   readonly index: LogIndex;
   readonly term: Term;
-  /** The new replica alone votes. */
+  /** The new replica is its only voter. */
   readonly configuration: Configuration;
 }
 
 export type Verdict =
-  /** Those that are left can elect a leader: nothing is to be done, and nothing is. */
+  /** The survivors can elect a leader, so the partition is left alone. */
   | { readonly type: 'alive'; readonly partition: PartitionId; readonly held: readonly Held[] }
-  /** They can't, although none of those who would be needed was named as lost. Not touched. */
+  /** The survivors cannot elect a leader, but no voter was declared lost. The partition is left alone. */
   | { readonly type: 'stuck'; readonly partition: PartitionId; readonly held: readonly Held[] }
   | {
       readonly type: 'anew';
@@ -40,7 +37,7 @@ export type Verdict =
       readonly from: Held;
       readonly beginning: Beginning;
     }
-  /** Nobody that is left holds anything of it. */
+  /** No survivor has a replica, so the partition restarts empty. */
   | {
       readonly type: 'empty';
       readonly partition: PartitionId;
@@ -51,16 +48,16 @@ export type Verdict =
 export interface VerdictInput {
   readonly surveys: readonly Survey[];
   readonly lost: ReadonlySet<NodeId>;
-  /** As the newest of the survivors' maps has it. */
+  /** From the newest of the survivors' maps. */
   readonly partition: PartitionDescriptor;
-  /** Partitions that begin anew on each node so far: of equal replicas the one on the node with fewer is taken. */
+  /** The number of partitions recovered on each node so far. Ties between replicas go to the node with fewer. */
   readonly beginnings: ReadonlyMap<NodeId, number>;
 }
 
-/** The lost ones may have given out ids that nobody here knows of: so many are left to them. */
-const replicaIdLeap = 2 ** 16;
-/** They may have gone through terms, likewise: no term of theirs comes again, so that index and term name one entry, and hints grow old. */
-const termLeap = 2 ** 20;
+/** Skips the replica ids that the lost majority may have issued without any survivor knowing. */
+const replicaIdGap = 2 ** 16;
+/** Likewise for terms, so that an index and a term still identify one entry, and old leader hints are superseded. */
+const termGap = 2 ** 20;
 
 export function verdictOf(input: VerdictInput): Verdict {
   const { surveys, lost, partition } = input;
@@ -76,25 +73,25 @@ export function verdictOf(input: VerdictInput): Verdict {
   return { type: 'empty', partition: id, held: [], beginning: beginningOf(input, undefined) };
 }
 
-/** Hosts of all that vote by the configuration that the replica has in force, sorted. */
+/** The sorted nodes of all voters, including outgoing ones, in the replica's newest configuration. */
 export function votersOf({ configuration }: Pick<SurveyedReplica, 'configuration'>): readonly NodeId[] {
   const { voters, votersOutgoing, hosts } = configuration;
   return [...new Set([...voters, ...votersOutgoing].map((id) => (hosts.get(id) ?? '') as NodeId))].toSorted();
 }
 
 /**
- * Whether one of these could win an election by the votes of these alone (paper 5.2, 5.4.1): it asks the voters of its own newest
- * configuration, and those vote for it whose logs are not ahead of its own.
+ * Whether any of these replicas could win an election with only their votes (Raft paper, 5.2 and 5.4.1). A candidate
+ * needs a quorum of its own newest configuration, and gets the votes of replicas whose logs are not ahead of its own.
  */
-export function canElect(held: readonly Held[]): boolean {
+function canElect(held: readonly Held[]): boolean {
   return held.some(({ replica: candidate }) => {
     if (!candidate.votes) return false;
-    const yes = held.filter(({ replica }) => !replica.removed && compareLogs(replica, candidate) <= 0);
-    return isQuorum(candidate.configuration, (id) => yes.some(({ replica }) => replica.replicaId === id));
+    const granting = held.filter(({ replica }) => !replica.removed && compareLogs(replica, candidate) <= 0);
+    return isQuorum(candidate.configuration, (id) => granting.some(({ replica }) => replica.replicaId === id));
   });
 }
 
-/** Above 0 when `a` is more up to date (paper 5.4.1). */
+/** Positive if `a` is more up to date (Raft paper, 5.4.1). */
 export function compareLogs(
   a: Pick<SurveyedReplica, 'lastIndex' | 'lastTerm'>,
   b: Pick<SurveyedReplica, 'lastIndex' | 'lastTerm'>,
@@ -102,7 +99,7 @@ export function compareLogs(
   return a.lastTerm - b.lastTerm || a.lastIndex - b.lastIndex;
 }
 
-/** The most up to date comes first: it has all that any other here has and that was committed. Then who votes; then it does not matter. */
+/** The most up-to-date log ranks first, because it has every committed entry that any survivor has. */
 function byRank(a: Held, b: Held, { beginnings }: VerdictInput): number {
   const load = ({ nodeId }: Held): number => beginnings.get(nodeId) ?? 0;
   return (
@@ -118,16 +115,16 @@ function beginningOf(input: VerdictInput, from: Held | undefined): Beginning {
   const { id } = partition;
   const replicas = surveys.flatMap((survey) => survey.replicas.filter((replica) => replica.partition === id));
   const dead = surveys.flatMap((survey) => survey.dead.filter((one) => one.partition === id));
-  const replicaId = (replicaIdLeap +
+  const replicaId = (replicaIdGap +
     Math.max(
       ...partition.replicas.map((replica) => replica.replicaId),
       ...replicas.flatMap((replica) => [replica.replicaId, replica.configuration.replicaIdMax]),
       ...dead.flatMap(({ through, replicaIdMax }) => [through, replicaIdMax]),
     )) as ReplicaId;
   const known = Math.max(partition.incarnation, ...replicas.map(({ configuration }) => configuration.incarnation));
-  // Each earlier beginning has leapt as well, even where nobody is left that knows its terms.
-  const term = (Math.max((known - 1) * termLeap, ...replicas.map(({ currentTerm }) => currentTerm)) + termLeap) as Term;
-  const nodeId = from?.nodeId ?? emptyPlace(input);
+  // Every earlier recovery also added `termGap`, even if no survivor knows the resulting terms.
+  const term = (Math.max((known - 1) * termGap, ...replicas.map(({ currentTerm }) => currentTerm)) + termGap) as Term;
+  const nodeId = from?.nodeId ?? leastLoadedNode(input);
   const hosts = new Map([[replicaId, nodeId]]);
   return {
     partition: id,
@@ -147,8 +144,8 @@ function beginningOf(input: VerdictInput, from: Held | undefined): Beginning {
   };
 }
 
-/** Where nothing is left, it begins on the node on which fewest do. */
-function emptyPlace({ surveys, beginnings }: VerdictInput): NodeId {
+/** A partition without survivors restarts on the node with the fewest recovered partitions. */
+function leastLoadedNode({ surveys, beginnings }: VerdictInput): NodeId {
   const load = ({ nodeId }: Survey): number => beginnings.get(nodeId) ?? 0;
   const [place] = surveys.toSorted((a, b) => load(a) - load(b) || compareText(a.nodeId, b.nodeId));
   return place?.nodeId as NodeId;

@@ -1,4 +1,4 @@
-/** Copies a quarantined directory and verifies the copy. Opening a database changes it, so the original is only read. */
+/** Copies a quarantined directory and verifies the copy. The original is only read, since opening would change it. */
 import fs from 'node:fs';
 import path from 'node:path';
 import { defaults } from '../../config/config.ts';
@@ -33,12 +33,12 @@ export async function makeVerifiedCopy(options: CopyOptions): Promise<Repair> {
     const repair = maybeRewriteCurrent(state) ? 'current_rewritten' : 'none';
     await verify(options);
     return repair;
-  } catch (damage) {
-    if (!(damage instanceof StorageDamage)) throw damage;
+  } catch (corruption) {
+    if (!(corruption instanceof StorageDamage)) throw corruption;
     copyData(options, ['state']);
     await resetState(state);
     await verify(options).catch((error: unknown) => {
-      throw error instanceof StorageDamage ? damage : error;
+      throw error instanceof StorageDamage ? corruption : error;
     });
     return 'state_reset';
   }

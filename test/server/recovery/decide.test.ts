@@ -1,4 +1,4 @@
-/** Five founders, four partitions on three each. What is decided when some of the five are lost, and what the metadata group is to say then. */
+/** Recovery decisions and metadata writes for five initial members and four partitions of three replicas. */
 import { describe, expect, test } from 'vitest';
 import { LiveMap } from '../../../src/cluster/map/live-map.ts';
 import { decodeRecord, type MapChange } from '../../../src/cluster/map/records.ts';
@@ -43,15 +43,15 @@ const [twoOf, third] = (() => {
 })();
 const others = names.filter((nodeId) => !twoOf.includes(nodeId));
 
-describe('who has to be heard', () => {
-  test('every member is lost or surveyed: what nobody has looked at may be alive', () => {
+describe('required surveys', () => {
+  test('every member must be lost or surveyed, because an unexamined node may be running', () => {
     expect(problems(left('n1', 'n2'), ['n3', 'n4'])).toEqual([
       'n5 is a member, but is not named as lost and has no plan: add it to --lost, or run --plan <file> on it and pass that file to --plans',
     ]);
     expect(problems(left('n1', 'n2'), ['n3', 'n4', 'n5'])).toEqual([]);
   });
 
-  test('by the newest map that any survivor has: who came later counts, who was removed does not, and who waits holds nothing', () => {
+  test('membership comes from the newest map: added nodes count, removed and joining ones do not', () => {
     const map: MapChange = {
       nodes: [
         { record: nodeRecord('n5', { standing: 'removed' }), revision: 3 },
@@ -89,8 +89,8 @@ describe('who has to be heard', () => {
   });
 });
 
-describe('what is decided', () => {
-  test('is the same wherever it is worked out, and has another name when anything differs', () => {
+describe('the decision', () => {
+  test('is the same on every survivor, and its id changes with its content', () => {
     const surveys = left(...others);
     const one = decided(surveys, twoOf);
     const carried = surveys.map((each) => decodeSurvey(encodeSurvey(each)) as Survey);
@@ -101,7 +101,7 @@ describe('what is decided', () => {
     expect(decided(longer, twoOf).name).not.toBe(one.name);
   });
 
-  test('only for partitions that have no majority, each from its last replica', () => {
+  test('recovers only partitions without a majority, each from its surviving replica', () => {
     const { verdicts } = decided(left(...others), twoOf);
     for (const { partition, type } of verdicts) {
       const { replicas } = founded.partition(partition)!;
@@ -112,7 +112,7 @@ describe('what is decided', () => {
     expect(verdicts.map(({ type }) => type)).toContain('alive');
   });
 
-  test('those who are given up can come back with no start that anyone has seen', () => {
+  test('fences lost nodes above every start that a survivor has seen', () => {
     const seen = [{ nodeId: twoOf[0] as NodeId, stay: 2 }];
     const map = { nodes: [{ record: nodeRecord(twoOf[1] as string, { stay: 1 }), revision: 2 }], partitions: [] };
     const surveys = left(...others).map((one, i) => (i === 0 ? { ...one, seen, map } : one));
@@ -125,7 +125,7 @@ describe('what is decided', () => {
   });
 });
 
-describe('the directory', () => {
+describe('the recovered metadata', () => {
   /** What the entries say, as they will be applied: each record with the revision that it will have. */
   function written({ directory, beginnings }: Decision): readonly (readonly [string, number])[] {
     const { incarnation, index } = beginnings[0]!;
@@ -149,7 +149,7 @@ describe('the directory', () => {
     return map;
   }
 
-  test('removes the lost ones, and has each partition that began anew where it began', () => {
+  test('removes the lost nodes and records where each partition was recovered', () => {
     const decision = decided(left(...others), twoOf);
     const map = mapAfter(decision);
     expect(memberNodes(map).map(({ nodeId }) => nodeId)).toEqual(others);
@@ -165,7 +165,7 @@ describe('the directory', () => {
     expect(map.partition(alive.partition)).toEqual(founded.partition(alive.partition));
   });
 
-  test('is known to all survivors as the group itself will have it, so that nobody takes it for old', () => {
+  test("is in the survivors' map with the revisions that the group will give it", () => {
     const decision = decided(left(...others), twoOf);
     const { nodes, partitions } = decision.directory!.change;
     const known = [...nodes, ...partitions].map(({ record, revision }) => [JSON.stringify(record), revision]);
@@ -173,7 +173,7 @@ describe('the directory', () => {
     expect(Math.min(...known.map(([, revision]) => revision as number))).toBeGreaterThan(2 ** 44);
   });
 
-  test('says again what survivors have heard of it behind the end of what is left of its log', () => {
+  test('restores changes that survivors know but its log lacks', () => {
     const heard: MapChange = {
       nodes: [
         { record: nodeRecord('n6', { standing: 'removed' }), revision: 9 },
@@ -188,7 +188,7 @@ describe('the directory', () => {
     expect(said.some((text) => text.startsWith('{"id":4,'))).toBe(true);
   });
 
-  test('has the members of a group by its own log, where that is not what was written down', () => {
+  test("takes a group's members from its log where the map differs", () => {
     const configuration = members({ voters: { 7: others[0]!, 8: others[1]!, 9: others[2]! } });
     const moved = others.map((nodeId, i) =>
       survey(nodeId, {
@@ -203,7 +203,7 @@ describe('the directory', () => {
     expect(found?.epoch).toBe(2);
   });
 
-  test('is not touched where its group has a majority: only that may write to it', () => {
+  test('is not modified if its group has a majority', () => {
     const lost = names.filter((nodeId) => !founded.metadata.replicas.some((one) => one.nodeId === nodeId));
     const surveys = left(...names.filter((nodeId) => !lost.includes(nodeId)));
     const decision = decided(surveys, lost);
@@ -211,7 +211,7 @@ describe('the directory', () => {
     expect(decision.map).toEqual(noRecords);
   });
 
-  test('is written down whole where nothing of its group is left', () => {
+  test('is written in full if no replica of its group survives', () => {
     const lost = founded.metadata.replicas.map(({ nodeId }) => nodeId);
     const heard: MapChange = {
       nodes: [{ record: nodeRecord('n6', { standing: 'removed' }), revision: 2 }],
@@ -225,7 +225,7 @@ describe('the directory', () => {
     expect(memberNodes(mapAfter(decision)).map(({ nodeId }) => nodeId)).toEqual(names.filter((n) => !lost.includes(n)));
   });
 
-  test('of thousands of partitions goes in several entries, none of them large', () => {
+  test('is split into small entries when there are thousands of partitions', () => {
     const decision = decided(left(...others), twoOf);
     expect(decision.directory?.entries).toHaveLength(1);
     const many: MapChange = {
@@ -244,8 +244,8 @@ describe('the directory', () => {
   });
 });
 
-describe('a survey as a file', () => {
-  test('comes back whole', () => {
+describe('a survey file', () => {
+  test('survives a round trip', () => {
     const configuration = members({ voters: { 1: 'n1', 2: 'n2' }, learners: { 3: 'n3' }, incarnation: 3 });
     const whole = survey('n1', {
       map: {
@@ -259,7 +259,7 @@ describe('a survey as a file', () => {
     expect(decodeSurvey(encodeSurvey(whole))).toEqual(whole);
   });
 
-  test('is refused when it is none, or was cut', () => {
+  test('is rejected if invalid or truncated', () => {
     const text = encodeSurvey(left('n1')[0]!);
     expect(decodeSurvey('')).toBeUndefined();
     expect(decodeSurvey(text.slice(0, -10))).toBeUndefined();

@@ -1,4 +1,4 @@
-/** What a group is that has begun anew from one of its three replicas: its log and state, under a new id, in which none of the old ones counts. */
+/** A group recovered from one of three replicas keeps its log and state under a new id, and ignores the old ids. */
 import { expect, test } from 'vitest';
 import { encodeConfiguration } from '../../../src/core/raft/configuration.ts';
 import { EntryKind, type LogIndex, type ReplicaId, type Term } from '../../../src/core/raft/types.ts';
@@ -48,7 +48,7 @@ async function begunAnew(): Promise<World> {
   return world;
 }
 
-test('it leads by its own vote, has all that its log held, and writes under versions that were never given', async () => {
+test('it elects itself, keeps its whole log, and never reuses a version', async () => {
   const world = await begunAnew();
   const leader = await world.elect('n1');
   expect(leader.status()).toMatchObject({ role: 'leader', term: 91, replicaId: 50 });
@@ -61,7 +61,7 @@ test('it leads by its own vote, has all that its log held, and writes under vers
   expect(put.outcomes).toMatchObject([{ type: 'result', result }]);
 });
 
-test('an old member that asks for votes is told that it was left out, and counts for nothing', async () => {
+test('an old member that requests votes is told of its removal and has no effect', async () => {
   const world = await begunAnew();
   await world.elect('n1');
   world.host(n2);
@@ -81,7 +81,7 @@ test('an old member that asks for votes is told that it was left out, and counts
   expect(world.node('n1').status()).toMatchObject({ role: 'leader', term: 91 });
 });
 
-test('it grows again by newcomers, and whichever of them leads goes on with the incarnation', async () => {
+test('it grows by adding replicas, and every later leader keeps the generation', async () => {
   const world = await begunAnew();
   const leader = await world.elect('n1');
   await world.settle();

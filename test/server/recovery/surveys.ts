@@ -1,4 +1,4 @@
-/** Makers of what stopped nodes hold: five founders, four partitions on three nodes each unless a test says otherwise. */
+/** Survey builders. The default is five initial members and four partitions of three replicas. */
 import { canonicalFounding } from '../../../src/cluster/bootstrap/founding.ts';
 import type { MapChange, NodeRecord, PartitionRecord } from '../../../src/cluster/map/records.ts';
 import type { Configuration, LogIndex, ReplicaId, Term } from '../../../src/core/raft/types.ts';

@@ -1,4 +1,4 @@
-/** The directory of a stopped node, from looking at it to the last line of the audit; and what a crash on the way leaves for the next run. */
+/** Surveying and recovering a stopped node's directory, including crashes along the way. */
 import fs from 'node:fs';
 import path from 'node:path';
 import { afterEach, beforeEach, expect, test } from 'vitest';
@@ -114,7 +114,7 @@ test('unfinished transactions are in the plan file, and the decision lists them 
   expect(row?.split(/ +/)).toEqual(['1-7', String(first), 'prepared', 'k\\u001b[2J']);
 });
 
-test('what a node holds is seen with its ends, its members and what it knows of others', async () => {
+test('a survey has the log ends, the members and what the node knows of its peers', async () => {
   const { survey } = await open();
   expect(survey).toMatchObject({
     nodeId: 'n1',
@@ -141,7 +141,7 @@ test('a directory with its log in LevelDB is recovered, and keeps that store', a
   expect(logStoreIn(directory)).toBe('leveldb');
 });
 
-test('what is no data directory, belongs to no member yet, or is in use is refused, and the last says what to do', async () => {
+test('a directory that is empty, has no member or is in use is refused, the last with advice', async () => {
   const refused = async (where: string): Promise<string> => {
     const found = await openSurvivor(where);
     return found.type === 'refused' ? found.problem : 'opened';
@@ -163,7 +163,7 @@ test('what is no data directory, belongs to no member yet, or is in use is refus
   );
 });
 
-test('a replica that is in doubt is nothing to go on from, though all its records are there', async () => {
+test('a quarantined replica is not used, even if all its records are present', async () => {
   openReplicaDoubts(directory).put({
     partition: first,
     replicaId: ownId(first) as ReplicaId,
@@ -176,7 +176,7 @@ test('a replica that is in doubt is nothing to go on from, though all its record
   expect(surveyed).toContain(second);
 });
 
-test('all begins anew, the lost ones are given up, and the audit says what was done', async () => {
+test('partitions are recovered, lost nodes are fenced, and the audit records it', async () => {
   const survivor = await open();
   const decision = decisionOf(survivor);
   expect(await survivor.recover(decision, 'typed')).toBe(auditFile(directory));
@@ -211,7 +211,7 @@ test('all begins anew, the lost ones are given up, and the audit says what was d
   expect(decide([survey], lost)).toMatchObject({ type: 'refused' });
 });
 
-test('nodes that are given up are so in the identity, and are no members by the map, before the node starts', async () => {
+test('lost nodes are fenced in the identity and removed from the map before the node starts', async () => {
   const survivor = await open();
   await survivor.recover(decisionOf(survivor), 'option');
   await survivor.close();
@@ -227,7 +227,7 @@ test('nodes that are given up are so in the identity, and are no members by the 
   expect(partitions).toHaveLength(founded.partitions.length + 1);
 });
 
-test('a crash before the batch has done nothing: the next run does all of it', async () => {
+test('a crash before the batch changes nothing, and the next run performs the whole recovery', async () => {
   const survivor = await open();
   const before = survivor.survey;
   await survivor.recover(decisionOf(survivor), 'typed');
@@ -245,7 +245,7 @@ test('a crash before the batch has done nothing: the next run does all of it', a
   expect(readAudit(directory).map(({ event }) => event)).toEqual(['begun', 'begun', 'done']);
 });
 
-test('behind the batch the next run gives up the lost ones, which is all that is missing', async () => {
+test('after a crash that follows the batch, the next run only has to fence the lost nodes', async () => {
   const identityFile = path.join(directory, 'identity.json');
   const identityBefore = fs.readFileSync(identityFile);
   const survivor = await open();

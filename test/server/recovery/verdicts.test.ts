@@ -1,4 +1,4 @@
-/** What becomes of one partition when nodes are lost for good, from what the others hold of it. */
+/** The verdict for one partition after nodes are permanently lost. */
 import { describe, expect, test } from 'vitest';
 import type { NodeId } from '../../../src/core/ports/ids.ts';
 import type { Survey, SurveyedDead } from '../../../src/server/recovery/survey.ts';
@@ -33,59 +33,59 @@ function outcome(found: Verdict): string {
   return 'beginning' in found ? `${found.type} on ${found.beginning.nodeId}` : found.type;
 }
 
-describe('whether a majority is left', () => {
-  test('two of three can go on, and are not touched', () => {
+describe('whether a majority survives', () => {
+  test('two of three voters can continue and are left alone', () => {
     const left = ['n1', 'n2'].map((nodeId, i) =>
       survey(nodeId, { replicas: [replica(1, i + 1, { configuration: three })] }),
     );
     expect(outcome(verdict(left, { lost: ['n3'] }))).toBe('alive');
   });
 
-  test('a voter whose node is there and whose data are not is none that is left', () => {
+  test('a voter whose node survives without its data does not count', () => {
     const left = [survey('n1', { replicas: [replica(1, 1, { configuration: three })] }), survey('n2')];
     expect(outcome(verdict(left, { lost: ['n3'] }))).toBe('anew on n1');
   });
 
-  test('learners are no part of a majority', () => {
+  test('learners do not count towards a majority', () => {
     const configuration = members({ voters: { 1: 'n1', 2: 'n2', 3: 'n3' }, learners: { 4: 'n4' } });
     const left = [1, 4].map((id) => survey(`n${id}`, { replicas: [replica(1, id, { configuration })] }));
     expect(outcome(verdict(left, { lost: ['n2', 'n3'] }))).toBe('anew on n1');
   });
 
-  test('within a change of voters both sets need one', () => {
+  test('a joint configuration needs a majority of both voter sets', () => {
     const joint = members({ voters: { 1: 'n1', 4: 'n4', 5: 'n5' }, outgoing: { 1: 'n1', 2: 'n2', 3: 'n3' } });
     const left = [1, 4, 5].map((id) => survey(`n${id}`, { replicas: [replica(1, id, { configuration: joint })] }));
     expect(outcome(verdict(left, { lost: ['n2', 'n3'] }))).toBe('anew on n1');
   });
 
-  describe('a change of voters that only one replica has heard of, and whose newcomers are lost,', () => {
+  describe('a voter change that only one replica has, and whose new members are lost,', () => {
     const joint = members({ voters: { 1: 'n1', 4: 'n4', 5: 'n5' }, outgoing: { 1: 'n1', 2: 'n2', 3: 'n3' } });
     const ahead = survey('n1', { replicas: [replica(1, 1, { configuration: joint, end: [11, 2] })] });
     const behind = [2, 3].map((id) => survey(`n${id}`, { replicas: [replica(1, id, { configuration: three })] }));
 
-    test('is undone by a majority of those before, which needs no help', () => {
+    test('is undone by a majority of the old voters, without recovery', () => {
       expect(outcome(verdict([ahead, ...behind], { lost: ['n4', 'n5'] }))).toBe('alive');
     });
 
-    test('stands where the one that has it is needed: it votes for nobody that is behind it', () => {
+    test("needs recovery if that replica's vote is needed, since it refuses shorter logs", () => {
       expect(outcome(verdict([ahead, ...behind.slice(0, 1)], { lost: ['n3', 'n4', 'n5'] }))).toBe('anew on n1');
     });
   });
 
-  test('one that was left out votes no more, but what it holds is better than nothing', () => {
+  test('a removed replica cannot vote, but is used if no other survives', () => {
     const later = members({ voters: { 4: 'n4', 5: 'n5', 6: 'n3' } });
     const removed = replica(1, 1, { configuration: later, removed: true, votes: false });
     const left = [survey('n1', { replicas: [removed] })];
     expect(outcome(verdict(left, { lost: ['n3', 'n4', 'n5'] }))).toBe('anew on n1');
   });
 
-  test('without a majority, and none of the voters named as lost, nothing is done: the lists may be wrong', () => {
+  test('nothing is done without a majority if no voter is declared lost', () => {
     const left = [survey('n1', { replicas: [replica(1, 1, { configuration: three })] })];
     expect(outcome(verdict(left, { lost: ['n5'] }))).toBe('stuck');
   });
 });
 
-describe('which replica it begins anew from', () => {
+describe('the chosen replica', () => {
   const lost = ['n3', 'n4', 'n5'];
   const left = (
     one: Parameters<typeof replica>[2]['end'],
@@ -95,16 +95,16 @@ describe('which replica it begins anew from', () => {
     survey('n2', { replicas: [replica(1, 2, { configuration: five, ...(other && { end: other }) })] }),
   ];
 
-  test('the one with the longer log', () => {
+  test('is the one with the longer log', () => {
     expect(outcome(verdict(left([10, 2], [11, 2]), { lost }))).toBe('anew on n2');
     expect(outcome(verdict(left([12, 2], [11, 2]), { lost }))).toBe('anew on n1');
   });
 
-  test('but a later term weighs more than any length: what it lacks was never committed', () => {
+  test('is the one with the later term, whatever the lengths', () => {
     expect(outcome(verdict(left([99, 2], [11, 3]), { lost }))).toBe('anew on n2');
   });
 
-  test('a learner, if it has most', () => {
+  test('is a learner if that has the best log', () => {
     const configuration = members({ voters: { 1: 'n1', 3: 'n3', 5: 'n5' }, learners: { 2: 'n2' } });
     const found = [
       survey('n1', { replicas: [replica(1, 1, { configuration, end: [10, 2] })] }),
@@ -118,7 +118,7 @@ describe('which replica it begins anew from', () => {
     expect(outcome(verdict(equal.toReversed(), { lost: ['n3', 'n5'] })), 'of equal ones, who votes').toBe('anew on n1');
   });
 
-  test('of equal ones the one on the node where fewer begin, so that they share the work', () => {
+  test('is, among equals, the one whose node has fewer recovered partitions', () => {
     expect(outcome(verdict(left([10, 2], [10, 2]), { lost }))).toBe('anew on n1');
     expect(
       outcome(
@@ -134,8 +134,8 @@ describe('which replica it begins anew from', () => {
   });
 });
 
-describe('as what it begins anew', () => {
-  test('one voter with an id, a term and an incarnation that nobody had, right behind its log', () => {
+describe('the new replica', () => {
+  test('is the sole voter, with a new id, term and generation, right after the old log', () => {
     const found = beginning(
       verdict([survey('n1', { replicas: [replica(1, 1, { configuration: three, end: [10, 7] })] })], {
         lost: ['n2', 'n3'],
@@ -152,7 +152,7 @@ describe('as what it begins anew', () => {
     });
   });
 
-  test('its id lies above all that any survivor has heard of, dead ones too, and its term above all terms', () => {
+  test('has an id above all known ones, including tombstones, and a term above all known terms', () => {
     const knowing = members({ voters: { 1: 'n1', 2: 'n2', 3: 'n3' }, max: 9 });
     const dead: SurveyedDead = {
       partition: partition.id,
@@ -168,7 +168,7 @@ describe('as what it begins anew', () => {
     expect([found.nodeId, found.replicaId, found.term]).toEqual(['n1', 40 + 2 ** 16, 30 + 2 ** 20]);
   });
 
-  test('each time it is another incarnation, whoever remembers the last one', () => {
+  test('gets a higher generation than any that a survivor knows', () => {
     const again = members({ voters: { 65539: 'n1' }, incarnation: 2 });
     const found = verdict([survey('n2', { replicas: [replica(1, 2, { configuration: again, votes: false })] })], {
       lost: ['n1'],
@@ -184,10 +184,10 @@ describe('as what it begins anew', () => {
   });
 });
 
-describe('where nothing is left', () => {
+describe('a partition without survivors', () => {
   const lost = ['n1', 'n2', 'n3', 'n4', 'n5'];
 
-  test('it begins empty, on the node where fewest begin', () => {
+  test('restarts empty on the node with the fewest recovered partitions', () => {
     const left = [survey('n6'), survey('n7')];
     const found = verdict(left, {
       lost,
@@ -200,7 +200,7 @@ describe('where nothing is left', () => {
     expect(beginning(found)).toMatchObject({ index: 1, incarnation: 2, replicaId: 3 + 2 ** 16, term: 2 ** 20 });
   });
 
-  test('but only where those that the map names were named as lost', () => {
+  test('restarts only if its nodes in the map were declared lost', () => {
     expect(outcome(verdict([survey('n6')], { lost: ['n7'] }))).toBe('stuck');
   });
 });
