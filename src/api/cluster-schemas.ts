@@ -1,4 +1,4 @@
-/** What is said of the cluster: who is in it, what it consists of, how it is changed and what moves. */
+/** The bodies of the routes that report and change the cluster. */
 import { replicationFactors } from '../base/replication.ts';
 import { serialPattern } from '../base/serial-numbers.ts';
 import { httpAddress, labels, nodeId, peerAddress } from './member-fields.ts';
@@ -72,7 +72,7 @@ export const cluster = object({
 
 const share = { type: 'number', minimum: 0, maximum: 1 } as const;
 
-/** A move without `from` is one replica more, without `to` one fewer. */
+/** A move without `from` adds a replica, and one without `to` removes one. */
 export const plan = object({
   plan: object({
     moves: list(object({ partition: count, from: nodeIdOrNull, to: nodeIdOrNull, bytes: count })),

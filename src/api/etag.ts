@@ -1,35 +1,35 @@
 import type { Version } from '../core/kv/types.ts';
 
 /**
- * The ETag of a key: a strong validator made of the partition's incarnation and the revision of the write that made
- * the value. Quotes included, as in the header.
+ * A key's ETag, including its quotes: a strong validator made of the partition's generation and the revision of the
+ * write that stored the value.
  */
 export function formatETag(incarnation: number, revision: number): string {
   return `"${incarnation}-${revision}"`;
 }
 
-/** Of a value that never was: what an ETag means that is well formed and not one of ours. */
+/** Matches no stored value. It stands for a well-formed ETag that Flotilla did not issue. */
 export const noVersion: Version = { incarnation: 0, revision: 0 };
 
-/** Opaque to the client, so whatever comes in quotes is an ETag (RFC 9110, section 8.8.3). */
+/** ETags are opaque to clients, so any quoted text is valid (RFC 9110, section 8.8.3). */
 const entityTag = /^(W\/)?"([\x21\x23-\x7e\x80-\xff]*)"$/;
-const ours = /^(\d{1,10})-(\d{1,16})$/;
+const ownFormat = /^(\d{1,10})-(\d{1,16})$/;
 
 export interface EntityTag {
   readonly weak: boolean;
   readonly version: Version;
 }
 
-/** Undefined for what is no ETag at all. */
+/** Returns undefined if `text` is not a well-formed ETag. */
 export function parseETag(text: string): EntityTag | undefined {
   const [whole, weak, opaque = ''] = entityTag.exec(text) ?? [];
   if (whole === undefined) return undefined;
   return { weak: weak !== undefined, version: versionOf(opaque) };
 }
 
-/** An ETag is compared as text: another spelling of the same numbers is another ETag. */
+/** ETags are compared as text, so another spelling of the same numbers, such as `01-42`, does not match. */
 function versionOf(opaque: string): Version {
-  const [, incarnation, revision] = ours.exec(opaque) ?? [];
+  const [, incarnation, revision] = ownFormat.exec(opaque) ?? [];
   const version = { incarnation: Number(incarnation), revision: Number(revision) };
   const known = formatETag(version.incarnation, version.revision) === `"${opaque}"`;
   return known && version.incarnation <= 0xffff_ffff && Number.isSafeInteger(version.revision) ? version : noVersion;

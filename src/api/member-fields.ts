@@ -1,9 +1,9 @@
-/** What a member of the cluster may be called and where it may be reached: in its configuration as in requests. */
+/** The formats of a member's id, addresses and labels, shared by the configuration and the API. */
 import { name } from './schema-parts.ts';
 
-/** Names in ASCII, as headers carry them: one in another script is written in its ASCII form (`xn--…`). */
+/** ASCII only, because headers carry host names. An international name must be in Punycode (`xn--…`). */
 const host = '(?:\\[[0-9A-Fa-f:.]+\\]|[A-Za-z0-9._-]+)';
-/** 1 to 65535: a larger one could be noted down and never be connected to. */
+/** 1 to 65535. A larger port could be stored, but never dialed. */
 const port = '(?:[1-9][0-9]{0,3}|[1-5][0-9]{4}|6[0-4][0-9]{3}|65[0-4][0-9]{2}|655[0-2][0-9]|6553[0-5])';
 
 export const nodeIdPattern = '^[A-Za-z0-9._-]{1,64}$';
@@ -31,13 +31,13 @@ export const httpAddress = {
 export const labels = {
   type: 'object',
   maxProperties: 64,
-  // Not `__proto__`, for one, which the wire format refuses.
+  // This also excludes `__proto__`, which the wire format refuses.
   propertyNames: {
     pattern: '^[A-Za-z0-9][A-Za-z0-9._/-]{0,63}$',
     description:
       'an object whose names use 1 to 64 of the characters A-Z a-z 0-9 . _ / - and start with a letter or digit',
   },
-  // No bytes are what half of a character pair stands for.
+  // UTF-8 cannot encode an unpaired surrogate.
   additionalProperties: {
     type: 'string',
     maxLength: 256,

@@ -1,4 +1,4 @@
-/** JSON schemas (draft 7) of every JSON body that is answered, and of those that are taken. Nothing else may appear: `additionalProperties` is false throughout. */
+/** The JSON schemas (draft 7) of all request and response bodies, and their types. Unknown fields are invalid. */
 import { authRequestSchemas, authSchemas } from './auth-schemas.ts';
 import { monitorSchemas } from './monitor-schemas.ts';
 import {
@@ -51,7 +51,7 @@ const problem = object(
   { partition: count, leader: name, revision: count, stalled: { enum: [true] } },
 );
 
-/** Of one operation of a batch or a transaction. */
+/** The result of one operation of a batch or a transaction. */
 const result = {
   oneOf: [
     withKey({ status: { enum: [200, 201] }, revision: count, etag: name, created: flag }, { expiresAt: time }),
@@ -89,7 +89,7 @@ const putEvent = { event: { const: 'put' }, cursor: name } as const;
 
 export const schemas = {
   scan: object({ items: list(scanned) }, { prefixes: list(folder), cursor: name }),
-  /** A line of a scan that streams. */
+  /** One line of a streamed scan. */
   scanLine: {
     oneOf: [
       scanned,
@@ -98,7 +98,7 @@ export const schemas = {
       object({ end: { const: false }, count, error: problem }, { cursor: name }),
     ],
   },
-  /** A line of a watch: what happened to a key, that nothing is missing so far, or why it ends. */
+  /** One line of a watch: a change, a bookmark, the end of the initial listing, or the error that ends the stream. */
   watchLine: {
     oneOf: [
       object({ ...putEvent, data: withKey({ value: text, ...changed }, { contentType: name }) }),
@@ -151,7 +151,7 @@ export const schemas = {
     { status: { enum: ['ready', 'not_ready'] }, nodeId: name, reasons: list(text) },
     { warnings: list(text) },
   ),
-  /** As far as we vouch for it: what stands in it is OpenAPI's own. */
+  /** Only the top level. The OpenAPI specification defines the rest. */
   openApi: object({
     openapi: { const: '3.1.0' },
     info: anyObject,
@@ -201,8 +201,8 @@ const amount = { type: ['string', 'number'] } as const;
 const conditionFields = { ifMatch: text, ifNoneMatch: text };
 
 /**
- * Operations are told apart by `op` first, so that a mistake is named by what was meant. `description`: of each of them; whoever sends a
- * field that it does not have is told it.
+ * The discriminator selects an operation's schema by `op`, so that a validation error refers to the intended operation.
+ * `description` is appended to the error for an unknown field.
  */
 function operationList<Conditions extends Properties>(conditions: Conditions, description?: string) {
   const putOptions = { ...conditions, ttl: duration, keepTtl: flag, lease: text, contentType: text };
@@ -229,7 +229,7 @@ const transactionOperations = operationList(
   'Operations in a transaction cannot have their own conditions, except an increment or touch that is alone in its ' +
     'branch. Use compare with etag or exists.',
 );
-/** A command carries no larger number. */
+/** A command cannot encode a larger number. */
 const revision = { ...count, maximum: Number.MAX_SAFE_INTEGER } as const;
 const comparison = {
   ...oneOfPairs({}, { exists: flag, revision, etag: text, value: text, valueBase64: text }, ['key']),
@@ -266,6 +266,6 @@ export const requestSchemas = {
   ...authRequestSchemas,
   ...leaseRequestSchemas,
   ...lockRequestSchemas,
-  // A value of any type, and a lifetime in seconds also as a number.
+  // The value may be any JSON.
   simpleSet: oneOfPairs({}, { value: {}, ttl: duration }, ['key', 'value']),
 } as const satisfies Properties;

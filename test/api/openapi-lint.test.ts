@@ -1,4 +1,4 @@
-/** The OpenAPI document by somebody else's measure: Redocly's linter, which knows OpenAPI 3.1, its own schemas and what people expect beyond them. */
+/** Checks the OpenAPI document with an independent tool: Redocly's linter for OpenAPI 3.1. */
 import { createConfig, lintFromString } from '@redocly/openapi-core';
 import { describe, expect, it } from 'vitest';
 import { openApiDocument } from '../../src/api/openapi/document.ts';
@@ -14,11 +14,11 @@ async function complaintsOf(source: object): Promise<string[]> {
 }
 
 describe('the document', () => {
-  it('has nothing to complain of', async () => {
+  it('has no lint problems', async () => {
     expect(await complaintsOf({ ...document, security })).toEqual([]);
   });
 
-  it('would not pass with a slip of the pen', async () => {
+  it('fails the lint when it contains a typo', async () => {
     const spoilt = structuredClone(document) as Record<string, Record<string, object>>;
     spoilt['paths'] = { ...spoilt['paths'], '/nowhere': { get: { responses: { 200: { descripton: 'x' } } } } };
     const complaints = await complaintsOf({ ...spoilt, security });

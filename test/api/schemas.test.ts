@@ -1,4 +1,4 @@
-/** Our own schemas are taken at their word at each start: here they are held to the standard. */
+/** The server does not validate its own schemas at startup, so this checks them against the standard. */
 import { Ajv } from 'ajv';
 import { expect, test } from 'vitest';
 import { hostPortPattern, nodeIdPattern, httpUrlPattern } from '../../src/api/member-fields.ts';
@@ -17,7 +17,7 @@ test.each([
   expect(() => ajv.compile(schema)).not.toThrow();
 });
 
-test('all defaults are sound', () => {
+test('all defaults are valid', () => {
   const schema = withoutRequired(toJsonSchema(configSchema));
   const validate = new Ajv({ strict: true, allErrors: true }).compile(schema);
   expect(Object.keys(defaults).length).toBeGreaterThan(5);

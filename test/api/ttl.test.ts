@@ -37,7 +37,7 @@ test.each([
   ...['', '0', '0s', '-1s', '+5s', ' 5s', '5s ', '5x', 's', '1.s', '.5s', '1e3', '0x10'],
   ...['0.0001s', '0.5ms', '30m1h', '5s5s', '1h30', '3651d', '315360001', '9'.repeat(40), 'Infinity', 'NaN', '1.5'],
   ...['5M', '1d5M', 'P5M', 'p5m', '1mo', '1y', 'P1Y', 'P', 'PT', 'P1DT', 'P1H', 'PT1D', '1 0s', '1constructor'],
-])('%j is none', (text) => {
+])('%j is refused', (text) => {
   expect(parseTtl(text)).toBeUndefined();
 });
 

@@ -37,7 +37,7 @@ export interface BackupHeader {
   readonly credentials?: BackupCredentials;
 }
 
-/** The fields of `Policy` in `cluster/auth/policy.ts`, which decodes the optional ones. Built-in roles are not listed. */
+/** The fields of `Policy` in `cluster/auth/policy.ts`, which decodes the optional ones. Omits built-in roles. */
 export interface BackupCredentials {
   /** `read` and `write` are key prefixes in base64. */
   readonly roles: readonly {

@@ -19,7 +19,7 @@ export interface BackupContent {
   readonly leasedKeys?: () => number;
 }
 
-/** Replaces zlib's gzip header with one that has a CRC (RFC 1952, FHCRC), so that damage to it is detected too. */
+/** Replaces zlib's gzip header with one that has a CRC (RFC 1952, FHCRC), so that its corruption is detected too. */
 const gzipHeader = Buffer.from('1f8b08020000000000ff90c9', 'hex');
 const zlibHeaderBytes = 10;
 

@@ -6,8 +6,8 @@ const common = { tag: 'auth', access: 'admin', parameters: ['timeoutMs', 'reques
 const reading = ['no_leader', 'feature_not_enabled'] as const satisfies ErrorCode[];
 const changing = [...reading, 'change_refused', 'outcome_unknown', 'cross_site_refused'] as const satisfies ErrorCode[];
 const withBody = [...changing, 'value_too_large', 'unsupported_media_type'] as const satisfies ErrorCode[];
-const ofRole = { ...common, parameters: ['roleName', ...common.parameters] } as const;
-const ofToken = { ...common, parameters: ['tokenId', ...common.parameters] } as const;
+const forRole = { ...common, parameters: ['roleName', ...common.parameters] } as const;
+const forToken = { ...common, parameters: ['tokenId', ...common.parameters] } as const;
 
 export const authRouteDescriptions: readonly RouteDescription[] = [
   {
@@ -69,14 +69,14 @@ export const authRouteDescriptions: readonly RouteDescription[] = [
     path: '/v1/auth/roles/{name}',
     operations: {
       get: {
-        ...ofRole,
+        ...forRole,
         operationId: 'getRole',
         summary: 'Get a role',
         answers: [json(200, 'role', 'The role.')],
         problems: [...reading, 'not_found'],
       },
       put: {
-        ...ofRole,
+        ...forRole,
         operationId: 'putRole',
         summary: 'Create or replace a role',
         description:
@@ -86,7 +86,7 @@ export const authRouteDescriptions: readonly RouteDescription[] = [
         problems: [...withBody, 'invalid_key'],
       },
       delete: {
-        ...ofRole,
+        ...forRole,
         operationId: 'deleteRole',
         summary: 'Delete a role and remove it from all tokens',
         answers: [json(200, 'deletedRole', 'The role was deleted.')],
@@ -118,7 +118,7 @@ export const authRouteDescriptions: readonly RouteDescription[] = [
     path: '/v1/auth/tokens/{id}/rotate',
     operations: {
       post: {
-        ...ofToken,
+        ...forToken,
         operationId: 'rotateToken',
         summary: 'Give a token a new secret',
         description:
@@ -135,18 +135,18 @@ export const authRouteDescriptions: readonly RouteDescription[] = [
     path: '/v1/auth/tokens/{id}',
     operations: {
       get: {
-        ...ofToken,
+        ...forToken,
         operationId: 'getToken',
         summary: 'Get a token',
         answers: [json(200, 'token', 'The token, without its secret.')],
         problems: [...reading, 'not_found'],
       },
       delete: {
-        ...ofToken,
+        ...forToken,
         operationId: 'revokeToken',
         summary: 'Revoke a token',
         description: 'Takes effect on connected nodes within 5 seconds, and ends the token’s open watches.',
-        parameters: [...ofToken.parameters, 'force'],
+        parameters: [...forToken.parameters, 'force'],
         answers: [json(200, 'deletedToken', 'The token was revoked.')],
         problems: [...changing, 'not_found'],
       },

@@ -1,4 +1,4 @@
-/** The routes that change the cluster, and the one that tells how far a change has come. */
+/** The routes that change the cluster, and those that report the progress of a change. */
 import type { ErrorCode } from '../errors.ts';
 import type { ParameterName } from './parameters.ts';
 import type { BodyDescription, OperationDescription, RouteDescription } from './types.ts';

@@ -1,29 +1,31 @@
-/** The routes on the cluster and on the node itself. */
+/** The routes that report the state of the cluster and of the node itself. */
 import type { ErrorCode } from '../errors.ts';
 import type { SchemaName } from '../schemas.ts';
 import type { ParameterName } from './parameters.ts';
 import type { OperationDescription, RouteDescription, TagName } from './types.ts';
 
-const ofNodes: readonly SchemaName[] = ['livez', 'readyz', 'openApi'];
-const forMonitors: readonly SchemaName[] = ['partition', 'dashboard', 'clusterStats', 'clusterEvents'];
+const nodeSchemas: readonly SchemaName[] = ['livez', 'readyz', 'openApi'];
+const monitorSchemas: readonly SchemaName[] = ['partition', 'dashboard', 'clusterStats', 'clusterEvents'];
 
 export const clusterRouteDescriptions: readonly RouteDescription[] = [
-  { path: '/v1/cluster', operations: { get: told('getCluster', 'cluster', 'Get the cluster and its nodes') } },
+  { path: '/v1/cluster', operations: { get: jsonGet('getCluster', 'cluster', 'Get the cluster and its nodes') } },
   {
     path: '/v1/cluster/partitions',
-    operations: { get: told('listPartitions', 'partitions', 'List partitions with their leaders and replication lag') },
+    operations: {
+      get: jsonGet('listPartitions', 'partitions', 'List partitions with their leaders and replication lag'),
+    },
   },
   {
     path: '/v1/cluster/partitions/{id}',
     operations: {
-      get: told('getPartition', 'partition', 'Get a partition', { of: 'partitionId', problem: 'not_found' }),
+      get: jsonGet('getPartition', 'partition', 'Get a partition', { of: 'partitionId', problem: 'not_found' }),
     },
   },
   {
     path: '/v1/cluster/stats',
     operations: {
       get: {
-        ...told('getClusterStats', 'clusterStats', 'Get the resource use and counters of every node'),
+        ...jsonGet('getClusterStats', 'clusterStats', 'Get the resource use and counters of every node'),
         description:
           'Counters start at zero when a node starts, so take the difference of two responses. A node that is ' +
           'unreachable or runs an earlier release has only `id` and `reachable`.',
@@ -34,7 +36,7 @@ export const clusterRouteDescriptions: readonly RouteDescription[] = [
     path: '/v1/cluster/events',
     operations: {
       get: {
-        ...told('listClusterEvents', 'clusterEvents', 'List recent elections, replica moves and node changes'),
+        ...jsonGet('listClusterEvents', 'clusterEvents', 'List recent elections, replica moves and node changes'),
         description: 'Newest first, from the memory of the reachable nodes. Later releases may add types.',
         parameters: ['eventsLimit', 'requestId'],
       },
@@ -43,7 +45,7 @@ export const clusterRouteDescriptions: readonly RouteDescription[] = [
   {
     path: '/v1/locate/{key}',
     operations: {
-      get: told('locate', 'locate', 'Locate a key’s partition and replicas', {
+      get: jsonGet('locate', 'locate', 'Locate a key’s partition and replicas', {
         of: 'keyOfLocate',
         problem: 'invalid_key',
       }),
@@ -52,7 +54,7 @@ export const clusterRouteDescriptions: readonly RouteDescription[] = [
   {
     path: '/dashboard',
     operations: {
-      get: withAnswer(told('getDashboard', 'dashboard', 'Get nodes and partitions in one response'), {
+      get: withResponse(jsonGet('getDashboard', 'dashboard', 'Get nodes and partitions in one response'), {
         status: 303,
         description: 'Redirects a request for HTML to the console.',
         headers: ['Location'],
@@ -62,16 +64,19 @@ export const clusterRouteDescriptions: readonly RouteDescription[] = [
 ];
 
 export const nodeRouteDescriptions: readonly RouteDescription[] = [
-  { path: '/livez', operations: { get: told('livez', 'livez', 'Check liveness') } },
+  { path: '/livez', operations: { get: jsonGet('livez', 'livez', 'Check liveness') } },
   {
     path: '/readyz',
     operations: {
-      get: withAnswer(told('readyz', 'readyz', 'Check readiness to serve all hosted partitions, and list warnings'), {
-        status: 503,
-        description: 'The node is not ready. The body lists the reasons.',
-        headers: ['Retry-After'],
-        content: { type: 'json', schema: 'readyz' },
-      }),
+      get: withResponse(
+        jsonGet('readyz', 'readyz', 'Check readiness to serve all hosted partitions, and list warnings'),
+        {
+          status: 503,
+          description: 'The node is not ready. The body lists the reasons.',
+          headers: ['Retry-After'],
+          content: { type: 'json', schema: 'readyz' },
+        },
+      ),
     },
   },
   {
@@ -96,8 +101,8 @@ export const nodeRouteDescriptions: readonly RouteDescription[] = [
       },
     },
   },
-  { path: '/openapi.json', operations: { get: told('openApi', 'openApi', 'Get the OpenAPI document') } },
-  { path: '/docs', operations: { get: shown('docs', 'View the API reference') } },
+  { path: '/openapi.json', operations: { get: jsonGet('openApi', 'openApi', 'Get the OpenAPI document') } },
+  { path: '/docs', operations: { get: htmlPage('docs', 'View the API reference') } },
   {
     path: '/assets/{file}',
     operations: {
@@ -116,28 +121,28 @@ export const nodeRouteDescriptions: readonly RouteDescription[] = [
       },
     },
   },
-  { path: '/', operations: { get: shown('page', 'View the console') } },
+  { path: '/', operations: { get: htmlPage('page', 'View the console') } },
 ];
 
-/** One document that needs nothing else. */
-function shown(operationId: string, summary: string): OperationDescription {
+/** A self-contained HTML page. */
+function htmlPage(operationId: string, summary: string): OperationDescription {
   const description = 'An HTML page that loads nothing from other hosts.';
   const answers = [{ status: 200, description, content: { type: 'html' } }] as const;
   return { operationId, tag: 'node', access: 'public', summary, parameters: ['requestId'], answers };
 }
 
-/** A reading that always comes to the same schema. */
-function told(
+/** A GET that responds with JSON of one schema. */
+function jsonGet(
   operationId: string,
   schema: SchemaName,
   summary: string,
   variable?: { readonly of: ParameterName; readonly problem: ErrorCode },
 ): OperationDescription {
-  const tag: TagName = ofNodes.includes(schema) ? 'node' : 'cluster';
+  const tag: TagName = nodeSchemas.includes(schema) ? 'node' : 'cluster';
   return {
     operationId,
     tag,
-    access: tag === 'node' ? 'public' : forMonitors.includes(schema) ? 'monitor' : 'token',
+    access: tag === 'node' ? 'public' : monitorSchemas.includes(schema) ? 'monitor' : 'token',
     summary,
     parameters: variable === undefined ? ['requestId'] : [variable.of, 'requestId'],
     answers: [{ status: 200, description: 'This node’s current view.', content: { type: 'json', schema } }],
@@ -145,9 +150,9 @@ function told(
   };
 }
 
-function withAnswer(
+function withResponse(
   operation: OperationDescription,
-  answer: OperationDescription['answers'][number],
+  response: OperationDescription['answers'][number],
 ): OperationDescription {
-  return { ...operation, answers: [...operation.answers, answer] };
+  return { ...operation, answers: [...operation.answers, response] };
 }

@@ -1,7 +1,4 @@
-/**
- * The OpenAPI 3.1 document, made of what the routes are described by (in this directory), of the schemas that check bodies,
- * and of the error table. Nothing of these is written a second time.
- */
+/** Generates the OpenAPI 3.1 document from the route descriptions in this folder, the schemas and the error table. */
 import { errorTable, problemContentType, type ErrorCode } from '../errors.ts';
 import type { JsonSchema } from '../schema-parts.ts';
 import { requestSchemas, schemas } from '../schemas.ts';
@@ -44,8 +41,8 @@ export const routeDescriptions: readonly RouteDescription[] = [
   ...nodeRouteDescriptions,
 ];
 
-/** What any request may meet, whatever its route. */
-const everywhere: readonly ErrorCode[] = [
+/** The errors that any route can return. */
+const commonErrors: readonly ErrorCode[] = [
   'invalid_request',
   'tls_required',
   'request_timeout',
@@ -58,7 +55,7 @@ const everywhere: readonly ErrorCode[] = [
   'shutting_down',
 ];
 
-const unlessPublic: readonly ErrorCode[] = ['unauthenticated', 'forbidden', 'auth_unavailable'];
+const authErrors: readonly ErrorCode[] = ['unauthenticated', 'forbidden', 'auth_unavailable'];
 
 export function openApiDocument(): Json {
   return {
@@ -91,7 +88,7 @@ export function openApiDocument(): Json {
   };
 }
 
-/** Request bodies beside answers of the same name. */
+/** The suffix separates a request body from a response of the same name. */
 function requestName(name: string): string {
   return `${name}Request`;
 }
@@ -99,23 +96,23 @@ function requestName(name: string): string {
 function pathItem({ operations, withoutHead }: RouteDescription): Json {
   const item = Object.fromEntries(Object.entries(operations).map(([method, one]) => [method, operation(one)]));
   if (operations.get === undefined || withoutHead === true) return item;
-  return { ...item, head: operation(operations.get, { ofHead: true }) };
+  return { ...item, head: operation(operations.get, { isHead: true }) };
 }
 
-function operation(one: OperationDescription, { ofHead } = { ofHead: false }): Json {
+function operation(one: OperationDescription, { isHead } = { isHead: false }): Json {
   const { operationId, tag, summary, description, body, access = 'token' } = one;
   return {
-    operationId: ofHead ? `${operationId}Head` : operationId,
+    operationId: isHead ? `${operationId}Head` : operationId,
     tags: [tag],
-    summary: ofHead ? `${summary} (headers only)` : summary,
+    summary: isHead ? `${summary} (headers only)` : summary,
     ...(description === undefined ? {} : { description }),
     // OpenAPI 3.1 lists the required roles where OAuth has its scopes.
     ...(access === 'token' ? {} : { security: access === 'public' ? [] : [{ bearer: [access] }, {}] }),
     parameters: [...(one.parameters ?? []), 'clusterId'].map((name) => reference('parameters', name)),
     ...(body === undefined ? {} : { requestBody: requestBody(body) }),
     responses: {
-      ...problemResponses(one, ofHead),
-      ...Object.fromEntries(one.answers.map((answer) => [answer.status, response(answer, ofHead)])),
+      ...problemResponses(one, isHead),
+      ...Object.fromEntries(one.answers.map((answer) => [answer.status, response(answer, isHead)])),
     },
   };
 }
@@ -133,11 +130,11 @@ function requestBody(body: BodyDescription): Json {
   };
 }
 
-function response({ description, headers: named = [], content }: AnswerDescription, ofHead: boolean): Json {
+function response({ description, headers: named = [], content }: AnswerDescription, isHead: boolean): Json {
   return {
     description,
     headers: headerReferences(['Flotilla-Node', 'Flotilla-Cluster', 'X-Request-Id', ...named]),
-    ...(content === undefined || ofHead ? {} : { content: contentOf(content) }),
+    ...(content === undefined || isHead ? {} : { content: contentOf(content) }),
   };
 }
 
@@ -169,24 +166,24 @@ function contentOf(content: ContentDescription): Json {
 }
 
 /** One response for each status, naming the codes it may carry. */
-function problemResponses({ access, problems = [] }: OperationDescription, ofHead: boolean): Json {
+function problemResponses({ access, problems = [] }: OperationDescription, isHead: boolean): Json {
   const codes = new Map<number, ErrorCode[]>();
-  for (const code of new Set([...everywhere, ...(access === 'public' ? [] : unlessPublic), ...problems])) {
+  for (const code of new Set([...commonErrors, ...(access === 'public' ? [] : authErrors), ...problems])) {
     const { status } = errorTable[code];
     codes.set(status, [...(codes.get(status) ?? []), code]);
   }
-  return Object.fromEntries([...codes].map(([status, named]) => [status, problemResponse(named, ofHead)]));
+  return Object.fromEntries([...codes].map(([status, named]) => [status, problemResponse(named, isHead)]));
 }
 
-function problemResponse(codes: readonly ErrorCode[], ofHead: boolean): Json {
-  const words = codes.map((code) => `\`${code}\`: ${errorTable[code].title}.`);
+function problemResponse(codes: readonly ErrorCode[], isHead: boolean): Json {
+  const sentences = codes.map((code) => `\`${code}\`: ${errorTable[code].title}.`);
   const content = { [problemContentType]: { schema: reference('schemas', 'problem') } };
   return {
-    description: words.join(' '),
+    description: sentences.join(' '),
     headers: headerReferences([
       ...new Set(['Flotilla-Node', 'Flotilla-Cluster', 'X-Request-Id', ...codes.flatMap(headersOf)] as const),
     ]),
-    ...(ofHead ? {} : { content }),
+    ...(isHead ? {} : { content }),
   };
 }
 

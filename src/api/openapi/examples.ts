@@ -1,4 +1,4 @@
-/** One body for each schema that is taken, as somebody would send it. */
+/** An example of each request body. */
 import type { RequestBodies } from '../schemas.ts';
 
 export const requestExamples: RequestBodies = {

@@ -1,11 +1,11 @@
-/** The routes of single keys. */
+/** The routes for single keys. */
 import type { AnswerDescription, OperationDescription, RouteDescription } from './types.ts';
 import type { ErrorCode } from '../errors.ts';
 import type { HeaderName, ParameterName } from './parameters.ts';
 
-/** Who answered for the key. */
+/** The headers that identify the partition and leader that served a key. */
 export const origin = ['Flotilla-Partition', 'Flotilla-Term', 'Flotilla-Leader'] as const satisfies HeaderName[];
-/** What may stand in a write's way that any key may meet. */
+/** The errors that a write to any key can return. */
 export const writeProblems = [
   'key_not_found',
   'request_in_progress',
@@ -21,7 +21,7 @@ export const writeProblems = [
 ] as const satisfies ErrorCode[];
 export const readProblems = ['no_leader', 'partition_stopped', 'restoring'] as const satisfies ErrorCode[];
 
-const ofEveryKey = [
+const commonParameters = [
   'route',
   'consistency',
   'routeHeader',
@@ -29,7 +29,7 @@ const ofEveryKey = [
   'failOnStall',
   'requestId',
 ] as const satisfies ParameterName[];
-const ofReads = [
+const readParameters = [
   'route',
   'readConsistency',
   'maxStaleness',
@@ -38,35 +38,35 @@ const ofReads = [
   'timeoutMs',
   'requestId',
 ] as const;
-const writeParameters = [...ofEveryKey, 'ifMatch', 'ifNoneMatch', 'idempotencyKey'] as const;
+const writeParameters = [...commonParameters, 'ifMatch', 'ifNoneMatch', 'idempotencyKey'] as const;
 
-interface Spelling {
+interface KeyEncoding {
   readonly parameter: ParameterName;
-  /** Behind every operation's id. */
+  /** Appended to each operation id. */
   readonly suffix: string;
-  readonly how: string;
+  readonly noun: string;
 }
 
-const asText: Spelling = { parameter: 'key', suffix: '', how: 'a key' };
-const asBase64: Spelling = { parameter: 'keyBase64', suffix: 'Base64', how: 'a key given as base64url' };
+const asText: KeyEncoding = { parameter: 'key', suffix: '', noun: 'a key' };
+const asBase64: KeyEncoding = { parameter: 'keyBase64', suffix: 'Base64', noun: 'a key given as base64url' };
 
 export const keyRoutes: readonly RouteDescription[] = [
   { path: '/v1/kv/{key}', operations: operationsOn(asText) },
   { path: '/v1/kv64/{keyBase64}', operations: operationsOn(asBase64) },
 ];
 
-function operationsOn(spelling: Spelling): RouteDescription['operations'] {
-  return { get: read(spelling), put: write(spelling), delete: remove(spelling) };
+function operationsOn(encoding: KeyEncoding): RouteDescription['operations'] {
+  return { get: read(encoding), put: write(encoding), delete: remove(encoding) };
 }
 
-function read({ parameter, suffix, how }: Spelling): OperationDescription {
+function read({ parameter, suffix, noun }: KeyEncoding): OperationDescription {
   const freshness = ['Flotilla-Consistency', 'Flotilla-Staleness-Ms'] as const;
   const version: HeaderName[] = ['ETag', 'Flotilla-Revision', 'Flotilla-Expires-At', ...freshness, ...origin];
   return {
     operationId: `getKey${suffix}`,
     tag: 'keys',
-    summary: `Read ${how}`,
-    parameters: [parameter, ...ofReads, 'ifMatch', 'ifNoneMatch'],
+    summary: `Read ${noun}`,
+    parameters: [parameter, ...readParameters, 'ifMatch', 'ifNoneMatch'],
     answers: [
       {
         status: 200,
@@ -80,8 +80,8 @@ function read({ parameter, suffix, how }: Spelling): OperationDescription {
   };
 }
 
-function write({ parameter, suffix, how }: Spelling): OperationDescription {
-  const answer = (status: number, description: string): AnswerDescription => ({
+function write({ parameter, suffix, noun }: KeyEncoding): OperationDescription {
+  const success = (status: number, description: string): AnswerDescription => ({
     status,
     description,
     headers: ['ETag', 'Idempotency-Replayed', ...origin],
@@ -90,12 +90,12 @@ function write({ parameter, suffix, how }: Spelling): OperationDescription {
   return {
     operationId: `putKey${suffix}`,
     tag: 'keys',
-    summary: `Write ${how}`,
+    summary: `Write ${noun}`,
     description:
       'Responds once the write is durable on a majority of replicas. The Content-Type is stored with the value.',
     parameters: [parameter, 'ttl', 'keepTtl', 'lease', ...writeParameters],
     body: { type: 'bytes' },
-    answers: [answer(200, 'The value was replaced.'), answer(201, 'The key was created.')],
+    answers: [success(200, 'The value was replaced.'), success(201, 'The key was created.')],
     problems: [
       'not_leader',
       'invalid_key',
@@ -110,11 +110,11 @@ function write({ parameter, suffix, how }: Spelling): OperationDescription {
   };
 }
 
-function remove({ parameter, suffix, how }: Spelling): OperationDescription {
+function remove({ parameter, suffix, noun }: KeyEncoding): OperationDescription {
   return {
     operationId: `deleteKey${suffix}`,
     tag: 'keys',
-    summary: `Delete ${how}`,
+    summary: `Delete ${noun}`,
     parameters: [parameter, ...writeParameters],
     answers: [
       {

@@ -3,7 +3,7 @@ import type { ErrorCode } from '../errors.ts';
 import { json, type RouteDescription } from './types.ts';
 
 const common = { tag: 'leases', parameters: ['timeoutMs', 'requestId'] } as const;
-const ofLease = { ...common, parameters: ['leaseId', ...common.parameters] } as const;
+const forLease = { ...common, parameters: ['leaseId', ...common.parameters] } as const;
 const reading = [
   'feature_not_enabled',
   'no_leader',
@@ -68,7 +68,7 @@ export const leaseRouteDescriptions: readonly RouteDescription[] = [
     path: '/v1/leases/{id}/keepalive',
     operations: {
       post: {
-        ...ofLease,
+        ...forLease,
         operationId: 'keepLeaseAlive',
         summary: 'Renew a lease',
         description: 'Emits no watch event and changes no ETag.',
@@ -81,15 +81,15 @@ export const leaseRouteDescriptions: readonly RouteDescription[] = [
     path: '/v1/leases/{id}',
     operations: {
       get: {
-        ...ofLease,
+        ...forLease,
         operationId: 'getLease',
         summary: 'Get a lease',
-        parameters: [...ofLease.parameters, 'leaseKeys'],
+        parameters: [...forLease.parameters, 'leaseKeys'],
         answers: [json(200, 'lease', 'The lease.')],
         problems: [...reading, 'lease_not_found'],
       },
       delete: {
-        ...ofLease,
+        ...forLease,
         operationId: 'revokeLease',
         summary: 'Revoke a lease and delete its keys',
         description: 'The keys are deleted in several steps, not atomically.',

@@ -1,4 +1,4 @@
-/** Parameters that requests take and headers that answers carry, each described once and referred to by name. */
+/** The request parameters and response headers. Routes refer to them by name. */
 import { eventsDefault, eventsMax } from '../limits.ts';
 import type { JsonSchema } from '../schema-parts.ts';
 
@@ -12,10 +12,10 @@ export interface Parameter {
 }
 
 const text: JsonSchema = { type: 'string' };
-const someText: JsonSchema = { type: 'string', minLength: 1 };
+const nonEmptyText: JsonSchema = { type: 'string', minLength: 1 };
 const count: JsonSchema = { type: 'integer', minimum: 0 };
 
-function inPath(name: string, description: string, schema: JsonSchema = someText): Parameter {
+function inPath(name: string, description: string, schema: JsonSchema = nonEmptyText): Parameter {
   return { name, in: 'path', required: true, description, schema };
 }
 
@@ -71,7 +71,11 @@ export const parameters = {
   roleName: { ...inPath('name', 'The role name.'), example: 'orders' },
   tokenId: { ...inPath('id', 'The token id, not the token itself.'), example: '5d41402abc4b2a76' },
   force: inQuery('force', 'Revokes even the last admin token.', { type: 'boolean', default: false }),
-  clusterId: inHeader('Flotilla-Cluster', 'The expected cluster id. A node of another cluster responds 421.', someText),
+  clusterId: inHeader(
+    'Flotilla-Cluster',
+    'The expected cluster id. A node of another cluster responds 421.',
+    nonEmptyText,
+  ),
   eventsLimit: inQuery('limit', 'The maximum number of events.', {
     type: 'integer',
     minimum: 1,
@@ -102,7 +106,7 @@ export const parameters = {
     ...inPath('value', 'The value, as percent-encoded UTF-8. It may contain slashes.', text),
     example: 'Ada',
   },
-  simpleKeyInQuery: { ...inQuery('key', 'The key.', someText), required: true, example: 'user/1' },
+  simpleKeyInQuery: { ...inQuery('key', 'The key.', nonEmptyText), required: true, example: 'user/1' },
   simpleValueInQuery: { ...inQuery('value', 'The value, as text.'), required: true, example: 'Ada' },
   ttl: { ...inQuery('ttl', `Time to live: ${lifetime}`), example: '60s' },
   keepTtl: inQuery('keep_ttl', 'An existing key keeps its expiry time. Cannot be combined with `ttl`.', {
@@ -128,8 +132,11 @@ export const parameters = {
   fallback: inQuery('fallback', 'Falls back to a stale read if no leader responds in time.', { enum: ['stale'] }),
   prefix: { ...inQuery('prefix', 'Only keys with this prefix.'), example: 'user/' },
   prefixBase64: inQuery('prefixBase64', '`prefix` in standard base64, for bytes that are not UTF-8.'),
-  watchedKey: { ...inQuery('key', 'The key to watch. Cannot be combined with a prefix.', someText), example: 'user/1' },
-  watchedKeyBase64: inQuery('keyBase64', '`key` in standard base64.', someText),
+  watchedKey: {
+    ...inQuery('key', 'The key to watch. Cannot be combined with a prefix.', nonEmptyText),
+    example: 'user/1',
+  },
+  watchedKeyBase64: inQuery('keyBase64', '`key` in standard base64.', nonEmptyText),
   from: inQuery('from', 'The cursor to resume after. Without it, the watch starts now.'),
   initial: inQuery(
     'initial',
@@ -230,11 +237,11 @@ export interface Header {
 }
 
 export const headers = {
-  'Flotilla-Node': { description: 'The node that responded.', schema: someText },
-  'Flotilla-Cluster': { description: 'The id of the node’s cluster, once it has joined one.', schema: someText },
+  'Flotilla-Node': { description: 'The node that responded.', schema: nonEmptyText },
+  'Flotilla-Cluster': { description: 'The id of the node’s cluster, once it has joined one.', schema: nonEmptyText },
   'Flotilla-Partition': { description: 'The partition of the key.', schema: count },
   'Flotilla-Term': { description: 'The term of the partition’s leader.', schema: count },
-  'Flotilla-Leader': { description: 'The leader, if it is not the responding node.', schema: someText },
+  'Flotilla-Leader': { description: 'The leader, if it is not the responding node.', schema: nonEmptyText },
   'Flotilla-Revision': { description: 'The revision at which the value was written.', schema: count },
   'Flotilla-Expires-At': {
     description: 'The expiry time, if the key has a TTL.',
@@ -256,11 +263,11 @@ export const headers = {
     description: 'The response is replayed from an earlier request with the same idempotency key.',
     schema: { const: 'true' },
   },
-  ETag: { description: 'The version of the value, in quotes.', schema: someText },
+  ETag: { description: 'The version of the value, in quotes.', schema: nonEmptyText },
   Location: { description: 'The redirect target. For a 307, the same path and query on the leader.', schema: text },
   'Retry-After': { description: 'Seconds to wait before retrying.', schema: count },
-  'WWW-Authenticate': { description: 'The `Bearer` challenge.', schema: someText },
-  'X-Request-Id': { description: 'The request id.', schema: someText },
+  'WWW-Authenticate': { description: 'The `Bearer` challenge.', schema: nonEmptyText },
+  'X-Request-Id': { description: 'The request id.', schema: nonEmptyText },
 } as const satisfies Record<string, Header>;
 
 export type HeaderName = keyof typeof headers;

@@ -3,8 +3,8 @@ import { origin, readProblems, writeProblems } from './keys.ts';
 import type { HeaderName, ParameterName } from './parameters.ts';
 import type { BodyDescription, OperationDescription, RouteDescription } from './types.ts';
 
-const ofWrites = ['timeoutMs', 'ifMatch', 'ifNoneMatch', 'idempotencyKey', 'requestId'] as const;
-const ofValues: readonly HeaderName[] = [
+const writeParameters = ['timeoutMs', 'ifMatch', 'ifNoneMatch', 'idempotencyKey', 'requestId'] as const;
+const valueHeaders: readonly HeaderName[] = [
   'ETag',
   'Flotilla-Revision',
   'Flotilla-Expires-At',
@@ -17,17 +17,17 @@ export const simpleRouteDescriptions: readonly RouteDescription[] = [
     path: '/set',
     withoutHead: true,
     operations: {
-      post: setting('setByBody', { body: { type: 'json', schema: 'simpleSet' } }),
-      get: setting('setByQuery', { parameters: ['simpleKeyInQuery', 'simpleValueInQuery', 'ttl'] }),
+      post: setOperation('setByBody', { body: { type: 'json', schema: 'simpleSet' } }),
+      get: setOperation('setByQuery', { parameters: ['simpleKeyInQuery', 'simpleValueInQuery', 'ttl'] }),
     },
   },
-  { path: '/put', operations: { put: setting('putByBody', { body: { type: 'json', schema: 'simpleSet' } }) } },
+  { path: '/put', operations: { put: setOperation('putByBody', { body: { type: 'json', schema: 'simpleSet' } }) } },
   {
     path: '/set/{key}/{value}',
-    operations: { post: setting('setByPath', { parameters: ['simpleKeyInPath', 'simpleValueInPath'] }) },
+    operations: { post: setOperation('setByPath', { parameters: ['simpleKeyInPath', 'simpleValueInPath'] }) },
   },
-  { path: '/get', operations: { get: getting('getByQuery', 'simpleKeyInQuery') } },
-  { path: '/get/key={key}', operations: { get: getting('getByPath', 'simpleKey') } },
+  { path: '/get', operations: { get: getOperation('getByQuery', 'simpleKeyInQuery') } },
+  { path: '/get/key={key}', operations: { get: getOperation('getByPath', 'simpleKey') } },
   {
     path: '/delete',
     operations: {
@@ -35,7 +35,7 @@ export const simpleRouteDescriptions: readonly RouteDescription[] = [
         operationId: 'deleteByQuery',
         tag: 'simple routes',
         summary: 'Delete a key',
-        parameters: ['simpleKeyInQuery', ...ofWrites],
+        parameters: ['simpleKeyInQuery', ...writeParameters],
         answers: [
           {
             status: 200,
@@ -50,7 +50,7 @@ export const simpleRouteDescriptions: readonly RouteDescription[] = [
   },
 ];
 
-function setting(
+function setOperation(
   operationId: string,
   from: { readonly parameters?: readonly ParameterName[]; readonly body?: BodyDescription },
 ): OperationDescription {
@@ -62,7 +62,7 @@ function setting(
     description:
       'Values are text. In a JSON body, a non-string value is stored as its JSON text; use `valueBase64` for ' +
       'binary data. Returns the value as stored.',
-    parameters: [...parameters, ...ofWrites],
+    parameters: [...parameters, ...writeParameters],
     ...(body === undefined ? {} : { body }),
     answers: [
       {
@@ -83,7 +83,7 @@ function setting(
   };
 }
 
-function getting(operationId: string, key: ParameterName): OperationDescription {
+function getOperation(operationId: string, key: ParameterName): OperationDescription {
   return {
     operationId,
     tag: 'simple routes',
@@ -93,10 +93,10 @@ function getting(operationId: string, key: ParameterName): OperationDescription 
       {
         status: 200,
         description: 'The value as text, or as base64 if it is not UTF-8.',
-        headers: ofValues,
+        headers: valueHeaders,
         content: { type: 'json', schema: 'simpleGet' },
       },
-      { status: 304, description: 'Not modified: the ETag matches `If-None-Match`.', headers: ofValues },
+      { status: 304, description: 'Not modified: the ETag matches `If-None-Match`.', headers: valueHeaders },
     ],
     problems: ['invalid_key', 'key_not_found', 'precondition_failed', ...readProblems],
   };

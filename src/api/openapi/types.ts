@@ -1,4 +1,4 @@
-/** How a route is described: the data from which the OpenAPI document is made, and nothing but data. */
+/** The types of the route descriptions, from which the OpenAPI document is generated. */
 import type { ErrorCode } from '../errors.ts';
 import type { RequestBodies, SchemaName } from '../schemas.ts';
 import type { HeaderName, ParameterName } from './parameters.ts';
@@ -6,9 +6,9 @@ import type { HeaderName, ParameterName } from './parameters.ts';
 export type Method = 'get' | 'put' | 'post' | 'delete';
 
 export interface RouteDescription {
-  /** As in OpenAPI; a variable at the end takes in all that follows, slashes too. */
+  /** An OpenAPI path template. A variable at the end matches the rest of the path, including slashes. */
   readonly path: string;
-  /** Each GET stands for its HEAD, too, unless the route takes none. */
+  /** Without this, each GET also gets a HEAD operation. */
   readonly withoutHead?: true;
   readonly operations: { readonly [M in Method]?: OperationDescription };
 }
@@ -16,18 +16,18 @@ export interface RouteDescription {
 export interface OperationDescription {
   readonly operationId: string;
   readonly tag: TagName;
-  /** What a caller needs. Default: `token`, which is any valid token, with grants for the keys that it names. */
+  /** The required role. Default: `token`, which is any valid token with grants for the keys in the request. */
   readonly access?: 'public' | 'token' | 'monitor' | 'join' | 'backup' | 'admin';
   readonly summary: string;
   readonly description?: string;
   readonly parameters?: readonly ParameterName[];
   readonly body?: BodyDescription;
   readonly answers: readonly AnswerDescription[];
-  /** What it refuses with, beside that which any request may meet. */
+  /** Its errors, in addition to those that any route can return. */
   readonly problems?: readonly ErrorCode[];
 }
 
-/** Bytes of any type, or JSON by the schema that checks it. */
+/** Bytes of any content type, or JSON that matches the named schema. */
 export type BodyDescription =
   | { readonly type: 'bytes' }
   | { readonly type: 'json'; readonly schema: keyof RequestBodies };
@@ -45,11 +45,11 @@ export type ContentDescription =
   | { readonly type: 'html' }
   /** Prometheus's text format. */
   | { readonly type: 'metrics' }
-  /** Lines of JSON, each by this schema. */
+  /** NDJSON. Each line matches the schema. */
   | { readonly type: 'lines'; readonly lines: SchemaName }
-  /** Server-sent events; `lines` as below. */
+  /** Server-sent events, or NDJSON for a client that accepts `application/x-ndjson`. */
   | { readonly type: 'events'; readonly lines: SchemaName }
-  /** `lines`: the same as lines of JSON, each by this schema, for whoever accepts `application/x-ndjson`. */
+  /** With `lines`, a client that accepts `application/x-ndjson` gets NDJSON of that schema instead. */
   | { readonly type: 'json'; readonly schema: SchemaName; readonly lines?: SchemaName };
 
 export function json(status: number, schema: SchemaName, description: string): AnswerDescription {
