@@ -1,4 +1,4 @@
-/** Downloads a backup. Until it has begun, it tries one node after the other. After that, it cannot resume. */
+/** Downloads a backup. It tries each node until the download starts, and cannot resume after that. */
 import { performance } from 'node:perf_hooks';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { abortedRefusal, onAbort } from '../calls/abort.ts';
@@ -67,7 +67,7 @@ export class Backups {
         nodes.failed(node, reason, tlsFailed);
         if (nodes.blockedByTls()) throw new FlotillaError(tlsRefusal(nodes.describe(), cause));
         const code = timedOut && !neverSent ? 'deadline_exceeded' : 'unreachable';
-        // A node's refusal says more than another node's silence.
+        // An error response is more informative than another node's connection failure.
         if (last?.status === undefined) last = { code, detail: '', outcome: 'not_applied', retryable: true, cause };
       } else {
         const verdict = judge({ body: Buffer.alloc(0), ...answer, type: 'answer' }, node);

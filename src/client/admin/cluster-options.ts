@@ -92,13 +92,13 @@ export interface KeyLocation {
   readonly replicas: readonly string[];
 }
 
-/** `counts[i]` values were above `bounds[i - 1]` and at most `bounds[i]`. One more count holds those above all bounds. */
+/** `counts[i]` values were above `bounds[i - 1]` and at most `bounds[i]`. The last count is above all bounds. */
 export interface Histogram {
   readonly bounds: readonly number[];
   readonly counts: readonly number[];
 }
 
-/** A node that is unreachable or runs an earlier release has only `id` and `reachable`. Counters restart with a node. */
+/** A node that is unreachable or runs an older release has only `id` and `reachable`. Counters restart with a node. */
 export interface NodeStats {
   readonly id: string;
   readonly reachable: boolean;

@@ -172,12 +172,13 @@ export class ClusterCalls {
   async #change(call: Omit<Call, 'timeoutMs'>, options: ChangeOptions): Promise<Plan> {
     const limits = this.#limitsOf(options);
     // A dry run changes nothing, so it is retried like a read.
-    const asked: Call =
+    const request: Call =
       options.dryRun === true
         ? { ...call, ...limits, path: `${call.path}?dry_run=true` }
         : { ...call, ...limits, once: true };
-    const answer = await this.#caller.call(asked);
-    return (jsonOf(answer, asked.once === true ? 'unknown' : 'not_applied') as Documented<'plan', { plan: Plan }>).plan;
+    const answer = await this.#caller.call(request);
+    return (jsonOf(answer, request.once === true ? 'unknown' : 'not_applied') as Documented<'plan', { plan: Plan }>)
+      .plan;
   }
 }
 

@@ -1,4 +1,4 @@
-/** Cluster events: the peer call that fetches a node's observations, and how those of all nodes become one list. */
+/** The peer call that fetches a node's observations of cluster events, and how those of all nodes are merged. */
 import type { NodeId, PartitionId } from '../../core/ports/ids.ts';
 import type { Rpc } from '../../network/rpc/rpc.ts';
 import { fieldsOf, isCount } from '../../base/shapes.ts';

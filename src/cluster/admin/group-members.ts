@@ -1,6 +1,7 @@
 /**
- * The members of a group, as its leader has them, and changes of them, asked from anywhere. Both may be asked twice: a view is
- * linearizable (its leader had its leadership confirmed after it was asked), and a change is made only to the configuration that it names.
+ * Reads and changes a Raft group's membership from any node, through the group's leader. Both calls are safe to retry.
+ * A view is linearizable, because the leader confirms its leadership after it receives the request. A change applies
+ * only to the configuration that it names.
  */
 import { decodeConfiguration, encodeConfiguration } from '../../core/raft/configuration.ts';
 import type {
@@ -29,25 +30,25 @@ export interface MemberProgress {
   readonly snapshotFailure?: string;
 }
 
-/** A group as its leader has it. */
+/** A group as its leader sees it. */
 export interface GroupView {
-  /** The configuration in force, and the index of its entry. */
+  /** The log index of the configuration in force. */
   readonly index: LogIndex;
   readonly configuration: Configuration;
-  /** It can't be rolled back any more. */
+  /** Whether the configuration's entry is committed, and so cannot be rolled back. */
   readonly committed: boolean;
   readonly leader: ReplicaId;
   readonly lastIndex: LogIndex;
-  /** All others. */
+  /** The members other than the leader. */
   readonly progress: readonly MemberProgress[];
-  /** Of keys and values. */
+  /** The size of the keys and values. */
   readonly bytes: number;
 }
 
-/** What a leader on this node knows and does. Both undefined where this node does not lead the partition. */
+/** Both methods return undefined if this node does not lead the partition. */
 export interface LocalGroups {
   groupView(partition: PartitionId): GroupView | undefined;
-  /** Only if the configuration in force is that of the entry `ifIndex`. */
+  /** Applies the change only if the configuration in force has the index `ifIndex`. */
   changeMembers(partition: PartitionId, ifIndex: LogIndex, change: ConfigurationChange): ChangeResult | undefined;
 }
 
@@ -59,7 +60,7 @@ export interface GroupMembersPorts {
   readonly groups: LocalGroups;
 }
 
-/** Any key does: a read of it is answered only by a leader that a quorum has just confirmed. */
+/** Any key works: the read succeeds only after a quorum has confirmed the leader. */
 const confirmingKey = Buffer.from('?');
 
 export class GroupMembers {
@@ -79,7 +80,7 @@ export class GroupMembers {
       kind: 'group.change',
       decodePayload: decodeChange,
       decodeAnswer: decodeChanged,
-      answer: (partition, { ifIndex, change }) => Promise.resolve(this.#changeHere(partition, ifIndex, change)),
+      answer: (partition, { ifIndex, change }) => Promise.resolve(this.#changeLocally(partition, ifIndex, change)),
     };
   }
 
@@ -114,7 +115,7 @@ export class GroupMembers {
     return view === undefined ? undefined : encodeView(view);
   }
 
-  #changeHere(partition: PartitionId, ifIndex: number, change: ConfigurationChange): EncodedChanged | undefined {
+  #changeLocally(partition: PartitionId, ifIndex: number, change: ConfigurationChange): EncodedChanged | undefined {
     const result = this.#ports.groups.changeMembers(partition, ifIndex as LogIndex, change);
     if (result === undefined || result.type === 'not_leader') return undefined;
     return result.type === 'appended' ? { done: true, detail: '' } : { done: false, detail: result.reason };

@@ -1,14 +1,14 @@
 /**
- * Moves a partition's leadership to a node of the caller's choice, through whichever node leads now.
+ * Transfers a partition's leadership to a chosen node, through its current leader.
  *
- * No safety rests on it: the target still has to win an election. What it promises is a true answer
- * - `not_found`, `refused` and `no_leader` mean that certainly nothing was begun: a move is tried again only after an answer
- *   or failure that rules it out, and `Move.begun` is set before anyone is asked who might begin it.
- * - `not_moved` is the word of the leader that did not begin it for now; or that gave it up, still leads in the same term, and
- *   never told the target to campaign.
- * - `done` is the word of a leader, or of a replica that heard from the target as its leader.
- * - A move is begun once. While a hand-over runs the partition takes no writes, so one whose target is gone is not repeated.
- * - No caller waits past its deadline: one bound lies around everything.
+ * Raft's safety does not depend on this module, because the target must still win an election. Its guarantees are:
+ * - `not_found`, `refused` and `no_leader` mean that no transfer was started. `Transfer.started` is set before a
+ *   request that could start one is sent, and cleared only by a response or failure that proves that it did not.
+ * - `not_moved` comes from the leader. Either it did not start the transfer, or it aborted it, still leads in the same
+ *   term, and never told the target to campaign.
+ * - `done` comes from a leader, or from a replica that has heard from the target as its leader.
+ * - A transfer is started at most once. It blocks the partition's writes, so one to a lost target is not repeated.
+ * - One deadline covers all attempts.
  */
 import { unreachable } from '../../base/assert.ts';
 import type { Term } from '../../core/raft/types.ts';
@@ -45,16 +45,16 @@ export interface TransferPorts extends Knowledge {
   readonly transport: Pick<Transport, 'request' | 'connected'>;
 }
 
-/** One wish on its way. */
-interface Move extends LeaderSearch {
+/** The state of one transfer request. */
+interface Transfer extends LeaderSearch {
   readonly to: NodeId;
   /** On the monotonic clock. */
   readonly deadlineAt: number;
-  /** True while someone may have begun it. */
-  begun: boolean;
+  /** True while any node may have started the transfer. */
+  started: boolean;
 }
 
-interface Wish {
+interface TransferOptions {
   readonly partition: PartitionId;
   readonly to: NodeId;
   readonly deadlineAt: number;
@@ -71,11 +71,11 @@ export class LeaderTransfers {
     this.#watch = new LeaderWatch(ports.clock, ports.limits.leaderRetryDelayMs);
   }
 
-  /** Answers by `deadlineAt`, at most `deadlineSweepMs` late. */
-  transfer(wish: Wish): Promise<TransferOutcome> {
-    const move = this.#prepare(wish);
+  /** Resolves by `deadlineAt`, at most `deadlineSweepMs` late. */
+  transfer(options: TransferOptions): Promise<TransferOutcome> {
+    const move = this.#prepare(options);
     if (move.type === 'not_found') return Promise.resolve(move);
-    return this.#deadlines.bound(this.#travel(move), wish.deadlineAt, () => giveUp(move));
+    return this.#deadlines.bound(this.#run(move), options.deadlineAt, () => giveUp(move));
   }
 
   /** Serves a transfer from this node's own replica only. The caller continues the search for the leader. */
@@ -85,24 +85,24 @@ export class LeaderTransfers {
       const deadlineAt = clock.monotonicMs() + Math.min(asked.remainingMs, limits.requestTimeoutMsMax);
       const move = this.#prepare({ ...asked, deadlineAt });
       if (move.type === 'not_found') return move;
-      return this.#deadlines.bound<TransferAnswer>(this.#moveOrPoint(move), deadlineAt, () => giveUp(move));
+      return this.#deadlines.bound<TransferAnswer>(this.#serveOrRedirect(move), deadlineAt, () => giveUp(move));
     });
   }
 
-  /** Told by the local replica whenever it learns of another leader or loses the one it knew. */
+  /** Called whenever the local replica learns of a new leader or loses the one that it knew. */
   leaderChanged(partition: PartitionId): void {
     this.#watch.wake(partition);
   }
 
-  #prepare({ partition: id, to, deadlineAt }: Wish): (Move & { readonly type: 'move' }) | NotFound {
+  #prepare({ partition: id, to, deadlineAt }: TransferOptions): (Transfer & { readonly type: 'move' }) | NotFound {
     const { map } = this.#ports;
     const partition = map.partition(id);
     if (partition === undefined) return { type: 'not_found', detail: 'There is no partition with this id.' };
     if (map.node(to) === undefined) return { type: 'not_found', detail: 'There is no node with this id.' };
-    return { type: 'move', ...beginSearch(partition), to, deadlineAt, begun: false };
+    return { type: 'move', ...beginSearch(partition), to, deadlineAt, started: false };
   }
 
-  async #travel(move: Move): Promise<TransferOutcome> {
+  async #run(move: Transfer): Promise<TransferOutcome> {
     const { clock } = this.#ports;
     while (clock.monotonicMs() < move.deadlineAt) {
       const next = await this.#attempt(move);
@@ -114,33 +114,33 @@ export class LeaderTransfers {
     return giveUp(move);
   }
 
-  async #attempt(move: Move): Promise<TransferOutcome | Next> {
+  async #attempt(move: Transfer): Promise<TransferOutcome | Next> {
     const hint = bestHint(this.#ports, move);
     if (hint?.nodeId === this.#ports.nodeId) {
-      const answer = await this.#moveHere(move);
-      return answer.type === 'not_leader' ? this.#refuted(move, hint, answer.hint) : answer;
+      const response = await this.#startLocally(move);
+      return response.type === 'not_leader' ? this.#onWrongLeader(move, hint, response.hint) : response;
     }
-    // Also when the hint names the target: whether it leads, it knows best itself.
+    // Ask even if the hint names the target, because the hint may be outdated.
     const asked = peerToAsk(this.#ports, move, hint);
-    return asked === undefined ? 'wait' : this.#ask(move, asked);
+    return asked === undefined ? 'wait' : this.#forward(move, asked);
   }
 
-  async #moveOrPoint(move: Move): Promise<TransferAnswer> {
+  async #serveOrRedirect(move: Transfer): Promise<TransferAnswer> {
     const hint = bestHint(this.#ports, move);
-    if (hint?.nodeId === this.#ports.nodeId) return this.#moveHere(move);
+    if (hint?.nodeId === this.#ports.nodeId) return this.#startLocally(move);
     return { type: 'not_leader', partition: move.partition.id, hint };
   }
 
-  async #moveHere(move: Move): Promise<TransferAnswer> {
+  async #startLocally(move: Transfer): Promise<TransferAnswer> {
     const { replicas, nodeId } = this.#ports;
     const { id } = move.partition;
     const local = replicas.transferLeadership(id, move.to);
     switch (local.type) {
       case 'started':
-        move.begun = true;
+        move.started = true;
         return this.#awaitTarget(move, local.term);
       case 'done':
-        move.begun = true;
+        move.started = true;
         return this.#awaitTarget(move, undefined);
       case 'not_leader': {
         const known = replicas.leader(id);
@@ -154,25 +154,32 @@ export class LeaderTransfers {
     }
   }
 
-  /** `begunIn`: the term of the transfer that is under way; undefined when the target leads already. */
-  async #awaitTarget(move: Move, begunIn: Term | undefined): Promise<TransferOutcome> {
+  /** `startedIn` is the term in which the transfer started, or undefined if the target leads already. */
+  async #awaitTarget(move: Transfer, startedIn: Term | undefined): Promise<TransferOutcome> {
     const { replicas, clock } = this.#ports;
     const { id } = move.partition;
     while (clock.monotonicMs() < move.deadlineAt) {
       const known = replicas.leader(id);
       if (known?.nodeId === move.to) return { type: 'done', partition: id, leader: move.to, term: known.term };
-      // While nobody leads, the target may be the one who is being elected.
-      const ended = known === undefined || begunIn === undefined ? undefined : this.#endedWithout(move, begunIn, known);
+      // While there is no leader, the target may be winning the election.
+      const ended =
+        known === undefined || startedIn === undefined
+          ? undefined
+          : this.#outcomeUnderOtherLeader(move, startedIn, known);
       if (ended !== undefined) return ended;
       await this.#watch.wait(id);
     }
     return giveUp(move);
   }
 
-  /** What is true when somebody else leads: undefined while the transfer is under way. */
-  #endedWithout(move: Move, begunIn: Term, { nodeId: leader }: LeaderHint): TransferOutcome | undefined {
+  /** The outcome when a node other than the target leads. Undefined while the transfer is still running. */
+  #outcomeUnderOtherLeader(
+    move: Transfer,
+    startedIn: Term,
+    { nodeId: leader }: LeaderHint,
+  ): TransferOutcome | undefined {
     const { id: partition } = move.partition;
-    const standing = this.#ports.replicas.transferStanding(partition, move.to, begunIn);
+    const standing = this.#ports.replicas.transferStanding(partition, move.to, startedIn);
     switch (standing) {
       case 'under_way':
         return undefined;
@@ -187,61 +194,64 @@ export class LeaderTransfers {
     }
   }
 
-  async #ask(move: Move, hint: LeaderHint): Promise<TransferOutcome | Next> {
+  async #forward(move: Transfer, hint: LeaderHint): Promise<TransferOutcome | Next> {
     const { clock, limits, transport, hints } = this.#ports;
     const { id } = move.partition;
     const leftMs = Math.ceil(move.deadlineAt - clock.monotonicMs());
     const remainingMs = Math.max(1, leftMs - limits.forwardReturnMs);
-    move.begun = true;
-    let answer: TransferAnswer | undefined;
+    move.started = true;
+    let response: TransferAnswer | undefined;
     try {
-      answer = await call(transport, hint.nodeId, transferRpc, { partition: id, to: move.to, remainingMs }, leftMs);
+      response = await call(transport, hint.nodeId, transferRpc, { partition: id, to: move.to, remainingMs }, leftMs);
     } catch (failure) {
       hints.drop(id, hint);
       if (!neverSent(failure)) return unknown(move, `the connection to ${hint.nodeId} was lost before it responded`);
-      move.begun = false;
+      move.started = false;
       return afterFailure(hint);
     }
-    if (answer === undefined) return unknown(move, `${hint.nodeId} sent an invalid response`);
-    return this.#answered(move, hint, answer);
+    if (response === undefined) return unknown(move, `${hint.nodeId} sent an invalid response`);
+    return this.#onResponse(move, hint, response);
   }
 
-  #answered(move: Move, hint: LeaderHint, answer: TransferAnswer): TransferOutcome | Next {
-    switch (answer.type) {
+  #onResponse(move: Transfer, hint: LeaderHint, response: TransferAnswer): TransferOutcome | Next {
+    switch (response.type) {
       case 'done':
-        this.#ports.hints.learn(answer.partition, { nodeId: answer.leader, term: answer.term as LeaderHint['term'] });
-        return answer;
+        this.#ports.hints.learn(response.partition, {
+          nodeId: response.leader,
+          term: response.term as LeaderHint['term'],
+        });
+        return response;
       case 'unknown':
       case 'refused':
       case 'not_moved':
       case 'not_found':
-        return answer;
+        return response;
       case 'not_leader':
-        return this.#refuted(move, hint, answer.hint);
+        return this.#onWrongLeader(move, hint, response.hint);
       case 'no_leader':
-        return this.#refuted(move, hint, undefined);
+        return this.#onWrongLeader(move, hint, undefined);
       default:
-        return unreachable(answer);
+        return unreachable(response);
     }
   }
 
-  /** Who was asked began nothing. */
-  #refuted(move: Move, wrong: LeaderHint, newer: LeaderHint | undefined): Next {
-    move.begun = false;
+  /** The node that was asked is not the leader, so it started nothing. */
+  #onWrongLeader(move: Transfer, wrong: LeaderHint, newer: LeaderHint | undefined): Next {
+    move.started = false;
     return refute(this.#ports.hints, move, { wrong, newer });
   }
 }
 
 type NotFound = Extract<TransferOutcome, { type: 'not_found' }>;
 
-/** What is true of the move when nothing more is tried. */
-function giveUp(move: Move): TransferOutcome {
+/** The outcome when no further attempt is made. */
+function giveUp(move: Transfer): TransferOutcome {
   const { id } = move.partition;
-  if (move.begun)
+  if (move.started)
     return unknown(move, `the transfer of partition ${id} to ${move.to} was not confirmed within the deadline`);
   return { type: 'no_leader', partition: id, detail: `no leader of partition ${id} responded in time` };
 }
 
-function unknown(move: Move, detail: string): TransferOutcome {
+function unknown(move: Transfer, detail: string): TransferOutcome {
   return { type: 'unknown', partition: move.partition.id, detail };
 }

@@ -55,7 +55,7 @@ export class ClusterMonitor {
     const deadlineAt = clock.monotonicMs() + statusTimeoutMs;
     const figures = await tryCall(transport, id, statsRpc, null, statusTimeoutMs);
     if (figures) return { id, reachable: true, figures };
-    // Every release serves `join.state`, which tells an old node from an absent one.
+    // Every release serves `join.state`, which distinguishes an old node from an unreachable one.
     const remainingMs = Math.floor(deadlineAt - clock.monotonicMs());
     const state = remainingMs > 0 ? await tryCall(transport, id, joinStateRpc, null, remainingMs) : undefined;
     return { id, reachable: state !== undefined, figures: undefined };

@@ -1,4 +1,4 @@
-/** The resource use and counters of one node, and the peer call that fetches them. Nothing decides by them. */
+/** The resource use and counters of one node, and the peer call that fetches them. Used only for monitoring. */
 import type { OutgoingBody } from '../../api/schemas.ts';
 import type { CertificateTrust } from '../../base/certificate-trust.ts';
 import type { NodeId } from '../../core/ports/ids.ts';

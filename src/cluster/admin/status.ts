@@ -1,4 +1,4 @@
-/** The cluster's state as one node can tell it: every reachable node's own report, merged. For people and tools; nothing decides by it. */
+/** Merges the reports of all reachable nodes into the cluster's status. It is used only for display. */
 import type { NodeId, PartitionId } from '../../core/ports/ids.ts';
 import type { Transport } from '../../core/ports/transport.ts';
 import { keyHash } from '../../base/key-hash.ts';
@@ -16,7 +16,7 @@ import type {
 import type { PartitionDescriptor } from '../map/descriptors.ts';
 import { tryCall, type Rpc } from '../../network/rpc/rpc.ts';
 
-/** What each node says of its replicas; a node that could not be asked is absent. */
+/** Each node's report on its replicas. Unreachable nodes are absent. */
 export type StatusReports = ReadonlyMap<NodeId, readonly ReplicaStatus[]>;
 
 export interface StatusPorts {
@@ -28,7 +28,7 @@ export interface StatusPorts {
   readonly statusTimeoutMs: number;
 }
 
-/** Asks all nodes of the map at once; takes at most `statusTimeoutMs`, a transport that keeps its word provided. */
+/** Queries all members in parallel. Takes at most `statusTimeoutMs`, which the transport enforces. */
 export async function collectStatus(ports: StatusPorts): Promise<StatusReports> {
   const { nodeId, map, transport, local, statusTimeoutMs } = ports;
   const reports = new Map<NodeId, readonly ReplicaStatus[]>([[nodeId, local()]]);
@@ -61,9 +61,9 @@ export function encodeStatus(replicas: readonly ReportedReplica[]): unknown {
   return replicas.map((replica) => ({ ...replica, leader: replica.leader ?? null }));
 }
 
-function decodeStatus(answer: unknown): readonly ReportedReplica[] | undefined {
-  if (!Array.isArray(answer)) return undefined;
-  const replicas = answer.map(decodeReplica);
+function decodeStatus(payload: unknown): readonly ReportedReplica[] | undefined {
+  if (!Array.isArray(payload)) return undefined;
+  const replicas = payload.map(decodeReplica);
   return replicas.every((replica) => replica !== undefined) ? replicas : undefined;
 }
 
@@ -119,7 +119,7 @@ function partitionStatus(partition: PartitionDescriptor, reports: readonly Repli
   const newest = (field: 'term' | 'commitIndex' | 'appliedIndex'): number =>
     leader?.[field] ?? Math.max(0, ...reports.map((report) => report[field]));
   const commitIndex = newest('commitIndex');
-  // Without a leader nobody knows who matches what; what is committed at a replica surely does.
+  // Only a leader knows match indexes. Without one, each replica's commit index serves as a lower bound.
   const target = leader?.lastIndex ?? commitIndex;
   const replicas = partition.replicas.map(({ nodeId }) => {
     const report = reports.find((candidate) => candidate.nodeId === nodeId);
@@ -147,7 +147,7 @@ function partitionStatus(partition: PartitionDescriptor, reports: readonly Repli
   };
 }
 
-/** Several may claim to lead while a deposed one has not heard of it yet: the newest term's claim is the true one. */
+/** A deposed leader may still claim to lead, so the claim with the highest term wins. */
 function newestClaimant(reports: readonly ReplicaStatus[]): ReplicaStatus | undefined {
   const claimants = reports.filter(({ role }) => role === 'leader');
   return claimants.toSorted((a, b) => b.term - a.term)[0];
@@ -208,7 +208,7 @@ function stateOf({ nodeId, standing }: MapNode, reports: StatusReports): NodeSta
   return reports.has(nodeId) ? 'up' : 'down';
 }
 
-/** Where `key` lives; `leaderOf` says who leads as far as the node knows without asking anyone. */
+/** `leaderOf` returns the leader that this node knows, without a network call. */
 export function locateKey(
   map: PartitionMap,
   key: Uint8Array,

@@ -1,4 +1,4 @@
-/** How the wish to move a leadership, and its answer, travel between nodes: plain values that msgpack carries, checked on arrival. */
+/** The peer call for a leadership transfer. Its messages are plain msgpack values, validated on arrival. */
 import type { LeaderHint, NodeId, PartitionId } from '../../core/ports/ids.ts';
 import { isCount, isFields, type Fields } from '../../base/shapes.ts';
 import { isNodeId, isPartitionId, isTerm } from '../../network/rpc/shapes.ts';
@@ -8,11 +8,11 @@ import type { Rpc } from '../../network/rpc/rpc.ts';
 export interface TransferRequest {
   readonly partition: PartitionId;
   readonly to: NodeId;
-  /** What is left of its caller's time. */
+  /** The time until the caller's deadline. */
   readonly remainingMs: number;
 }
 
-/** `not_leader`: nothing was begun; `hint` says who may know better. */
+/** With `not_leader`, nothing was started, and `hint` names the likely leader. */
 export type TransferAnswer =
   | TransferOutcome
   | { readonly type: 'not_leader'; readonly partition: PartitionId; readonly hint: LeaderHint | undefined };
@@ -21,8 +21,8 @@ export const transferRpc: Rpc<TransferRequest, TransferAnswer> = {
   name: 'transfer',
   encodeRequest: encodeTransfer,
   decodeRequest: decodeTransfer,
-  encodeResponse: encodeTransferAnswer,
-  decodeResponse: decodeTransferAnswer,
+  encodeResponse: encodeTransferResponse,
+  decodeResponse: decodeTransferResponse,
   // A stopping node will soon lead nothing, so the caller continues its search for the leader.
   shutdownReply: ({ partition }) => ({ type: 'not_leader', partition, hint: undefined }),
 };
@@ -31,7 +31,7 @@ function encodeTransfer({ partition, to, remainingMs }: TransferRequest): Fields
   return { partition, to, remainingMs };
 }
 
-/** Undefined when malformed. */
+/** Returns undefined for a malformed request. */
 function decodeTransfer(payload: unknown): TransferRequest | undefined {
   if (!isFields(payload)) return undefined;
   const { partition, to, remainingMs } = payload;
@@ -39,20 +39,20 @@ function decodeTransfer(payload: unknown): TransferRequest | undefined {
   return { partition, to, remainingMs };
 }
 
-function encodeTransferAnswer(answer: TransferAnswer): Fields {
-  // Nobody known is `null` in msgpack, which knows no `undefined`.
-  return answer.type === 'not_leader' ? { ...answer, hint: answer.hint ?? null } : { ...answer };
+function encodeTransferResponse(response: TransferAnswer): Fields {
+  // msgpack has no `undefined`, so an unknown leader is sent as `null`.
+  return response.type === 'not_leader' ? { ...response, hint: response.hint ?? null } : { ...response };
 }
 
-/** Undefined when malformed, or when it answers something else than `asked`. */
-function decodeTransferAnswer(
+/** Returns undefined if the response is malformed or does not match `request`. */
+function decodeTransferResponse(
   payload: unknown,
-  asked: Pick<TransferRequest, 'partition' | 'to'>,
+  request: Pick<TransferRequest, 'partition' | 'to'>,
 ): TransferAnswer | undefined {
   if (!isFields(payload)) return undefined;
   const { type, detail } = payload;
   if (type === 'not_found') return typeof detail === 'string' ? { type, detail } : undefined;
-  const { partition, to } = asked;
+  const { partition, to } = request;
   if (payload['partition'] !== partition) return undefined;
   switch (type) {
     case 'done': {

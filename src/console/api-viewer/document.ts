@@ -55,8 +55,8 @@ export function deepLink({ paths }: ViewedDocument, fragment: string): string {
 }
 
 /**
- * Repeated error responses are most of the document, and Swagger UI converts all of it each time an operation is opened.
- * `shared` collects the distinct ones: their names by their JSON.
+ * Repeated error responses are most of the document, and Swagger UI converts all of it whenever an operation is opened.
+ * `shared` maps the JSON of each distinct one to its name.
  */
 function withSharedErrors(operation: ViewedOperation, shared: Map<string, string>): ViewedOperation {
   const responses = { ...operation.responses };

@@ -1,4 +1,4 @@
-/** Unsaved edits. They are kept in memory while the user visits other views, and the browser asks before it drops them. */
+/** Unsaved edits. They stay in memory while the user visits other views, and the browser warns before losing them. */
 import { useState } from 'preact/hooks';
 import { remainingExpiry, type Entry, type Expiry, type Write } from '../api/keys.ts';
 import type { Key } from './key.ts';

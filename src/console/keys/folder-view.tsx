@@ -96,7 +96,7 @@ function Grants({ prefix }: { readonly prefix: Key }) {
   );
 }
 
-/** A scan has no cursor that leads back, so this maps each page that the user went on to to the one before it. */
+/** A scan has no backward cursor, so this maps each visited page to the one before it. */
 const previousPages = new Map<string, string>();
 
 function affectsListing({ type, key }: Change, { rows, cursor }: Listing): boolean {

@@ -1,4 +1,4 @@
-/** Indents JSON by changing only whitespace. Parsing and printing it would round large numbers and drop repeated names. */
+/** Indents JSON by changing only whitespace. Parsing it would round large numbers and drop repeated names. */
 
 const token = /"[^"\\]*(?:\\.[^"\\]*)*"|[{[]\s*[}\]]|[{}[\],:]|[^\s{}[\],:"]+/g;
 /** The output grows with the square of the depth. */

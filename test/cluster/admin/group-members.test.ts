@@ -1,4 +1,4 @@
-/** A group's members as its leader has them, and guarded changes of them, from any node. */
+/** Reading a group's membership from its leader, and guarded changes to it, from any node. */
 import { describe, expect, test } from 'vitest';
 import type { GroupView } from '../../../src/cluster/admin/group-members.ts';
 import type { ChangeResult, ConfigurationChange, LogIndex, ReplicaId, Term } from '../../../src/core/raft/types.ts';
@@ -32,12 +32,12 @@ function led(): QuestionsWorld {
 }
 
 describe('a view', () => {
-  test.each(['n2', 'n1', 'n4'])('is the same, asked of the leader itself or from %s', async (at) => {
+  test.each(['n2', 'n1', 'n4'])('is the same on the leader and from %s', async (at) => {
     const world = led();
     expect((await world.view(at)).outcome).toEqual(view);
   });
 
-  test('is of a leader that was confirmed after it was asked, and as the group is then', async () => {
+  test('is taken after the leader has confirmed its leadership for this request', async () => {
     const world = led();
     const { replica, groups } = world.node('n2');
     const later: GroupView = { ...view, committed: true };
@@ -50,7 +50,7 @@ describe('a view', () => {
     expect(replica.executed.length).toBeGreaterThan(0);
   });
 
-  test('one that can’t be confirmed is none', async () => {
+  test('is not returned if the leadership cannot be confirmed', async () => {
     const world = led();
     world.node('n2').replica.answer = () => ({ type: 'overloaded', partition, detail: '', retryAfterMs: 0 });
     for (const at of ['n1', 'n2']) {
@@ -58,7 +58,7 @@ describe('a view', () => {
     }
   });
 
-  test('who is deposed while it is confirmed gives none, and the next leader is asked', async () => {
+  test('comes from the next leader if the first is deposed during the confirmation', async () => {
     const world = led();
     const { groups, replica } = world.node('n2');
     world.node('n3').groups.view = { ...view, leader: 5 as ReplicaId };
@@ -72,7 +72,7 @@ describe('a view', () => {
     expect((await world.view('n1')).outcome).toMatchObject({ leader: 5 });
   });
 
-  test('who does not lead reads nothing to find out', async () => {
+  test('costs no read on a node that does not lead', async () => {
     const world = new QuestionsWorld();
     world.elect('n2', 3);
     const { members, replica } = world.node('n1');
@@ -96,7 +96,7 @@ describe('a view', () => {
     { progress: [{ replicaId: 1, matchIndex: 1, state: 'probe' }] },
     { progress: [null] },
   ];
-  test.each(wrong)('that is malformed, %j, is none', async (part) => {
+  test.each(wrong)('is refused if it is malformed: %j', async (part) => {
     const world = led();
     world.fault = async (deliver) => {
       const response = (await deliver()) as { readonly answer: object };
@@ -112,7 +112,7 @@ describe('a change', () => {
     { type: 'removeLearner', replicaId: 7 as ReplicaId },
     { type: 'changeVoters', voters: [1, 7] as ReplicaId[] },
   ];
-  test.each(changes)('%j reaches the leader as it is, with the index that guards it', async (change) => {
+  test.each(changes)('%j reaches the leader unchanged, with its guard index', async (change) => {
     for (const at of ['n2', 'n1', 'n4']) {
       const world = led();
       world.node('n2').groups.result = appended;
@@ -132,7 +132,7 @@ describe('a change', () => {
     }
   });
 
-  test('asked of one that was just deposed goes on to the next leader', async () => {
+  test('that reaches a deposed leader is sent to the next one', async () => {
     const world = led();
     world.node('n2').groups.result = { type: 'not_leader', leader: 5 as ReplicaId };
     world.node('n3').groups.result = appended;
@@ -141,7 +141,7 @@ describe('a change', () => {
     expect([outcome, tookMs]).toEqual([{ type: 'appended' }, 100]);
   });
 
-  test('whose answer is lost is asked for again under the same guard', async () => {
+  test('whose response is lost is retried with the same guard', async () => {
     const world = led();
     const { groups } = world.node('n2');
     groups.result = appended;

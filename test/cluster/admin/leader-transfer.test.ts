@@ -1,4 +1,4 @@
-/** Moving a leadership from any node: whom it goes to, what it waits for, and that every answer is true. */
+/** Leadership transfers requested on any node: their routing, their waits, and the accuracy of each outcome. */
 import { describe, expect, test } from 'vitest';
 import type { TransferOutcome } from '../../../src/cluster/admin/transfer-types.ts';
 import { failure, hint, limits, partition } from '../routing/router-world.ts';
@@ -15,8 +15,8 @@ function noLeader(outcome: TransferOutcome): void {
   expect(outcome).toMatchObject({ type: 'no_leader', partition });
 }
 
-describe('led here', () => {
-  test('it is begun once, and over when the replica hears from the target as its leader', async () => {
+describe('on the leader', () => {
+  test('starts once, and is done when the replica hears from the target as its leader', async () => {
     const world = new TransferWorld();
     world.elect('n1', 3);
     world.clock.after(217, () => world.elect('n2', 4));
@@ -26,7 +26,7 @@ describe('led here', () => {
     expect([world.begun(), world.asked]).toEqual([['n1>n2'], []]);
   });
 
-  test('a leader that nobody tells of is found at the usual pace', async () => {
+  test('finds the new leader by polling if there is no notification', async () => {
     const world = new TransferWorld();
     world.elect('n1', 3);
     world.clock.after(217, () => (world.node('n1').replica.knows = hint('n2', 4)));
@@ -35,7 +35,7 @@ describe('led here', () => {
     expect(tookMs).toBeLessThanOrEqual(217 + limits.leaderRetryDelayMs);
   });
 
-  test('the moment without any leader is waited through', async () => {
+  test('waits through the moment without a leader', async () => {
     const world = new TransferWorld();
     world.elect('n1', 3);
     world.clock.after(100, () => {
@@ -46,7 +46,7 @@ describe('led here', () => {
     expect(await world.move('n1', 'n2')).toEqual({ outcome: done('n2', 4), tookMs: 150 });
   });
 
-  test('this node leads and is the target: done at once, nothing is begun', async () => {
+  test('is done at once if this node leads and is the target', async () => {
     const world = new TransferWorld();
     world.elect('n1', 3);
     expect(await world.move('n1', 'n1')).toEqual({ outcome: done('n1', 3), tookMs: 0 });
@@ -61,7 +61,7 @@ describe('led here', () => {
     expect(tookMs).toBe(0);
   });
 
-  test('the target never leads: unknown at the deadline, and it was not begun over and over', async () => {
+  test('is unknown at the deadline if the target never leads, and is not restarted', async () => {
     const world = new TransferWorld();
     world.elect('n1', 3);
     const { outcome, tookMs } = await world.move('n1', 'n2', { timeoutMs: 3000 });
@@ -71,7 +71,7 @@ describe('led here', () => {
     expect(world.begun()).toEqual(['n1>n2']);
   });
 
-  test('a third node is elected instead: that is not done, and told at once', async () => {
+  test('reports at once that it is not done if a third node is elected', async () => {
     const world = new TransferWorld();
     world.elect('n1', 3);
     world.clock.after(100, () => {
@@ -97,7 +97,7 @@ describe('led here', () => {
     expect(world.begun()).toEqual(['n1>n2']);
   });
 
-  test('it is not over while nobody leads: the target may be the one who is being elected', async () => {
+  test('keeps waiting while there is no leader, because the target may win the election', async () => {
     const world = new TransferWorld();
     world.elect('n1', 3);
     world.clock.after(100, () => {
@@ -109,7 +109,7 @@ describe('led here', () => {
     expect(await world.move('n1', 'n2')).toEqual({ outcome: done('n2', 4), tookMs: 150 });
   });
 
-  test('the replica was deposed before it began: the wish goes on to the new leader', async () => {
+  test('goes to the new leader if the replica was deposed before it started', async () => {
     const world = new TransferWorld();
     world.elect('n2', 4);
     const { replica } = world.node('n1');
@@ -123,8 +123,8 @@ describe('led here', () => {
   });
 });
 
-describe('led elsewhere', () => {
-  test('the leader is asked and waits for the target; who asked remembers the new leader', async () => {
+describe('on a follower', () => {
+  test('the leader waits for the target, and the caller caches the new leader', async () => {
     const world = new TransferWorld();
     world.elect('n2', 3);
     world.clock.after(180, () => world.elect('n3', 4));
@@ -133,14 +133,14 @@ describe('led elsewhere', () => {
     expect(world.node('n1').hints.get(partition)).toEqual(hint('n3', 4));
   });
 
-  test('the target leads already: it says so itself, at once', async () => {
+  test('a target that leads already confirms it at once', async () => {
     const world = new TransferWorld();
     world.elect('n2', 3);
     expect(await world.move('n1', 'n2')).toEqual({ outcome: done('n2', 3), tookMs: 0 });
     expect([world.asked, world.begun()]).toEqual([['n1>n2'], []]);
   });
 
-  test('a target that only seems to lead is not taken at an old word', async () => {
+  test('an outdated hint that names the target is not trusted', async () => {
     const world = new TransferWorld();
     world.elect('n3', 4);
     world.node('n1').replica.knows = hint('n2', 3);
@@ -157,14 +157,14 @@ describe('led elsewhere', () => {
     expect(world.begun()).toEqual(['n2>n1']);
   });
 
-  test('the leader’s refusal comes back', async () => {
+  test('the leader’s refusal is returned', async () => {
     const world = new TransferWorld();
     world.elect('n2', 3);
     const { outcome } = await world.move('n1', 'n4');
     expect(outcome).toEqual({ type: 'refused', partition, detail: 'n4 holds no replica' });
   });
 
-  test('that the leader gave it up comes back', async () => {
+  test('the leader’s abort is returned', async () => {
     const world = new TransferWorld();
     world.elect('n2', 3);
     world.node('n2').replica.standing = 'given_up';
@@ -174,7 +174,7 @@ describe('led elsewhere', () => {
     expect(world.begun()).toEqual(['n2>n3']);
   });
 
-  test('one hop only: who is wrongly taken for the leader points on and asks nobody', async () => {
+  test('a node that is not the leader returns a hint and does not forward the request', async () => {
     const world = new TransferWorld();
     world.node('n1').replica.knows = hint('n2', 3);
     world.node('n2').replica.knows = hint('n3', 4);
@@ -193,7 +193,7 @@ describe('led elsewhere', () => {
     expect(world.asked).toEqual(['n1>n2']);
   });
 
-  test('the leader gets less time than the caller has, so that its answer still gets back', async () => {
+  test('the leader gets less time than the caller has, so that its response arrives in time', async () => {
     const world = new TransferWorld();
     world.elect('n2', 3);
     let carried: unknown;
@@ -219,7 +219,7 @@ describe('a node that holds no replica', () => {
     expect(world.asked.slice(2)).toEqual(['n4>n2']);
   });
 
-  test('asked by a peer, points on to whom it has heard of', async () => {
+  test('returns its leader hint to a peer', async () => {
     const world = new TransferWorld();
     const { transfers, hints } = world.node('n4');
     hints.learn(partition, hint('n2', 3));
@@ -228,7 +228,7 @@ describe('a node that holds no replica', () => {
     expect(world.asked).toEqual([]);
   });
 
-  test('asks round while nobody leads, and begins nothing', async () => {
+  test('tries each replica while there is no leader, and starts nothing', async () => {
     const world = new TransferWorld();
     const { outcome, tookMs } = await world.move('n4', 'n2');
     noLeader(outcome);
@@ -238,13 +238,13 @@ describe('a node that holds no replica', () => {
 });
 
 describe('no leader', () => {
-  test('an election under way is waited for, and its end is noticed at once', async () => {
+  test('waits for a running election, and notices its end at once', async () => {
     const world = new TransferWorld();
     world.clock.after(333, () => world.elect('n2', 1));
     expect(await world.move('n1', 'n2')).toEqual({ outcome: done('n2', 1), tookMs: 333 });
   });
 
-  test('none comes: no_leader after the leader wait, never past the deadline, and no timer is left behind', async () => {
+  test('fails with no_leader after the leader wait, within the deadline, and leaves no timer', async () => {
     const world = new TransferWorld();
     const patient = await world.move('n1', 'n2');
     noLeader(patient.outcome);
@@ -257,14 +257,14 @@ describe('no leader', () => {
     expect(world.clock.pendingTimers()).toBe(0);
   });
 
-  test('a deadline that has passed already: nothing is begun', async () => {
+  test('starts nothing if the deadline has passed', async () => {
     const world = new TransferWorld();
     world.elect('n1', 3);
     noLeader((await world.move('n1', 'n2', { timeoutMs: 0 })).outcome);
     expect(world.begun()).toEqual([]);
   });
 
-  test('the leader can’t be reached: nothing was sent, so the next one is waited for', async () => {
+  test('waits for the next leader if the request could not be sent', async () => {
     const world = new TransferWorld();
     world.elect('n2', 3);
     let refused = 0;
@@ -281,8 +281,8 @@ describe('no leader', () => {
   });
 });
 
-describe('what nobody knows', () => {
-  test('the connection is lost after sending: unknown at once, and asked only once', async () => {
+describe('unknown outcomes', () => {
+  test('a connection lost after sending gives unknown at once, without a retry', async () => {
     const world = new TransferWorld();
     world.elect('n2', 3);
     world.fault = () => Promise.reject(failure(true));
@@ -292,7 +292,7 @@ describe('what nobody knows', () => {
     expect(world.asked).toEqual(['n1>n2']);
   });
 
-  test('an answer that never comes: unknown at the deadline', async () => {
+  test('a missing response gives unknown at the deadline', async () => {
     const world = new TransferWorld();
     world.elect('n2', 3);
     world.fault = () => never;
@@ -315,7 +315,7 @@ describe('what nobody knows', () => {
   });
 });
 
-test('no such partition, no such node: not found, and nobody is asked', async () => {
+test('an unknown partition or node gives not_found without a peer call', async () => {
   const world = new TransferWorld();
   world.elect('n2', 3);
   for (const [to, id] of [
@@ -331,7 +331,7 @@ test('no such partition, no such node: not found, and nobody is asked', async ()
   expect(world.asked).toEqual([]);
 });
 
-describe('what peers say is checked', () => {
+describe('validation of peer messages', () => {
   const nonsense: readonly unknown[] = [
     null,
     'done',
@@ -351,7 +351,7 @@ describe('what peers say is checked', () => {
     { type: 'not_leader', partition, hint: { nodeId: '../x', term: 1 } },
     { type: 'not_leader', partition, hint: { nodeId: 'n3', term: 1.5 } },
   ];
-  test.each(nonsense)('%j for an answer: unknown', async (answer) => {
+  test.each(nonsense)('the response %j gives unknown', async (answer) => {
     const world = new TransferWorld();
     world.elect('n2', 3);
     world.fault = () => Promise.resolve(answer);
@@ -372,7 +372,7 @@ describe('what peers say is checked', () => {
     { ...good, remainingMs: -1 },
     { ...good, remainingMs: undefined },
   ];
-  test('a request that makes no sense is refused and begins nothing', async () => {
+  test('a malformed request is refused and starts nothing', async () => {
     const world = new TransferWorld();
     world.elect('n1', 3);
     const { transfers } = world.node('n1');
@@ -385,7 +385,7 @@ describe('what peers say is checked', () => {
     expect(answer.outcome).toEqual(done('n2', 4));
   });
 
-  test('a peer that grants more time than any request may have is not believed', async () => {
+  test('a peer’s timeout is capped at the maximum request timeout', async () => {
     const world = new TransferWorld();
     world.elect('n1', 3);
     const answer = serve(world.node('n1').transfers, 'transfer', { ...good, remainingMs: 1e9 });

@@ -1,4 +1,4 @@
-/** Cluster events and reachability on whole simulated nodes, which have no figures, like those of an earlier release. */
+/** Cluster events and reachability on simulated nodes, which have no statistics, like those of an earlier release. */
 import { describe, expect, test } from 'vitest';
 import { eventsMax } from '../../../src/api/limits.ts';
 import { EventLog } from '../../../src/cluster/admin/event-log.ts';
@@ -102,7 +102,7 @@ describe('the log of one node', () => {
   }
   const ledBy = (nodeId: NodeId, term: number) => ({ leader: () => ({ nodeId, term: term as Term }) });
 
-  test('does not take the leader that a new or restarted replica finds for an election', () => {
+  test('does not record an election when a new or restarted replica finds an existing leader', () => {
     const log = newLog();
     for (const replica of [ledBy(n2, 5), ledBy(n2, 5), ledBy(n3, 6), undefined, ledBy(n2, 9)]) {
       log.leaderChanged(p1, replica);

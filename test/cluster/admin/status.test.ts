@@ -1,4 +1,4 @@
-/** The cluster's state, merged from what each node says of itself. */
+/** The cluster's status, merged from the reports of its nodes. */
 import { decode, encode } from '@msgpack/msgpack';
 import { expect, test } from 'vitest';
 import { keyHash } from '../../../src/base/key-hash.ts';
@@ -54,7 +54,7 @@ function reports(...groups: readonly (readonly ReplicaStatus[])[]): StatusReport
   return new Map(groups.map((group) => [group[0]?.nodeId ?? id('nobody'), group]));
 }
 
-test('all reachable: the leader tells indexes, matches and lags', () => {
+test('with all nodes reachable, indexes and lags come from the leader', () => {
   const merged = partitionStatuses(map, reports([leader('n1', 1)], [replica('n2', 1)], [replica('n3', 1)]));
   const [first] = merged;
   expect({ ...first, replicas: first?.replicas.toSorted((a, b) => (a.nodeId < b.nodeId ? -1 : 1)) }).toEqual({
@@ -76,7 +76,7 @@ test('all reachable: the leader tells indexes, matches and lags', () => {
   });
 });
 
-test('a deposed leader that has not heard of it is outshone by the newer term', () => {
+test('the leader of the newer term wins over a deposed one that still claims to lead', () => {
   const merged = partitionStatuses(
     map,
     reports([leader('n1', 1)], [leader('n2', 1, { term: 5 })], [replica('n3', 1, { term: 5 })]),
@@ -85,7 +85,7 @@ test('a deposed leader that has not heard of it is outshone by the newer term', 
   expect(merged[0]?.replicas.filter(({ role }) => role === 'leader').map(({ nodeId }) => nodeId)).toEqual(['n2']);
 });
 
-test('a node that does not answer is unreachable; its match is what the leader knows', () => {
+test('a node that does not respond is unreachable, and its match index comes from the leader', () => {
   const merged = partitionStatuses(map, reports([leader('n1', 1)], [replica('n2', 1)]));
   expect(merged[0]?.replicas.find(({ nodeId }) => nodeId === 'n3')).toEqual({
     nodeId: 'n3',
@@ -96,7 +96,7 @@ test('a node that does not answer is unreachable; its match is what the leader k
   });
 });
 
-test('without a leader none is named, and nothing is claimed that only a leader knows', () => {
+test('without a leader, the fields that only a leader knows are omitted', () => {
   const merged = partitionStatuses(
     map,
     reports([replica('n2', 1, { term: 6 })], [replica('n3', 1, { commitIndex: 15 })]),
@@ -106,11 +106,11 @@ test('without a leader none is named, and nothing is claimed that only a leader 
   expect(merged[0]?.replicas.find(({ nodeId }) => nodeId === 'n3')).toMatchObject({ matchIndex: 15, lag: 3 });
 });
 
-test('a partition of which nobody tells still has its line', () => {
+test('a partition that no node reports is still listed', () => {
   expect(partitionStatuses(map, new Map())[1]).toMatchObject({ id: 2, leader: null, term: 0, commitIndex: 0 });
 });
 
-test('the cluster: who is up, who leads how many', () => {
+test('the cluster lists the state and leader count of each node', () => {
   const status = clusterStatus(
     { clusterId: 'c', name: 'dev' },
     map,
@@ -124,7 +124,7 @@ test('the cluster: who is up, who leads how many', () => {
   ]);
 });
 
-test('asking around: what arrives over the wire is what was sent; the silent and the nonsensical are absent', async () => {
+test('collected reports arrive unchanged, and unresponsive nodes and malformed reports are omitted', async () => {
   const sent = [replica('n2', 1, { leader: undefined }), leader('n2', 2)];
   const collected = await collectStatus({
     nodeId: id('n1'),
@@ -159,7 +159,7 @@ test('asking around: what arrives over the wire is what was sent; the silent and
   }
 });
 
-test('a key’s place is told without asking anyone', () => {
+test('a key is located without a network call', () => {
   const key = Buffer.from('hello');
   const located = locateKey(map, key, (partition) => (partition === 2 ? id('n3') : undefined));
   expect(located).toMatchObject({ hash: 0x888d766e, partition: 2, leader: 'n3' });

@@ -1,4 +1,4 @@
-/** A few nodes that move leaderships, over a network and replicas that do as the test says. */
+/** A few nodes that transfer leadership, with a network and replicas that the test controls. */
 import { LeaderHints } from '../../../src/cluster/routing/hints.ts';
 import { LeaderTransfers } from '../../../src/cluster/admin/leader-transfer.ts';
 import type { LocalLeaderships, LocalTransfer } from '../../../src/cluster/admin/transfer-types.ts';
