@@ -1,6 +1,6 @@
 /**
- * `/metrics`: what is counted as it happens, and what is read at the moment of a scrape, in Prometheus's text format. All of this process; nobody
- * else is asked and nothing is waited for, so that it tells of an overload while that lasts.
+ * Produces `/metrics` in Prometheus's text format, from counters and from readings taken at the scrape. A scrape uses
+ * only this process's memory and waits for nothing, so it works during an overload.
  */
 import { Registry } from 'prom-client';
 import type { Counters } from '../../cluster/admin/node-stats.ts';
@@ -18,17 +18,17 @@ export class Metrics implements FrontMetrics {
   readonly requests: RequestMetrics;
   readonly storage: StorageMetrics;
   readonly #registry = new Registry();
-  readonly #front: FrontGauges;
+  readonly #http: FrontGauges;
   readonly #node: NodeGauges;
   readonly #replicas: ReplicaGauges;
   readonly #process: ProcessMetrics;
-  #frontReadings: () => FrontReadings | undefined = () => undefined;
+  #httpReadings: () => FrontReadings | undefined = () => undefined;
   #nodeReadings: () => NodeReadings | undefined = () => undefined;
 
   constructor(config: MetricsConfig, certificates?: Pick<Certificates, 'readings'>) {
     const registry = this.#registry;
     this.requests = new RequestMetrics(registry);
-    this.#front = new FrontGauges(registry);
+    this.#http = new FrontGauges(registry);
     this.#replicas = new ReplicaGauges(registry, config.partitionsMax);
     this.storage = new StorageMetrics(registry);
     this.#node = new NodeGauges(registry);
@@ -37,10 +37,10 @@ export class Metrics implements FrontMetrics {
   }
 
   followFront(readings: () => FrontReadings): void {
-    this.#frontReadings = readings;
+    this.#httpReadings = readings;
   }
 
-  /** A node that comes in anew within this process takes the place of the one before. */
+  /** A node that restarts within this process replaces the previous one. */
   followNode(readings: () => NodeReadings): void {
     this.#nodeReadings = readings;
   }
@@ -51,8 +51,8 @@ export class Metrics implements FrontMetrics {
   }
 
   async scrape(): Promise<Exposition> {
-    const front = this.#frontReadings();
-    if (front !== undefined) this.#front.take(front);
+    const http = this.#httpReadings();
+    if (http !== undefined) this.#http.take(http);
     const node = this.#nodeReadings();
     if (node !== undefined) {
       this.#node.take(node);

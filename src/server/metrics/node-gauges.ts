@@ -1,4 +1,4 @@
-/** What is true of the node as a whole, read at a scrape. Its totals are kept by whoever counts them, and copied here. */
+/** Node-wide metrics, read at a scrape. The counters copy totals that other modules keep. */
 import { Counter, Gauge, type Registry } from 'prom-client';
 import { authGauges } from './auth-gauges.ts';
 import { backupGauges } from './backup-gauges.ts';
@@ -7,22 +7,22 @@ import { restoreMetrics } from './restore-metrics.ts';
 import { transactionGauges } from './transaction-gauges.ts';
 
 export class NodeGauges {
-  readonly #takes: readonly ((readings: NodeReadings) => void)[];
+  readonly #updaters: readonly ((readings: NodeReadings) => void)[];
 
   constructor(registry: Registry) {
     const registers = [registry];
     const gauge = (name: string, help: string, of: (readings: NodeReadings) => number) => {
-      const made = new Gauge({ name: `flotilla_${name}`, help: `Gauge, ${help}`, registers });
-      return (readings: NodeReadings): void => made.set(of(readings));
+      const metric = new Gauge({ name: `flotilla_${name}`, help: `Gauge, ${help}`, registers });
+      return (readings: NodeReadings): void => metric.set(of(readings));
     };
     const total = (name: string, help: string, of: (readings: NodeReadings) => number) => {
-      const made = new Counter({ name: `flotilla_${name}_total`, help: `Counter, ${help}`, registers });
+      const metric = new Counter({ name: `flotilla_${name}_total`, help: `Counter, ${help}`, registers });
       return (readings: NodeReadings): void => {
-        made.reset();
-        made.inc(of(readings));
+        metric.reset();
+        metric.inc(of(readings));
       };
     };
-    this.#takes = [
+    this.#updaters = [
       gauge('ready', '1 or 0: whether /readyz reports the node as ready.', ({ ready }) => (ready ? 1 : 0)),
       total(
         'elections_started',
@@ -116,7 +116,7 @@ export class NodeGauges {
   }
 
   take(readings: NodeReadings): void {
-    for (const take of this.#takes) take(readings);
+    for (const take of this.#updaters) take(readings);
   }
 }
 

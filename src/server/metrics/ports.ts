@@ -1,13 +1,13 @@
 /**
- * What the rest of the node says for `/metrics`, and in which words. Types alone: whoever counts something here knows nothing of Prometheus.
- * All words that become labels come from closed sets, or from who is a member of the cluster.
+ * The types through which other modules report to `/metrics` without depending on Prometheus. Every label value comes
+ * from a fixed set or from the cluster's membership.
  */
 import type { ReplicaStatus } from '../../cluster/admin/status-types.ts';
 import type { SnapshotReadings } from '../../core/ports/meters.ts';
 import type { ReplicaQueues } from '../../cluster/replica/options.ts';
 import type { ErrorCode } from '../../api/errors.ts';
 
-/** What was asked for; the simple routes count as what they do. `none`: answered before it was known. */
+/** The simple routes count as get, put or delete. `none`: the response was sent before routing. */
 export type Operation =
   | 'get'
   | 'put'
@@ -33,7 +33,7 @@ export type Operation =
 
 export type BatchedOperation = 'get' | 'put' | 'delete' | 'increment' | 'touch' | 'txn';
 
-/** What it came to, by the answer's status. `gone`: the client went away before its request was whole. */
+/** Derived from the response's status. `gone`: the client disconnected before its request was complete. */
 export type RequestOutcome =
   | 'ok'
   | 'redirected'
@@ -46,58 +46,58 @@ export type RequestOutcome =
   | 'error'
   | 'gone';
 
-/** Told of each request: nearly free. */
+/** Called for every request, so it must be cheap. */
 export interface RequestMeter {
-  /** `ms`: from its headers until its answer was handed to the connection; of a stream, until that began. */
+  /** `ms` runs from the request's headers until the response is written, or until its stream starts. */
   answered(operation: Operation, outcome: RequestOutcome, ms: number): void;
   /** One operation or transaction within a `batch` or `batches` request has ended. */
   batched(operation: BatchedOperation, outcome: RequestOutcome): void;
-  /** It was answered with a problem. */
+  /** A request got an error response. */
   refused(code: ErrorCode): void;
-  /** It took longer than `limits.slowRequestMs`. */
+  /** A request took longer than `limits.slowRequestMs`. */
   slow(): void;
-  /** A connection was not let in: too many are open. */
+  /** A connection was refused because too many are open. */
   connectionRefused(): void;
 }
 
-/** What the front knows at the moment of a scrape. */
+/** The HTTP server's state at a scrape. */
 export interface FrontReadings {
   readonly requests: number;
   readonly connections: number;
   readonly plaintextConnections: number;
 }
 
-/** What `/metrics` answers. */
+/** The response of `/metrics`. */
 export interface Exposition {
   readonly contentType: string;
   readonly text: string;
 }
 
-/** All that the front has to do with metrics. */
+/** The HTTP server's interface to the metrics. */
 export interface FrontMetrics {
   readonly requests: RequestMeter;
-  /** Whom to ask at a scrape, from now on. */
+  /** Sets the function that each scrape calls. */
   followFront(readings: () => FrontReadings): void;
-  /** Everything as it is now. Asks nobody but this process. */
+  /** Reads the current values, without contacting other nodes. */
   scrape(): Promise<Exposition>;
 }
 
-/** What the node below the front knows at the moment of a scrape. What is called a total has only ever grown since this start of the node. */
+/** The node's state at a scrape. Totals only increase, and restart at zero with the node. */
 export interface NodeReadings {
   readonly ready: boolean;
   /** In the whole cluster, including the metadata group. */
   readonly partitions: number;
-  /** Of the replicas here, those in doubt and those being removed among them; with the metadata group. */
+  /** All local replicas, including the metadata group's, quarantined ones and those being removed. */
   readonly replicas: readonly ReplicaStatus[];
-  /** Of all groups together. */
+  /** Summed over all groups. */
   readonly queues: ReplicaQueues;
   readonly electionsStarted: number;
   readonly electionsWon: number;
   readonly pendingBytes: number;
-  /** Of clients, led here; and so many at most, Infinity as long as the disk keeps up. */
+  /** In-flight client writes at local leaders, and their limit, which is Infinity while the disk keeps up. */
   readonly writesUnderWay: number;
   readonly writesUnderWayMax: number;
-  /** That wait to be taken on until the log's disk, which stands still, goes on. */
+  /** Writes that wait for admission because the log's disk has stalled. */
   readonly writesStalled: number;
   readonly snapshots: SnapshotReadings;
   readonly watchers: number;
@@ -144,7 +144,7 @@ export interface AuthReadings {
 export interface PeerReading {
   readonly nodeId: string;
   readonly connected: boolean;
-  /** On both lanes. */
+  /** On both connections to the peer. */
   readonly queuedBytes: number;
   readonly droppedMessages: number;
 }

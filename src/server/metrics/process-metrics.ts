@@ -1,4 +1,4 @@
-/** The process: how late its event loop is, and what it takes. Names without a prefix are those that Prometheus's own clients give. */
+/** Event loop lag, CPU time and memory. The names without a prefix are those of Prometheus's own client libraries. */
 import { Counter, Gauge, Histogram, type Registry } from 'prom-client';
 
 export class ProcessMetrics {
@@ -6,7 +6,7 @@ export class ProcessMetrics {
   readonly #cpu: Counter;
   readonly #memory: Gauge;
 
-  /** A timer is late by as much as the loop was held up: so a histogram comes of it that can be added up over nodes and time. */
+  /** Measures lag as the lateness of a timer. A histogram can be aggregated over nodes and time. */
   constructor(registry: Registry, loopSampleMs: number) {
     const registers = [registry];
     const lag = new Histogram({

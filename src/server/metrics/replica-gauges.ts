@@ -11,17 +11,19 @@ export class ReplicaGauges {
   readonly #all: Gauge;
   readonly #hosted: Gauge;
   readonly #leading: Gauge;
-  readonly #leftOut: Gauge;
+  readonly #omitted: Gauge;
   readonly #replicas: Gauge<'state'>;
   readonly #each: PartitionGauges;
 
-  /** With more partitions than `partitionsMax` none has series of its own: which of them would be missing nobody could tell. */
+  /**
+   * Above `partitionsMax`, all per-partition series are omitted, because a reader could not tell which were missing.
+   */
   constructor(registry: Registry, partitionsMax: number) {
     const registers = [registry];
     this.#partitionsMax = partitionsMax;
     this.#all = new Gauge({
       name: 'flotilla_partitions',
-      help: 'Gauge, partitions: of the whole cluster, including the metadata group (0).',
+      help: 'Gauge, partitions: in the whole cluster, including the metadata group (0).',
       registers,
     });
     this.#hosted = new Gauge({
@@ -36,7 +38,7 @@ export class ReplicaGauges {
       help: 'Gauge, partitions: led by this node, including the metadata group (0).',
       registers,
     });
-    this.#leftOut = new Gauge({
+    this.#omitted = new Gauge({
       name: 'flotilla_partitions_left_out',
       help:
         'Gauge, partitions: omitted from per-partition metrics. All are omitted when the node hosts more than ' +
@@ -59,15 +61,15 @@ export class ReplicaGauges {
     for (const state of states) {
       this.#replicas.set({ state }, replicas.filter((replica) => replica.state === state).length);
     }
-    const leftOut = replicas.length > this.#partitionsMax;
-    this.#leftOut.set(leftOut ? replicas.length : 0);
-    // One in doubt or being destroyed says nothing any more: zeros in its place would look like an outage.
-    const speaking = replicas.filter(({ state }) => state === 'ok' || state === 'snapshot');
-    this.#each.take(leftOut ? [] : speaking);
+    const isOmitted = replicas.length > this.#partitionsMax;
+    this.#omitted.set(isOmitted ? replicas.length : 0);
+    // A quarantined or stopped replica has no current values. Zeros in their place would look like an outage.
+    const running = replicas.filter(({ state }) => state === 'ok' || state === 'snapshot');
+    this.#each.take(isOmitted ? [] : running);
   }
 }
 
-/** One value of each for every partition that is hosted here now: those of a replica that has gone go with it. */
+/** The series of each hosted partition. They disappear when its replica is removed. */
 class PartitionGauges {
   readonly #role: Gauge<'partition' | 'role'>;
   readonly #followerLag: Gauge<'partition' | 'peer'>;

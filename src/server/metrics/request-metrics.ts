@@ -1,14 +1,14 @@
-/** Requests: how long they took, what they came to, and why they were refused. */
+/** The duration, outcome and error code of requests. */
 import { Counter, Gauge, type Registry } from 'prom-client';
 import { errorCodes, type ErrorCode } from '../../api/errors.ts';
 import type { Counters } from '../../cluster/admin/node-stats.ts';
 import type { BatchedOperation, FrontReadings, Operation, RequestMeter, RequestOutcome } from './ports.ts';
 import { TalliedHistogram, type Tally } from './tallies.ts';
 
-/** Seconds. A put of a quiet node takes a few ms, most of it for the disk; a deadline is 5 s unless a client says otherwise. */
+/** In seconds. A put on an idle node takes a few ms, mostly for the disk. The default deadline is 5 s. */
 const durationBounds = [0.0005, 0.001, 0.0025, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1, 2.5, 5, 10];
 
-/** What the statistics count. Monitoring would swamp the figures of a quiet cluster. */
+/** The operations that the statistics count. Monitoring requests would swamp the figures of a quiet cluster. */
 const dataOperations: readonly Operation[] = [
   'get',
   'put',
@@ -27,7 +27,7 @@ type Labels = 'operation' | 'outcome';
 
 export class RequestMetrics implements RequestMeter {
   readonly #duration: TalliedHistogram<Labels>;
-  /** As many as there are pairs at most; each is made when first needed. */
+  /** One per pair of operation and outcome, created on first use. */
   readonly #tallies = new Map<Operation, Map<RequestOutcome, Tally<Labels>>>();
   readonly #refusals = new Map<ErrorCode, Counter.Internal>();
   readonly #batched = new Map<BatchedOperation, Map<RequestOutcome, number>>();
@@ -57,7 +57,7 @@ export class RequestMetrics implements RequestMeter {
       labelNames: ['reason'],
       registers,
     });
-    // All from the start: the first of its kind is then seen as a step from 0.
+    // Create every series at 0, so that the first error of each kind shows as an increase.
     for (const code of errorCodes) {
       const child = refusals.labels(code);
       child.inc(0);
@@ -89,7 +89,7 @@ export class RequestMetrics implements RequestMeter {
     outcomes.set(outcome, (outcomes.get(outcome) ?? 0) + 1);
   }
 
-  /** Derived at a scrape, so that a single-key request costs nothing more. A batch counts itself only if refused whole. */
+  /** Derived at a scrape, so single-key requests cost nothing extra. A batch itself counts only if it is refused. */
   #collectOperations(counter: Counter<Labels>): void {
     counter.reset();
     for (const { operation, outcome, count } of this.#dataRequests()) {

@@ -1,4 +1,4 @@
-/** Synced batches: how long they took, and what was in them. */
+/** The duration and size of synced batches. */
 import type { Registry } from 'prom-client';
 import type { Histogram } from '../../cluster/admin/node-stats.ts';
 import type { StorageMeter } from '../../core/ports/meters.ts';
@@ -46,9 +46,9 @@ export class StorageMetrics implements StorageMeter {
 
   batchBegun(database: Database, { items, bytes }: { readonly items: number; readonly bytes: number }): () => void {
     const histograms = this.#databases[database];
-    const begunAt = performance.now();
+    const startedAt = performance.now();
     return () => {
-      histograms.duration.observe((performance.now() - begunAt) / 1000);
+      histograms.duration.observe((performance.now() - startedAt) / 1000);
       histograms.bytes.observe(bytes);
       histograms.items.observe(items);
     };

@@ -1,14 +1,14 @@
 /**
- * A histogram for what happens with every request or write to the disk. The library's own makes objects and a text of the labels for each value it is given, 4 to 5 µs
- * of the 80 that a get takes; this one adds to two numbers, and is put into the library's words when it is scraped.
+ * A histogram for the hot paths. For each observation, prom-client's own allocates objects and builds a label string,
+ * which costs 4 to 5 µs of a get's 80. This one adds to two numbers, and converts them at a scrape.
  */
 import type { Histogram, Registry } from 'prom-client';
 
-/** One series of a histogram: what was counted under one set of labels. */
+/** One series of a histogram: the observations with one set of labels. */
 export class Tally<Label extends string> {
   readonly labels: Readonly<Record<Label, string>>;
   readonly #bounds: readonly number[];
-  /** Values above the bound before and up to this one; the last are above all bounds. */
+  /** One count per bucket, not cumulative. The last holds the values above all bounds. */
   readonly #counts: number[];
   #sum = 0;
 
@@ -30,7 +30,7 @@ export class Tally<Label extends string> {
     return this.#counts;
   }
 
-  /** In Prometheus's words, where a bucket holds all that the smaller ones do. */
+  /** The samples in Prometheus's form, in which buckets are cumulative. */
   series(name: string): readonly { labels: Record<string, string | number>; value: number; metricName: string }[] {
     const { labels } = this;
     let count = 0;
@@ -46,11 +46,11 @@ export class Tally<Label extends string> {
   }
 }
 
-/** Under one name, in the registry from the beginning; a series is there once it was asked for. */
+/** Registers itself on construction. Each series appears once `tally` has created it. */
 export class TalliedHistogram<Label extends string> {
   readonly name: string;
   readonly #help: string;
-  /** Rising. */
+  /** In ascending order. */
   readonly #bounds: readonly number[];
   readonly #tallies: Tally<Label>[] = [];
 
@@ -63,11 +63,11 @@ export class TalliedHistogram<Label extends string> {
     this.name = options.name;
     this.#help = options.help;
     this.#bounds = options.bounds;
-    // A registry asks of what is in it no more than its name and `get`.
+    // A registry uses only a metric's `name` and `get`.
     options.registry.registerMetric(this as unknown as Histogram<Label>);
   }
 
-  /** A new series; to be asked for once for each set of labels. */
+  /** Creates a series. Call it once for each set of labels. */
   tally(labels: Readonly<Record<Label, string>>): Tally<Label> {
     const tally = new Tally(labels, this.#bounds);
     this.#tallies.push(tally);

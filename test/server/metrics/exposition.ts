@@ -1,7 +1,4 @@
-/**
- * Reads Prometheus's text format, version 0.0.4, and takes nothing that its description does not allow: so a test that has read an answer has
- * looked at every line of it.
- */
+/** A strict parser of Prometheus's text format, version 0.0.4. Parsing a response validates every line of it. */
 
 export interface Family {
   readonly name: string;

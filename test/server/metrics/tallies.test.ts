@@ -1,4 +1,4 @@
-/** The histogram of our own says, to the letter, what the library's says of the same values. */
+/** `TalliedHistogram` produces exactly the same output as prom-client's histogram. */
 import { Histogram, Registry } from 'prom-client';
 import { expect, it } from 'vitest';
 import { TalliedHistogram } from '../../../src/server/metrics/tallies.ts';
@@ -11,7 +11,7 @@ const series = [
   { operation: 'put', outcome: 'refused' },
 ];
 
-it('is scraped as the library would have it, bounds and what lies above them included', async () => {
+it('matches prom-client, including values on and above the bounds', async () => {
   const [ours, theirs] = [new Registry(), new Registry()];
   const tallied = new TalliedHistogram<'operation' | 'outcome'>({ name, help, bounds, registry: ours });
   const labelNames = ['operation', 'outcome'] as const;
