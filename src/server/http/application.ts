@@ -1,4 +1,4 @@
-/** The Express application: every route of the node, and one place where all errors become problems. Never HTML. */
+/** The Express application: all routes, and the handler that turns any error into problem details, never HTML. */
 import type { IncomingMessage } from 'node:http';
 import express, { type Request, type Response } from 'express';
 import { assert, AssertionError } from '../../base/assert.ts';
@@ -34,7 +34,7 @@ import { transactionRoute } from './routes/transaction.ts';
 import { watchCursorRoute, watchRoute } from './routes/watch.ts';
 import { splitTarget } from './parse/target.ts';
 
-/** All routes but those of single keys. */
+/** All routes except the single-key ones. */
 export const routes: readonly Route[] = [
   ...pageRoutes,
   ...healthRoutes,
@@ -61,7 +61,7 @@ export const routes: readonly Route[] = [
 
 export type Application = (exchange: Exchange) => void;
 
-/** Builds the application; the returned function serves one exchange and sees to it that it is answered. */
+/** Returns a function that serves one exchange and ensures that it gets a response. */
 export function createApplication(context: FrontContext): Application {
   const application = express();
   application.enable('strict routing');
@@ -70,7 +70,7 @@ export function createApplication(context: FrontContext): Application {
   application.disable('x-powered-by');
   application.set('query parser', false);
 
-  // Express hands its routes the Node request; the exchange it belongs to is looked up by it.
+  // Express passes only Node's request to a route, so the exchange is looked up by it.
   const exchanges = new WeakMap<IncomingMessage, Exchange>();
   const exchangeOf = (request: Request): Exchange => {
     const exchange = exchanges.get(request);
@@ -78,7 +78,7 @@ export function createApplication(context: FrontContext): Application {
     return exchange;
   };
 
-  // Patterns without groups: Express decodes what a group or a named parameter matched, and keys are decoded here, once.
+  // The patterns have no groups, because Express would decode them, and a key must be decoded exactly once.
   for (const prefix of [keyPrefix, base64KeyPrefix]) {
     application.all(startsWith(prefix), (request: Request) => handleKey(context, exchangeOf(request)));
   }
@@ -98,7 +98,7 @@ export function createApplication(context: FrontContext): Application {
     const { request, response } = exchange.node;
     exchanges.set(request, exchange);
     application(request as Request, response as Response, (error: unknown) => {
-      conclude(context, exchange, error);
+      handleUnserved(context, exchange, error);
     });
   };
 }
@@ -136,8 +136,8 @@ async function serveRoute(context: FrontContext, exchange: Exchange, route: Rout
   }
 }
 
-/** Where Express ends when no route answered, or one failed: its own errors (bad percent-encoding and the like) carry a status. */
-function conclude(context: FrontContext, exchange: Exchange, error: unknown): void {
+/** Runs if no route matched or a route failed. Express's own errors, such as bad percent-encoding, have a status. */
+function handleUnserved(context: FrontContext, exchange: Exchange, error: unknown): void {
   if (error instanceof AssertionError) throw error;
   if (exchange.answered) {
     context.logger.error({ err: error }, 'request failed after its response had started');

@@ -1,6 +1,6 @@
 /**
- * The static files of the web pages. The build writes them, compressed with gzip, to `dist/assets/` (`config/assets.js`).
- * A node reads a file when it is first requested, and then keeps it.
+ * The static files of the web pages. The build writes them to `dist/assets/`, compressed with gzip
+ * (`config/assets.js`). A node reads a file on its first request, and then caches it.
  */
 import { createHash } from 'node:crypto';
 import { readdirSync, readFileSync } from 'node:fs';
@@ -34,14 +34,14 @@ const loaded = new Map<string, Asset>();
 /** Responds with a script, style sheet or image. `name` may be a client's input. */
 export function answerAsset(exchange: Exchange, name: string): void {
   const contentType = contentTypes[extname(name)];
-  answer(exchange, contentType === undefined ? undefined : load(name), contentType ?? '', []);
+  respond(exchange, contentType === undefined ? undefined : load(name), contentType ?? '', []);
 }
 
 /** Responds with an HTML file. `allowed` holds the content security policy's directives; all else is forbidden. */
 export function answerHtml(exchange: Exchange, name: string, allowed: readonly string[]): void {
   const policy = ["default-src 'none'", ...allowed, "base-uri 'none'", "form-action 'none'", "frame-ancestors 'none'"];
   const headers = ['Content-Security-Policy', policy.join('; '), 'Referrer-Policy', 'no-referrer'];
-  answer(exchange, load(name), 'text/html; charset=utf-8', headers);
+  respond(exchange, load(name), 'text/html; charset=utf-8', headers);
 }
 
 /** Returns a handler that serves a constant JSON document like a file. `make` runs at the first request. */
@@ -49,11 +49,11 @@ export function jsonAsset(make: () => object): (exchange: Exchange) => void {
   let asset: Asset | undefined;
   return (exchange) => {
     asset ??= assetOf(gzipSync(`${JSON.stringify(make())}\n`));
-    answer(exchange, asset, 'application/json', []);
+    respond(exchange, asset, 'application/json', []);
   };
 }
 
-function answer(exchange: Exchange, asset: Asset | undefined, contentType: string, headers: string[]): void {
+function respond(exchange: Exchange, asset: Asset | undefined, contentType: string, headers: string[]): void {
   if (asset === undefined) return exchange.problem(failure('not_found', 'This build has no such file.'));
   const { 'accept-encoding': encodings = '', 'if-none-match': cached = '' } = exchange.request.headers;
   // Names stay the same across builds, so browsers revalidate. That costs a 304, and never shows an outdated page.

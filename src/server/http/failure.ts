@@ -1,11 +1,11 @@
-/** A refusal on its way to becoming a problem answer. */
+/** An error that will be sent as problem details. */
 import type { ErrorCode, Outcome } from '../../api/errors.ts';
 import type { Refusal } from '../service/refusal.ts';
 
 export interface Failure {
   readonly type: 'failure';
   readonly code: ErrorCode;
-  /** A sentence for a person: what was wrong and what to do instead. */
+  /** For the user: what was wrong and what to do instead. */
   readonly detail: string;
   /** More headers, as name, value, name, value. */
   readonly headers?: readonly string[];
@@ -13,7 +13,7 @@ export interface Failure {
   readonly leader?: string;
   readonly revision?: number;
   readonly stalled?: true;
-  /** Set where the table's word for `code` is not this request's. */
+  /** These override the error table's values for `code`. */
   readonly outcome?: Outcome;
   readonly retryable?: boolean;
 }

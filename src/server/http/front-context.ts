@@ -1,4 +1,4 @@
-/** What every HTTP handler works with. */
+/** The services and settings that every HTTP handler uses. */
 import type { Logger } from '../../base/logger.ts';
 import type { Config } from '../../config/config.ts';
 import type { FrontMetrics } from '../metrics/ports.ts';

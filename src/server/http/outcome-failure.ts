@@ -1,4 +1,4 @@
-/** What a request came to, where it is no success, as a problem. */
+/** Converts the outcome of a failed request to an HTTP error. */
 import { assert, unreachable } from '../../base/assert.ts';
 import type { KvOutcome } from '../../cluster/routing/requests.ts';
 import type { KeyOutcome } from '../service/kv-service.ts';
@@ -34,7 +34,7 @@ export function outcomeFailure(outcome: KeyOutcome, kind: 'read' | 'write', targ
     case 'shutting_down':
       return failure('shutting_down', 'This node is shutting down. Try another node.', { headers: retryAfter });
     case 'unknown':
-      // A read changes nothing, so nothing about it can be in doubt: it found no leader in time.
+      // A read changes nothing, so its outcome is never unknown. It is reported as having found no leader.
       if (kind === 'read') return unavailable('no_leader', outcome.detail, outcome.partition);
       return unknownOutcome(outcome);
     case 'in_progress':
@@ -93,7 +93,7 @@ export function unknownOutcome({
   return failure('outcome_unknown', detail, { partition, headers: ['Flotilla-Partition', String(partition)] });
 }
 
-/** By then what is in line now is done; in whole seconds, as HTTP has it. */
+/** `Retry-After` is the time that the current queue needs, rounded up to whole seconds. */
 function overloaded({ partition, detail, retryAfterMs }: Extract<KvOutcome, { type: 'overloaded' }>): Failure {
   const seconds = Math.max(1, Math.ceil(retryAfterMs / 1000));
   const headers = ['Flotilla-Partition', String(partition), 'Retry-After', String(seconds)];

@@ -1,4 +1,4 @@
-/** Counts a response against the node's memory budget until the client has taken it. */
+/** Counts a response against the node's memory budget until it has been sent. */
 import type { Writable } from 'node:stream';
 import type { RequestMemory } from '../service/memory-budget.ts';
 import type { Exchange } from './server/exchange.ts';
@@ -14,8 +14,8 @@ export function releaseWhenSent(memory: RequestMemory, exchange: Exchange): void
   if (!memory.isCharged) return;
   const release = (): void => {
     memory.finish(0);
-    forget();
+    unsubscribe();
   };
-  const forget = connection.whenClosed(release);
+  const unsubscribe = connection.whenClosed(release);
   output.once(isDirect ? 'drain' : 'finish', release);
 }

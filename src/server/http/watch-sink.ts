@@ -94,7 +94,7 @@ export function sinkOf({ exchange, stream, format, bodies, problemOf }: SinkOpti
     bookmark: (cursor) => stream.send(format.withoutData('bookmark', cursor)),
     synced: (cursor) => stream.send(format.withoutData('synced', cursor)),
     end: (end) => stream.end(format.head('end', undefined) + JSON.stringify(problemOf(end)) + format.tail),
-    // A response that has ended still holds what its reader has not taken.
+    // An ended response still holds the bytes that the client has not read.
     queuedBytes: () => (socket.destroyed ? 0 : response.writableLength),
     drained: () => stream.drained(),
     connection: {

@@ -1,10 +1,11 @@
-/** Changes of the cluster: what is asked of the node, and what the front makes of its outcome. */
+/** The routes that change the cluster: the calls that they make, and the response for each outcome. */
 import assert from 'node:assert/strict';
 import { afterAll, beforeAll, beforeEach, describe, expect, it } from 'vitest';
 import type { ErrorCode } from '../../../src/api/errors.ts';
 import type { ClusterChangeOutcome, PlanSummary } from '../../../src/cluster/admin/change-types.ts';
 import type { NodeId, PartitionId } from '../../../src/core/ports/ids.ts';
 import { expectJson, expectProblem } from './expect-answer.ts';
+import { freezeClock } from './freeze-clock.ts';
 import { RawConnection, send, type Answer } from './http-client.ts';
 import { startFront, type Front } from './start-front.ts';
 
@@ -76,7 +77,7 @@ describe.each([
   ];
 
   describe.each(changes)('%s', (_what, change) => {
-    it('is decided and answered with its plan', async () => {
+    it('is accepted and returns its plan', async () => {
       const answer = await change();
       expect(answer.status).toBe(202);
       expect(expectJson(answer, 'plan')).toEqual({ plan: planInJson });
@@ -84,7 +85,7 @@ describe.each([
       expect(front.node.seenChanges).toMatchObject([{ dryRun: false }]);
     });
 
-    it('is only shown when that is asked for', async () => {
+    it('is only planned in a dry run', async () => {
       const answer = await change('?dry_run=true');
       expect(answer.status).toBe(200);
       expect(expectJson(answer, 'plan')).toEqual({ plan: planInJson });
@@ -92,7 +93,8 @@ describe.each([
       expect(front.node.seenChanges).toMatchObject([{ dryRun: true }, { dryRun: false }]);
     });
 
-    it('takes the deadline that was asked for', async () => {
+    it('uses the requested timeout', async () => {
+      freezeClock(front.node);
       await change('', { 'Flotilla-Timeout-Ms': '60000' });
       await change();
       const [asked, plain] = front.node.seenChanges;
@@ -116,7 +118,7 @@ describe.each([
       expect(front.node.seenChanges).toEqual([]);
     });
 
-    it('refuses a deadline that is none, and pages of other sites', async () => {
+    it('refuses an invalid timeout, and cross-site requests', async () => {
       expectProblem(await change('', { 'Flotilla-Timeout-Ms': 'soon' }), 'invalid_request');
       expectProblem(await change('', { 'Flotilla-Timeout-Ms': '60001' }), 'invalid_request');
       expectProblem(await change('', { 'Sec-Fetch-Site': 'cross-site' }), 'cross_site_refused');
@@ -146,7 +148,7 @@ describe.each([
         { status: 504, partition: 0, outcome: 'unknown', retryable: false },
       ],
     ];
-    it.each(refusals)('tells what came of it: %j', async (outcome, code, expected) => {
+    it.each(refusals)('reports the outcome %j', async (outcome, code, expected) => {
       front.node.changeOutcome = () => outcome;
       const answer = await change();
       const problem = expectProblem(answer, code);
@@ -155,7 +157,7 @@ describe.each([
       expect(answer.headers['flotilla-partition']).toBe('partition' in expected ? '0' : undefined);
     });
 
-    it('has no doubt about a dry run', async () => {
+    it('never reports an unknown outcome for a dry run', async () => {
       front.node.changeOutcome = () => ({ type: 'unknown', detail: 'not seen in time' });
       const problem = expectProblem(await change('?dry_run=true'), 'no_leader');
       expect(problem).toMatchObject({ outcome: 'not_applied', retryable: true });
@@ -163,7 +165,7 @@ describe.each([
       expectProblem(await change('?dry_run=true'), 'change_refused');
     });
 
-    it('survives a fault below it, and calls what came of it unknown', async () => {
+    it('survives an internal error, and reports an unknown outcome', async () => {
       front.node.changeOutcome = () => Promise.reject(new Error('broken below'));
       const problem = expectProblem(await change(), 'internal_error');
       expect(problem.outcome).toBe('unknown');
@@ -172,7 +174,7 @@ describe.each([
   });
 
   describe('a node that joins', () => {
-    it('is what the body says, with an ordinary share unless another is asked for', async () => {
+    it('is described by the body, with a default weight of 1', async () => {
       await add(n4);
       const whole = { ...n4, nodeId: 'n.5_-', http: 'https://[::1]', labels: { zone: 'b', host: '' }, weight: 0.5 };
       await add(whole, { 'Content-Type': 'Application/JSON; charset=utf-8' });
@@ -227,14 +229,14 @@ describe.each([
       expect(front.node.seenChanges).toEqual([]);
     });
 
-    it('is refused as another type, and at too great a length', async () => {
+    it('is refused with another content type or an oversized body', async () => {
       expectProblem(await add(n4, { 'Content-Type': 'text/xml' }), 'unsupported_media_type');
       expectProblem(await add({ ...n4, labels: { a: 'x'.repeat(jsonBytesMax) } }), 'value_too_large');
       expect(front.node.seenChanges).toEqual([]);
     });
   });
 
-  it('does nothing for a client that goes away within its body', async () => {
+  it('is not added if the client disconnects during the body', async () => {
     for (const head of [`POST ${nodes}`, `DELETE ${nodes}/n2`, `POST ${rebalance}`]) {
       const gone = await RawConnection.open(front.baseUrl);
       gone.write(`${head} HTTP/1.1\r\nHost: x\r\nContent-Type: application/json\r\nContent-Length: 99\r\n`);
@@ -257,7 +259,7 @@ describe.each([
       );
     });
 
-    it('is not found where no node can be called so', async () => {
+    it('is not found if its id is invalid', async () => {
       for (const rest of ['', 'n2/', 'n2/x', 'n%202', '%ff', '%zz', '%256E2', 'n'.repeat(65)]) {
         expectProblem(await remove(rest), 'not_found');
       }
@@ -265,7 +267,7 @@ describe.each([
     });
   });
 
-  it('refuses a body where none is taken, rather than ignore what it may say', async () => {
+  it('refuses an unexpected body instead of ignoring it', async () => {
     for (const [method, path] of [
       ['DELETE', `${nodes}/n2`],
       ['POST', rebalance],

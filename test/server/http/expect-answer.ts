@@ -1,4 +1,4 @@
-/** Checks of whole answers: every JSON body against its schema, every error against the table. */
+/** Checks whole responses: each JSON body against its schema, and each error against the error table. */
 import assert from 'node:assert/strict';
 import { Ajv } from 'ajv';
 import { expect } from 'vitest';

@@ -1,9 +1,10 @@
-/** The call that moves a leadership: what is asked of the node, and what the front makes of its outcome. */
+/** The leadership transfer route: the call that it makes, and the response for each outcome. */
 import assert from 'node:assert/strict';
 import { afterAll, beforeAll, beforeEach, describe, expect, it } from 'vitest';
 import type { ErrorCode } from '../../../src/api/errors.ts';
 import type { TransferOutcome } from '../../../src/cluster/admin/transfer-types.ts';
 import { expectJson, expectProblem } from './expect-answer.ts';
+import { freezeClock } from './freeze-clock.ts';
 import { RawConnection, send, type Answer } from './http-client.ts';
 import { onePartition } from './fake-node.ts';
 import { startFront, type Front } from './start-front.ts';
@@ -32,7 +33,8 @@ describe.each([
     target: string = path,
   ): Promise<Answer> => send(front.baseUrl, { method: 'POST', path: target, body, headers: { ...json, ...headers } });
 
-  it('asks the node, with the deadline that was asked for, and tells who leads in which term', async () => {
+  it('passes on the requested timeout, and returns the leader and term', async () => {
+    freezeClock(front.node);
     const answer = await post('{"nodeId":"n2"}', { 'Flotilla-Timeout-Ms': '60000' });
     expect(answer.status).toBe(200);
     expect(expectJson(answer, 'leader')).toEqual({ id: 1, leader: 'n2', term: 8 });
@@ -77,7 +79,7 @@ describe.each([
       { partition: 1, outcome: 'unknown', retryable: false },
     ],
   ];
-  it.each(refusals)('tells what came of it: %j', async (outcome, code, expected) => {
+  it.each(refusals)('reports the outcome %j', async (outcome, code, expected) => {
     front.node.answerNextTransfer(() => outcome);
     const answer = await post('{"nodeId":"n2"}');
     const problem = expectProblem(answer, code);
@@ -86,7 +88,7 @@ describe.each([
     expect(answer.headers['flotilla-partition']).toBe(outcome.type === 'not_found' ? undefined : '1');
   });
 
-  it('survives a fault below it, and calls what came of it unknown', async () => {
+  it('survives an internal error, and reports an unknown outcome', async () => {
     front.node.answerNextTransfer(() => Promise.reject(new Error('broken below')));
     const problem = expectProblem(await post('{"nodeId":"n2"}'), 'internal_error');
     expect(problem.outcome).toBe('unknown');
@@ -114,7 +116,7 @@ describe.each([
     expect(front.node.seenTransfers).toEqual([]);
   });
 
-  it('does not repeat a made-up name at length', async () => {
+  it('truncates a long unknown field name in its error', async () => {
     const body = JSON.stringify({ nodeId: 'n2', ['x'.repeat(900)]: 1 });
     expect(expectProblem(await post(body), 'invalid_request').detail.length).toBeLessThan(200);
   });
@@ -162,7 +164,7 @@ describe.each([
     expect((await post('{"nodeId":"n1"}', { 'Transfer-Encoding': 'chunked' })).status).toBe(200);
   });
 
-  it('does nothing for a client that goes away within its body', async () => {
+  it('does nothing if the client disconnects during the body', async () => {
     const gone = await RawConnection.open(front.baseUrl);
     const head = `POST ${path} HTTP/1.1\r\nHost: x\r\nContent-Type: application/json\r\nContent-Length: 16\r\n`;
     gone.write(`${head}Expect: 100-continue\r\n\r\n{"nodeId":"n2"}`);
@@ -172,7 +174,7 @@ describe.each([
     expect(front.node.seenTransfers).toEqual([]);
   });
 
-  it('asks only for an id in its one spelling, and leaves it to the node whether there is such a partition', async () => {
+  it('accepts only canonical ids, and lets the node decide whether the partition exists', async () => {
     for (const id of ['', '01', '1.0', '-1', '+1', '%31', 'one', '99999999999', '1e0']) {
       expectProblem(await post('{"nodeId":"n2"}', {}, `/v1/cluster/partitions/${id}/leader`), 'not_found');
     }
@@ -181,7 +183,7 @@ describe.each([
     expect(front.node.seenTransfers).toMatchObject([{ partition: 77, to: 'n2' }]);
   });
 
-  it('is found in absolute form too, and is no other path', async () => {
+  it('matches the absolute form too, and no other path', async () => {
     expect((await post('{"nodeId":"n1"}', {}, `http://elsewhere${path}`)).status).toBe(200);
     for (const other of [
       `${path}/`,

@@ -28,7 +28,7 @@ const del = (key: string, more = {}) => ({ op: 'delete', key, ...more });
 const valueOf = async (key: string) => (await send(front.baseUrl, { path: `/v1/kv/${key}` })).body.toString();
 
 describe('batch', () => {
-  it('answers each operation by itself, in order', async () => {
+  it('returns one result per operation, in order', async () => {
     const answer = await batch([
       put('a', 'one', { ttl: '1h', contentType: 'text/plain' }),
       get('a'),
@@ -49,7 +49,7 @@ describe('batch', () => {
     ]);
   });
 
-  it('on a disk with little room left does all but put', async () => {
+  it('runs everything but puts on a nearly full disk', async () => {
     await batch([put('a', 'kept'), put('b', 'kept')]);
     const full = { type: 'disk_full', partition: localOrigin.partition, detail: 'too little room' } as const;
     front.node.answerNext(() => full);
@@ -73,7 +73,7 @@ describe('batch', () => {
     expect(resultsOf(await batch([del('b')]), 'batch')).toMatchObject([refused]);
   });
 
-  it('takes and gives bytes that are no text as base64', async () => {
+  it('accepts and returns binary data as base64', async () => {
     const ops = [
       { op: 'put', keyBase64: '/w==', valueBase64: 'AP8=' },
       { op: 'get', keyBase64: '/w==' },
@@ -103,7 +103,7 @@ describe('batch', () => {
     expect(await valueOf('c')).toBe('z');
   });
 
-  it('repeats operation by operation under one idempotency key', async () => {
+  it('replays each operation under one idempotency key', async () => {
     const headers = { 'Idempotency-Key': 'batch-1' };
     const first = resultsOf(await batch([put('r', '1'), put('s', '1')], headers), 'batch');
     await batch([put('r', '2')]);
@@ -114,7 +114,7 @@ describe('batch', () => {
     expect(await valueOf('r')).toBe('2');
   });
 
-  it('goes in several commands when it is large', async () => {
+  it('is split into several commands when it is large', async () => {
     front.node.seen.length = 0;
     const results = resultsOf(
       await batch(Array.from({ length: 10 }, (_, i) => put(`big-${i}`, 'x'.repeat(1500)))),
@@ -125,7 +125,7 @@ describe('batch', () => {
     expect(front.node.seen.every(({ request }) => request.type === 'write' && request.body.length <= 4000)).toBe(true);
   });
 
-  it('reads no more than fits into one answer', async () => {
+  it('reads no more than fits into one response', async () => {
     await batch([put('l1', 'x'.repeat(1600)), put('l2', 'x'.repeat(1600))]);
     expect(resultsOf(await batch([get('l1'), get('l2'), get('nobody')]), 'batch')).toMatchObject([
       { status: 200 },
@@ -134,7 +134,7 @@ describe('batch', () => {
     ]);
   });
 
-  it('reads a hundred keys at once, and no more once what was read is too much', async () => {
+  it('reads a hundred keys at once, and stops at the read limit', async () => {
     await batch([put('large', 'x'.repeat(1600)), put('small')]);
     front.node.seen.length = 0;
     const [first, ...others] = resultsOf(await batch(Array.from({ length: 1000 }, () => get('large'))), 'batch');
@@ -152,7 +152,7 @@ describe('batch', () => {
     expect(small.filter(({ status }) => status === 200).length).toBe(1000);
   });
 
-  it('says of each operation what is known when a part of it fails', async () => {
+  it('reports the outcome of each operation when a part of it fails', async () => {
     front.node.answerNext(() => ({ type: 'unknown', partition: localOrigin.partition, detail: 'lost' }));
     front.node.answerNext(() => ({ type: 'no_leader', partition: localOrigin.partition, detail: 'nobody' }));
     expect(resultsOf(await batch([put('f1'), put('f2'), get('f1'), put('f3')]), 'batch')).toMatchObject([
@@ -196,7 +196,7 @@ describe('batch', () => {
     ['what is no ETag', { ops: [put('bad', 'x', { ifMatch: '1-2' })] }, 'invalid_request', 'If-Match'],
     ['too many', { ops: Array.from({ length: 1001 }, () => put('bad')) }, 'invalid_request', '1000'],
     ['an unknown field', { ops: [], atomic: true }, 'invalid_request', 'atomic'],
-  ])('refuses the whole for %s', async (_name, body, code, named) => {
+  ])('is refused as a whole for %s', async (_name, body, code, named) => {
     expect(expectProblem(await post('/v1/batch', body), code).detail).toContain(named);
     expect(await valueOf('bad')).toContain('key_not_found');
   });
@@ -206,7 +206,7 @@ describe('batch', () => {
     expect(resultsOf(await batch(ops), 'batch').filter(({ status }) => status === 200)).toHaveLength(500);
   });
 
-  it('refuses conditions in headers: they stand with each operation', async () => {
+  it('refuses conditions in headers, because they belong to each operation', async () => {
     const answer = await batch([put('bad')], { 'If-Match': '*' });
     expect(expectProblem(answer, 'invalid_request').detail).toContain('ifMatch');
   });
@@ -215,7 +215,7 @@ describe('batch', () => {
 describe('transaction', () => {
   const run = (body: unknown, headers?: Headers) => post('/v1/txn', body, headers);
 
-  it('does one thing or the other, whole', async () => {
+  it('runs exactly one branch, atomically', async () => {
     const body = { compare: [{ key: 'lock', exists: false }], then: [put('lock', 'me')], else: [get('lock')] };
     const first = await run(body);
     expect(expectJson(first, 'transaction')).toMatchObject({
@@ -244,7 +244,7 @@ describe('transaction', () => {
     }
   });
 
-  it('is repeated whole under an idempotency key', async () => {
+  it('is replayed as a whole under an idempotency key', async () => {
     const headers = { 'Idempotency-Key': 'txn-1' };
     const first = await run({ then: [put('once', '1'), get('once')] }, headers);
     await batch([put('once', '2')]);
@@ -266,11 +266,11 @@ describe('transaction', () => {
     expect(await valueOf('whole')).toContain('key_not_found');
   });
 
-  it('of nothing succeeds', async () => {
+  it('that is empty succeeds', async () => {
     expect(expectJson(await run({}), 'transaction')).toEqual({ succeeded: true, results: [] });
   });
 
-  it('that reads too much is refused by the partition that it asked', async () => {
+  it('that reads too much is refused by its partition', async () => {
     const result = { type: 'result_too_large' } as const;
     front.node.answerNext(() => ({ type: 'done', origin: localOrigin, result, logTime: 0, replayed: false }));
     const answer = await run({ then: [get('a')] });
@@ -286,7 +286,7 @@ describe('transaction', () => {
     expect(answer.headers.location).toBe('http://h:1/v1/txn');
   });
 
-  it('over keys of several partitions is refused below feature level 2, with the ways out', async () => {
+  it('across partitions is refused below feature level 2, and the error lists the remedies', async () => {
     const { activeLevel } = front.node;
     front.node.activeLevel = () => 1;
     front.node.placement = (key) => (key.toString().startsWith('far') ? 2 : 1);

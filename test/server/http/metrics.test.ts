@@ -1,4 +1,4 @@
-/** `/metrics` at the front: every line of it is well formed, what is counted moves, and nothing that clients choose becomes a label. */
+/** `/metrics`: every line is well formed, counters advance, and no client input becomes a label. */
 import { Agent } from 'node:http';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import type { KvOutcome } from '../../../src/cluster/routing/requests.ts';
@@ -23,8 +23,8 @@ async function scrape(): Promise<ReadonlyMap<string, Family>> {
 
 const count = 'flotilla_http_request_duration_seconds_count';
 
-describe('the answer', () => {
-  it('is the text format 0.0.4, every line of it, also where there is no node below', async () => {
+describe('the response', () => {
+  it('is valid text format 0.0.4, even without a running node', async () => {
     const answer = await send(front.baseUrl, { path: '/metrics' });
     expect(answer.headers['content-type']).toBe('text/plain; version=0.0.4; charset=utf-8');
     expect(answer.headers['cache-control']).toBe('no-store');
@@ -45,7 +45,7 @@ describe('the answer', () => {
     expectProblem(await send(front.baseUrl, { method: 'POST', path: '/metrics' }), 'method_not_allowed');
   });
 
-  it('comes while everything else is refused, and counts what is', async () => {
+  it('is served while other requests are refused, and counts those', async () => {
     let open = (): void => undefined;
     const held = new Promise<void>((resolve) => (open = resolve));
     const arrived = Array.from({ length: 3 }, () => {
@@ -71,8 +71,8 @@ describe('the answer', () => {
   });
 });
 
-describe('what is counted', () => {
-  it('moves with each request, by operation and outcome', async () => {
+describe('counters', () => {
+  it('count each request by operation and outcome', async () => {
     const calls = [
       { method: 'PUT', path: '/v1/kv/a', body: 'x', operation: 'put', outcome: 'ok' },
       { method: 'GET', path: '/v1/kv/a', operation: 'get', outcome: 'ok' },
@@ -93,7 +93,7 @@ describe('what is counted', () => {
     }
   });
 
-  it('counts refusals by their code, bytes that are no request among them', async () => {
+  it('count refusals by their code, including malformed requests', async () => {
     const families = await scrape();
     expect(valueOf(families, 'flotilla_http_refusals_total', { reason: 'invalid_ttl' })).toBe(0);
     expect(valueOf(families, 'flotilla_http_refusals_total', { reason: 'invalid_request' })).toBe(0);
@@ -106,7 +106,7 @@ describe('what is counted', () => {
     expect(valueOf(then, 'flotilla_http_refusals_total', { reason: 'invalid_request' })).toBe(1);
   });
 
-  it('counts a watch as it begins, not as long as it lasts', async () => {
+  it('time a watch until it starts, not until it ends', async () => {
     const watch = await RawConnection.open(front.baseUrl);
     watch.write('GET /v1/watch HTTP/1.1\r\nHost: h\r\n\r\n');
     await expect.poll(() => front.node.watches.length).toBe(1);
@@ -115,7 +115,7 @@ describe('what is counted', () => {
     watch.socket.destroy();
   });
 
-  it('makes no new series of keys, paths, parameters and request ids', async () => {
+  it('create no series from keys, paths, parameters or request ids', async () => {
     const agent = new Agent({ keepAlive: true, maxSockets: 3 });
     const some = async (name: string): Promise<void> => {
       const headers = { 'X-Request-Id': name };
@@ -137,8 +137,8 @@ describe('what is counted', () => {
   });
 });
 
-describe('what is read at a scrape', () => {
-  it('is told of each partition, and is gone with its replica', async () => {
+describe('a scrape', () => {
+  it('has series for each partition, until its replica is removed', async () => {
     let readings = nodeWith([1, 2]);
     front.metrics.followNode(() => readings);
     const families = await scrape();
@@ -162,7 +162,7 @@ describe('what is read at a scrape', () => {
     expect(valueOf(fewer, 'flotilla_partition_term', { partition: '2' })).toBe(7);
   });
 
-  it('leaves out a replica that says nothing any more, but counts it', async () => {
+  it('omits the series of a replica that is not running, but counts it', async () => {
     const { replicas, ...others } = nodeWith([1, 2]);
     const silent = replicas.map((replica) =>
       replica.partition === 2 ? { ...replica, state: 'in_doubt' as const } : replica,
@@ -174,7 +174,7 @@ describe('what is read at a scrape', () => {
     expect(families.get('flotilla_partition_term')?.samples.map(({ labels }) => labels)).toEqual([{ partition: '1' }]);
   });
 
-  it('has no series of partitions where there are more than it may tell of, and says so', async () => {
+  it('omits all partition series above the limit, and reports that', async () => {
     front.metrics.followNode(() => nodeWith([1, 2, 3]));
     const families = await scrape();
     expect(valueOf(families, 'flotilla_partitions_hosted')).toBe(3);
@@ -185,7 +185,7 @@ describe('what is read at a scrape', () => {
     expect(families.get('flotilla_partition_follower_lag_entries')?.samples).toEqual([]);
   });
 
-  it('tells how late the event loop is', async () => {
+  it('reports the event loop lag', async () => {
     const name = 'flotilla_event_loop_lag_seconds';
     const late = async (): Promise<number> => {
       const families = await scrape();

@@ -1,4 +1,4 @@
-/** The OpenAPI document says what the application does: the same routes, the same methods, the very schemas that check bodies. */
+/** The OpenAPI document matches the application: the same routes, methods and body schemas. */
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { errorTable } from '../../../src/api/errors.ts';
 import { openApiDocument } from '../../../src/api/openapi/document.ts';
@@ -60,7 +60,7 @@ describe('the document', () => {
   });
 
   it.each(operations.map(({ path, method }) => [method, path] as const))(
-    'describes what is there: %s %s',
+    'describes an existing route: %s %s',
     async (method, path) => {
       const answer = await send(front.baseUrl, { method, path: path.replaceAll(/\{[a-zA-Z0-9]+\}/g, 'YQ') });
       const { code } = JSON.parse(answer.body.toString().startsWith('{') ? answer.body.toString() : '{}') as {
@@ -85,7 +85,7 @@ describe('the document', () => {
     );
   });
 
-  it('refers to nothing that is not there, and has nothing that nobody refers to', () => {
+  it('has no dangling reference and no unused component', () => {
     const references = new Set(
       [...JSON.stringify(document.paths).matchAll(/"#\/components\/(\w+\/[\w-]+)"/g)].map(([, name]) => name),
     );

@@ -1,8 +1,9 @@
-/** What is told of moves under way, and of the group that decides on them. */
+/** The status of replica moves, and of the metadata group. */
 import { afterAll, beforeAll, beforeEach, describe, expect, it } from 'vitest';
 import type { OperationStatus } from '../../../src/cluster/admin/change-types.ts';
 import type { NodeId, PartitionId } from '../../../src/core/ports/ids.ts';
 import { expectJson, expectProblem } from './expect-answer.ts';
+import { freezeClock } from './freeze-clock.ts';
 import { send, type Answer } from './http-client.ts';
 import { FakeNode } from './fake-node.ts';
 import { startFront, type Front } from './start-front.ts';
@@ -23,7 +24,7 @@ describe.each([
   });
   afterAll(() => front.close());
 
-  describe('moves under way', () => {
+  describe('running moves', () => {
     const move: OperationStatus = {
       partition: 3 as PartitionId,
       reason: 'join',
@@ -38,7 +39,8 @@ describe.each([
     const ask = (headers: Record<string, string> = {}, query = ''): Promise<Answer> =>
       send(front.baseUrl, { path: `${operations}${query}`, headers });
 
-    it('are told, with what holds them up', async () => {
+    it('are listed, with the reason if they are blocked', async () => {
+      freezeClock(front.node);
       const held: OperationStatus = { ...move, from: [], step: 'waiting', progress: 0, blockedBy: 'n5 is down' };
       front.node.operationsOutcome = () => ({ type: 'operations', operations: [move, held] });
       const answer = await ask({ 'Flotilla-Timeout-Ms': '30000' });
@@ -56,21 +58,21 @@ describe.each([
       expect(front.node.seenOperations[1]).toBeLessThanOrEqual(5000);
     });
 
-    it('are not known while nobody leads the group that decides', async () => {
+    it('are unavailable while the metadata group has no leader', async () => {
       front.node.operationsOutcome = () => ({ type: 'no_leader', detail: 'nobody leads group 0' });
       const answer = await ask();
       expect(expectProblem(answer, 'no_leader')).toMatchObject({ partition: 0, detail: 'nobody leads group 0' });
       expect(answer.headers['retry-after']).toBe('1');
     });
 
-    it('are asked for without parameters', async () => {
+    it('take no query parameters', async () => {
       expectProblem(await ask({}, '?dry_run=true'), 'invalid_request');
       expectProblem(await ask({ 'Flotilla-Timeout-Ms': '0' }), 'invalid_request');
       expect(front.node.seenOperations).toEqual([]);
     });
   });
 
-  it('shows the group that looks after the cluster under its id alone', async () => {
+  it('shows the metadata group only under its own id', async () => {
     const answer = await send(front.baseUrl, { path: '/v1/cluster/partitions/0' });
     expect(answer.status).toBe(200);
     const status = await new FakeNode().metadataStatus();

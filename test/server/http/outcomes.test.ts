@@ -1,10 +1,11 @@
-/** What the front makes of what a request came to. The store behind it is told how to answer. */
+/** The HTTP response for each outcome of a request. The test chooses the store's outcomes. */
 import assert from 'node:assert/strict';
 import { afterAll, beforeAll, beforeEach, describe, expect, it } from 'vitest';
 import type { KvOutcome } from '../../../src/cluster/routing/requests.ts';
 import type { NodeId } from '../../../src/core/ports/ids.ts';
 import { decodeCommand } from '../../../src/core/kv/command.ts';
 import { expectJson, expectProblem } from './expect-answer.ts';
+import { freezeClock } from './freeze-clock.ts';
 import { RawConnection, send } from './http-client.ts';
 import { onePartition, oneTerm, otherOrigin } from './fake-node.ts';
 import { startFront, type Front } from './start-front.ts';
@@ -68,7 +69,7 @@ describe.each([
     expect(answer.headers.location).toBe('http://127.0.0.1:7002/v1/kv64/YQ?route=redirect');
   });
 
-  it('names the leader whose answer it fetched', async () => {
+  it('names the leader to which it forwarded', async () => {
     const record = { value: Buffer.from('far'), contentType: 'text/plain', revision: 9, incarnation: 2, expiresAt: 0 };
     front.node.answerNext(() => ({ type: 'value', origin: otherOrigin, record, logTime: 0 }));
     const got = await send(front.baseUrl, { path: '/v1/kv/far' });
@@ -96,7 +97,7 @@ describe.each([
     ['disk_full', { type: 'disk_full', partition, detail: 'too little room' }, 'disk_full'],
     ['shutting_down', { type: 'shutting_down' }, 'shutting_down'],
   ] as const satisfies readonly (readonly [string, KvOutcome, string])[];
-  it.each(refusals)('answers %s: certainly not applied, try again soon', async (_what, outcome, code) => {
+  it.each(refusals)('reports %s as not applied and retryable', async (_what, outcome, code) => {
     for (const method of ['GET', 'PUT', 'DELETE']) {
       front.node.answerNext(() => outcome);
       const answer = await send(front.baseUrl, { method, path: '/v1/kv/a' });
@@ -108,7 +109,7 @@ describe.each([
     }
   });
 
-  it('says how long a queue takes, in whole seconds and no less', async () => {
+  it('rounds Retry-After up to whole seconds', async () => {
     for (const [retryAfterMs, seconds] of [
       [1, '1'],
       [1000, '1'],
@@ -141,7 +142,7 @@ describe.each([
     expect((await send(front.baseUrl, { path: '/v1/kv/a' })).status).toBe(404);
   });
 
-  it('calls a write that may have been applied unknown, and a read never', async () => {
+  it('reports an unknown outcome for a write that may have been applied, but never for a read', async () => {
     const unknown: KvOutcome = { type: 'unknown', partition, detail: 'the deadline passed' };
     for (const method of ['PUT', 'DELETE']) {
       front.node.answerNext(() => unknown);
@@ -152,7 +153,7 @@ describe.each([
     expectProblem(await send(front.baseUrl, { path: '/v1/kv/a' }), 'no_leader');
   });
 
-  it('survives a fault below it, and calls what a write came to unknown', async () => {
+  it('survives an internal error, and reports an unknown outcome for a write', async () => {
     const fault = (): Promise<KvOutcome> => Promise.reject(new Error('broken below'));
     for (const [method, outcome] of [
       ['GET', 'not_applied'],
@@ -181,7 +182,8 @@ describe.each([
     expect(front.node.seen[0]?.options).toMatchObject({ route, hops: 0 });
   });
 
-  it('hands on the hops made and the deadline asked for', async () => {
+  it('passes on the hop count and the requested timeout', async () => {
+    freezeClock(front.node);
     const ask = async (headers: Record<string, string>): Promise<{ hops: number; timeoutMs: number }> => {
       front.node.seen.length = 0;
       await send(front.baseUrl, { path: '/v1/kv/a', headers });
@@ -200,7 +202,7 @@ describe.each([
     expect(asked.timeoutMs).toBeLessThanOrEqual(60_000);
   });
 
-  it('hands on the command, encoded, with the key it is routed by', async () => {
+  it('passes on the encoded command with its routing key', async () => {
     const headers = { 'Content-Type': 'text/plain' };
     await send(front.baseUrl, { method: 'PUT', path: '/v1/kv/%F0%9F%9A%A2', body: 'ahoy', headers });
     await send(front.baseUrl, { method: 'DELETE', path: '/v1/kv64/_w' });
@@ -228,7 +230,7 @@ describe.each([
     expect((await send(front.baseUrl, { path: '/livez' })).status).toBe(200);
   });
 
-  it('is ready and says what does not go well', async () => {
+  it('is ready and lists its warnings', async () => {
     front.node.readiness = () => ({ ready: true, reasons: [], warnings: ['n2 has little room left'] });
     const answer = await send(front.baseUrl, { path: '/readyz' });
     expect(answer.status).toBe(200);

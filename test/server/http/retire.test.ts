@@ -1,4 +1,4 @@
-/** A node that was asked to stop sends its clients elsewhere without cutting off a request that one of them has just sent. */
+/** A stopping node sends its clients elsewhere without cutting off a request that is in transit. */
 import { afterEach, beforeEach, expect, it, vi } from 'vitest';
 import { expectProblem } from './expect-answer.ts';
 import { RawConnection, send } from './http-client.ts';
@@ -36,7 +36,7 @@ async function untilNobodyIsLetIn(): Promise<void> {
   await expect.poll(() => send(front.baseUrl, { path: '/livez' }).catch(String)).toMatch(/ECONNREFUSED/);
 }
 
-it('asked to close it lets nobody new in, serves on, and each answer closes its connection', async () => {
+it('a closing server accepts no connections, keeps serving, and closes each connection with its response', async () => {
   const kept = await idleConnection();
   const other = await idleConnection();
   const closed = front.server.close(60_000);
@@ -52,7 +52,7 @@ it('asked to close it lets nobody new in, serves on, and each answer closes its 
   await closed;
 });
 
-it('no answer closes its connection before the listener is closed: whoever came back on a new one could be lost with it', async () => {
+it('no response closes its connection before the listener is closed, which could reset a reconnecting client', async () => {
   const kept = await idleConnection();
   // No look finds a quiet moment, so the listener stays open for as long as it may.
   passing = 1;
@@ -66,7 +66,7 @@ it('no answer closes its connection before the listener is closed: whoever came 
   await closed;
 });
 
-it('of pipelined requests all are answered, and the last answer closes', async () => {
+it('all pipelined requests are served, and the last response closes the connection', async () => {
   const kept = await idleConnection();
   const closed = front.server.close(60_000);
   await untilNobodyIsLetIn();
@@ -78,7 +78,7 @@ it('of pipelined requests all are answered, and the last answer closes', async (
   await closed;
 });
 
-it('a request that was on its way on a connection that looked idle is answered, while nobody new is let in', async () => {
+it('a request in transit on an idle connection is served, while new connections are refused', async () => {
   const kept = await idleConnection();
   const closed = front.server.close(60_000);
   await untilNobodyIsLetIn();
@@ -91,7 +91,7 @@ it('a request that was on its way on a connection that looked idle is answered, 
   await closed;
 });
 
-it('closing waits for idle connections no longer than it was told to', async () => {
+it('closing waits for idle connections no longer than drainIdleMs', async () => {
   const kept = await idleConnection();
   const closed = front.server.close(60_000);
   await untilNobodyIsLetIn();
@@ -101,7 +101,7 @@ it('closing waits for idle connections no longer than it was told to', async () 
   await closed;
 });
 
-it('a request that crosses the closing of its connection is answered, and certainly not begun', async () => {
+it('a request that races with the close of its connection gets an error, and is not started', async () => {
   const kept = await idleConnection();
   const witness = await idleConnection();
   const closed = front.server.close(60_000);

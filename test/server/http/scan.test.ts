@@ -1,4 +1,4 @@
-/** Scans and the removal of a prefix, as a client sees them. */
+/** Scans and prefix deletes, as a client sees them. */
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { expectJson, expectProblem } from './expect-answer.ts';
 import { send, type Answer } from './http-client.ts';
@@ -30,7 +30,7 @@ const keysOf = ({ items }: Page): string => items.map(({ key, keyBase64 }) => ke
 const keys = async (query: string): Promise<string> => keysOf(pageOf(await get(query)));
 
 describe('a scan', () => {
-  it('shows all keys in the order of their bytes, with what is known of each', async () => {
+  it('returns all keys in byte order, with their versions', async () => {
     const answer = await get('');
     const page = pageOf(answer);
     expect(keysOf(page)).toBe('a b/1 b/2 b/3 c d e+ 🚢 (/w==)');
@@ -53,7 +53,7 @@ describe('a scan', () => {
     expect(pageOf(await get('?prefix=a&metadata=true'))).toEqual(pageOf(await get('?prefix=a')));
   });
 
-  it('takes a prefix, two ends, both, and the order turned', async () => {
+  it('takes a prefix, a range, both, and reverse order', async () => {
     expect(await keys('?prefix=b/')).toBe('b/1 b/2 b/3');
     expect(await keys('?prefix=b%2F&reverse=true')).toBe('b/3 b/2 b/1');
     expect(await keys('?start=b/2&end=d')).toBe('b/2 b/3 c');
@@ -80,13 +80,13 @@ describe('a scan', () => {
     expect(String(body)).toBe('{"prefix":"b/"}\n{"end":true,"count":1}\n');
   });
 
-  it('leaves out values where keys are enough', async () => {
+  it('omits values with keys_only', async () => {
     const { items } = pageOf(await get('?prefix=b/&keys_only=true'));
     expect(items.map((item) => Object.keys(item).join())).toEqual(Array(3).fill('key,revision,etag'));
   });
 
   it.each(['', '&reverse=true', '&prefix=b/', '&start=b/2&end=e', '&keys_only=true'])(
-    'goes on from its cursor until there is none (%s)',
+    'continues from its cursor until there is none (%s)',
     async (more) => {
       const whole = await keys(`?limit=100${more}`);
       for (const limit of [1, 2, 3, 4, 9]) {
@@ -104,7 +104,7 @@ describe('a scan', () => {
     },
   );
 
-  it('goes on though the key of its cursor is gone', async () => {
+  it('continues although the key of its cursor was deleted', async () => {
     const { cursor } = pageOf(await get('?limit=2&keys_only=true'));
     await send(front.baseUrl, { method: 'DELETE', path: '/v1/kv/b%2F1' });
     expect(await keys(`?limit=2&cursor=${cursor}`)).toBe('b/2 b/3');
@@ -153,7 +153,7 @@ describe('a scan', () => {
     expectProblem(await get(`?prefix=${'x'.repeat(1025)}`), 'invalid_key');
   });
 
-  it('answers a failing partition as a single read would', async () => {
+  it('reports a failing partition as a single read would', async () => {
     front.node.answerNext(() => ({ type: 'no_leader', partition: onePartition, detail: 'nobody' }));
     expect(expectProblem(await get(''), 'no_leader')).toMatchObject({ outcome: 'not_applied', retryable: true });
   });
@@ -183,7 +183,7 @@ describe('a scan as lines', () => {
       });
   };
 
-  it('goes to the end, and says so', async () => {
+  it('ends with a status line', async () => {
     const all = await lines('');
     expect(all).toHaveLength(10);
     expect(all[0]).toMatchObject({ key: 'a', value: 'of a' });
@@ -191,7 +191,7 @@ describe('a scan as lines', () => {
     expect(await lines('?prefix=none')).toEqual([{ end: true, count: 0 }]);
   });
 
-  it('stops at its limit with a cursor to go on from', async () => {
+  it('stops at its limit with a cursor', async () => {
     const some = await lines('?limit=4');
     expect(some).toHaveLength(5);
     const end = some.at(-1) as { cursor: string };
@@ -206,7 +206,7 @@ describe('a scan as lines', () => {
     ]);
   });
 
-  it('says where it broke off, and how to go on', async () => {
+  it('reports a failure with a cursor to resume from', async () => {
     front.node.answerNext((_request, store) => store());
     front.node.answerNext(() => ({ type: 'no_leader', partition: onePartition, detail: 'nobody' }));
     const broken = await lines('');
@@ -217,7 +217,7 @@ describe('a scan as lines', () => {
   });
 });
 
-describe('the removal of a prefix', () => {
+describe('a prefix delete', () => {
   const remove = (query: string, headers = {}): Promise<Answer> =>
     send(front.baseUrl, { method: 'DELETE', path: `/v1/kv${query}`, headers });
 
@@ -232,7 +232,7 @@ describe('the removal of a prefix', () => {
     expect(await keys('?prefix=b/')).toBe('b/1 b/2 b/3');
   });
 
-  it('removes what begins with it and nothing else', async () => {
+  it('deletes exactly the keys with the prefix', async () => {
     expect(expectJson(await remove('?prefix=b/&confirm=b/'), 'prefixDelete')).toEqual({ deleted: 3 });
     expect(await keys('')).toBe('a c d e+ 🚢 (/w==)');
     expect(expectJson(await remove('?prefix=b/&confirm=b%2F'), 'prefixDelete')).toEqual({ deleted: 0 });
@@ -240,7 +240,7 @@ describe('the removal of a prefix', () => {
     expect(await keys('')).toBe('a c d e+ 🚢');
   });
 
-  it('says that nothing was done, or that something may have been', async () => {
+  it('reports whether any key may have been deleted', async () => {
     front.node.answerNext(() => ({ type: 'no_leader', partition: onePartition, detail: 'nobody' }));
     expect(expectProblem(await remove('?prefix=c&confirm=c'), 'no_leader').outcome).toBe('not_applied');
     front.node.answerNext((_request, store) => store());

@@ -64,7 +64,7 @@ describe('set', () => {
     expect(stored.headers['content-type']).toBe('application/json');
   });
 
-  it('takes and gives bytes that are no text as base64', async () => {
+  it('accepts and returns binary data as base64', async () => {
     const revision = expect.any(Number) as number;
     const bytes = await ask(json('POST', '/set', { keyBase64: '/w==', valueBase64: 'AP8=' }));
     expect(expectJson(bytes, 'simpleSet')).toEqual({ keyBase64: '/w==', valueBase64: 'AP8=', revision });
@@ -79,7 +79,7 @@ describe('set', () => {
     ['a body', json('POST', '/set', { key: 'k', value: 'v', ttl: '90s' })],
     ['a number of seconds', json('PUT', '/put', { key: 'k', value: 'v', ttl: 90 })],
     ['the query', { path: '/set?key=k&value=v&ttl=1m30s' }],
-  ])('takes a lifetime from %s', async (_name, call) => {
+  ])('takes a TTL from %s', async (_name, call) => {
     expectJson(await ask(call), 'simpleSet');
     const due = new Date(front.node.wallMs() + 90_000).toISOString();
     expect((await get('/v1/kv/k')).headers['flotilla-expires-at']).toBe(due);
@@ -125,7 +125,7 @@ describe('set', () => {
     expectProblem(await get('/get?key=evil'), 'key_not_found');
   });
 
-  it('a write by GET whose outcome is not known is not called a read', async () => {
+  it('a write by GET with an unknown outcome is not reported as a read', async () => {
     front.node.answerNext(() => ({ type: 'unknown', partition: 1 as never, detail: 'lost' }));
     expectProblem(await get('/set?key=k&value=v'), 'outcome_unknown');
   });
@@ -145,12 +145,12 @@ describe('get', () => {
     expect(expectJson(await get(path), 'simpleGet')).toEqual({ key: 'a/b', value: 'x' });
   });
 
-  it('gives bytes that are no text as base64', async () => {
+  it('returns binary data as base64', async () => {
     await ask({ method: 'PUT', path: '/v1/kv/bin', body: Buffer.from([0xff, 0]) });
     expect(expectJson(await get('/get?key=bin'), 'simpleGet')).toEqual({ key: 'bin', valueBase64: '/wA=' });
   });
 
-  it('answers 404 for what is not there, and 400 without a key', async () => {
+  it('returns 404 for an absent key, and 400 without a key', async () => {
     expectProblem(await get('/get?key=nobody'), 'key_not_found');
     expectProblem(await get('/get'), 'invalid_request');
     expectProblem(await get('/get/nobody'), 'invalid_request');
@@ -159,7 +159,7 @@ describe('get', () => {
 });
 
 describe('delete', () => {
-  it('says that it did, or that nothing was there', async () => {
+  it('reports the deletion, or that the key was absent', async () => {
     await ask({ method: 'PUT', path: '/v1/kv/gone', body: 'x' });
     const call = { method: 'DELETE', path: '/delete?key=gone' };
     expect(expectJson(await ask(call), 'simpleDelete')).toEqual({ key: 'gone', deleted: true });
@@ -178,7 +178,7 @@ describe('conditions', () => {
   const under = (call: Call, headers: Record<string, string>) =>
     ask({ ...call, headers: { ...call.headers, ...headers } });
 
-  it.each(forms)('%s happens only where they hold', async (_name, call) => {
+  it.each(forms)('%s is applied only if they hold', async (_name, call) => {
     const { etag = '' } = (await ask({ method: 'PUT', path: '/v1/kv/c', body: 'old' })).headers;
     for (const headers of [{ 'If-None-Match': '*' }, { 'If-None-Match': etag }, { 'If-Match': '"1-99999"' }]) {
       const refused = await under(call, headers);
@@ -205,7 +205,7 @@ describe('conditions', () => {
 });
 
 describe('dashboard', () => {
-  it('is JSON for programs and leads browsers to the page', async () => {
+  it('is JSON for programs and redirects browsers to the console', async () => {
     const body = expectJson(await get('/dashboard'), 'dashboard');
     expect(body).toMatchObject({ cluster: { name: 'test' }, partitions: [{ id: 1 }] });
     const answer = await ask({ path: '/dashboard', headers: { Accept: 'text/html,*/*;q=0.8' } });

@@ -1,4 +1,4 @@
-/** Conditions, lifetimes and repeats of single keys, as a client sees them. */
+/** Conditions, TTLs and retries of single-key requests, as a client sees them. */
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { expectJson, expectProblem } from './expect-answer.ts';
 import { send, type Answer } from './http-client.ts';
@@ -38,7 +38,7 @@ describe.each([
       expect((await get()).body.toString()).toBe('one');
     });
 
-    it('changes only what the ETag names, and answers the new one', async () => {
+    it('writes only if the ETag matches, and returns the new one', async () => {
       newKey();
       const first = etagOf(await put('one'));
       const second = await put('two', { 'If-Match': first });
@@ -62,7 +62,7 @@ describe.each([
       }
     });
 
-    it('an ETag outlives no delete: the key made anew has another', async () => {
+    it('a key that is deleted and created again has a different ETag', async () => {
       newKey();
       const first = etagOf(await put('same'));
       await del();
@@ -71,7 +71,7 @@ describe.each([
     });
 
     it.each(['GET', 'HEAD'])(
-      '%s answers 304 to whoever has the value, without a body, and the value to others',
+      '%s returns 304 without a body if the ETag matches, and otherwise the value',
       async (method) => {
         newKey();
         const etag = etagOf(await put('one', { 'Content-Type': 'text/plain' }));
@@ -85,13 +85,13 @@ describe.each([
       },
     );
 
-    it('an absent key is 404 whatever the client has, and 412 when it must be there', async () => {
+    it('an absent key is 404 with any cached ETag, and 412 when it must exist', async () => {
       newKey();
       expectProblem(await get({ 'If-None-Match': '"1-1"' }), 'key_not_found');
       expectProblem(await get({ 'If-Match': '*' }), 'precondition_failed');
     });
 
-    it('refuses what is no ETag, and changes nothing', async () => {
+    it('refuses a malformed ETag, and changes nothing', async () => {
       newKey();
       const problem = expectProblem(await put('x', { 'If-Match': '1-42' }), 'invalid_request');
       expect(problem.detail).toContain('"1-42"');
@@ -99,10 +99,10 @@ describe.each([
     });
   });
 
-  describe('lifetimes', () => {
+  describe('TTLs', () => {
     const wallMs = Date.UTC(2026, 0, 1);
 
-    it('says when a key is due, by the time of day', async () => {
+    it('reports the expiry of a key in wall time', async () => {
       newKey();
       const body = expectJson(await put('x', {}, '?ttl=1h30m'), 'putResult');
       const due = new Date(wallMs + 5_400_000).toISOString();
@@ -117,14 +117,14 @@ describe.each([
       expect((await get()).headers['flotilla-expires-at']).toBeUndefined();
     });
 
-    it.each(['', '0s', '11y', '5M', '3651d'])('refuses ?ttl=%s and shows good ones', async (ttl) => {
+    it.each(['', '0s', '11y', '5M', '3651d'])('refuses ?ttl=%s and gives valid examples', async (ttl) => {
       newKey();
       const problem = expectProblem(await put('x', {}, `?ttl=${encodeURIComponent(ttl)}`), 'invalid_ttl');
       expect(problem.detail).toContain('1h30m');
       expectProblem(await get(), 'key_not_found');
     });
 
-    it('is for PUT alone', async () => {
+    it('are accepted only on PUT', async () => {
       newKey();
       await put('x');
       for (const method of ['GET', 'DELETE']) {
@@ -135,8 +135,8 @@ describe.each([
     });
   });
 
-  describe('repeats', () => {
-    it('get the first answer again, and say that they did', async () => {
+  describe('retries', () => {
+    it('get the first response again, marked as replayed', async () => {
       newKey();
       const key = { 'Idempotency-Key': `a-${keys}-${String(fastPath)}` };
       const first = await put('one', key);

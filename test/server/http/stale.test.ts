@@ -1,6 +1,7 @@
-/** Stale reads, as a client sees them: asked for, bounded, or in the place of a leader's answer. */
+/** Stale reads as a client sees them: explicit, bounded, or as a fallback when no leader responds. */
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { expectProblem } from './expect-answer.ts';
+import { freezeClock } from './freeze-clock.ts';
 import { send, type Answer } from './http-client.ts';
 import { localOrigin, onePartition, otherOrigin } from './fake-node.ts';
 import { startFront, type Front } from './start-front.ts';
@@ -32,7 +33,7 @@ describe('a stale read', () => {
     expect((await get('')).headers['flotilla-staleness-ms']).toBeUndefined();
   });
 
-  it('of what is not there is 404, labelled as well; and is 304 for who has it', async () => {
+  it('is also labelled when it returns 404 or 304', async () => {
     const absent = await send(front.baseUrl, { path: '/v1/kv/none?consistency=stale' });
     expectProblem(absent, 'key_not_found');
     expect(absent.headers).toMatchObject({ 'flotilla-consistency': 'stale', 'flotilla-staleness-ms': '120' });
@@ -41,7 +42,7 @@ describe('a stale read', () => {
     expect((await get('?consistency=stale', { headers: { 'If-None-Match': etag } })).status).toBe(304);
   });
 
-  it('asks for no older a state than it is told to, and says when there is none', async () => {
+  it('passes on max_staleness, and fails if the replica is too stale', async () => {
     await get('?consistency=stale&max_staleness=500ms');
     expect(lastRequest()?.request).toMatchObject({ stalenessMsMax: 500 });
     await get('?consistency=stale&max_staleness=2s');
@@ -62,7 +63,7 @@ describe('a stale read', () => {
     expect(expectProblem(await get(query), 'invalid_request').detail).toContain(detail);
   });
 
-  it('is nothing that can be written', async () => {
+  it('is refused for writes', async () => {
     const put = await get('?consistency=stale', { method: 'PUT', body: 'x' });
     expect(expectProblem(put, 'invalid_request').detail).toContain('only reads may be stale');
     expectProblem(await get('?fallback=stale', { method: 'DELETE' }), 'invalid_request');
@@ -71,7 +72,8 @@ describe('a stale read', () => {
 });
 
 describe('fallback=stale', () => {
-  it('is a linearizable read while somebody leads, and leaves time for the other', async () => {
+  it('is linearizable while there is a leader, and reserves time for the stale read', async () => {
+    freezeClock(front.node);
     const answer = await get('?fallback=stale', { headers: { 'Flotilla-Timeout-Ms': '1000' } });
     expect(answer.headers).toMatchObject({ 'flotilla-consistency': 'linearizable' });
     const { request, options, at } = lastRequest() as NonNullable<ReturnType<typeof lastRequest>>;
@@ -80,7 +82,7 @@ describe('fallback=stale', () => {
     expect(options.deadlineAt - at).toBeLessThanOrEqual(500);
   });
 
-  it('answers stale where no leader answers', async () => {
+  it('reads stale if no leader responds', async () => {
     front.node.answerNext(() => noLeader);
     const answer = await get('?fallback=stale&max_staleness=10s');
     expect([answer.status, answer.body.toString()]).toEqual([200, 'one']);
@@ -88,7 +90,7 @@ describe('fallback=stale', () => {
     expect(lastRequest()?.request).toMatchObject({ type: 'stale', stalenessMsMax: 10_000 });
   });
 
-  it('says too_stale, or that nobody leads, where it cannot', async () => {
+  it('fails with too_stale or no_leader if the stale read fails too', async () => {
     front.node.answerNext(() => noLeader);
     front.node.answerNext(() => ({ type: 'too_stale', partition: onePartition, detail: 'too old' }));
     expectProblem(await get('?fallback=stale&max_staleness=1ms'), 'too_stale');
@@ -97,7 +99,7 @@ describe('fallback=stale', () => {
     expect(expectProblem(await get('?fallback=stale'), 'no_leader').detail).toBe('nobody');
   });
 
-  it('falls back for nothing else', async () => {
+  it('does not fall back on other errors', async () => {
     front.node.answerNext(() => ({ type: 'overloaded', partition: onePartition, detail: 'too much', retryAfterMs: 0 }));
     expectProblem(await get('?fallback=stale'), 'overloaded');
     expect(localOrigin.nodeId).not.toBe(otherOrigin.nodeId);

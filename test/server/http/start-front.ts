@@ -1,4 +1,4 @@
-/** Starts the HTTP front over a `FakeNode`, on a free port. */
+/** Starts the HTTP server over a `FakeNode`, on a free port. */
 import { defaults, type Config, type LimitsConfig } from '../../../src/config/config.ts';
 import { startHttp, type HttpServer } from '../../../src/server/http/server/server.ts';
 import { silentLogger, type Logger } from '../../../src/base/logger.ts';

@@ -1,4 +1,4 @@
-/** What JSON can say and the store could not give back, or could not even read again: refused, never bent, never a broken node. */
+/** JSON that the store could not return unchanged is refused. It is never altered, and never breaks the node. */
 import { afterAll, beforeAll, expect, it } from 'vitest';
 import type { ErrorCode } from '../../../src/api/errors.ts';
 import { writeU64 } from '../../../src/base/bytes.ts';
@@ -32,14 +32,14 @@ it.each<[string, string, string, ErrorCode]>([
   expect(front.node.seen).toEqual([]);
 });
 
-it('keeps whole character pairs, and halves in JSON that is stored as its text', async () => {
+it('keeps surrogate pairs, and unpaired surrogates in JSON that is stored as text', async () => {
   const headers = { 'Content-Type': 'application/json' };
   const body = '{"key":"\\ud83d\\udea2","value":["\\ud800"]}';
   expect((await send(front.baseUrl, { method: 'POST', path: '/set', headers, body })).status).toBe(200);
   expect((await send(front.baseUrl, { path: '/v1/kv/%F0%9F%9A%A2' })).body.toString()).toBe('["\\ud800"]');
 });
 
-it('keeps a value nested without end', async () => {
+it('keeps a very deeply nested value', async () => {
   const headers = { 'Content-Type': 'application/json' };
   const body = `{"key":"deep","value":${deep}}`;
   expect((await send(front.baseUrl, { method: 'POST', path: '/set', headers, body })).status).toBe(200);

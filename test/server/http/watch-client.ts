@@ -1,4 +1,4 @@
-/** Who watches over HTTP: what has come so far, as it came. */
+/** A watch client that records the raw stream. */
 import { Agent, request as httpRequest, type ClientRequest, type IncomingMessage } from 'node:http';
 
 export class WatchClient {

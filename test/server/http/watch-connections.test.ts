@@ -1,4 +1,4 @@
-/** Watches stay open for days: what they cost others, and what becomes of them when their client or the node goes, or nobody reads on. */
+/** Long-lived watches: their effect on other requests, and disconnects, shutdowns and stalled readers. */
 import { afterEach, describe, expect, it } from 'vitest';
 import type { LimitsConfig } from '../../../src/config/config.ts';
 import type { WatchSink } from '../../../src/server/service/watch/watcher.ts';
@@ -28,7 +28,7 @@ const watchHead = 'GET /v1/watch HTTP/1.1\r\nHost: x\r\n\r\n';
 const get = 'GET /v1/kv/a HTTP/1.1\r\nHost: x\r\n\r\n';
 const put = 'PUT /v1/kv/a HTTP/1.1\r\nHost: x\r\nContent-Length: 1\r\n\r\nx';
 
-describe('a client that goes away', () => {
+describe('a client that disconnects', () => {
   it('closes its watch, and no other', async () => {
     await start();
     const [one] = [await open(), await open()];
@@ -42,7 +42,7 @@ describe('a client that goes away', () => {
     expect(sinkAt(0).queuedBytes()).toBe(0);
   });
 
-  it('while the node still looks whether it can begin', async () => {
+  it('while the node is still starting its watch', async () => {
     await start();
     const { watchOutcome } = front.node;
     let begin = (): void => {};
@@ -65,7 +65,7 @@ describe('a client that goes away', () => {
     await sinkAt(0).drained();
   });
 
-  it('before its watch had its turn to be answered', async () => {
+  it('while its watch is queued on the connection', async () => {
     await start();
     front.node.answerNext(() => new Promise(() => {}));
     const connection = await RawConnection.open(front.baseUrl);
@@ -79,32 +79,29 @@ describe('a client that goes away', () => {
   });
 });
 
-describe('others', () => {
-  it.each([true, false])(
-    'are answered while as many watches are open as requests may be under way (fast path: %s)',
-    async (fastPath) => {
-      await start({ requestsMax: 2, fastPath });
-      for (let at = 0; at < 5; at += 1) await open();
-      const connection = await RawConnection.open(front.baseUrl);
-      connection.write(put + get);
-      expect((await connection.answer())?.status).toBe(201);
-      expect((await connection.answer())?.body.toString()).toBe('x');
-      connection.destroy();
-      // Nor do they count less than nothing once they are over.
-      for (const { sink } of front.node.watches) sink.end({ type: 'shutting_down' });
-      await closedWatches(5);
-      let release = (): void => {};
-      const held = new Promise<void>((resolve) => (release = resolve));
-      for (let at = 0; at < 2; at += 1) front.node.answerNext(async (_request, store) => held.then(store));
-      const slow = [0, 1].map(() => send(front.baseUrl, { path: '/v1/kv/a' }));
-      await expect.poll(() => front.node.seen.length).toBe(4);
-      expectProblem(await send(front.baseUrl, { path: '/v1/kv/a' }), 'overloaded');
-      release();
-      expect((await Promise.all(slow)).map(({ status }) => status)).toEqual([200, 200]);
-    },
-  );
+describe('other requests', () => {
+  it.each([true, false])('are served while requestsMax watches are open (fast path: %s)', async (fastPath) => {
+    await start({ requestsMax: 2, fastPath });
+    for (let at = 0; at < 5; at += 1) await open();
+    const connection = await RawConnection.open(front.baseUrl);
+    connection.write(put + get);
+    expect((await connection.answer())?.status).toBe(201);
+    expect((await connection.answer())?.body.toString()).toBe('x');
+    connection.destroy();
+    // Nor do they count less than nothing once they are over.
+    for (const { sink } of front.node.watches) sink.end({ type: 'shutting_down' });
+    await closedWatches(5);
+    let release = (): void => {};
+    const held = new Promise<void>((resolve) => (release = resolve));
+    for (let at = 0; at < 2; at += 1) front.node.answerNext(async (_request, store) => held.then(store));
+    const slow = [0, 1].map(() => send(front.baseUrl, { path: '/v1/kv/a' }));
+    await expect.poll(() => front.node.seen.length).toBe(4);
+    expectProblem(await send(front.baseUrl, { path: '/v1/kv/a' }), 'overloaded');
+    release();
+    expect((await Promise.all(slow)).map(({ status }) => status)).toEqual([200, 200]);
+  });
 
-  it('are not kept out by what is sent behind a watch, which would wait for its end', async () => {
+  it('are not blocked by requests that are pipelined after a watch', async () => {
     await start({ requestsMax: 2 });
     const connections = await Promise.all([0, 1, 2].map(() => RawConnection.open(front.baseUrl)));
     for (const connection of connections) connection.write(watchHead + put);
@@ -149,13 +146,13 @@ const large: Change = {
   incarnation: 1,
 };
 
-describe('a reader that takes nothing', () => {
+describe('a stalled reader', () => {
   /** More than sockets hold. */
   const fill = (sink: WatchSink): void => {
     for (let at = 0; at < 48; at += 1) sink.event(large, onePartition, `c${at}`);
   };
 
-  it('is told no more than is asked about, and goes on where it stopped', async () => {
+  it('gets a bounded backlog, and continues where it stopped', async () => {
     await start();
     const warnings: string[] = [];
     const warn = ({ name }: Error): number => warnings.push(name);
@@ -195,23 +192,26 @@ describe('a reader that takes nothing', () => {
     expect(warnings).toEqual([]);
   });
 
-  it.each([true, false])('for too long is cut off, its watch closed (first on its connection: %s)', async (first) => {
-    await start({ streamStallTimeoutMs: 50 });
-    if (!first) front.node.answerNext(() => new Promise(() => {}));
-    const connection = await RawConnection.open(front.baseUrl);
-    connection.socket.pause();
-    connection.write(first ? watchHead : get + watchHead);
-    await opened(1);
-    fill(sinkAt(0));
-    expect(sinkAt(0).queuedBytes()).toBeGreaterThan(1024 * 1024);
-    await closedWatches(1);
-    await sinkAt(0).drained();
-    expect(sinkAt(0).queuedBytes()).toBe(0);
-    expect(front.server.connections()).toBe(0);
-    connection.destroy();
-  });
+  it.each([true, false])(
+    'is disconnected after the timeout, and its watch closed (first on its connection: %s)',
+    async (first) => {
+      await start({ streamStallTimeoutMs: 50 });
+      if (!first) front.node.answerNext(() => new Promise(() => {}));
+      const connection = await RawConnection.open(front.baseUrl);
+      connection.socket.pause();
+      connection.write(first ? watchHead : get + watchHead);
+      await opened(1);
+      fill(sinkAt(0));
+      expect(sinkAt(0).queuedBytes()).toBeGreaterThan(1024 * 1024);
+      await closedWatches(1);
+      await sinkAt(0).drained();
+      expect(sinkAt(0).queuedBytes()).toBe(0);
+      expect(front.server.connections()).toBe(0);
+      connection.destroy();
+    },
+  );
 
-  it('holds up no node that stops', async () => {
+  it('does not delay a shutdown', async () => {
     await start({ streamStallTimeoutMs: 50, drainIdleMs: 50 });
     const client = await open();
     client.answer.pause();

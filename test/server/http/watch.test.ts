@@ -1,4 +1,4 @@
-/** `GET /v1/watch` as a client sees it: how changes are told, what it may ask for, and how it is refused. */
+/** `GET /v1/watch` as a client sees it: its event formats, parameters and errors. */
 import { afterAll, afterEach, beforeAll, describe, expect, it } from 'vitest';
 import { formatCursor, nameOf, type WatchCursor, type WatchTarget } from '../../../src/server/service/watch/cursor.ts';
 import type { WatchOutcome } from '../../../src/server/service/watch/hub.ts';
@@ -6,6 +6,7 @@ import type { WatchSink } from '../../../src/server/service/watch/watcher.ts';
 import type { Change } from '../../../src/core/kv/changes.ts';
 import type { PartitionId } from '../../../src/core/ports/ids.ts';
 import { expectJson, expectProblem } from './expect-answer.ts';
+import { freezeClock } from './freeze-clock.ts';
 import { send } from './http-client.ts';
 import { onePartition } from './fake-node.ts';
 import { startFront, type Front } from './start-front.ts';
@@ -63,7 +64,7 @@ const removedData = String.raw`{"key":"a","revision":12,"etag":"\"3-12\"","parti
 const expiredData = String.raw`{"keyBase64":"/w==","revision":12,"etag":"\"3-12\"","partition":4}`;
 const endData = String.raw`{"type":"urn:flotilla:problem:shutting_down","title":"Node shutting down","status":503,"detail":"This node is shutting down. Resume on another node.","code":"shutting_down","outcome":"not_applied","retryable":true,"requestId":"mine"}`;
 
-describe('what is told', () => {
+describe('the stream', () => {
   it('is server-sent events, byte for byte', async () => {
     const client = await open('', { 'X-Request-Id': 'mine' });
     expect(client.answer.statusCode).toBe(200);
@@ -91,7 +92,7 @@ describe('what is told', () => {
     );
   });
 
-  it('is lines of JSON for who asks for them, byte for byte, each as it is described', async () => {
+  it('is NDJSON on request, byte for byte, and each line matches its schema', async () => {
     const client = await open('', { ...ndjson, 'X-Request-Id': 'mine' });
     expect(client.answer.headers).toMatchObject({ 'content-type': 'application/x-ndjson', vary: 'Accept' });
     tellAll(lastSink());
@@ -141,7 +142,7 @@ const prefixA: WatchTarget = { type: 'prefix', bytes: Buffer.from('a+') };
 const everything: WatchTarget = { type: 'prefix', bytes: Buffer.alloc(0) };
 const [ofPrefix, ofAll] = [named(prefixA), named(everything)];
 
-describe('what it may be asked for', () => {
+describe('parameters', () => {
   const callOf = async (query: string, headers: Record<string, string> = {}): Promise<object> => {
     await open(query, headers);
     const { target, from } = front.node.watches.at(-1)?.call ?? {};
@@ -164,7 +165,7 @@ describe('what it may be asked for', () => {
     expect(await callOf(query)).toEqual({ type, bytes, from: now });
   });
 
-  it('goes on from a cursor; the one that a browser had last goes before the one in its address', async () => {
+  it('resumes from a cursor, and prefers Last-Event-ID to the one in the URL', async () => {
     const query = `?prefix=a%2B&from=${ofPrefix}`;
     expect(await callOf(query)).toMatchObject({ from: place(5) });
     const later = formatCursor(nameOf(prefixA), cursorAt(9));
@@ -172,13 +173,14 @@ describe('what it may be asked for', () => {
     expect(await callOf('?prefix=a%2B', { 'Last-Event-ID': later })).toMatchObject({ from: place(9) });
   });
 
-  it('begins with now where a cursor is empty, and an empty one hides no other', async () => {
+  it('starts now if the cursor is empty, and an empty cursor does not override another', async () => {
     expect(await callOf('?from=')).toMatchObject({ from: now });
     expect(await callOf('', { 'Last-Event-ID': '' })).toMatchObject({ from: now });
     expect(await callOf(`?from=${ofAll}`, { 'Last-Event-ID': '' })).toMatchObject({ from: place(5) });
   });
 
-  it('has to begin in time', async () => {
+  it('must start within the timeout', async () => {
+    freezeClock(front.node);
     await open('', { 'Flotilla-Timeout-Ms': '1234' });
     const left = (front.node.watches.at(-1)?.call.deadlineAt ?? 0) - front.node.nowMs();
     expect(left).toBeGreaterThan(0);
@@ -186,7 +188,7 @@ describe('what it may be asked for', () => {
   });
 });
 
-describe('what is refused', () => {
+describe('refusals', () => {
   it.each([
     ['?key=a&prefix=a', 'invalid_request', 'Either key or prefix'],
     ['?keyBase64=YQ==&prefixBase64=YQ==', 'invalid_request', 'Either key or prefix'],
@@ -210,14 +212,14 @@ describe('what is refused', () => {
     expect(front.node.watches).toHaveLength(before);
   });
 
-  it('is also what stands in headers', async () => {
+  it('cover invalid headers too', async () => {
     const refused = async (headers: Record<string, string>): Promise<string> =>
       expectProblem(await send(front.baseUrl, { path: '/v1/watch', headers }), 'invalid_request').detail;
     expect(await refused({ 'Last-Event-ID': 'nonsense' })).toContain('Invalid cursor');
     expect(await refused({ 'Flotilla-Timeout-Ms': '0' })).toContain('Flotilla-Timeout-Ms');
   });
 
-  it.each(['HEAD', 'POST', 'PUT', 'DELETE'])('is the method %s', async (method) => {
+  it.each(['HEAD', 'POST', 'PUT', 'DELETE'])('cover the method %s', async (method) => {
     const answer = await send(front.baseUrl, { method, path: '/v1/watch' });
     expect([answer.status, answer.headers['allow']]).toEqual([405, 'GET']);
     if (method !== 'HEAD') expectProblem(answer, 'method_not_allowed');
@@ -233,7 +235,7 @@ describe('what is refused', () => {
       '1',
     ],
     [{ type: 'failed', outcome: { type: 'shutting_down' } }, 'shutting_down', '1'],
-  ])('what the node refuses: %j', async (outcome, code, retryAfter) => {
+  ])('of the node are passed on: %j', async (outcome, code, retryAfter) => {
     const { watchOutcome } = front.node;
     front.node.watchOutcome = () => outcome;
     for (const headers of [{}, ndjson]) {

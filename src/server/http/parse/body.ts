@@ -1,17 +1,17 @@
-/** Reads a request body into memory, never more of it than is allowed. */
+/** Reads a request body into memory, up to a limit. */
 import type { Exchange } from '../server/exchange.ts';
 import { failure, refusalFailure, type Failure } from '../failure.ts';
 import type { RequestMemory } from '../../service/memory-budget.ts';
 
-/** `aborted`: the client went away before the body was whole. */
+/** `aborted`: the client disconnected before the body was complete. */
 export type BodyResult = { readonly type: 'body'; readonly bytes: Buffer } | { readonly type: 'aborted' } | Failure;
 
 const empty: BodyResult = { type: 'body', bytes: Buffer.alloc(0) };
 
 /**
- * A body whose length is declared is refused before a byte is read; one that is not (chunked) is cut off at
- * `bytesMax`. No body is an empty one. With `memory`, bytes count against the node's budget as they arrive, so
- * declaring a length reserves nothing. Each byte counts `weight` times: by default as a byte and as parsed JSON.
+ * Refuses an oversized body before reading it if its length is declared, and otherwise at `bytesMax`. An absent body
+ * counts as empty. With `memory`, bytes count against the node's budget as they arrive, so declaring a length reserves
+ * nothing. Each byte counts `weight` times: by default once as a byte and once as parsed JSON.
  */
 export function readBody(
   exchange: Exchange,
@@ -30,7 +30,7 @@ export function readBody(
   return collect(exchange, bytesMax, memory, weight);
 }
 
-/** Why a body would not be taken, by what the headers say of it. */
+/** Refuses a body on its headers alone. */
 export function checkDeclaredBody(exchange: Exchange, bytesMax: number): Failure | undefined {
   const { headers } = exchange.request;
   const encoding = headers['transfer-encoding'];
@@ -70,7 +70,7 @@ function collect(
       // The listeners live as long as the request, and would keep a second copy of the body.
       chunks.length = 0;
     });
-    // After 'end' this comes too late to matter: a promise is settled once.
+    // After 'end' this has no effect, because the promise is settled.
     request.once('close', () => resolve({ type: 'aborted' }));
   });
 }

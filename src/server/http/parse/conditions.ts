@@ -23,7 +23,7 @@ export function parseConditions(headers: IncomingHttpHeaders): ParsedConditions 
   return { type: 'conditions', conditions: { match, noneMatch } };
 }
 
-/** As a header or a JSON field says it: `*`, or ETags with commas between them. */
+/** Parses a condition from a header or a JSON field: `*`, or a comma-separated list of ETags. */
 export function parseWanted(
   name: 'If-Match' | 'If-None-Match',
   text: string | undefined,
@@ -37,7 +37,7 @@ export function parseWanted(
   }
   if (tags.length > conditionVersionsMax)
     return failure('invalid_request', `${name} accepts at most ${conditionVersionsMax} ETags.`);
-  // Ours are strong. A weak one never matches strongly, which is what If-Match asks for; If-None-Match takes it for the strong one.
+  // If-Match compares strongly, so a weak ETag never matches. If-None-Match ignores the weakness.
   return tags.map(({ weak, version }) => (weak && name === 'If-Match' ? noVersion : version));
 }
 

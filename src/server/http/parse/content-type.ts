@@ -1,12 +1,12 @@
-/** The type of a value, as it is sent and as it is kept. */
+/** Converts a request's content type to the stored one. */
 import { isHeaderText } from '../../../api/limits.ts';
 import { failure, type Failure } from '../failure.ts';
 
 export const octetStream = 'application/octet-stream';
-/** What `curl -d` sends when nothing is said; nobody means it. */
+/** The default of `curl -d`, which users rarely intend. */
 const formDefault = 'application/x-www-form-urlencoded';
 
-/** Empty for a type that says nothing. */
+/** Returns '' for an absent or default type. */
 export function storedContentType(sent: string | undefined, bytesMax: number): string | Failure {
   if (sent === undefined || sent === '') return '';
   if (Buffer.byteLength(sent) > bytesMax) {

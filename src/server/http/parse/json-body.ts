@@ -1,6 +1,7 @@
-/** A request's JSON body: read, parsed and checked against its schema, or refused with a word on what to send instead. */
+/** Reads, parses and validates a JSON request body. Its errors say what to send instead. */
 import { Ajv, type ErrorObject, type Options, type ValidateFunction } from 'ajv';
 import { requestSchemas, type RequestBodies } from '../../../api/schemas.ts';
+import { errorMessage } from '../../../base/errors.ts';
 import type { Config } from '../../../config/config.ts';
 import { readBody, type BodyResult } from './body.ts';
 import type { Exchange } from '../server/exchange.ts';
@@ -8,10 +9,10 @@ import { failure, type Failure } from '../failure.ts';
 import { checkJsonLimits } from './json-limits.ts';
 import type { RequestMemory } from '../../service/memory-budget.ts';
 
-/** `aborted`: the client went away before the body was whole. */
+/** `aborted`: the client disconnected before the body was complete. */
 export type JsonResult<T> = { readonly type: 'json'; readonly value: T } | { readonly type: 'aborted' } | Failure;
 
-/** What our request schemas are written for. (What is required in one of several ways stands beside the properties, not among them.) */
+/** `strictRequired` is off because an operation requires `op`, which only its `oneOf` branches define. */
 export const schemaOptions = {
   strict: true,
   strictRequired: false,
@@ -40,7 +41,7 @@ export async function readJson<Name extends keyof RequestBodies>(
   return body.type === 'body' ? parseJson(name, body.bytes) : body;
 }
 
-/** The first half of `readJson`, for who needs the text as well. */
+/** The first half of `readJson`, for callers that also need the raw bytes. */
 export function readJsonBytes(
   exchange: Exchange,
   limits: Pick<Config['limits'], 'jsonBytesMax'>,
@@ -60,7 +61,7 @@ export function parseJson<Name extends keyof RequestBodies>(
   const validate = validatorOf(name);
   const { value } = parsed;
   if (validate(value)) return { type: 'json', value };
-  return failure('invalid_request', mistake(validate.errors?.[0]));
+  return failure('invalid_request', explainError(validate.errors?.[0]));
 }
 
 /**
@@ -86,13 +87,13 @@ function parse(bytes: Buffer): { readonly type: 'parsed'; readonly value: unknow
   try {
     return { type: 'parsed', value: JSON.parse(utf8.decode(bytes)) };
   } catch (error) {
-    // What is no UTF-8 says so in its message, too.
-    return failure('invalid_request', `The body is not JSON: ${(error as Error).message}.`);
+    // The decoder's message also explains invalid UTF-8.
+    return failure('invalid_request', `The body is not JSON: ${errorMessage(error)}.`);
   }
 }
 
 /** Names the field and what is wrong with it. */
-function mistake(error: ErrorObject | undefined): string {
+function explainError(error: ErrorObject | undefined): string {
   if (error === undefined) return "The body does not match this route's schema. See /docs.";
   const path = dotted(error.instancePath);
   const described = error.parentSchema?.['description'] as string | undefined;
@@ -132,7 +133,7 @@ function operationHint(sent: unknown): string {
   return meant === undefined ? '' : ` Use "${meant}" instead of "${sent}".`;
 }
 
-/** A name that the client made up may be as long as its body. */
+/** An unknown field's name can be as long as the body. */
 function shortened(path: string): string {
   return path.length <= shownCharactersMax ? path : `${path.slice(0, shownCharactersMax)}…`;
 }

@@ -1,6 +1,6 @@
 /**
- * A member's value as the text that was sent. `JSON.parse` makes a double of every number: a long one loses digits, a large one
- * becomes infinite, and neither can be written down again as it was.
+ * Extracts a JSON member's value as the text that was sent. `JSON.parse` converts every number to a double, so a long
+ * one loses digits and a large one becomes infinite.
  */
 const space = 0x20;
 const quote = 0x22;
@@ -12,24 +12,24 @@ const openingBrace = 0x7b;
 const closingBrace = 0x7d;
 
 /**
- * Without the whitespace between its tokens; of several members with this name the last one counts, as it does for `JSON.parse`.
- * Empty when there is none. `json` is an object that `JSON.parse` has taken, `name` is ASCII.
+ * Returns the value without whitespace between its tokens, or an empty buffer if the member is absent. As in
+ * `JSON.parse`, the last of several members with this name wins. `json` must be a valid object, and `name` ASCII.
  */
 export function memberText(json: Buffer, name: string): Buffer {
   const text = withoutWhitespace(json);
   let [from, to] = [0, 0];
-  // A byte order mark may stand before the brace.
+  // A byte order mark may precede the brace.
   for (let at = text.indexOf('{') + 1; text[at] === quote;) {
     const nameEnd = stringEnd(text, at);
     const end = valueEnd(text, nameEnd + 1);
-    if (spells(text.toString('latin1', at, nameEnd), name)) [from, to] = [nameEnd + 1, end];
+    if (isName(text.toString('latin1', at, nameEnd), name)) [from, to] = [nameEnd + 1, end];
     at = end + 1;
   }
   return text.subarray(from, to);
 }
 
-/** Hardly any name is escaped, and to parse each would take most of the time. */
-function spells(written: string, name: string): boolean {
+/** Parses only escaped names, which are rare. Parsing every name would dominate the run time. */
+function isName(written: string, name: string): boolean {
   return written === `"${name}"` || (written.includes('\\') && JSON.parse(written) === name);
 }
 
@@ -50,14 +50,14 @@ function withoutWhitespace(json: Buffer): Buffer {
   return text.subarray(0, length);
 }
 
-/** Behind the closing quote. */
+/** The index after the closing quote. */
 function stringEnd(text: Buffer, start: number): number {
   let at = start + 1;
   while (at < text.length && text[at] !== quote) at += text[at] === backslash ? 2 : 1;
   return at + 1;
 }
 
-/** At the comma behind the value, or at the brace that ends the object. */
+/** The index of the comma after the value, or of the brace that ends the object. */
 function valueEnd(text: Buffer, start: number): number {
   let depth = 0;
   for (let at = start; at < text.length; at += 1) {

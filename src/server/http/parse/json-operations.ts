@@ -1,4 +1,4 @@
-/** Operations and their results as JSON says them, in a batch as in a transaction. */
+/** Converts the operations of batches and transactions from JSON, and their results to JSON. */
 import { isUtf8 } from 'node:buffer';
 import { errorTable, problem } from '../../../api/errors.ts';
 import { formatETag } from '../../../api/etag.ts';
@@ -81,15 +81,15 @@ export function parseJsonValue({ value, valueBase64 }: ValueFields): Buffer | Fa
 
 const notBase64 = 'must be standard base64 with padding (RFC 4648, section 4).';
 
-/** The schema has seen to it that there is exactly one. Undefined for what stands for no bytes. */
+/** The schema ensures that exactly one is given. Returns undefined if it is not a valid encoding. */
 function bytesOf(text: string | undefined, base64: string | undefined): Buffer | undefined {
   if (text !== undefined) return utf8Bytes(text);
   const bytes = Buffer.from(base64 ?? '', 'base64');
-  // One spelling for each: spare bits are zero.
+  // Accepts only the canonical encoding, in which the spare bits are zero.
   return bytes.toString('base64') === base64 ? bytes : undefined;
 }
 
-/** As much as the headers of a request hold by default. */
+/** The same as the default limit on a request's headers. */
 const conditionCharactersMax = 16 * 1024;
 
 function parseJsonConditions(fields: {
@@ -111,7 +111,7 @@ export type JsonResult = OutgoingBody<'batch'>['results'][number];
 export interface ResultContext {
   readonly partition: number;
   readonly requestId: string;
-  /** A due time of the log as a time of day. */
+  /** Converts an expiry in log time to wall time, in ISO 8601. */
   readonly timeOfDay: (expiresAt: number) => string;
 }
 
@@ -121,9 +121,9 @@ export function resultInJson(key: Uint8Array, result: OperationResult, context: 
   switch (result.type) {
     case 'put': {
       const { revision, incarnation, created, expiresAt } = result;
-      const due = expiresAt === 0 ? undefined : timeOfDay(expiresAt);
+      const expiry = expiresAt === 0 ? undefined : timeOfDay(expiresAt);
       const etag = formatETag(incarnation, revision);
-      // Field by field, as there are thousands of them: a spread takes longer than all the rest.
+      // There can be thousands of results, and a spread would cost more than all the rest of this.
       return {
         status: created ? 201 : 200,
         key: named.key,
@@ -131,7 +131,7 @@ export function resultInJson(key: Uint8Array, result: OperationResult, context: 
         revision,
         etag,
         created,
-        expiresAt: due,
+        expiresAt: expiry,
       };
     }
     case 'deleted':

@@ -1,6 +1,6 @@
 /**
- * What a single-key request asks for beyond its key: in the query and in headers. What is not known is refused, never
- * ignored: a condition or a lifetime that is silently dropped loses data.
+ * Parses the query and headers of a single-key request. Unknown parameters are refused, because silently dropping a
+ * condition or a TTL could lose data.
  */
 import { isUtf8 } from 'node:buffer';
 import type { IncomingHttpHeaders } from 'node:http';
@@ -21,7 +21,7 @@ export interface KeyOptions extends RequestContext {
   readonly route: 'redirect' | 'forward';
   readonly hops: number;
   readonly conditions: Conditions;
-  /** 0 for a key that stays. */
+  /** 0 for no expiry. */
   readonly ttlMs: number;
   readonly keepTtl: boolean;
   readonly lease: LeaseId | undefined;
@@ -30,7 +30,7 @@ export interface KeyOptions extends RequestContext {
 
 type Settings = Pick<Config, 'routing' | 'limits'>;
 
-/** What a method may be asked in the query. */
+/** The query parameters that each method accepts. */
 const parametersOf: Readonly<Record<KeyMethod, readonly string[]>> = {
   GET: ['route', 'consistency', 'max_staleness', 'fallback'],
   HEAD: ['route', 'consistency', 'max_staleness', 'fallback'],
@@ -132,7 +132,7 @@ interface Parameters {
 
 const noParameters: Parameters = { type: 'parameters', values: new Map() };
 
-/** Names and values are percent-decoded and `+` is a space. A name may stand once. */
+/** Percent-decodes names and values, with `+` as a space. Refuses a repeated name. */
 export function parseQuery(query: string): Parameters | Failure {
   const values = new Map<string, string>();
   for (const pair of query.split('&')) {
@@ -195,7 +195,7 @@ export function parseIdempotencyKey(headers: IncomingHttpHeaders): string | unde
   return failure('invalid_request', 'Idempotency-Key must be 1 to 128 visible ASCII characters, without spaces.');
 }
 
-/** Redirects lose credentials (clients drop them on the way to another port), so whoever sends some is forwarded. */
+/** A request with credentials is always forwarded, because clients drop them on a redirect to another port. */
 function chooseRoute(
   headers: IncomingHttpHeaders,
   parameter: string | undefined,
@@ -217,7 +217,7 @@ export function parseSwitch(values: ReadonlyMap<string, string>, name: string): 
   return failure('invalid_request', `${name} must be true or false.`);
 }
 
-/** -1 for what is no whole number of at most nine digits. */
+/** Returns -1 unless the header is a whole number of at most nine digits. */
 function wholeNumber(header: string | string[] | undefined, otherwise: number): number {
   if (header === undefined) return otherwise;
   return typeof header === 'string' && /^[0-9]{1,9}$/.test(header) ? Number(header) : -1;

@@ -1,6 +1,6 @@
 /**
- * Keys as they stand in a path: everything after the prefix, percent-decoded once and never normalised. Bytes that no
- * path can carry come as base64url under `/v1/kv64/`.
+ * Parses the key in a path: everything after the prefix, percent-decoded once and never normalized. Keys that a path
+ * cannot carry are sent as base64url under `/v1/kv64/`.
  */
 import { isUtf8 } from 'node:buffer';
 import { checkKey } from '../../service/limits.ts';
@@ -25,7 +25,7 @@ export function parsePathKey(text: string, keyBytesMax: number): ParsedKey | Fai
   return withinBounds(bytes, keyBytesMax);
 }
 
-/** Strict base64url (RFC 4648, section 5) without padding; spare bits must be zero, so that a key has one spelling. */
+/** Strict base64url (RFC 4648, section 5) without padding. Spare bits must be zero, so a key has one encoding. */
 export function parseBase64UrlKey(text: string, keyBytesMax: number): ParsedKey | Failure {
   const bytes = Buffer.from(text, 'base64url');
   if (bytes.toString('base64url') !== text) {
@@ -44,7 +44,7 @@ export function checkKeyBytes(bytes: Uint8Array, keyBytesMax: number): Failure |
   return refusal && refusalFailure(refusal);
 }
 
-/** How a key stands in JSON, which leaves out what is undefined: as text, or as base64 where its bytes are not UTF-8. */
+/** A key as text, or as base64 if it is not UTF-8. JSON omits the undefined field. */
 export function keyInJson(bytes: Buffer): {
   readonly key: string | undefined;
   readonly keyBase64: string | undefined;

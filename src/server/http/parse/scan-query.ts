@@ -1,4 +1,4 @@
-/** What a scan is asked for, in its query: which keys, in which order, how many, from where on. */
+/** Parses the query of a scan: its range, order, limit and cursor. */
 import type { IncomingHttpHeaders } from 'node:http';
 import { prefixEnd } from '../../../base/bytes.ts';
 import type { Config } from '../../../config/config.ts';
@@ -95,7 +95,7 @@ interface Bounds {
   readonly prefixBytes: number;
 }
 
-/** What the prefix and the ends have in common. */
+/** The intersection of the prefix with the range from `start` to `end`. */
 function parseBounds(values: ReadonlyMap<string, string>, keyBytesMax: number): Bounds | Failure {
   const [prefix, start, end] = ['prefix', 'start', 'end'].map((name) => parseBytes(values, name, keyBytesMax));
   for (const one of [prefix, start, end]) if (one !== undefined && !Buffer.isBuffer(one)) return one;

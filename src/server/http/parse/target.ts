@@ -1,6 +1,4 @@
-/**
- * The request target as it was sent. Nothing is normalised or decoded here: a key is whatever bytes follow its prefix.
- */
+/** Splits the request target without normalizing or decoding it, because a key is the exact bytes after its prefix. */
 export interface Target {
   /** From the first slash up to the question mark. */
   readonly path: string;
@@ -26,8 +24,8 @@ export function originForm(url: string): string {
 }
 
 /**
- * Percent-decodes once, to bytes. `text` is part of a request target, which is ASCII: Node's parser refuses what is
- * not. Undefined when a percent sign does not begin two hex digits.
+ * Percent-decodes once, to bytes. `text` is ASCII, because Node's parser refuses any other request target. Returns
+ * undefined if a percent sign is not followed by two hex digits.
  */
 export function percentDecode(text: string): Buffer | undefined {
   const bytes = Buffer.from(text, 'latin1');

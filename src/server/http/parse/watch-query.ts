@@ -1,4 +1,4 @@
-/** What a watch is asked for: which keys, and from where on. */
+/** Parses the query of a watch: its keys and its starting point. */
 import type { IncomingHttpHeaders } from 'node:http';
 import { parseCursor, type WatchCursor, type WatchTarget } from '../../service/watch/cursor.ts';
 import type { Config } from '../../../config/config.ts';
@@ -9,10 +9,10 @@ import { parseBytes } from './scan-query.ts';
 export interface WatchQuery {
   readonly type: 'watch';
   readonly target: WatchTarget;
-  /** Undefined: from now on. */
+  /** If undefined, the watch starts now. */
   readonly from: WatchCursor | undefined;
   readonly initial: boolean;
-  /** Within which it has to begin. */
+  /** The time within which the watch must start. */
   readonly timeoutMs: number;
 }
 
@@ -36,7 +36,7 @@ export function parseWatch(
   if (target.type === 'failure') return target;
   const initial = parseSwitch(values, 'initial');
   if (typeof initial !== 'boolean') return initial;
-  // A browser that comes back names what it had last in the header, and repeats the address with which it began.
+  // A reconnecting browser repeats its original URL and sends its latest cursor in the header, so the header wins.
   const cursor = lastEventId(headers) || (values.get('from') ?? '');
   if (cursor === '') return { type: 'watch', target, from: undefined, initial, timeoutMs };
   const from = parseCursor(target, cursor);
@@ -68,7 +68,7 @@ function parseTarget(values: ReadonlyMap<string, string>, keyBytesMax: number): 
   return key === undefined ? { type: 'prefix', bytes: prefix ?? Buffer.alloc(0) } : { type: 'key', bytes: key };
 }
 
-/** Empty when there is none: some send it so, and mean nothing by it. */
+/** Returns '' if the header is absent. Some clients send it empty, which means the same. */
 function lastEventId(headers: IncomingHttpHeaders): string {
   const value = headers['last-event-id'];
   return typeof value === 'string' ? value : '';

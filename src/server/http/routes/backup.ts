@@ -20,10 +20,10 @@ export const backupRoute: Route = {
   access: 'backup',
   operation: 'backup',
   methods: ['GET'],
-  answer: answerBackup,
+  answer: serveBackup,
 };
 
-async function answerBackup({ backups, admin, config }: FrontContext, exchange: Exchange): Promise<void> {
+async function serveBackup({ backups, admin, config }: FrontContext, exchange: Exchange): Promise<void> {
   const query = parseBackup(exchange, config.limits);
   if (query.type === 'failure') return exchange.problem(query);
   const { credentials, pauseMs, timeoutMs } = query;
@@ -36,10 +36,10 @@ async function answerBackup({ backups, admin, config }: FrontContext, exchange: 
     isWanted,
   });
   if (isRefusal(backup)) return exchange.problem(refusalFailure(backup));
-  const forget = connection.whenClosed(() => backup.fail('The client disconnected or stopped reading.'));
+  const unsubscribe = connection.whenClosed(() => backup.fail('The client disconnected or stopped reading.'));
   send(backup, exchange).catch((error: unknown) => backup.fail(String(error)));
   const failed = await backup.ended;
-  forget();
+  unsubscribe();
   if (failed !== undefined) abort(exchange);
 }
 

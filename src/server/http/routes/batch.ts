@@ -22,10 +22,10 @@ export const batchRoute: Route = {
   access: 'token',
   operation: 'batch',
   methods: ['POST'],
-  answer: answerBatch,
+  answer: serveBatch,
 };
 
-async function answerBatch(context: FrontContext, exchange: Exchange, _: string, memory: RequestMemory): Promise<void> {
+async function serveBatch(context: FrontContext, exchange: Exchange, _: string, memory: RequestMemory): Promise<void> {
   const { config } = context;
   const { limits } = config;
   const options = parseRequestOptions(exchange, config);

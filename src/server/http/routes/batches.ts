@@ -1,6 +1,6 @@
 /**
- * Several independent batches or transactions in one request. The response has one line for each, sent when it completes,
- * so a stalled partition delays only its own. The client sends concurrent calls this way.
+ * Several independent batches or transactions in one request. The response has one line for each, sent when it
+ * completes, so a stalled partition delays only the batches that use it. The client sends concurrent calls this way.
  */
 import { problem } from '../../../api/errors.ts';
 import { operationsMax } from '../../../api/limits.ts';
@@ -23,10 +23,10 @@ export const batchesRoute: Route = {
   access: 'token',
   operation: 'batches',
   methods: ['POST'],
-  answer: answerBatches,
+  answer: serveBatches,
 };
 
-async function answerBatches(
+async function serveBatches(
   context: FrontContext,
   exchange: Exchange,
   _: string,

@@ -1,4 +1,4 @@
-/** What the routes that change the cluster have in common: what may be asked beside the change, and what comes of it. */
+/** The options and responses that all cluster changes share. */
 import { unreachable } from '../../../base/assert.ts';
 import { metadataPartition } from '../../service/admin-service.ts';
 import type { ClusterChange, ClusterChangeOutcome, PlanSummary } from '../../../cluster/admin/change-types.ts';
@@ -36,7 +36,7 @@ export function parseChangeCall({ request }: Exchange, limits: Config['limits'])
   return { type: 'call', dryRun, timeoutMs };
 }
 
-/** As `parseChangeCall`, of a change that is said by its path alone. A body would be ignored, and might have said `dry_run`. */
+/** `parseChangeCall` for a route without a body. A body is refused, because it might ask for a dry run. */
 export async function readBareCall(
   exchange: Exchange,
   limits: Config['limits'],
@@ -50,7 +50,7 @@ export async function readBareCall(
   return failure('invalid_request', 'This route does not accept a body. For a dry run, add ?dry_run=true.');
 }
 
-/** Has the change made, or shown, and answers with its plan. */
+/** Makes the change, or only plans it in a dry run, and responds with the plan. */
 export async function changeCluster(
   { admin }: FrontContext,
   exchange: Exchange,
@@ -85,7 +85,7 @@ function changeFailure(outcome: Exclude<ClusterChangeOutcome, { type: 'accepted'
     case 'no_leader':
       return unavailable('no_leader', detail, metadataPartition);
     case 'unknown':
-      // A dry run changes nothing, so nothing about it can be in doubt: it found no leader in time.
+      // A dry run changes nothing, so its outcome is never unknown. It is reported as having found no leader.
       if (dryRun) return unavailable('no_leader', detail, metadataPartition);
       return unknownOutcome({ partition: metadataPartition, detail });
     default:

@@ -1,4 +1,4 @@
-/** What the node knows of its cluster: members, partitions, and where a key lives. */
+/** The cluster routes. This file has those that report members, partitions and the location of a key. */
 import type { PartitionStatus } from '../../../cluster/admin/status-types.ts';
 import { metadataPartition, type AdminService } from '../../service/admin-service.ts';
 import type { Principal } from '../../service/access.ts';
@@ -49,7 +49,7 @@ export const clusterRoutes: readonly Route[] = [
   operationsRoute,
   ...monitorRoutes,
   ...upgradeRoutes,
-  // Before the route whose rest would take it in.
+  // Before the route whose variable rest would match it.
   leaderRoute,
   {
     path: '/v1/cluster/partitions/',
@@ -80,13 +80,13 @@ export const clusterRoutes: readonly Route[] = [
   },
 ];
 
-/** Ids are compared as text, so that 01 or 1.0 are no second names of a partition. */
+/** Ids are compared as text, so that 01 and 1.0 are not aliases of partition 1. */
 async function partitionOf(
   admin: AdminService,
   principal: Principal,
   id: string,
 ): Promise<PartitionStatus | Refusal | undefined> {
-  // It holds no keys and so is not among the others, but who looks after the cluster has to see it.
+  // The metadata group holds no keys and is not listed with the partitions, but operators need to see it.
   if (id === String(metadataPartition)) return admin.metadataStatus(principal);
   const partitions = await admin.partitionStatus(principal);
   return isRefusal(partitions) ? partitions : partitions.find((candidate) => String(candidate.id) === id);

@@ -1,4 +1,4 @@
-/** The state of the cluster in one piece, for programs; browsers are redirected to the console. */
+/** The cluster and its partitions in one JSON response. Browsers are redirected to the console. */
 import { isRefusal } from '../../service/refusal.ts';
 import { clusterStatusFor } from '../member-urls.ts';
 import { maybeRefuseQuery } from './no-query.ts';

@@ -1,6 +1,6 @@
 /**
- * Single keys: GET, HEAD, PUT and DELETE on `/v1/kv/` and `/v1/kv64/`. Both ways in, the fast path and Express, end
- * here, so that they cannot differ.
+ * GET, HEAD, PUT and DELETE on `/v1/kv/` and `/v1/kv64/`. The fast path and Express share this handler, so that their
+ * behavior cannot differ.
  */
 import { maybeRefuseCaller } from '../server/authorization.ts';
 import type { Exchange } from '../server/exchange.ts';
@@ -18,7 +18,7 @@ export const keyPrefix = '/v1/kv/';
 export const base64KeyPrefix = '/v1/kv64/';
 export const keyMethods = 'GET, HEAD, PUT, DELETE';
 
-/** The caller has seen to it that the path begins with one of the two prefixes. */
+/** The path must start with one of the two prefixes. */
 export function handleKey(context: FrontContext, exchange: Exchange): void {
   if (maybeRefuseCaller(context, exchange, 'token', keyPrefix)) return;
   const { request } = exchange;

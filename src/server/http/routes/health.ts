@@ -1,4 +1,4 @@
-/** Whether the process lives, and whether it serves all its partitions. */
+/** The liveness and readiness checks. */
 import { checked } from '../checked-body.ts';
 import { reading, type Route } from './route.ts';
 

@@ -12,7 +12,7 @@ import type { Exchange } from '../server/exchange.ts';
 import { reading, type Route } from './route.ts';
 
 export interface JsonRequest {
-  readonly front: FrontContext;
+  readonly server: FrontContext;
   readonly exchange: Exchange;
   readonly memory: RequestMemory;
   readonly context: RequestContext;
@@ -36,11 +36,11 @@ export function jsonRoute(path: string, operation: Operation, handlers: Readonly
     access: 'token',
     operation,
     methods: Object.keys(handlers).flatMap((method) => (method === 'GET' ? reading : method)),
-    answer: async (front, exchange, variable, memory) => {
+    answer: async (server, exchange, variable, memory) => {
       const { method = '' } = exchange.request;
       const [parameters, serve] = handlers[method === 'HEAD' ? 'GET' : method] as Handler;
-      const parsed = parseRequest(front, exchange, parameters);
-      const reply = 'type' in parsed ? parsed : await serve({ front, exchange, memory, variable, ...parsed });
+      const parsed = parseRequest(server, exchange, parameters);
+      const reply = 'type' in parsed ? parsed : await serve({ server, exchange, memory, variable, ...parsed });
       if (reply.type === 'aborted') exchange.abandon();
       else if (reply.type !== 'reply') exchange.problem(reply.type === 'refused' ? refusalFailure(reply) : reply);
       else if (reply.body === undefined) exchange.answer(reply.status, [], '');
@@ -65,9 +65,9 @@ function parseRequest(
     : { context: plainContext(exchange, timeoutMs), query: query.values };
 }
 
-/** Counts the request against the caller's rate. Renewals and releases are not metered: refusing them would cost locks. */
+/** Counts the request against the caller's rate. Renewals and releases are exempt: refusing them would cost locks. */
 export function metered(serve: Handler[1]): Handler[1] {
-  return async (request) => request.front.kv.charge(request.context) ?? serve(request);
+  return async (request) => request.server.kv.charge(request.context) ?? serve(request);
 }
 
 export function ok(body: CheckedBody): Reply {

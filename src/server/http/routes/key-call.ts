@@ -1,4 +1,4 @@
-/** What all requests for one key have in common. */
+/** The code that all single-key requests share. */
 import { formatETag } from '../../../api/etag.ts';
 import { AssertionError } from '../../../base/assert.ts';
 import type { Origin } from '../../../cluster/routing/requests.ts';
@@ -35,7 +35,7 @@ export function callerOf(call: KeyCall, respond: (call: KeyCall, outcome: KeyOut
   return { answer, fail };
 }
 
-/** A bug or broken I/O below: logged, and answered as such. A broken assertion stops the process. */
+/** Logs a bug or an I/O failure, and responds with 500. A failed assertion stops the process. */
 export function failed({ context, exchange }: Call, error: unknown): void {
   if (error instanceof AssertionError) throw error;
   context.logger.error({ err: error, method: exchange.request.method }, 'request failed with an internal error');
@@ -55,14 +55,14 @@ export function callFailure({ context, exchange }: Call, outcome: KeyOutcome): F
   return outcomeFailure(shown, kind, originForm(exchange.request.url ?? ''));
 }
 
-/** 404. `headers`: name, value, name, value. */
+/** Responds with 404. `headers` is name, value, name, value. */
 export function refuseAbsent(call: Call, origin: Origin, headers: readonly string[]): void {
   const { partition } = origin;
   const details = { partition, headers: [...originHeaders(call, origin), ...headers] };
   call.exchange.problem(failure('key_not_found', 'The key does not exist.', details));
 }
 
-/** 412, with what the key is now: nothing of it when it is absent. */
+/** Responds with 412, and with the key's current ETag and revision if it exists. */
 export function refuseCondition(
   call: Call,
   origin: Origin,
@@ -87,7 +87,7 @@ export function originHeaders(call: Call, origin: Origin): string[] {
   return headers;
 }
 
-/** A due time of the log as a time of day, ISO 8601 with milliseconds. What is due stays due: the past is shown as it is. */
+/** Converts an expiry in log time to wall time, in ISO 8601 with milliseconds. The result may be in the past. */
 export function timeOfDay(call: Call, expiresAt: number, logTime: number): string {
   return call.context.kv.expiryOf(expiresAt, logTime).toISOString();
 }

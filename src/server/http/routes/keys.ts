@@ -23,13 +23,13 @@ export const keysRoute: Route = {
   operation: (method) => (method === 'DELETE' ? 'delete_prefix' : 'scan'),
   methods: ['GET', 'HEAD', 'DELETE'],
   answer: (context, exchange, _, memory) =>
-    exchange.request.method === 'DELETE' ? deletePrefix(context, exchange) : answerScan(context, exchange, memory),
+    exchange.request.method === 'DELETE' ? deletePrefix(context, exchange) : serveScan(context, exchange, memory),
 };
 
 const ndjson = 'application/x-ndjson';
 const scanHeaders = ['Flotilla-Scan', 'per-partition', 'Flotilla-Consistency', 'linearizable', 'Vary', 'Accept'];
 
-async function answerScan(context: FrontContext, exchange: Exchange, memory: RequestMemory): Promise<void> {
+async function serveScan(context: FrontContext, exchange: Exchange, memory: RequestMemory): Promise<void> {
   const { headers, url = '' } = exchange.request;
   const call = parseScan({ headers, query: splitTarget(url).query }, context.config.limits);
   if (call.type === 'failure') return exchange.problem(call);

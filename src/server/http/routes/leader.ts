@@ -1,4 +1,4 @@
-/** Moving a partition's leadership. */
+/** Transfers a partition's leadership. */
 import { unreachable } from '../../../base/assert.ts';
 import type { TransferOutcome } from '../../../cluster/admin/transfer-types.ts';
 import type { NodeId, PartitionId } from '../../../core/ports/ids.ts';
@@ -47,7 +47,7 @@ async function moveLeader(
   exchange.json(200, checked('leader', { id: partition, leader, term }), headers);
 }
 
-/** One spelling for each id, so that 01 or 1.0 are no second names of a partition. */
+/** Accepts only the canonical form, so that 01 and 1.0 are not aliases of partition 1. */
 function parsePartitionId(text: string): PartitionId | undefined {
   return /^(?:0|[1-9][0-9]{0,9})$/.test(text) ? (Number(text) as PartitionId) : undefined;
 }

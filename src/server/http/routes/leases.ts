@@ -26,7 +26,7 @@ export const leaseRoutes: readonly Route[] = [
   jsonRoute('/v1/leases/', 'lease', { GET: [['keys'], metered(get)], DELETE: [[], revoke] }),
 ];
 
-async function grant({ front: { kv, config }, exchange, memory, context }: JsonRequest): Promise<Reply> {
+async function grant({ server: { kv, config }, exchange, memory, context }: JsonRequest): Promise<Reply> {
   const body = await readJson(exchange, 'grantLease', config.limits, memory);
   if (body.type !== 'json') return body;
   const ttl = String(body.value.ttl);
@@ -39,13 +39,13 @@ async function grant({ front: { kv, config }, exchange, memory, context }: JsonR
   return isRefusal(lease) ? lease : { type: 'reply', status: 201, body: checked('leaseGrant', grantInJson(lease)) };
 }
 
-async function keepAlive({ front, context, variable }: JsonRequest): Promise<Reply> {
-  const results = await front.kv.leases.keepAlive([parseLeaseId(variable)], context);
+async function keepAlive({ server, context, variable }: JsonRequest): Promise<Reply> {
+  const results = await server.kv.leases.keepAlive([parseLeaseId(variable)], context);
   const lease = isRefusal(results) ? results : (results[0] as Lease | Refusal);
   return isRefusal(lease) ? lease : ok(checked('leaseGrant', grantInJson(lease)));
 }
 
-async function keepManyAlive({ front: { kv, config }, exchange, memory, context }: JsonRequest): Promise<Reply> {
+async function keepManyAlive({ server: { kv, config }, exchange, memory, context }: JsonRequest): Promise<Reply> {
   const body = await readJson(exchange, 'keepLeasesAlive', config.limits, memory);
   if (body.type !== 'json') return body;
   const { ids } = body.value;
@@ -59,7 +59,7 @@ async function keepManyAlive({ front: { kv, config }, exchange, memory, context 
   return ok(checked('leaseRenewals', { results }));
 }
 
-async function get({ front: { kv }, context, query, variable }: JsonRequest): Promise<Reply> {
+async function get({ server: { kv }, context, query, variable }: JsonRequest): Promise<Reply> {
   const id = parseLeaseId(variable);
   const withKeys = parseSwitch(query, 'keys');
   if (typeof withKeys !== 'boolean') return withKeys;
@@ -73,23 +73,23 @@ async function get({ front: { kv }, context, query, variable }: JsonRequest): Pr
   return ok(checked('lease', { ...leaseInJson(lease), keys, moreKeys: lease.moreKeys || undefined }));
 }
 
-async function revoke({ front, context, variable }: JsonRequest): Promise<Reply> {
-  const revoked = await front.kv.leases.revoke(parseLeaseId(variable), context);
+async function revoke({ server, context, variable }: JsonRequest): Promise<Reply> {
+  const revoked = await server.kv.leases.revoke(parseLeaseId(variable), context);
   return isRefusal(revoked) ? revoked : { type: 'reply', status: 204 };
 }
 
-async function revokeAll({ front, context, query }: JsonRequest): Promise<Reply> {
+async function revokeAll({ server, context, query }: JsonRequest): Promise<Reply> {
   const after = parseCursor(query.get('cursor'));
   if (after !== undefined && 'type' in after) return after;
-  const done = await front.kv.leases.revokeAll({ owner: query.get('owner') ?? '', after }, context);
+  const done = await server.kv.leases.revokeAll({ owner: query.get('owner') ?? '', after }, context);
   if (isRefusal(done)) return done;
   return ok(checked('revokedLeases', { revoked: done.count, cursor: done.last && formatLeaseId(done.last) }));
 }
 
-async function list({ front, context, query }: JsonRequest): Promise<Reply> {
+async function list({ server, context, query }: JsonRequest): Promise<Reply> {
   const after = parseCursor(query.get('cursor'));
   if (after !== undefined && 'type' in after) return after;
-  const page = await front.kv.leases.list({ limit: Number(query.get('limit') ?? listLimitDefault), after }, context);
+  const page = await server.kv.leases.list({ limit: Number(query.get('limit') ?? listLimitDefault), after }, context);
   if (isRefusal(page)) return page;
   return ok(checked('leases', { leases: page.leases.map(leaseInJson), cursor: page.last && formatLeaseId(page.last) }));
 }

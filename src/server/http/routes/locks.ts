@@ -25,15 +25,15 @@ export const lockRoutes: readonly Route[] = [
   }),
 ];
 
-async function acquire({ front, exchange, memory, context }: JsonRequest, name: string): Promise<Reply> {
-  const body = await readJson(exchange, 'acquireLock', front.config.limits, memory);
+async function acquire({ server, exchange, memory, context }: JsonRequest, name: string): Promise<Reply> {
+  const body = await readJson(exchange, 'acquireLock', server.config.limits, memory);
   if (body.type !== 'json') return body;
   const terms = parseTerms(body.value);
   if ('type' in terms) return terms;
   // The service limits the waiters, which must use up neither the node's requests in flight nor its memory budget.
   exchange.detach();
   memory.finish(0);
-  const grant = await front.kv.locks.acquire(
+  const grant = await server.kv.locks.acquire(
     {
       ...terms,
       name,
@@ -49,25 +49,25 @@ async function acquire({ front, exchange, memory, context }: JsonRequest, name: 
   );
 }
 
-async function release({ front, context, query }: JsonRequest, name: string): Promise<Reply> {
+async function release({ server, context, query }: JsonRequest, name: string): Promise<Reply> {
   const [lease = '', text] = [query.get('lease'), query.get('token')];
   if (lease === '') return failure('invalid_request', 'Pass the lease of the holder or waiter, as in ?lease=ID.');
   const token = text === undefined ? undefined : Number(text);
   if (text !== undefined && !(/^[1-9]\d*$/.test(text) && Number.isSafeInteger(token))) {
     return failure('invalid_request', 'token must be the number that the lock was granted with.');
   }
-  return (await front.kv.locks.release({ name, lease, token }, context)) ?? { type: 'reply', status: 204 };
+  return (await server.kv.locks.release({ name, lease, token }, context)) ?? { type: 'reply', status: 204 };
 }
 
-async function get({ front, context }: JsonRequest, name: string): Promise<Reply> {
-  const lock = await front.kv.locks.get(name, context);
+async function get({ server, context }: JsonRequest, name: string): Promise<Reply> {
+  const lock = await server.kv.locks.get(name, context);
   return isRefusal(lock) ? lock : ok(checked('lock', lockInJson(lock)));
 }
 
-async function list({ front, context, query }: JsonRequest): Promise<Reply> {
+async function list({ server, context, query }: JsonRequest): Promise<Reply> {
   const limit = Number(query.get('limit') ?? listLimitDefault);
   const request = { prefix: query.get('prefix') ?? '', limit, cursor: query.get('cursor') };
-  const page = await front.kv.locks.list(request, context);
+  const page = await server.kv.locks.list(request, context);
   return isRefusal(page) ? page : ok(checked('locks', { locks: page.locks.map(lockInJson), cursor: page.cursor }));
 }
 

@@ -1,4 +1,4 @@
-/** What the node counts, for Prometheus: answered by this node alone, whatever becomes of the others. */
+/** The Prometheus metrics. Serving them needs no other node. */
 import { maybeRefuseQuery } from './no-query.ts';
 import { reading, type Route } from './route.ts';
 

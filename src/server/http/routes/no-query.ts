@@ -4,7 +4,7 @@ import { failure } from '../failure.ts';
 import { parseQuery } from '../parse/key-options.ts';
 import { splitTarget } from '../parse/target.ts';
 
-/** A parameter that is sent means something that would not happen: refused, never ignored. Returns whether it was. */
+/** Refuses any query parameter, because the client would expect it to have an effect. Returns whether it refused. */
 export function maybeRefuseQuery(exchange: Exchange): boolean {
   const parameters = parseQuery(splitTarget(exchange.request.url ?? '').query);
   if (parameters.type === 'failure') {

@@ -1,4 +1,4 @@
-/** Nodes that join the cluster, and that leave it. */
+/** Adds, readmits and removes nodes. */
 import { nodeIdPattern } from '../../../api/member-fields.ts';
 import type { NodeAddition } from '../../../cluster/admin/change-types.ts';
 import type { NodeId } from '../../../core/ports/ids.ts';
@@ -32,7 +32,7 @@ async function addNode(context: FrontContext, exchange: Exchange, _: string, mem
 
 /** A change that needs only the node id in the path. */
 function nodeRoute(path: string, method: string, type: 'remove_node' | 'readmit_node'): Route {
-  const answer: Route['answer'] = async (context, exchange, variable, memory) => {
+  const serve: Route['answer'] = async (context, exchange, variable, memory) => {
     const call = await readBareCall(exchange, context.config.limits, memory);
     if (call.type === 'aborted') return exchange.abandon();
     if (call.type === 'failure') return exchange.problem(call);
@@ -40,12 +40,12 @@ function nodeRoute(path: string, method: string, type: 'remove_node' | 'readmit_
     if (nodeId === undefined) return exchange.problem(failure('not_found', 'There is no node with this id.'));
     await changeCluster(context, exchange, { change: { type, nodeId }, call });
   };
-  return { path, access: 'admin', operation: 'change_cluster', methods: [method], answer };
+  return { path, access: 'admin', operation: 'change_cluster', methods: [method], answer: serve };
 }
 
 const nodeIdShape = new RegExp(nodeIdPattern);
 
-/** Undefined for what no node is called. */
+/** Returns undefined if the text is not a valid node id. */
 function parseNodeId(variable: string): NodeId | undefined {
   const text = percentDecode(variable)?.toString('latin1');
   return text !== undefined && nodeIdShape.test(text) ? (text as NodeId) : undefined;

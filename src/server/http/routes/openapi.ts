@@ -4,7 +4,7 @@ import { jsonAsset } from '../assets.ts';
 import { maybeRefuseQuery } from './no-query.ts';
 import { reading, type Route } from './route.ts';
 
-const answerDocument = jsonAsset(openApiDocument);
+const sendDocument = jsonAsset(openApiDocument);
 
 export const openApiRoute: Route = {
   path: '/openapi.json',
@@ -12,6 +12,6 @@ export const openApiRoute: Route = {
   operation: 'page',
   methods: reading,
   answer: (_context, exchange) => {
-    if (!maybeRefuseQuery(exchange)) answerDocument(exchange);
+    if (!maybeRefuseQuery(exchange)) sendDocument(exchange);
   },
 };

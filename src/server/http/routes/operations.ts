@@ -1,4 +1,4 @@
-/** Moves of replicas that are under way or wait. */
+/** Lists running and queued replica moves. */
 import { metadataPartition } from '../../service/admin-service.ts';
 import type { OperationStatus } from '../../../cluster/admin/change-types.ts';
 import { isRefusal } from '../../service/refusal.ts';

@@ -13,14 +13,14 @@ import { releaseWhenSent } from '../response-memory.ts';
 
 type ReadOutcome = Extract<KvOutcome, { type: 'value' | 'stale_value' }>;
 
-/** Answers the exchange, now or later. */
+/** Responds, possibly asynchronously. */
 export function readKey(call: KeyCall): void {
   const { context, key, options } = call;
   context.kv.get(key, options.consistency, options, callerOf(call, answerRead));
 }
 
-/** `answerValue`: how a value is told that the client wants and does not have; all headers that hold of it are given. */
-export function answerRead(call: KeyCall, outcome: KeyOutcome, answerValue = answerBytes): void {
+/** `sendValue` sends the value once the conditions have passed. It receives all headers that describe the value. */
+export function answerRead(call: KeyCall, outcome: KeyOutcome, sendValue = sendBytes): void {
   const { exchange, options } = call;
   if (outcome.type !== 'value' && outcome.type !== 'stale_value') return refuse(call, outcome);
   const { record } = outcome;
@@ -33,10 +33,10 @@ export function answerRead(call: KeyCall, outcome: KeyOutcome, answerValue = ans
   if (record === undefined) return refuseAbsent(call, origin, consistency);
   const headers = [...valueHeaders(call, outcome, record), ...consistency];
   if (!conditionsHold({ match: undefined, noneMatch }, record)) return exchange.notModified(headers);
-  answerValue(call, record, headers);
+  sendValue(call, record, headers);
 }
 
-function answerBytes({ context, exchange }: KeyCall, record: ValueRecord, headers: string[]): void {
+function sendBytes({ context, exchange }: KeyCall, record: ValueRecord, headers: string[]): void {
   const contentType = record.contentType === '' ? octetStream : record.contentType;
   headers.push('Content-Type', contentType, 'X-Content-Type-Options', 'nosniff', 'Content-Security-Policy', 'sandbox');
   const value = asBuffer(record.value);
@@ -52,7 +52,7 @@ function answerBytes({ context, exchange }: KeyCall, record: ValueRecord, header
   }
 }
 
-/** Whose state is stale is not said to lead. */
+/** A stale read names this node as its origin, so that the response has no `Flotilla-Leader` header. */
 function originOf({ context }: KeyCall, { type, origin }: ReadOutcome): Origin {
   return type === 'value' ? origin : { ...origin, nodeId: context.admin.nodeId };
 }
@@ -62,7 +62,7 @@ function consistencyHeaders(outcome: ReadOutcome): string[] {
   return ['Flotilla-Consistency', 'stale', 'Flotilla-Staleness-Ms', String(outcome.stalenessMs)];
 }
 
-/** What holds of a value whether it is sent or the client has it. `no-store`, because a cache could not say how old its copy is. */
+/** The headers that a 200 and a 304 share. `no-store`, because a cache could not tell how stale its copy is. */
 function valueHeaders(call: KeyCall, outcome: ReadOutcome, record: ValueRecord): string[] {
   const { incarnation, revision, expiresAt } = record;
   const headers = originHeaders(call, originOf(call, outcome));

@@ -1,4 +1,4 @@
-/** Evening out what the nodes hold. */
+/** Rebalances the replicas across the nodes. */
 import { changeCluster, readBareCall } from './change.ts';
 import type { Route } from './route.ts';
 

@@ -1,4 +1,4 @@
-/** One route beside those of keys: where it is, what it takes, and how it answers. */
+/** The declaration of a route. Single-key requests use `handlers.ts` instead. */
 import type { Operation } from '../../metrics/ports.ts';
 import type { Exchange } from '../server/exchange.ts';
 import type { FrontContext } from '../front-context.ts';
@@ -6,19 +6,19 @@ import type { Permission } from '../../service/access.ts';
 import type { RequestMemory } from '../../service/memory-budget.ts';
 
 export interface Route {
-  /** A whole path; ending in a slash, one with a variable rest; with `{id}` in it, one with a variable segment there. */
+  /** An exact path. A trailing slash matches any rest, and `{id}` matches one segment. */
   readonly path: string;
-  /** What a caller needs, whatever the method. Keys are authorized by the service, so their routes need only `token`. */
+  /** The role that all its methods require. The service authorizes keys, so their routes need only `token`. */
   readonly access: Exclude<Permission, 'status'> | 'public';
   /** A route for any token that also works without a quorum, as all `monitor` routes do. See `Permission`. */
   readonly isStatus?: true;
-  /** What a request of it is, for metrics and logs. A function: by its method. */
+  /** The label for metrics and logs, or a function that derives it from the method. */
   readonly operation: Operation | ((method: string) => Operation);
-  /** All others are answered 405. */
+  /** Any other method gets 405. */
   readonly methods: readonly string[];
   /** All responses share one buffer, so unsent ones do not count against the memory budget. */
   readonly isStatic?: true;
-  /** Answers the exchange. `variable` is the raw rest or segment: empty for a whole path. */
+  /** Serves the request. `variable` is the raw rest or segment, and empty for an exact path. */
   readonly answer: (
     context: FrontContext,
     exchange: Exchange,
@@ -30,20 +30,20 @@ export interface Route {
 /** The methods of a route that changes nothing. */
 export const reading = ['GET', 'HEAD'] as const;
 
-/** What is fixed of a path before and after its variable part. */
+/** The fixed parts of a path, before and after its variable. */
 interface PathFrame {
   readonly before: string;
   readonly after: string;
 }
 
-/** What Express matches. Without groups: Express decodes what a group matched, and that is done once and elsewhere. */
+/** The pattern for Express. It has no groups, because Express would decode them and the handlers do that once. */
 export function routePattern(route: Route): string | RegExp {
   const { before, after } = frame(route.path);
   if (after !== '') return new RegExp(`^${before}[^/]*${after}$`);
   return before.endsWith('/') && before !== '/' ? new RegExp(`^${before}`) : before;
 }
 
-/** The variable part of `path`, as it was sent; `path` matched the route's pattern. */
+/** The undecoded variable part of `path`, which must match the route's pattern. */
 export function variableOf(route: Route, path: string): string {
   const { before, after } = frame(route.path);
   return path.slice(before.length, path.length - after.length);

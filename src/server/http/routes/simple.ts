@@ -1,6 +1,7 @@
 /**
- * The forms that small key-value servers made popular. They end in the same operations as `/v1/kv/`, under the same rules and
- * limits, and are always forwarded: whoever uses them follows no redirects. Values are text here, unless they come as base64.
+ * The shorthand routes that small key-value servers made popular. They run the same operations as `/v1/kv/`, with the
+ * same rules and limits. They are always forwarded, because their clients follow no redirects. Values are text unless
+ * they are sent as base64.
  */
 import { isUtf8 } from 'node:buffer';
 import { formatETag } from '../../../api/etag.ts';
@@ -40,7 +41,7 @@ export const simpleRoutes: readonly Route[] = [
   { path: '/delete', access: 'token', operation: 'delete', methods: ['DELETE'], answer: deleteByQuery },
 ];
 
-interface Setting {
+interface SetRequest {
   readonly type: 'setting';
   readonly key: Buffer;
   readonly value: Buffer;
@@ -63,12 +64,12 @@ async function setByBody(context: FrontContext, exchange: Exchange, _: string, m
   const { limits } = context.config;
   const body = await readJsonBytes(exchange, limits, memory);
   if (body.type === 'aborted') return exchange.abandon();
-  const setting = body.type === 'body' ? parseSetting(body.bytes, limits) : body;
+  const setting = body.type === 'body' ? parseSetRequest(body.bytes, limits) : body;
   if (setting.type === 'failure') return exchange.problem(setting);
   await set(context, exchange, setting);
 }
 
-function parseSetting(json: Buffer, { keyBytesMax, valueBytesMax }: Config['limits']): Setting | Failure {
+function parseSetRequest(json: Buffer, { keyBytesMax, valueBytesMax }: Config['limits']): SetRequest | Failure {
   const body = parseJson('simpleSet', json, valueBytesMax);
   if (body.type === 'failure') return body;
   const { value, valueBase64, ttl } = body.value;
@@ -103,7 +104,7 @@ async function setByQuery(context: FrontContext, exchange: Exchange): Promise<vo
   });
 }
 
-/** The key ends at the first slash; more of them belong to the value. */
+/** The key ends at the first slash. Further slashes belong to the value. */
 async function setByPath(context: FrontContext, exchange: Exchange, rest: string): Promise<void> {
   const query = parametersOf(exchange, []);
   if (query.type === 'failure') return exchange.problem(query);
@@ -119,7 +120,7 @@ async function setByPath(context: FrontContext, exchange: Exchange, rest: string
   await set(context, exchange, { type: 'setting', key: key.bytes, value, contentType: textType, ttl: undefined });
 }
 
-async function set(context: FrontContext, exchange: Exchange, setting: Setting): Promise<void> {
+async function set(context: FrontContext, exchange: Exchange, setting: SetRequest): Promise<void> {
   const { key, value, contentType, ttl } = setting;
   const call = callFor(context, exchange, key);
   if (call.type === 'failure') return exchange.problem(call);
@@ -166,12 +167,12 @@ async function get(context: FrontContext, exchange: Exchange, key: Buffer, memor
     context.kv.get(key, linearizable, call.options, { answer, fail });
   });
   answerRead(call, outcome, (_, record, headers) => {
-    if (memory.maybeReserve(bytesToEncode(record.value))) answerInJson(call, record, headers);
+    if (memory.maybeReserve(bytesToEncode(record.value))) sendJson(call, record, headers);
     else exchange.problem(refusalFailure(memory.refusal));
   });
 }
 
-function answerInJson({ exchange, key }: KeyCall, record: ValueRecord, headers: string[]): void {
+function sendJson({ exchange, key }: KeyCall, record: ValueRecord, headers: string[]): void {
   headers.push('Content-Type', 'application/json');
   const body = checked('simpleGet', { ...keyInJson(key), ...valueInJson(asBuffer(record.value)) });
   exchange.answer(200, headers, `${JSON.stringify(body)}\n`);

@@ -30,12 +30,12 @@ export const transactionRoute: Route = {
   access: 'token',
   operation: 'txn',
   methods: ['POST'],
-  answer: answerTransaction,
+  answer: serveTransaction,
 };
 
 type Limits = Config['limits'];
 
-async function answerTransaction(
+async function serveTransaction(
   context: FrontContext,
   exchange: Exchange,
   _: string,
@@ -90,7 +90,7 @@ export async function runJsonTransaction(
 }
 
 function parseTransaction(fields: JsonTransaction, limits: Limits): TransactionCommand | Failure {
-  const compare = each(fields.compare, 'compare', (one) => parseComparison(one, limits));
+  const compare = parseEach(fields.compare, 'compare', (one) => parseComparison(one, limits));
   if (!Array.isArray(compare)) return compare;
   const then = parseBranch(fields.then, 'then', limits);
   if (!Array.isArray(then)) return then;
@@ -113,15 +113,15 @@ function parseBranch(
   name: string,
   limits: Limits,
 ): ParsedOperation[] | Failure {
-  return each(operations, name, (one) =>
+  return parseEach(operations, name, (one) =>
     operations.length > 1 && ('ifMatch' in one || 'ifNoneMatch' in one)
       ? failure('invalid_request', 'An operation with a condition must be alone in its branch. Use compare.')
       : parseOperation(one, limits),
   );
 }
 
-/** A mistake is named by where it stands. */
-function each<In, Out extends { readonly type: string }>(
+/** Parses each item. An error names the item's position. */
+function parseEach<In, Out extends { readonly type: string }>(
   items: readonly In[] = [],
   name: string,
   parse: (item: In) => Out | Failure,

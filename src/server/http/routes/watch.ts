@@ -20,7 +20,7 @@ export const watchRoute: Route = {
   access: 'token',
   operation: 'watch',
   methods: ['GET'],
-  answer: answerWatch,
+  answer: serveWatch,
 };
 
 export const watchCursorRoute: Route = {
@@ -28,11 +28,11 @@ export const watchCursorRoute: Route = {
   access: 'token',
   operation: 'watch',
   methods: ['GET'],
-  answer: answerCursor,
+  answer: serveCursor,
 };
 
 /** Returns the first bookmark of a watch that would start now. */
-async function answerCursor({ kv, config }: FrontContext, exchange: Exchange): Promise<void> {
+async function serveCursor({ kv, config }: FrontContext, exchange: Exchange): Promise<void> {
   const { headers, url = '' } = exchange.request;
   const call = parseWatch({ headers, query: splitTarget(url).query }, config.limits);
   if (call.type === 'failure') return exchange.problem(call);
@@ -57,7 +57,7 @@ async function answerCursor({ kv, config }: FrontContext, exchange: Exchange): P
   if (outcome.type !== 'watching') exchange.problem(refusalOf(outcome));
 }
 
-async function answerWatch(context: FrontContext, exchange: Exchange): Promise<void> {
+async function serveWatch(context: FrontContext, exchange: Exchange): Promise<void> {
   const { kv, config } = context;
   const { headers, url = '' } = exchange.request;
   const call = parseWatch({ headers, query: splitTarget(url).query }, config.limits);
@@ -65,11 +65,11 @@ async function answerWatch(context: FrontContext, exchange: Exchange): Promise<v
   const format = headers.accept?.includes(ndjson) === true ? asLines : asEvents;
   const { target, from, initial, timeoutMs } = call;
   const { connection } = exchange;
-  // What comes behind it on the connection would wait for its end.
+  // A request pipelined after the watch would have to wait for its end.
   connection.closing = true;
   const begin = (): WatchSink => {
     const type = format === asLines ? ndjson : eventStream;
-    // Proxies are not to gather it, nor to keep it.
+    // Proxies must neither buffer nor cache the stream.
     const stream = exchange.stream([
       'Content-Type',
       type,
@@ -81,7 +81,7 @@ async function answerWatch(context: FrontContext, exchange: Exchange): Promise<v
       'Accept',
     ]);
     exchange.detach();
-    // Its client knows that it has begun, whatever comes first and when.
+    // Confirms the start of the watch to the client without waiting for the first event.
     exchange.node.response.flushHeaders();
     if (format === asEvents) stream.send(`retry: ${retryMs}\n\n`);
     const requestId = exchange.requestId();

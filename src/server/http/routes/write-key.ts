@@ -28,7 +28,7 @@ import { releaseWhenSent } from '../response-memory.ts';
 
 type WriteOutcome = Extract<KvOutcome, { type: 'done' }>;
 
-/** Answers the exchange, now or later. */
+/** Responds, possibly asynchronously. */
 export function putKey(call: KeyCall): void {
   const { exchange, context, key } = call;
   const { limits } = context.config;
@@ -39,18 +39,17 @@ export function putKey(call: KeyCall): void {
     const detail = 'Content-Encoding is not supported. Omit it, or name the encoding in Content-Type.';
     return exchange.problem(failure('unsupported_media_type', detail));
   }
-  // Before its body is read: what is refused by the thousand has to cost little.
+  // Checked before the body is read, because refusals must be cheap under overload.
   const refusal = context.kv.writeRefusal(key);
   if (refusal !== undefined) {
-    // Who could never be served is told that instead: to ask again later is of no use.
-    const never = checkDeclaredBody(exchange, limits.valueBytesMax);
-    return never === undefined ? refuse(call, refusal) : exchange.problem(never);
+    // A request that could never succeed gets its permanent error, so that the client does not retry it.
+    const permanent = checkDeclaredBody(exchange, limits.valueBytesMax);
+    return permanent === undefined ? refuse(call, refusal) : exchange.problem(permanent);
   }
   if (mayBeLarge(exchange)) {
     putLarge(call, contentType).catch((error: unknown) => failed(call, error));
     return;
   }
-  // A body that is still on its way is waited for.
   const reading = readBody(exchange, limits.valueBytesMax);
   if (!(reading instanceof Promise)) return putBody(call, contentType, reading);
   reading.then((body) => putBody(call, contentType, body)).catch((error: unknown) => failed(call, error));
@@ -70,7 +69,7 @@ async function putLarge(call: KeyCall, contentType: string): Promise<void> {
     const body = await readBody(exchange, context.config.limits.valueBytesMax, memory, 1);
     if (body.type === 'aborted') return exchange.abandon();
     if (body.type === 'failure') return exchange.problem(body);
-    answerPut(call, await write(call, putOperation(call, contentType, body.bytes)));
+    respondToPut(call, await write(call, putOperation(call, contentType, body.bytes)));
   } finally {
     releaseWhenSent(memory, exchange);
   }
@@ -80,7 +79,7 @@ function putBody(call: KeyCall, contentType: string, body: BodyResult): void {
   if (body.type === 'aborted') return call.exchange.abandon();
   if (body.type === 'failure') return call.exchange.problem(body);
   // The deadline starts only now. A slow upload has its own limit, `receiveTimeoutMs`.
-  call.context.kv.write(putOperation(call, contentType, body.bytes), call.options, callerOf(call, answerPut));
+  call.context.kv.write(putOperation(call, contentType, body.bytes), call.options, callerOf(call, respondToPut));
 }
 
 function putOperation(call: KeyCall, contentType: string, value: Buffer): PutOperation {
@@ -90,26 +89,26 @@ function putOperation(call: KeyCall, contentType: string, value: Buffer): PutOpe
   return keepTtl ? { ...operation, keepTtl } : operation;
 }
 
-function answerPut(call: KeyCall, outcome: KeyOutcome): void {
+function respondToPut(call: KeyCall, outcome: KeyOutcome): void {
   if (outcome.type !== 'done' || outcome.result.type !== 'put') return refuseWrite(call, outcome);
   const { revision, incarnation, created, expiresAt } = outcome.result;
   const headers = writtenHeaders(call, outcome);
   headers.push('ETag', formatETag(incarnation, revision));
   const { partition } = outcome.origin;
-  const due = expiresAt === 0 ? undefined : timeOfDay(call, expiresAt, outcome.logTime);
-  // Field by field: to spread two objects into the body cost as much as all else about the answer.
+  const expiry = expiresAt === 0 ? undefined : timeOfDay(call, expiresAt, outcome.logTime);
+  // Field by field, because spreading two objects cost as much as the rest of the response.
   const { key, keyBase64 } = keyInJson(call.key);
-  const body = checked('putResult', { key, keyBase64, revision, partition, created, expiresAt: due });
+  const body = checked('putResult', { key, keyBase64, revision, partition, created, expiresAt: expiry });
   call.exchange.json(created ? 201 : 200, body, headers);
 }
 
-/** Answers the exchange, later. */
+/** Responds asynchronously. */
 export function deleteKey(call: KeyCall): void {
   const { context, key, options } = call;
-  context.kv.write({ type: 'delete', key, conditions: options.conditions }, options, callerOf(call, answerDelete));
+  context.kv.write({ type: 'delete', key, conditions: options.conditions }, options, callerOf(call, respondToDelete));
 }
 
-function answerDelete(call: KeyCall, outcome: KeyOutcome): void {
+function respondToDelete(call: KeyCall, outcome: KeyOutcome): void {
   if (outcome.type !== 'done' || outcome.result.type !== 'deleted') return refuseWrite(call, outcome);
   const { revision } = outcome.result;
   const body = checked('deleteResult', { ...keyInJson(call.key), revision, deleted: true });

@@ -1,11 +1,11 @@
-/** An answer that is sent piece by piece, as fast as its reader takes it. */
+/** A response that is sent in chunks, as fast as the client reads it. */
 import type { ServerResponse } from 'node:http';
 import type { Connection } from './connection.ts';
 
 export interface AnswerStreamOptions {
   readonly response: ServerResponse;
   readonly connection: Connection;
-  /** A reader that takes nothing for so long is gone: its connection is closed. */
+  /** The connection is closed if the client reads nothing for this long. */
   readonly stallTimeoutMs: number;
   readonly ended: () => void;
 }
@@ -14,39 +14,38 @@ export class AnswerStream {
   readonly #options: AnswerStreamOptions;
   #ended = false;
   #draining: Promise<void> | undefined;
-  readonly #forget: () => void;
+  readonly #unsubscribe: () => void;
 
   constructor(options: AnswerStreamOptions) {
     this.#options = options;
-    // Closed before it was ended: the reader is gone.
-    this.#forget = options.connection.whenClosed(() => this.#end());
+    this.#unsubscribe = options.connection.whenClosed(() => this.#end());
   }
 
-  /** Nobody reads on: what follows is not wanted any more. */
+  /** The stream has ended or the client has disconnected, so further data is dropped. */
   get gone(): boolean {
     return this.#ended;
   }
 
-  /** Resolves once there is room for more, or nobody reads on. */
+  /** Resolves when the buffer can take more, or the client has disconnected. */
   async write(data: string | Buffer): Promise<void> {
     const { response } = this.#options;
     if (this.#ended || response.write(data)) return;
     await this.#drained();
   }
 
-  /** Without waiting: how much of it is untaken, `queuedBytes` says. */
+  /** Writes without waiting. The caller applies backpressure with `queuedBytes`. */
   send(text: string): void {
     const { response } = this.#options;
     if (this.#ended || response.write(text) || this.#draining !== undefined) return;
     this.#draining = this.#drained().then(() => (this.#draining = undefined));
   }
 
-  /** Written and not taken by the reader. */
+  /** Bytes that were written but not yet flushed to the client. */
   get queuedBytes(): number {
     return this.#ended ? 0 : this.#options.response.writableLength;
   }
 
-  /** Resolves once there is room for more, or nobody reads on. */
+  /** Resolves when the buffer can take more, or the client has disconnected. */
   async drained(): Promise<void> {
     await this.#draining;
   }
@@ -60,22 +59,22 @@ export class AnswerStream {
   #drained(): Promise<void> {
     const { response, connection, stallTimeoutMs } = this.#options;
     return new Promise((resolve) => {
-      const go = (): void => {
+      const finish = (): void => {
         clearTimeout(timer);
-        forget();
-        response.off('drain', go).off('close', go);
+        unsubscribe();
+        response.off('drain', finish).off('close', finish);
         resolve();
       };
       const timer = setTimeout(() => connection.socket.destroy(), stallTimeoutMs);
-      const forget = connection.whenClosed(go);
-      response.once('drain', go).once('close', go);
+      const unsubscribe = connection.whenClosed(finish);
+      response.once('drain', finish).once('close', finish);
     });
   }
 
   #end(): void {
     if (this.#ended) return;
     this.#ended = true;
-    this.#forget();
+    this.#unsubscribe();
     this.#options.ended();
   }
 }

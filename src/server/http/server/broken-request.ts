@@ -1,6 +1,6 @@
 /**
- * Last words without a request that Node's parser has seen: it gave up on one, or the node leaves. There is no response
- * object, so the problem goes straight to the socket.
+ * Closes a connection with an error when there is no parsed request: the parser has failed, or the node is stopping.
+ * There is no response object, so the error is written directly to the socket.
  */
 import { STATUS_CODES } from 'node:http';
 import { errorTable, problem, problemContentType, type ErrorCode } from '../../../api/errors.ts';
@@ -16,19 +16,19 @@ export function answerBrokenRequest(options: {
   const { socket } = connection;
   if (connection.closing) return;
   connection.closing = true;
-  const what = describe(error.code);
-  const course = what === undefined || !socket.writable ? 'cut_off' : connection.afterBrokenBytes();
-  if (course === 'finish_earlier') return;
-  if (what === undefined || course === 'cut_off') {
+  const description = describe(error.code);
+  const action = description === undefined || !socket.writable ? 'cut_off' : connection.afterBrokenBytes();
+  if (action === 'finish_earlier') return;
+  if (description === undefined || action === 'cut_off') {
     socket.destroy();
     return;
   }
-  endWith(what, connection, host);
+  endWith(description, connection, host);
 }
 
 /**
- * Closes a connection on which nothing is under way. A request that crosses this on its way is dropped unserved, and its
- * client takes what is said here for the answer to it, which it then is.
+ * Closes an idle connection. A request that is already in transit is dropped without being served. Its client reads
+ * this error as the response, which is accurate.
  */
 export function answerBeforeRequest(connection: Connection, host: ExchangeHost): void {
   if (connection.closing) return;
@@ -36,12 +36,12 @@ export function answerBeforeRequest(connection: Connection, host: ExchangeHost):
   endWith({ code: 'shutting_down', detail: 'This node is shutting down. Try another node.' }, connection, host);
 }
 
-/** As with every last answer: what still comes is dropped for a while, so that a reset does not overtake it. */
-function endWith(what: Description, { socket }: Connection, host: ExchangeHost): void {
-  const cutOff = setTimeout(() => socket.destroy(), host.lingerTimeoutMs);
-  socket.once('close', () => clearTimeout(cutOff));
+/** Discards input for a while before it destroys the socket, so that a reset cannot overtake the response. */
+function endWith(description: Description, { socket }: Connection, host: ExchangeHost): void {
+  const lingerTimer = setTimeout(() => socket.destroy(), host.lingerTimeoutMs);
+  socket.once('close', () => clearTimeout(lingerTimer));
   socket.once('end', () => socket.destroySoon());
-  socket.end(rawProblem(what, host));
+  socket.end(rawProblem(description, host));
 }
 
 interface Description {
@@ -49,7 +49,7 @@ interface Description {
   readonly detail: string;
 }
 
-/** Undefined when nobody is left to answer: the connection itself broke. */
+/** Returns undefined if the connection itself has failed, so that no response can be sent. */
 function describe(code: string | undefined): Description | undefined {
   switch (code) {
     case 'HPE_HEADER_OVERFLOW':

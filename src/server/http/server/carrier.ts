@@ -1,7 +1,7 @@
-/** What carries a request in and its answer out: Node's own objects, or a connection that reads plain requests by itself (`direct-connection.ts`). */
+/** A request with its response: Node's own objects, or those of the fast path (`direct-connection.ts`). */
 import type { IncomingHttpHeaders, IncomingMessage, ServerResponse } from 'node:http';
 
-/** What a request says before its body. Node's `IncomingMessage` is one. */
+/** The request line and headers. Node's `IncomingMessage` implements this. */
 export interface RequestHead {
   readonly method?: string | undefined;
   /** The request target as it was sent. */
@@ -10,21 +10,21 @@ export interface RequestHead {
   readonly headers: IncomingHttpHeaders;
   /** Name, value, name, value. Absent on the fast path, which takes no request with a repeated header. */
   readonly rawHeaders?: readonly string[];
-  /** All of it has come, its body too. */
+  /** The whole request has arrived, including its body. */
   readonly complete: boolean;
 }
 
-/** A request that came whole. */
+/** A request that arrived together with its body. */
 export interface WholeRequest extends RequestHead {
   readonly complete: true;
   readonly body: Buffer;
 }
 
-/** Takes one answer, as much of it as all answers have. Node's `ServerResponse` is one. */
+/** The methods that every response needs. Node's `ServerResponse` implements this. */
 export interface Responder {
-  /** False: the connection ends with this answer. */
+  /** If false, the connection closes after this response. */
   readonly shouldKeepAlive: boolean;
-  /** `headers`: name, value, name, value; checked by whoever brings them to hold nothing that ends a line. */
+  /** `headers` is name, value, name, value. The caller must ensure that they contain no line break. */
   writeHead(status: number, headers: string[]): unknown;
   end(body: Buffer | string): unknown;
 }

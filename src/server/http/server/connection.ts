@@ -1,7 +1,6 @@
 /**
- * One client connection: in which order its requests run. Requests that were sent without waiting for answers
- * (pipelined) run side by side while all of them are safe; one that may change something runs alone (RFC 9112,
- * section 9.3.2): a GET sent after a PUT sees it.
+ * One client connection, which orders its requests. Pipelined requests run concurrently while all of them are safe. An
+ * unsafe one runs alone (RFC 9112, section 9.3.2), so a GET that is sent after a PUT sees it.
  */
 import type { Socket } from 'node:net';
 import { bytesFlushed } from '../../../network/sockets/write-progress.ts';
@@ -12,19 +11,19 @@ import type { Exchange } from './exchange.ts';
 export class Connection {
   readonly socket: Socket;
   readonly principal: ConnectionPrincipal;
-  /** Who reads it, until that is Node. */
+  /** The fast path's reader. Undefined once Node's parser has taken over. */
   direct: DirectConnection | undefined;
-  /** The last request has come: what still arrives is dropped unserved. */
+  /** The last request has arrived. Any further ones are dropped. */
   closing = false;
   /** The latest request whose body is streamed. It has a timeout of its own (`parse/upload.ts`). */
   upload: Exchange | undefined;
   #latest: Exchange | undefined;
   #running = 0;
-  #changing = false;
+  #isUnsafeRunning = false;
   readonly #waiting: Exchange[] = [];
-  /** As `stalledMs` last found it, and since when that is so; -1: nothing waited. */
-  #takenBytes = -1;
-  #takenAt = 0;
+  /** The flushed byte count that `stalledMs` last saw, or -1 if no output was pending, and when it last changed. */
+  #flushedBytes = -1;
+  #flushedAt = 0;
   readonly #onClosed = new Set<() => void>();
   readonly #start: (exchange: Exchange) => void;
 
@@ -39,8 +38,8 @@ export class Connection {
   }
 
   /**
-   * Calls back once, when it is closed or if it is already. Returns how to take that back. A response does not tell it while those before it
-   * are unanswered: it has no socket yet.
+   * Calls back once when the connection closes, or soon if it has. Returns a function that cancels this. A pipelined
+   * response cannot report the close itself, because it has no socket until the earlier ones are sent.
    */
   whenClosed(callback: () => void): () => void {
     this.#onClosed.add(callback);
@@ -61,14 +60,14 @@ export class Connection {
   }
 
   /**
-   * Asked now and then, so that no answer has to look at a clock: for how long the client has taken nothing of what waits for it. `now` in ms, by
-   * a clock of the asker's.
+   * How long the client has read none of its pending output. It is polled, so that responses need not read a clock.
+   * `now` is in ms on the caller's clock.
    */
   stalledMs(now: number): number {
-    const takenBytes = this.socket.writableLength === 0 ? -1 : bytesFlushed(this.socket);
-    if (takenBytes !== -1 && takenBytes === this.#takenBytes) return now - this.#takenAt;
-    this.#takenBytes = takenBytes;
-    this.#takenAt = now;
+    const flushedBytes = this.socket.writableLength === 0 ? -1 : bytesFlushed(this.socket);
+    if (flushedBytes !== -1 && flushedBytes === this.#flushedBytes) return now - this.#flushedAt;
+    this.#flushedBytes = flushedBytes;
+    this.#flushedAt = now;
     return 0;
   }
 
@@ -82,12 +81,12 @@ export class Connection {
     else this.socket.once('end', close);
   }
 
-  /** Requests begun and not yet answered. */
+  /** The number of running and queued requests. */
   get unanswered(): number {
     return this.#running + this.#waiting.length;
   }
 
-  /** Starts it, now or once those before it are answered. */
+  /** Starts the exchange, now or once the earlier ones have finished. */
   enter(exchange: Exchange): void {
     this.#latest = exchange;
     exchange.entered = true;
@@ -95,10 +94,10 @@ export class Connection {
     else this.#waiting.push(exchange);
   }
 
-  /** A running exchange was answered or abandoned. */
+  /** Call when a running exchange has responded or was abandoned. */
   leave(): void {
     this.#running -= 1;
-    this.#changing = false;
+    this.#isUnsafeRunning = false;
     for (let next = this.#waiting[0]; next !== undefined && this.#mayRun(next); next = this.#waiting[0]) {
       this.#waiting.shift();
       this.#run(next);
@@ -106,9 +105,10 @@ export class Connection {
   }
 
   /**
-   * What may be done about bytes that are no request. A problem written straight to the socket would be taken for the
-   * answer to the first request that is unanswered, and would call a write refused that is under way (safety): so it
-   * is written only where it means the right one. Whole requests before the broken bytes still get their answers.
+   * Decides how to handle malformed input. Complete requests before it still get their responses.
+   *
+   * Safety: the client attributes an error written directly to the socket to its oldest pending request. It could then
+   * take a running write for refused. So the error is written only if no earlier request is pending.
    */
   afterBrokenBytes(): 'answer' | 'finish_earlier' | 'cut_off' {
     if (this.unanswered === 0) return 'answer';
@@ -117,12 +117,12 @@ export class Connection {
   }
 
   #mayRun(exchange: Exchange): boolean {
-    return this.#running === 0 || (exchange.safe && !this.#changing);
+    return this.#running === 0 || (exchange.safe && !this.#isUnsafeRunning);
   }
 
   #run(exchange: Exchange): void {
     this.#running += 1;
-    this.#changing = !exchange.safe;
+    this.#isUnsafeRunning = !exchange.safe;
     this.#start(exchange);
   }
 }

@@ -1,9 +1,9 @@
 /**
- * Reads and answers plain requests for single keys on the socket itself: Node's parser, its request and response objects and their streams take
- * two thirds of the processor time of a get that is answered through them. With the first request that is not plain the connection becomes
- * one of Node's for good, so that nothing about HTTP is decided here but the simplest case.
+ * Serves plain single-key requests directly on the socket. Node's parser, request and response objects and streams take
+ * two thirds of the CPU time of a get. The first request that is not plain hands the connection to Node permanently, so
+ * this code handles only the simplest case of HTTP.
  *
- * One request at a time: what a client sends before it was answered waits in the socket.
+ * It serves one request at a time. Pipelined requests wait in the socket.
  */
 import { STATUS_CODES } from 'node:http';
 import type { Socket } from 'node:net';
@@ -13,17 +13,17 @@ import type { Responder, WholeRequest } from './carrier.ts';
 import { PlainRequests } from './plain-request.ts';
 
 export interface DirectConnectionOptions {
-  /** As it was accepted; `socket` takes its place. */
+  /** The socket as it was accepted. `DirectConnection.socket` replaces it. */
   readonly accepted: Socket;
   readonly limits: Pick<LimitsConfig, 'headerBytesMax' | 'headersTimeoutMs' | 'keepAliveTimeoutMs'>;
-  /** Sees to it that the request is answered through `response`, or the socket destroyed. */
+  /** Must respond through `response`, or destroy the socket. */
   readonly serve: (request: WholeRequest, response: Responder) => void;
-  /** Node is to serve the connection from here on. What has arrived is handed to it behind this call. */
+  /** Hands the connection to Node. The bytes received so far are passed on after this call. */
   readonly leaveToNode: () => void;
 }
 
-/** An answer up to this size leaves in one piece; copying more costs more than a second piece. */
-const onePieceBytesMax = 16 * 1024;
+/** A body up to this size is copied into one buffer with the headers. Above it, a second buffer is cheaper. */
+const copiedBodyBytesMax = 16 * 1024;
 
 export class DirectConnection implements Responder {
   readonly shouldKeepAlive = true;
@@ -33,39 +33,39 @@ export class DirectConnection implements Responder {
   readonly #keepAlive: string;
   #head = '';
   #hasBody = true;
-  #ends = false;
-  /** A request is under way, or its answer is not taken yet. */
+  #closesConnection = false;
+  /** A request is in flight, or its response has not been flushed. */
   #busy = false;
-  /** What came meanwhile. The socket is paused then. */
+  /** Bytes that arrived while `#busy`. The socket is then paused. */
   #early: Buffer | undefined;
   /** Can be set while `#early` waits: a socket that does not read in place reports its end even when paused. */
   #halfClosed = false;
-  #isLeft = false;
-  /** Something came since `overdue` was last asked, if only the connection itself; and ever. */
-  #isUsed = true;
-  #wasUsed = false;
+  #isHandedOver = false;
+  /** Whether the connection was opened or received data since the last call of `overdue`. */
+  #isRecentlyActive = true;
+  #hasReceived = false;
   #idleSince = 0;
 
   constructor(options: DirectConnectionOptions) {
     this.#options = options;
     const { accepted, limits } = options;
     this.#requests = new PlainRequests(limits);
-    // As Node says it.
+    // The same headers as Node sends.
     this.#keepAlive = `Connection: keep-alive\r\nKeep-Alive: timeout=${Math.floor(limits.keepAliveTimeoutMs / 1000)}\r\n\r\n`;
     this.socket = readInPlace(accepted, this.#onBytes).on('end', this.#onEnd).on('error', ignore);
   }
 
   /**
-   * Asked now and then, so that no request has to look at a clock: which of its limits it has outlasted without a word. `now` in ms, by a clock of
-   * the asker's.
+   * Returns the idle timeout that the connection has exceeded, if any. It is polled, so that requests need not read a
+   * clock. `now` is in ms on the caller's clock.
    */
   overdue(now: number): 'headersTimeoutMs' | 'keepAliveTimeoutMs' | undefined {
-    if (this.#isUsed || this.#busy) {
-      this.#isUsed = false;
+    if (this.#isRecentlyActive || this.#busy) {
+      this.#isRecentlyActive = false;
       this.#idleSince = now;
       return undefined;
     }
-    const limit = this.#wasUsed ? 'keepAliveTimeoutMs' : 'headersTimeoutMs';
+    const limit = this.#hasReceived ? 'keepAliveTimeoutMs' : 'headersTimeoutMs';
     return now - this.#idleSince < this.#options.limits[limit] ? undefined : limit;
   }
 
@@ -73,35 +73,35 @@ export class DirectConnection implements Responder {
     let head = `HTTP/1.1 ${status} ${STATUS_CODES[status] ?? ''}\r\n`;
     for (let at = 0; at < headers.length; at += 2)
       head += (headers[at] as string) + ': ' + (headers[at + 1] as string) + '\r\n';
-    // Only an answer that ends the connection says something of it, and last of all.
-    this.#ends = headers.at(-2) === 'Connection';
-    this.#head = `${head}Date: ${httpDate()}\r\n${this.#ends ? '\r\n' : this.#keepAlive}`;
+    // Only a response that closes the connection has a Connection header, and it is the last one.
+    this.#closesConnection = headers.at(-2) === 'Connection';
+    this.#head = `${head}Date: ${httpDate()}\r\n${this.#closesConnection ? '\r\n' : this.#keepAlive}`;
   }
 
   end(body: Buffer | string): void {
     const { socket } = this;
     if (socket.destroyed) return;
-    const isTaken = this.#write(this.#hasBody ? body : '');
-    if (this.#ends || (this.#halfClosed && this.#early === undefined)) return socket.destroySoon();
-    if (isTaken && this.#early === undefined) this.#busy = false;
-    else if (isTaken) process.nextTick(this.#goOn);
-    else socket.once('drain', this.#goOn);
+    const isFlushed = this.#write(this.#hasBody ? body : '');
+    if (this.#closesConnection || (this.#halfClosed && this.#early === undefined)) return socket.destroySoon();
+    if (isFlushed && this.#early === undefined) this.#busy = false;
+    else if (isFlushed) process.nextTick(this.#resume);
+    else socket.once('drain', this.#resume);
   }
 
   #write(body: Buffer | string): boolean {
     const { socket } = this;
     const head = this.#head;
     if (typeof body === 'string') {
-      // In one encoding only where both come to the same: headers are Latin-1, JSON is UTF-8.
+      // Headers are Latin-1 and JSON is UTF-8, so they can share a write only if the body is ASCII.
       if (Buffer.byteLength(body) === body.length) return socket.write(head + body, 'latin1');
       return this.#write(Buffer.from(body));
     }
-    if (body.length > onePieceBytesMax) {
+    if (body.length > copiedBodyBytesMax) {
       socket.cork();
       socket.write(head, 'latin1');
-      const isTaken = socket.write(body);
+      const isFlushed = socket.write(body);
       socket.uncork();
-      return isTaken;
+      return isFlushed;
     }
     const whole = Buffer.allocUnsafe(head.length + body.length);
     whole.write(head, 'latin1');
@@ -109,12 +109,12 @@ export class DirectConnection implements Responder {
     return socket.write(whole);
   }
 
-  /** What is kept of `chunk` is copied: see `read-in-place.ts`. */
+  /** The buffer of `chunk` is reused (`read-in-place.ts`), so anything that is kept must be copied. */
   readonly #onBytes = (chunk: Buffer): void => {
-    // Only where Node's parser lets go of a socket.
-    if (this.#isLeft) return void this.socket.emit('data', Buffer.from(chunk));
-    this.#isUsed = true;
-    this.#wasUsed = true;
+    // After the handover, this runs only if Node's parser has released the socket.
+    if (this.#isHandedOver) return void this.socket.emit('data', Buffer.from(chunk));
+    this.#isRecentlyActive = true;
+    this.#hasReceived = true;
     if (this.#busy) {
       this.#early = Buffer.concat(this.#early === undefined ? [chunk] : [this.#early, chunk]);
       this.socket.pause();
@@ -127,7 +127,7 @@ export class DirectConnection implements Responder {
     this.#options.serve(request, this);
   };
 
-  readonly #goOn = (): void => {
+  readonly #resume = (): void => {
     this.#busy = false;
     const early = this.#early;
     if (early === undefined && this.#halfClosed) return this.socket.destroySoon();
@@ -144,26 +144,26 @@ export class DirectConnection implements Responder {
 
   #leaveToNode(chunk: Buffer): void {
     const { socket } = this;
-    this.#isLeft = true;
+    this.#isHandedOver = true;
     socket.off('data', this.#onBytes).off('end', this.#onEnd).off('error', ignore);
     // A socket that does not read in place may have buffered more, which Node's direct reads must not overtake.
     const received = [chunk];
     while (socket.readableLength > 0) received.push(socket.read() as Buffer);
     this.#options.leaveToNode();
-    // Node's listener reads the socket below its stream from now on; what was taken from there already it takes as an event.
+    // Node now reads below the stream layer. It accepts the bytes that were already read as a 'data' event.
     socket.emit('data', Buffer.concat(received));
     if (this.#halfClosed) socket.emit('end');
   }
 }
 
 function ignore(): void {
-  // 'close' follows, which is all that matters here.
+  // The 'close' event follows, and is handled.
 }
 
 let dateText = '';
 let dateUntil = 0;
 
-/** Written anew once a second. */
+/** Formats the date at most once a second. */
 function httpDate(): string {
   const now = Date.now();
   if (now >= dateUntil) {

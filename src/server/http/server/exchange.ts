@@ -1,6 +1,6 @@
 /**
- * One request and its one answer. Every answer of the node leaves through here; all but streams whole: status, headers and body
- * in one write, so that nothing is ever half answered.
+ * One request and its response. All responses to parsed requests pass through here. Except for streams, status, headers
+ * and body are written together, so that a response is never left half sent.
  */
 import { errorTable, problem, problemContentType, type ErrorCode } from '../../../api/errors.ts';
 import { assert } from '../../../base/assert.ts';
@@ -13,43 +13,43 @@ import type { Connection } from './connection.ts';
 import type { Failure } from '../failure.ts';
 import { splitTarget } from '../parse/target.ts';
 
-/** What an exchange asks of the front it belongs to. */
+/** What an exchange needs from its HTTP server. */
 export interface ExchangeHost {
   readonly nodeId: string;
   readonly lingerTimeoutMs: number;
-  /** Bodies that are left unread up to so many bytes are drained and the connection kept; beyond it is closed. */
+  /** An unread body up to this size is discarded. A larger one closes the connection. */
   readonly unreadBytesMax: number;
-  /** A reader of a stream who takes nothing for so long is gone. */
+  /** A stream's connection is closed if the client reads nothing for this long. */
   readonly streamStallTimeoutMs: number;
   clusterId(): string | undefined;
   draining(): boolean;
   newRequestId(): string;
-  /** Sees each answer before it leaves, and may add to its headers. */
+  /** Called before each response is sent. It may add headers. */
   answering(exchange: Exchange, status: number, headers: string[]): void;
-  /** Hears of each request that is answered with a problem. */
+  /** Called for each error response. */
   refused(code: ErrorCode): void;
   finished(exchange: Exchange): void;
-  /** It stays open, and is no work for the node: counted elsewhere from now on. */
+  /** A request stays open, but no longer counts as in flight. */
   detached(): void;
 }
 
 export class Exchange {
   readonly request: RequestHead;
   readonly connection: Connection;
-  /** What the request presented. The services decide whether it is valid. */
+  /** The request's credentials. The services decide whether they are valid. */
   readonly principal: Principal;
-  /** Where it came with the request. */
+  /** Set only on the fast path, where the body arrives with the headers. */
   readonly body: Buffer | undefined;
-  /** Changes nothing, whatever it meets. */
+  /** The request cannot change any state (RFC 9110, section 9.2.1). */
   readonly safe: boolean;
-  /** Takes its turn on its connection; one refused on arrival never does. */
+  /** It was queued on its connection. A request that is shed on arrival never is. */
   entered = false;
   detached = false;
   /** For metrics and logs. */
   operation: Operation = 'none';
   /** When its headers arrived, in monotonic ms, plus any time that it asked to wait. Its duration counts from here. */
   begunAt = performance.now();
-  /** It is being answered, or was. */
+  /** The response has started. */
   begunAnswer = false;
   readonly #response: Responder;
   readonly #node: NodeCarrier | undefined;
@@ -77,20 +77,19 @@ export class Exchange {
     this.#host = options.host;
   }
 
-  /** For what takes Node's own objects: Express, streams, bodies that are still on their way. */
+  /** Node's own objects, which Express, streams and incomplete bodies need. */
   get node(): NodeCarrier {
     assert(this.#node !== undefined, 'only complete single-key requests bypass the Node HTTP parser');
     return this.#node;
   }
 
-  /** Answers. `headers` is name, value, name, value, and is taken over. Length, node and connection are added here. */
+  /** Responds. `headers` is name, value, name, value. The length, node and connection headers are appended to it. */
   answer(status: number, headers: string[], body: Buffer | string): void {
     const requestId = this.#requestId ?? this.#sentRequestId();
     if (requestId !== undefined) headers.push('X-Request-Id', requestId);
     this.#write(status, headers, body);
   }
 
-  /** 304: the client has it already. */
   notModified(headers: string[]): void {
     this.answer(304, headers, '');
   }
@@ -100,11 +99,11 @@ export class Exchange {
     this.answer(status, headers, `${JSON.stringify(body)}\n`);
   }
 
-  /** Begins an answer whose length nobody knows yet. It has to be ended. */
+  /** Starts a response of unknown length. The caller must end it. */
   stream(headers: string[]): AnswerStream {
     const requestId = this.#requestId ?? this.#sentRequestId();
     if (requestId !== undefined) headers.push('X-Request-Id', requestId);
-    // A body that nobody asked for is not read beside it: the connection ends with the answer.
+    // An unwanted request body is not read during the stream, so the connection must close afterwards.
     if (this.#leavesBodyUnread()) this.connection.closing = true;
     this.#writeHead(200, headers);
     const { connection } = this;
@@ -113,7 +112,7 @@ export class Exchange {
     return new AnswerStream({ response, connection, stallTimeoutMs, ended: () => this.#finish() });
   }
 
-  /** The client's name for the request, or one of ours: the same one at every call. */
+  /** The client's request id, or a generated one. Every call returns the same id. */
   requestId(): string {
     return (this.#requestId ??= this.#sentRequestId() ?? this.#host.newRequestId());
   }
@@ -128,25 +127,25 @@ export class Exchange {
     this.#write(errorTable[code].status, headers, `${JSON.stringify(checked('problem', body))}\n`);
   }
 
-  /** The body is wanted now: lets a client that waits for it send it. */
+  /** Sends "100 Continue" if the client is waiting for it. */
   welcomeBody(): void {
     if (!this.#awaitsContinue) return;
     this.#awaitsContinue = false;
     this.node.response.writeContinue();
   }
 
-  /** The client went away before its request was whole: nothing was done, and nobody is there to be told. */
+  /** Ends the exchange without a response, because the client has disconnected. */
   abandon(): void {
     this.#finish();
   }
 
-  /** Something broke after or within the answer: the connection cannot be saved. */
+  /** Destroys the connection, after a failure during or after the response. */
   breakOff(): void {
     this.connection.socket.destroy();
     this.#finish();
   }
 
-  /** It no longer counts among the requests under way: it may stay open for days. */
+  /** Stops counting the request as in flight, because it may stay open for days. */
   detach(): void {
     assert(!this.detached && !this.#finished, 'an exchange is detached once, while it is open');
     this.detached = true;
@@ -160,7 +159,7 @@ export class Exchange {
   #write(status: number, headers: string[], body: Buffer | string): void {
     assert(!this.#finished, 'a request is answered once');
     const length = typeof body === 'string' ? Buffer.byteLength(body) : body.length;
-    // A 304 would have to name the length of what it does not send, and a 204 has none (RFC 9110, section 8.6).
+    // A 304 would have to give the length of the omitted body, and a 204 must have none (RFC 9110, section 8.6).
     if (status !== 304 && status !== 204) headers.push('Content-Length', String(length));
     const lingers = this.#leavesBodyUnread();
     this.#writeHead(status, headers, lingers);
@@ -176,7 +175,7 @@ export class Exchange {
     const clusterId = this.#host.clusterId();
     if (clusterId !== undefined) headers.push('Flotilla-Cluster', clusterId);
     const { connection } = this;
-    // Of pipelined answers only the last may close: Node drops those behind it.
+    // Only the last pipelined response may close the connection, because Node drops those after it.
     const last = !this.entered || connection.unanswered === 1;
     if (lingers || (last && (connection.closing || this.#host.draining()))) {
       headers.push('Connection', 'close');
@@ -203,8 +202,8 @@ export class Exchange {
   }
 
   /**
-   * Gives the whole answer, then drops what the client still sends until it stops or `lingerTimeoutMs` is over, and
-   * only then closes: closing a socket with unread bytes resets it, and the reset may overtake the answer.
+   * Sends the whole response, discards input until the client stops or `lingerTimeoutMs` passes, and only then closes.
+   * Closing a socket with unread bytes resets it, and the reset could overtake the response.
    */
   #linger(body: Buffer | string): void {
     const { request, response } = this.node;
@@ -219,7 +218,7 @@ export class Exchange {
     request.once('end', close).once('close', close).resume();
   }
 
-  /** The client's own name for the request, where it is 1 to 128 visible ASCII characters. */
+  /** The client's request id, if it has 1 to 128 visible ASCII characters. */
   #sentRequestId(): string | undefined {
     const sent = this.request.headers['x-request-id'];
     return typeof sent === 'string' && /^[\x21-\x7e]{1,128}$/.test(sent) ? sent : undefined;

@@ -1,4 +1,4 @@
-/** What every request passes before any route sees it, whichever way in it takes. */
+/** The checks that every request passes before routing, on both the fast path and Express. */
 import type { Config } from '../../../config/config.ts';
 import type { Refusal } from '../../service/refusal.ts';
 import type { RequestHead } from './carrier.ts';
@@ -55,7 +55,7 @@ export function checkCluster({ headers }: RequestHead, clusterId: string | undef
   return failure('wrong_cluster', detail);
 }
 
-/** Whether it is well formed and allowed, asked when its turn comes. */
+/** Checks that the request is well formed and allowed. Runs when the request gets its turn on the connection. */
 export function checkRequest(limits: Config['limits'], exchange: Exchange): Failure | undefined {
   const { request } = exchange;
   const { headers, url = '' } = request;

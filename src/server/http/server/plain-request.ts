@@ -1,24 +1,25 @@
 /**
- * Reads requests for single keys in the form that nearly all of them have: whole, alone in what arrived, and with nothing about them that two
- * readers could take for two things. Everything else is left to Node's parser, which knows all of HTTP/1.1 and refuses what is wrong.
+ * Parses single-key requests in their common form: complete, alone in one read, and unambiguous. Anything else is left
+ * to Node's parser, which implements all of HTTP/1.1 and refuses invalid requests.
  *
- * Safety: whoever stands between a client and this node must never see other borders between requests than are seen here (request
- * smuggling; RFC 9112, sections 6.3 and 11.2). So there is no leniency to have opinions about: one Content-Length of digits alone, no
- * Transfer-Encoding, no header twice, no folded line, no line ends but CR LF, and exactly as many bytes as that comes to.
+ * Safety: a proxy must never see different request boundaries than this parser does (request smuggling; RFC 9112,
+ * sections 6.3 and 11.2). So it accepts nothing that parsers could disagree on. It requires at most one Content-Length,
+ * of digits only; no Transfer-Encoding; no repeated header; no folded line; only CR LF line endings; and exactly the
+ * declared number of bytes.
  */
 import { viewOf, writeBytes } from '../../../base/bytes.ts';
 import type { IncomingHttpHeaders } from 'node:http';
 import type { WholeRequest } from './carrier.ts';
 import { keyPrefix } from '../routes/handlers.ts';
 
-/** Of what arrives so many bytes are looked at for the end of the headers. Whoever sends more of them is served by Node. */
+/** The headers must end within this many bytes. Node's parser handles longer ones. */
 const headBytesMax = 4096;
 const versionText = ' HTTP/1.1';
 /** A target has no spaces and no control characters, and is ASCII. */
 const targetText = /^[\x21-\x7e]+$/;
-/** Name, then value without the spaces around it; visible ASCII and spaces (RFC 9110, sections 5.1 and 5.5). */
+/** Captures the name and the trimmed value: visible ASCII and spaces (RFC 9110, sections 5.1 and 5.5). */
 const headerLine = /^([!#$%&'*+.^_`|~0-9A-Za-z-]+):[ \t]*((?:[\x21-\x7e]+(?:[ \t]+[\x21-\x7e]+)*)?)[ \t]*$/;
-/** Headers that say how a message is framed or what becomes of its connection. */
+/** Headers that affect message framing or the connection. */
 const leftToNode = new Set([
   'transfer-encoding',
   'expect',
@@ -30,9 +31,9 @@ const leftToNode = new Set([
 ]);
 const noBody = Buffer.alloc(0);
 
-/** Of one connection. */
+/** The parser of one connection. */
 export class PlainRequests {
-  /** Clients say the same with each request but for its first line: what it came to is kept. */
+  /** Clients usually repeat their headers exactly, so the last ones are cached with their parsed form. */
   #headerText = '';
   #headers: IncomingHttpHeaders = {};
   #bodyBytes = 0;
@@ -42,7 +43,7 @@ export class PlainRequests {
     this.#headBytesMax = Math.min(headBytesMax, headerBytesMax);
   }
 
-  /** The request that `chunk` is, all of it; undefined when it is anything else. Nothing of `chunk` is kept. */
+  /** Returns undefined unless `chunk` is exactly one plain request. Keeps no reference to `chunk`. */
   read(chunk: Buffer): WholeRequest | undefined {
     const text = chunk.toString('latin1', 0, Math.min(chunk.length, this.#headBytesMax));
     const lineEnd = text.indexOf('\r\n');
@@ -61,9 +62,9 @@ export class PlainRequests {
     return { method, url, httpVersion: '1.1', headers: this.#headers, complete: true, body };
   }
 
-  /** `text`: each header with CR LF before it. */
+  /** In `text`, each header is preceded by CR LF. */
   #maybeReadHeaders(text: string): boolean {
-    // What an object has of itself counts as sent twice: Node's parser knows what to make of such names.
+    // Inherited names such as `constructor` look like repeated headers here, and so are left to Node's parser.
     const headers: Record<string, string> = {};
     const [, ...lines] = text.split('\r\n');
     for (const line of lines) {

@@ -1,12 +1,12 @@
-/** Names for requests that came without one: short, and told apart from those of other nodes and earlier starts. */
+/** Generates ids for requests that have none. The random prefix differs between nodes and between restarts. */
 import { randomBytes } from 'node:crypto';
 
 export class RequestIds {
-  readonly #start = randomBytes(6).toString('base64url');
+  readonly #prefix = randomBytes(6).toString('base64url');
   #count = 0;
 
   next(): string {
     this.#count += 1;
-    return `${this.#start}-${this.#count.toString(36)}`;
+    return `${this.#prefix}-${this.#count.toString(36)}`;
   }
 }

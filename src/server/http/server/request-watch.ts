@@ -1,4 +1,4 @@
-/** Each request as it is answered: counted, and told of when it was slow. On the way of every one of them, so nearly free. */
+/** Counts each request and logs the slow ones. It runs for every request, so it must be cheap. */
 import type { Config } from '../../../config/config.ts';
 import type { Logger } from '../../../base/logger.ts';
 import type { RequestMeter, RequestOutcome } from '../../metrics/ports.ts';
@@ -16,12 +16,12 @@ export class RequestWatch {
     this.#slow = new SlowRequests(logger, limits.slowRequestLinesMax);
   }
 
-  /** `headers`, name, value, name, value, are about to be sent; an answer that has a line in the log is given that line's request id. */
+  /** Call before `headers` (name, value, name, value) are sent. A slow response gets the request id of its log line. */
   answering(exchange: Exchange, status: number, headers: string[]): void {
     const outcome = outcomeOf(status);
     const ms = this.#count(exchange, outcome);
     if (ms < this.#slowMs) return;
-    this.#tell(exchange, {
+    this.#logSlow(exchange, {
       outcome,
       status,
       ms,
@@ -31,10 +31,10 @@ export class RequestWatch {
     if (!headers.includes(requestIdName)) headers.push(requestIdName, exchange.requestId());
   }
 
-  /** The client went away before it was answered. */
+  /** The client disconnected before the response. */
   gone(exchange: Exchange): void {
     const ms = this.#count(exchange, 'gone');
-    if (ms >= this.#slowMs) this.#tell(exchange, { outcome: 'gone', status: undefined, ms });
+    if (ms >= this.#slowMs) this.#logSlow(exchange, { outcome: 'gone', status: undefined, ms });
   }
 
   close(): void {
@@ -47,13 +47,13 @@ export class RequestWatch {
     return ms;
   }
 
-  #tell(
+  #logSlow(
     exchange: Exchange,
-    what: Omit<Parameters<SlowRequests['tell']>[0], 'requestId' | 'method' | 'operation'>,
+    details: Omit<Parameters<SlowRequests['log']>[0], 'requestId' | 'method' | 'operation'>,
   ): void {
     this.#meter.slow();
     const { operation, request } = exchange;
-    this.#slow.tell({ requestId: exchange.requestId(), method: request.method, operation, ...what });
+    this.#slow.log({ requestId: exchange.requestId(), method: request.method, operation, ...details });
   }
 }
 

@@ -30,21 +30,22 @@ import { RequestWatch } from './request-watch.ts';
 import { cursorAllowanceBytes, refuse } from '../watch-resume.ts';
 
 export interface HttpServer {
-  /** Where it listens, without a trailing slash. */
+  /** The URL that it listens on, without a trailing slash. */
   readonly url: string;
-  /** How many client connections are open now. */
+  /** The number of open client connections. */
   connections(): number;
   /**
-   * Lets nobody new in, and from then on asks with each answer that its connection be closed, so that clients go elsewhere; closes idle
-   * connections after `drainIdleMs`, lets what is under way finish for up to `graceMs`, then cuts the rest off. Never rejects.
+   * Stops accepting, and adds `Connection: close` to further responses so that clients move to other nodes. Closes idle
+   * connections after `drainIdleMs`, gives requests in flight up to `graceMs`, and then destroys the rest. Never
+   * rejects.
    */
   close(graceMs: number): Promise<void>;
 }
 
-/** The listener could not be opened; the message is fit for the start-up line. */
+/** The listener could not be opened. The message is suitable for the startup error. */
 export class ListenError extends Error {
   override readonly name = 'ListenError';
-  /** The system's word for it, such as EADDRINUSE. */
+  /** The system's error code, such as EADDRINUSE. */
   readonly code: string;
 
   constructor(message: string, code: string, cause: unknown) {
@@ -53,33 +54,33 @@ export class ListenError extends Error {
   }
 }
 
-/** Listens on `config.http`; port 0 takes a free one. Rejects with a `ListenError`. */
+/** Listens on `config.http`. Port 0 selects a free port. Rejects with a `ListenError`. */
 export async function startHttp(options: FrontContext): Promise<HttpServer> {
-  const front = new Front(options);
+  const listener = new Listener(options);
   const { host } = options.config.http;
-  const port = await listen(front.server, options.config.http).catch((error: unknown) => {
+  const port = await listen(listener.server, options.config.http).catch((error: unknown) => {
     throw listenError(options.config.http, error as NodeJS.ErrnoException);
   });
-  options.metrics.followFront(() => front.readings());
-  // A connection that could not be taken in (no file descriptors left) is no reason to stop serving the others.
-  front.server.on('error', (error) => options.logger.error({ err: error }, 'HTTP listener error'));
+  options.metrics.followFront(() => listener.readings());
+  // A failed accept, as when no file descriptor is left, must not stop the server.
+  listener.server.on('error', (error) => options.logger.error({ err: error }, 'HTTP listener error'));
   const scheme = options.config.tls.http === 'required' ? 'https' : 'http';
   return {
     url: `${scheme}://${host.includes(':') ? `[${host}]` : host}:${port}`,
-    connections: () => front.openConnections,
-    close: (graceMs) => front.close(graceMs),
+    connections: () => listener.openConnections,
+    close: (graceMs) => listener.close(graceMs),
   };
 }
 
-/** What Node calls a connection on which no request came in time. */
-const neverSpoke: NodeJS.ErrnoException = Object.assign(new Error('no request received'), {
+/** The error that Node reports for a connection on which no request arrived in time. */
+const noRequestError: NodeJS.ErrnoException = Object.assign(new Error('no request received'), {
   code: 'ERR_HTTP_REQUEST_TIMEOUT',
 });
-/** While it drains, connections are looked at so often. */
-const drainLookMs = 5;
-/** A turn of the loop this short leaves nobody waiting at the listener; on a busy machine it may take a few. */
-const quietLookMs = 0.5;
-const quietLooksMax = 200;
+/** How often connections are checked while the server drains. */
+const drainPollMs = 5;
+/** After an event loop turn this short, the accept queue is empty. A busy machine may need several tries. */
+const quietTurnMs = 0.5;
+const quietTurnsMax = 200;
 /** Refused clients reconnect at once; the metric counts them all. */
 const refusalLogIntervalMs = 1000;
 
@@ -88,8 +89,8 @@ function isOpenWatch({ operation, answered, connection }: Exchange): boolean {
   return operation === 'watch' && !answered && connection.closing;
 }
 
-/** Owns the listener, its connections and the count of requests under way. */
-class Front implements ExchangeHost {
+/** Owns the listener, its connections and the count of requests in flight. */
+class Listener implements ExchangeHost {
   readonly server: Server;
   readonly nodeId: string;
   readonly lingerTimeoutMs: number;
@@ -102,13 +103,13 @@ class Front implements ExchangeHost {
   readonly #watch: RequestWatch;
   readonly #shedder: LoadShedder;
   readonly #acceptor: TlsAcceptor | undefined;
-  /** Connections let in until now. */
-  opened = 0;
+  /** The number of connections accepted so far. */
+  acceptedCount = 0;
   #requests = 0;
-  #retiring = false;
+  #closesConnections = false;
   #draining = false;
   readonly #cancelChecks: () => void;
-  /** When connections were last checked, and for how long clients were waited for by then, in ms. */
+  /** The time of the last check, and a clock in ms for client timeouts that excludes stalls of this process. */
   #checkedAt = performance.now();
   #waitedMs = 0;
   #refusalLoggedAt = -Infinity;
@@ -124,12 +125,12 @@ class Front implements ExchangeHost {
     this.#watch = new RequestWatch(context.metrics.requests, context.config.limits, context.logger);
     this.server = createHttpServer(serverOptions(context));
     this.server.maxConnections = context.config.limits.connectionsMax;
-    // The bytes of all headers are bounded; a bound on their number would drop the rest in silence.
+    // The total size of the headers is limited already. A limit on their number would silently drop the excess.
     this.server.maxHeadersCount = 0;
     // Without this undocumented flag, Node drops pending responses when a client half-closes after its request.
     // There is no public equivalent. A Node that ignores it closes such a connection without a response.
     Object.assign(this.server, { httpAllowHalfOpen: true });
-    this.#acceptor = this.#takeConnections();
+    this.#acceptor = this.#interceptConnections();
     this.#listen();
     const checks = setInterval(() => this.#checkConnections(), context.config.limits.connectionCheckIntervalMs);
     checks.unref();
@@ -141,7 +142,7 @@ class Front implements ExchangeHost {
   }
 
   draining(): boolean {
-    return this.#retiring;
+    return this.#closesConnections;
   }
 
   newRequestId(): string {
@@ -177,63 +178,63 @@ class Front implements ExchangeHost {
   }
 
   /**
-   * A request may be on its way on a connection that looks idle here; closed under it, its client could not tell whether
-   * it was acted upon. So nobody new is let in, which tells them that nothing was done; and each connection is given a
-   * while to be used once more and to be told.
+   * A request may be in transit on a connection that looks idle. If that connection were closed, the client could not
+   * tell whether the request was applied. So the listener closes first, because a refused connection proves that
+   * nothing was done. Each open connection then gets time for one more request, whose response closes it.
    *
-   * Not before the listener is closed: whoever is told to close its connection comes back on a new one at once, and those are what is
-   * lost when a listener closes.
+   * The order matters: a client that receives `Connection: close` reconnects at once, and connections in the accept
+   * queue are reset when the listener closes.
    */
   async close(graceMs: number): Promise<void> {
-    await this.#untilNobodyKnocks();
+    await this.#untilAcceptQueueEmpty();
     const closed = stopAccepting(this.server);
-    this.#retiring = true;
-    // They would last for as long as their clients like.
+    this.#closesConnections = true;
+    // Watches and backups could otherwise stay open indefinitely.
     this.#context.kv.endWatches();
     this.#context.backups.stop();
-    await this.#untilUnused();
+    await this.#untilNoneIdle();
     this.#draining = true;
     this.#acceptor?.closePending();
-    // Connections with a request under way are closed by its answer, which says so.
+    // A connection with a request in flight is closed by its response.
     for (const connection of this.#connections.values()) {
       if (connection.unanswered === 0) answerBeforeRequest(connection, this);
     }
-    const cutOff = setTimeout(() => this.#closeAll(), graceMs);
+    const graceTimer = setTimeout(() => this.#closeAll(), graceMs);
     await closed;
-    clearTimeout(cutOff);
+    clearTimeout(graceTimer);
     this.#cancelChecks();
     this.#watch.close();
     this.#shedder.close();
-    // What is left is its timer.
+    // Stops Node's connection check timer, which is all that remains.
     this.server.close(() => undefined);
   }
 
   /**
-   * A connection that has knocked and was not let in is reset as the listener closes, and whoever has sent a request on it
-   * knows nothing of it. So that moment is right behind a look at the sockets that was short and found no one new.
+   * Closing the listener resets the connections in its accept queue, which leaves their requests with an unknown
+   * outcome. So this waits for a short event loop turn that accepted no connection.
    */
-  async #untilNobodyKnocks(): Promise<void> {
-    for (let looks = 0; looks < quietLooksMax; looks += 1) {
-      const { opened } = this;
+  async #untilAcceptQueueEmpty(): Promise<void> {
+    for (let turns = 0; turns < quietTurnsMax; turns += 1) {
+      const { acceptedCount } = this;
       const startedAt = performance.now();
       await new Promise((resolve) => setImmediate(resolve));
-      if (this.opened === opened && performance.now() - startedAt < quietLookMs) return;
+      if (this.acceptedCount === acceptedCount && performance.now() - startedAt < quietTurnMs) return;
     }
   }
 
-  /** Until every connection that is open has work, which ends it, or had its time. */
-  #untilUnused(): Promise<void> {
+  /** Waits until every connection has a request in flight, whose response closes it, or for `drainIdleMs`. */
+  #untilNoneIdle(): Promise<void> {
     const { drainIdleMs } = this.#context.config.limits;
     const startedAt = performance.now();
     return new Promise((resolve) => {
-      const look = (): void => {
+      const poll = (): void => {
         const idle =
           (this.#acceptor?.pending ?? 0) > 0 ||
           [...this.#connections.values()].some(({ unanswered }) => unanswered === 0);
-        if (idle && performance.now() - startedAt < drainIdleMs) setTimeout(look, drainLookMs);
+        if (idle && performance.now() - startedAt < drainIdleMs) setTimeout(poll, drainPollMs);
         else resolve();
       };
-      look();
+      poll();
     });
   }
 
@@ -241,10 +242,12 @@ class Front implements ExchangeHost {
     for (const socket of this.#connections.keys()) socket.destroy();
   }
 
-  /** Node looks after requests that are slow to come, where it reads them; and nowhere after answers that are not taken, which hold memory. */
+  /**
+   * Node times out slow requests only on the connections that it parses, and never unread responses, which hold memory.
+   */
   #checkConnections(): void {
     const now = performance.now();
-    // Where the whole machine stood still, clients could say nothing either: a check that comes late counts for two at most.
+    // Clients could not send while the whole machine was stalled, so a late check counts as two intervals at most.
     this.#waitedMs += Math.min(now - this.#checkedAt, 2 * this.#context.config.limits.connectionCheckIntervalMs);
     this.#checkedAt = now;
     for (const [socket, connection] of this.#connections) {
@@ -254,15 +257,15 @@ class Front implements ExchangeHost {
       }
       const overdue = connection.direct?.overdue(this.#waitedMs);
       if (overdue === 'keepAliveTimeoutMs') socket.destroy();
-      else if (overdue !== undefined) answerBrokenRequest({ error: neverSpoke, connection, host: this });
+      else if (overdue !== undefined) answerBrokenRequest({ error: noRequestError, connection, host: this });
     }
   }
 
   /** Passes each new connection through TLS, if that is on, and then to the fast path or to Node's parser. */
-  #takeConnections(): TlsAcceptor | undefined {
+  #interceptConnections(): TlsAcceptor | undefined {
     const acceptor = createClientAcceptor(this.#context, this, (socket) => this.#read(socket, readByNode));
     const readByNode = interceptConnections(this.server, (socket) => {
-      this.opened += 1;
+      this.acceptedCount += 1;
       if (acceptor === undefined) this.#read(socket, readByNode);
       else acceptor.accept(socket);
     });
@@ -273,7 +276,7 @@ class Front implements ExchangeHost {
   #read(accepted: Socket, readByNode: ((socket: Socket) => void) | undefined): void {
     const { limits } = this.#context.config;
     if (!limits.fastPath || readByNode === undefined) {
-      this.#welcome(accepted);
+      this.#track(accepted);
       return readByNode?.(accepted);
     }
     const direct = new DirectConnection({
@@ -285,7 +288,7 @@ class Front implements ExchangeHost {
         readByNode(direct.socket);
       },
     });
-    const connection = this.#welcome(direct.socket);
+    const connection = this.#track(direct.socket);
     connection.direct = direct;
   }
 
@@ -304,7 +307,7 @@ class Front implements ExchangeHost {
     server.on('clientError', (error: NodeJS.ErrnoException, socket) => {
       const connection = this.#connections.get(socket as Socket);
       // Node reports its timeout for the whole request once, and goes on reading if nothing is done about it.
-      if (error.code === neverSpoke.code && connection?.upload?.answered === false) return;
+      if (error.code === noRequestError.code && connection?.upload?.answered === false) return;
       if (connection === undefined) socket.destroy();
       else answerBrokenRequest({ error, connection, host: this });
     });
@@ -320,7 +323,7 @@ class Front implements ExchangeHost {
     logger.warn({ connectionsMax: this.server.maxConnections }, 'HTTP connection refused: too many are open');
   }
 
-  #welcome(socket: Socket): Connection {
+  #track(socket: Socket): Connection {
     const connection = new Connection(socket, (exchange) => this.#serve(exchange));
     this.#connections.set(socket, connection);
     socket.once('close', () => this.#connections.delete(socket));
@@ -332,7 +335,7 @@ class Front implements ExchangeHost {
     connection: Connection | undefined,
     awaitsContinue: boolean,
   ): Exchange | undefined {
-    // After a last answer nothing more is served on a connection (RFC 9112, section 9.6).
+    // No request is served after the response that closes a connection (RFC 9112, section 9.6).
     if (connection === undefined || connection.closing) return undefined;
     this.#requests += 1;
     return new Exchange({ carrier, connection, awaitsContinue, host: this });
@@ -349,7 +352,7 @@ class Front implements ExchangeHost {
   }
 
   #serve(exchange: Exchange): void {
-    // It waited for its turn, and the client is gone: nothing of it was begun, nobody is there to be told.
+    // The client disconnected while the request was queued, so it is dropped without being started.
     if (exchange.connection.socket.destroyed) return exchange.abandon();
     const refusal =
       checkCluster(exchange.request, this.clusterId()) ?? checkRequest(this.#context.config.limits, exchange);
@@ -366,7 +369,7 @@ function serverOptions({ config: { limits }, kv }: FrontContext): ServerOptions 
     requestTimeout: limits.receiveTimeoutMs,
     keepAliveTimeout: limits.keepAliveTimeoutMs,
     connectionsCheckingInterval: limits.connectionCheckIntervalMs,
-    // Checked with our own words in `gate.ts`.
+    // `gate.ts` checks this, and responds with problem details.
     requireHostHeader: false,
     noDelay: true,
   };

@@ -1,6 +1,6 @@
 /**
- * One line for each request that took long, up to so many a second: whatever makes requests slow is not made worse by telling of it. How
- * many were left out is said as soon as their second is over.
+ * Logs slow requests, at most `linesMax` per second, so that logging does not worsen an overload. The number of
+ * suppressed lines is logged when that second ends.
  */
 import type { Logger } from '../../../base/logger.ts';
 import type { Operation, RequestOutcome } from '../../metrics/ports.ts';
@@ -10,10 +10,9 @@ export interface SlowRequest {
   readonly method: string | undefined;
   readonly operation: Operation;
   readonly outcome: RequestOutcome;
-  /** Undefined when nobody was left to be answered. */
+  /** Undefined if the client disconnected before the response. */
   readonly status: number | undefined;
   readonly ms: number;
-  /** Where they are known. */
   readonly partition?: number | undefined;
   readonly term?: number | undefined;
 }
@@ -24,8 +23,8 @@ export class SlowRequests {
   readonly #logger: Logger;
   readonly #linesMax: number;
   #lines = 0;
-  #leftOut = 0;
-  /** Runs while lines of the last second count. */
+  #suppressed = 0;
+  /** Runs until the current one-second interval ends. */
   #timer: NodeJS.Timeout | undefined;
 
   constructor(logger: Logger, linesMax: number) {
@@ -33,27 +32,27 @@ export class SlowRequests {
     this.#linesMax = linesMax;
   }
 
-  tell(request: SlowRequest): void {
-    this.#timer ??= setTimeout(() => this.#begin(), intervalMs).unref();
+  log(request: SlowRequest): void {
+    this.#timer ??= setTimeout(() => this.#endInterval(), intervalMs).unref();
     if (this.#lines === this.#linesMax) {
-      this.#leftOut += 1;
+      this.#suppressed += 1;
       return;
     }
     this.#lines += 1;
     this.#logger.warn({ ...request, ms: Math.round(request.ms) }, 'slow request');
   }
 
-  /** Whatever the last second left out is said now. */
+  /** Logs the current interval's count of suppressed lines. */
   close(): void {
     clearTimeout(this.#timer);
-    this.#begin();
+    this.#endInterval();
   }
 
-  #begin(): void {
+  #endInterval(): void {
     this.#timer = undefined;
     this.#lines = 0;
-    if (this.#leftOut === 0) return;
-    this.#logger.warn({ leftOut: this.#leftOut }, 'slow request log lines suppressed');
-    this.#leftOut = 0;
+    if (this.#suppressed === 0) return;
+    this.#logger.warn({ leftOut: this.#suppressed }, 'slow request log lines suppressed');
+    this.#suppressed = 0;
   }
 }

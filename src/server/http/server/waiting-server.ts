@@ -1,4 +1,4 @@
-/** Holds the HTTP port while a node waits to rejoin its cluster or after its removal, so that probes and clients learn why. */
+/** Holds the HTTP port of a node that waits to rejoin or was removed, so that probes and clients learn why. */
 import { problem, problemContentType } from '../../../api/errors.ts';
 import type { Config } from '../../../config/config.ts';
 import { assert } from '../../../base/assert.ts';

@@ -1,4 +1,4 @@
-/** What was sent as a member's value, found in all the shapes that JSON can take. */
+/** Finds the raw text of a member's value in every form that JSON allows. */
 import fc from 'fast-check';
 import { expect, it } from 'vitest';
 import { memberText } from '../../../../src/server/http/parse/json-member.ts';

@@ -1,4 +1,4 @@
-/** Keys between path and bytes: no two spellings of different keys meet, and every key has a spelling. */
+/** Keys in paths: every key has an encoding, and different keys never share one. */
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { keyInJson, parseBase64UrlKey, parsePathKey } from '../../../../src/server/http/parse/key.ts';
@@ -37,7 +37,7 @@ describe('a key in a path', () => {
 });
 
 describe('a key as base64url', () => {
-  it('is any bytes there are', () => {
+  it('can be any bytes', () => {
     fc.assert(
       fc.property(keyBytes, (bytes) => {
         expect(parseBase64UrlKey(bytes.toString('base64url'), keyBytesMax)).toEqual({ type: 'key', bytes });
@@ -45,7 +45,7 @@ describe('a key as base64url', () => {
     );
   });
 
-  it('has one spelling', () => {
+  it('has one encoding', () => {
     fc.assert(
       fc.property(fc.string({ maxLength: 24 }), (text) => {
         const parsed = parseBase64UrlKey(text, keyBytesMax);

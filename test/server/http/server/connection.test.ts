@@ -1,13 +1,13 @@
-/** Whether a client still takes what waits for it: asked with times of the test's own, of a real socket. */
+/** Detects a client that has stopped reading, with a real socket and a clock that the test controls. */
 import { once } from 'node:events';
 import { connect, createServer, type AddressInfo, type Socket } from 'node:net';
-import { expect, it, vi } from 'vitest';
+import { expect, it } from 'vitest';
 import { Connection } from '../../../../src/server/http/server/connection.ts';
 
 /** More than sockets hold. */
 const answerBytes = 32 * 1024 * 1024;
 
-it('a reader has stalled when it takes nothing, and not when it takes one large answer bit by bit', async () => {
+it('a client has stalled when it reads nothing, but not when it reads a large response slowly', async () => {
   const server = createServer().listen(0, '127.0.0.1');
   await once(server, 'listening');
   const accepted = once(server, 'connection') as Promise<[Socket]>;
@@ -21,7 +21,7 @@ it('a reader has stalled when it takes nothing, and not when it takes one large 
   socket.write(Buffer.alloc(answerBytes));
   expect(aSecondLater()).toBe(0);
   // The system goes on taking for a moment.
-  await vi.waitFor(() => expect(aSecondLater()).toBe(3000));
+  await expect.poll(() => aSecondLater()).toBe(3000);
 
   let bytes = 0;
   reader.on('data', (chunk: Buffer) => {
@@ -29,11 +29,11 @@ it('a reader has stalled when it takes nothing, and not when it takes one large 
     if (bytes > answerBytes / 2) reader.pause();
   });
   reader.resume();
-  await vi.waitFor(() => expect(aSecondLater()).toBe(0));
+  await expect.poll(() => aSecondLater()).toBe(0);
   expect(socket.writableLength).toBe(answerBytes);
 
   reader.removeAllListeners('data').resume();
-  await vi.waitFor(() => expect(socket.writableLength).toBe(0));
+  await expect.poll(() => socket.writableLength).toBe(0);
   expect(aSecondLater()).toBe(0);
   reader.destroy();
   socket.destroy();

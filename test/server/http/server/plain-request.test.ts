@@ -1,4 +1,4 @@
-/** Which requests are read without Node's parser, and that it makes no difference to anybody. */
+/** Which requests bypass Node's parser, and that clients see no difference. */
 import fc from 'fast-check';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { PlainRequests } from '../../../../src/server/http/server/plain-request.ts';
@@ -22,7 +22,7 @@ describe('a plain request', () => {
     });
   });
 
-  it('has headers of its own, whatever the one before it had', () => {
+  it('does not inherit the headers of the previous request', () => {
     const requests = plain();
     const headersOf = (more: string): unknown => requests.read(Buffer.from(`${get}${more}\r\n`))?.headers;
     expect(headersOf('If-None-Match: "1-1"\r\n')).toEqual({ host: 'x', 'if-none-match': '"1-1"' });
@@ -59,7 +59,7 @@ describe('left to Node', () => {
   });
 });
 
-describe('whatever a client sends', () => {
+describe('any input', () => {
   const fronts: Front[] = [];
   beforeAll(async () => {
     for (const fastPath of [true, false]) fronts.push(await startFront({ limits: { fastPath } }));
@@ -102,7 +102,7 @@ describe('whatever a client sends', () => {
       return `${method} ${to} ${version}\r\nHost: x\r\n${headers.join('')}${body[0]}\r\n${body[1]}`;
     });
 
-  it('is answered alike by both ways in', async () => {
+  it('gets the same response with and without the fast path', async () => {
     await fc.assert(
       fc.asyncProperty(fc.array(request, { minLength: 1, maxLength: 4 }), async (pieces) => {
         const [direct, express] = await Promise.all(fronts.map((front) => answersOf(front, pieces)));

@@ -1,6 +1,6 @@
-/** The listener's limits: who is slow, many, or late is told so, and costs the others nothing. */
+/** The listener's limits: slow, excess and late requests get an error, and do not affect others. */
 import { Agent } from 'node:http';
-import { afterEach, describe, expect, it, vi } from 'vitest';
+import { afterEach, describe, expect, it } from 'vitest';
 import type { LimitsConfig } from '../../../../src/config/config.ts';
 import { ListenError, startHttp } from '../../../../src/server/http/server/server.ts';
 import { silentLogger } from '../../../../src/base/logger.ts';
@@ -50,21 +50,21 @@ describe('slow clients', () => {
     await slow.closed();
   });
 
-  it('times out a connection that never says anything', async () => {
+  it('times out a connection that never sends anything', async () => {
     await start({ headersTimeoutMs: 100, receiveTimeoutMs: 10_000 });
     const silent = await RawConnection.open(front.baseUrl);
     expectProblem(await silent.answer(), 'request_timeout');
     await silent.closed();
   });
 
-  it('holds it against nobody that the machine stood still', async () => {
+  it('does not count a stall of the machine against a client', async () => {
     await start({ headersTimeoutMs: 400, connectionCheckIntervalMs: 50 });
     const prompt = await RawConnection.open(front.baseUrl);
-    // Let in, and looked at.
+    // Lets the server accept the connection and check it once.
     await new Promise((resolve) => setTimeout(resolve, 80));
     const until = performance.now() + 600;
     while (performance.now() < until);
-    // By then it was looked at again.
+    // The overdue check runs before this timer.
     await new Promise((resolve) => setTimeout(resolve, 20));
     prompt.write('GET /livez HTTP/1.1\r\nHost: x\r\n\r\n');
     expect((await prompt.answer())?.status).toBe(200);
@@ -91,7 +91,7 @@ describe('slow clients', () => {
     expect((await send(front.baseUrl, { method: 'PUT', path: '/v1/kv/a', body: 'x' })).status).toBe(201);
   });
 
-  it('closes a kept connection that stays idle', async () => {
+  it('closes an idle keep-alive connection', async () => {
     await start({ keepAliveTimeoutMs: 50 });
     const idle = await RawConnection.open(front.baseUrl);
     idle.write('GET /livez HTTP/1.1\r\nHost: x\r\n\r\n');
@@ -99,7 +99,7 @@ describe('slow clients', () => {
     await idle.closed();
   });
 
-  it('stops listening to a refused upload after the linger time', async () => {
+  it('stops reading a refused upload after the linger time', async () => {
     await start({ lingerTimeoutMs: 100 });
     const endless = await RawConnection.open(front.baseUrl);
     endless.write(`${putHead}Content-Length: 100000000\r\n\r\n`);
@@ -110,25 +110,25 @@ describe('slow clients', () => {
   });
 });
 
-describe.each([true, false])('an answer that is not taken (fast path: %s)', (fastPath) => {
+describe.each([true, false])('an unread response (fast path: %s)', (fastPath) => {
   /** More than sockets hold. */
   const valueBytes = 32 * 1024 * 1024;
   const limits = { fastPath, valueBytesMax: valueBytes, commandBytesMax: 2 * valueBytes };
 
-  it('for too long costs its reader the connection', async () => {
+  it('closes the connection after the stall timeout', async () => {
     await start({ ...limits, streamStallTimeoutMs: 100 });
     await send(front.baseUrl, { method: 'PUT', path: '/v1/kv/large', body: Buffer.alloc(valueBytes) });
     const reader = await RawConnection.open(front.baseUrl);
     reader.socket.pause();
     reader.write('GET /v1/kv/large HTTP/1.1\r\nHost: x\r\n\r\n');
-    await vi.waitFor(() => expect(front.node.seen).toHaveLength(2));
-    await vi.waitFor(() => expect(front.server.connections()).toBe(0), { timeout: 5000 });
+    await expect.poll(() => front.node.seen).toHaveLength(2);
+    await expect.poll(() => front.server.connections()).toBe(0);
     reader.destroy();
   });
 });
 
 describe('many requests', () => {
-  it('refuses what is beyond requestsMax at once, and still tells its health', async () => {
+  it('refuses requests beyond requestsMax at once, and still serves health checks', async () => {
     await start({ requestsMax: 2 });
     const gate = holdNext(2);
     const held = [1, 2].map((n) => send(front.baseUrl, { method: 'PUT', path: `/v1/kv/${n}`, body: 'x' }));
@@ -145,7 +145,7 @@ describe('many requests', () => {
     expect((await send(front.baseUrl, { path: '/v1/kv/1' })).status).toBe(200);
   });
 
-  it('frees the place of a client that goes away, once its request is over', async () => {
+  it('frees the slot of a disconnected client once its request has finished', async () => {
     await start({ requestsMax: 1 });
     const gate = holdNext(1);
     const gone = await RawConnection.open(front.baseUrl);
@@ -157,7 +157,7 @@ describe('many requests', () => {
     await expect.poll(async () => (await send(front.baseUrl, { path: '/v1/kv/slow' })).status).toBe(200);
   });
 
-  it('frees the place of an upload that is broken off', async () => {
+  it('frees the slot of an aborted upload', async () => {
     await start({ requestsMax: 1 });
     const gone = await RawConnection.open(front.baseUrl);
     gone.write(`${putHead}Expect: 100-continue\r\nContent-Length: 10\r\n\r\nhalf`);
@@ -195,7 +195,7 @@ describe('many requests', () => {
 });
 
 describe('pipelined requests', () => {
-  it('run side by side while they only read', async () => {
+  it('run concurrently while they only read', async () => {
     await start();
     const gate = holdNext(2);
     const connection = await RawConnection.open(front.baseUrl);
@@ -238,7 +238,7 @@ describe('pipelined requests', () => {
     await connection.closed();
   });
 
-  it('are not begun once their client is gone', async () => {
+  it('are not started once their client has disconnected', async () => {
     await start();
     const gate = holdNext(1);
     const connection = await RawConnection.open(front.baseUrl);
@@ -252,7 +252,7 @@ describe('pipelined requests', () => {
 });
 
 describe('closing', () => {
-  it('finishes what is under way, closes what is idle, and takes nothing new', async () => {
+  it('finishes requests in flight, closes idle connections, and accepts no new ones', async () => {
     await start();
     const idle = await RawConnection.open(front.baseUrl);
     idle.write('GET /livez HTTP/1.1\r\nHost: x\r\n\r\n');
@@ -275,7 +275,7 @@ describe('closing', () => {
     await busy.closed();
   });
 
-  it('refuses a request that comes behind one under way', async () => {
+  it('refuses a request that is pipelined after one in flight', async () => {
     await start();
     const gate = holdNext(1);
     const busy = await RawConnection.open(front.baseUrl);
@@ -291,7 +291,7 @@ describe('closing', () => {
     expect(front.node.seen.length).toBe(1);
   });
 
-  it('cuts off what outlasts the grace', async () => {
+  it('aborts requests that outlast the grace period', async () => {
     await start();
     const gate = holdNext(1);
     const stuck = await RawConnection.open(front.baseUrl);

@@ -1,4 +1,4 @@
-/** A request that takes long leaves one line that says which it was; a flood of them leaves few, and how many more there were. */
+/** A slow request logs one line that identifies it. A flood of them logs a few, and a count of the rest. */
 import { afterEach, expect, it, vi } from 'vitest';
 import { pino } from 'pino';
 import type { LimitsConfig } from '../../../../src/config/config.ts';
@@ -36,7 +36,7 @@ function slowNext({ node }: Front, ms: number): void {
   });
 }
 
-it('has one line for a slow request, which its answer names, and none for others', async () => {
+it('logs a slow request with the request id of its response, and no other request', async () => {
   const { front, lines } = await start({ slowRequestMs: 60 });
   await send(front.baseUrl, { path: '/v1/kv/a' });
   slowNext(front, 80);
@@ -61,7 +61,7 @@ it('has one line for a slow request, which its answer names, and none for others
   expect(valueOf(families, 'flotilla_http_slow_requests_total')).toBe(2);
 });
 
-it('has a line for a client that went away', async () => {
+it('logs a request whose client disconnected', async () => {
   const { front, lines } = await start({ slowRequestMs: 60 });
   const leaving = await RawConnection.open(front.baseUrl);
   leaving.write('PUT /v1/kv/a HTTP/1.1\r\nHost: h\r\nContent-Length: 10\r\n\r\nhalf');
@@ -72,20 +72,20 @@ it('has a line for a client that went away', async () => {
   expect(lines[0]).not.toHaveProperty('status');
 });
 
-it('has none when it is switched off', async () => {
+it('logs nothing when it is disabled', async () => {
   const { front, lines } = await start({ slowRequestMs: 0 });
   slowNext(front, 30);
   await send(front.baseUrl, { path: '/v1/kv/a' });
   expect(lines).toEqual([]);
 });
 
-it('has so many lines in a second, then says how many it left out, and goes on', () => {
+it('limits the lines per second, logs how many it suppressed, and resumes', () => {
   vi.useFakeTimers();
   const { logger, lines } = noted();
   const slow = new SlowRequests(logger, 3);
   const flood = (requests: number): void => {
     for (let n = 0; n < requests; n += 1) {
-      slow.tell({ requestId: `r${n}`, method: 'GET', operation: 'get', outcome: 'ok', status: 200, ms: 1500.4 });
+      slow.log({ requestId: `r${n}`, method: 'GET', operation: 'get', outcome: 'ok', status: 200, ms: 1500.4 });
     }
   };
   const said = (): unknown[] => lines.splice(0).map(({ requestId, leftOut }) => requestId ?? leftOut);
