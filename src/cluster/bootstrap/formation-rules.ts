@@ -65,8 +65,8 @@ export function judge(situation: Situation): Verdict {
 }
 
 /**
- * The feature level that a node activates as it becomes formed. The coordinator, which is first and has heard from
- * everyone, counts durable promises. The other nodes take the level from a formed one.
+ * The feature level that a node activates as it becomes formed. The coordinator, which is first and has the state of
+ * every member, counts durable promises. The other nodes take the level from a formed one.
  */
 export function initialLevel(own: LevelReport, others: readonly FounderState[]): number {
   const formed = others.filter(({ phase }) => phase === 'formed');

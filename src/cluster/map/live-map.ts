@@ -28,9 +28,9 @@ export class LiveMap implements PartitionMap {
   #revocations: Revised<RevocationsRecord> | undefined;
   #current: PartitionMap;
 
-  constructor(founding: PartitionMap) {
-    this.founding = founding;
-    this.#current = founding;
+  constructor(initial: PartitionMap) {
+    this.founding = initial;
+    this.#current = initial;
   }
 
   /** The revision of the newest known record. The bootstrap map has epoch 1. */
@@ -38,7 +38,7 @@ export class LiveMap implements PartitionMap {
     return this.#current.epoch;
   }
 
-  /** Safety: a change never touches `founding`, from which every replica derives its group's initial voters. */
+  /** Safety: a change never touches the bootstrap map, from which every replica derives its group's initial voters. */
   get replicationFactor(): number {
     return this.#current.replicationFactor;
   }
@@ -141,8 +141,8 @@ export class LiveMap implements PartitionMap {
   }
 
   #build(epoch: number): PartitionMap {
-    const { founding } = this;
-    const nodeIds = new Set([...founding.nodes.map(({ nodeId }) => nodeId), ...this.#nodes.keys()]);
+    const initial = this.founding;
+    const nodeIds = new Set([...initial.nodes.map(({ nodeId }) => nodeId), ...this.#nodes.keys()]);
     const nodes = [...nodeIds].toSorted(compareText).flatMap((nodeId): MapNode[] => {
       const [node, announced] = [this.recorded(nodeId), this.#announced.get(nodeId)];
       if (node === undefined) return [];
@@ -156,10 +156,10 @@ export class LiveMap implements PartitionMap {
     };
     return createPartitionMap({
       epoch,
-      replicationFactor: this.#replication?.record.factor ?? founding.replicationFactor,
+      replicationFactor: this.#replication?.record.factor ?? initial.replicationFactor,
       nodes,
-      partitions: founding.partitions.map(current),
-      metadata: current(founding.metadata),
+      partitions: initial.partitions.map(current),
+      metadata: current(initial.metadata),
     });
   }
 }

@@ -25,14 +25,14 @@ export interface LeaderQuestionsPorts extends Knowledge {
 }
 
 /** Defines a call: its name, its decoders, and its handler on the leader. */
-export interface Question<Payload extends Fields, Answer extends Fields> {
+export interface Question<Payload extends Fields, Result extends Fields> {
   /** The name of the peer call. */
   readonly kind: string;
   /** Undefined when malformed. */
   decodePayload(fields: Fields): Payload | undefined;
-  decodeAnswer(fields: Fields): Answer | undefined;
+  decodeAnswer(fields: Fields): Result | undefined;
   /** Responds by `deadlineAt`. Undefined if this node does not lead the partition, in which case it did nothing. */
-  answer(partition: PartitionId, payload: Payload, deadlineAt: number): Promise<Answer | undefined>;
+  answer(partition: PartitionId, payload: Payload, deadlineAt: number): Promise<Result | undefined>;
 }
 
 export interface Asking<Payload> {
@@ -74,22 +74,22 @@ export class LeaderQuestions {
   }
 
   /** Resolves by `deadlineAt`, at most `deadlineSweepMs` late. */
-  ask<Payload extends Fields, Answer extends Fields>(
-    call: Question<Payload, Answer>,
+  ask<Payload extends Fields, Result extends Fields>(
+    call: Question<Payload, Result>,
     args: Asking<Payload>,
-  ): Promise<Answer | Unanswered> {
+  ): Promise<Result | Unanswered> {
     const partition = this.#ports.map.partition(args.partition);
     if (partition === undefined) return Promise.resolve({ type: 'unanswered', asked: false });
     const search: Search = { ...beginSearch(partition), mayHaveRun: false };
-    return this.#deadlines.bound<Answer | Unanswered>(this.#search(call, args, search), args.deadlineAt, () =>
+    return this.#deadlines.bound<Result | Unanswered>(this.#search(call, args, search), args.deadlineAt, () =>
       unanswered(search),
     );
   }
 
   /** Serves the call from this node's own replica only. The caller continues the search for the leader. */
-  register<Payload extends Fields, Answer extends Fields>(server: RpcRegistry, call: Question<Payload, Answer>): void {
+  register<Payload extends Fields, Result extends Fields>(server: RpcRegistry, call: Question<Payload, Result>): void {
     const { clock, limits, replicas, nodeId } = this.#ports;
-    server.register(rpcOf(call), async ({ partition, payload, remainingMs }): Promise<LeaderResponse<Answer>> => {
+    server.register(rpcOf(call), async ({ partition, payload, remainingMs }): Promise<LeaderResponse<Result>> => {
       const deadlineAt = clock.monotonicMs() + Math.min(remainingMs, limits.requestTimeoutMsMax);
       const answer = await call.answer(partition, payload, deadlineAt);
       if (answer !== undefined) return { type: 'answer', answer };
@@ -98,11 +98,11 @@ export class LeaderQuestions {
     });
   }
 
-  async #search<Payload extends Fields, Answer extends Fields>(
-    call: Question<Payload, Answer>,
+  async #search<Payload extends Fields, Result extends Fields>(
+    call: Question<Payload, Result>,
     args: Asking<Payload>,
     search: Search,
-  ): Promise<Answer | Unanswered> {
+  ): Promise<Result | Unanswered> {
     while (this.#ports.clock.monotonicMs() < args.deadlineAt) {
       const next = await this.#attempt(call, args, search);
       if (next === 'again') continue;
@@ -112,11 +112,11 @@ export class LeaderQuestions {
     return unanswered(search);
   }
 
-  async #attempt<Payload extends Fields, Answer extends Fields>(
-    call: Question<Payload, Answer>,
+  async #attempt<Payload extends Fields, Result extends Fields>(
+    call: Question<Payload, Result>,
     args: Asking<Payload>,
     search: Search,
-  ): Promise<Answer | Next> {
+  ): Promise<Result | Next> {
     const { nodeId, hints, replicas } = this.#ports;
     const { partition, payload, deadlineAt } = args;
     const hint = bestHint(this.#ports, search);
@@ -133,11 +133,11 @@ export class LeaderQuestions {
     return asked === undefined ? 'wait' : this.#askPeer(call, args, { search, hint: asked });
   }
 
-  async #askPeer<Payload extends Fields, Answer extends Fields>(
-    call: Question<Payload, Answer>,
+  async #askPeer<Payload extends Fields, Result extends Fields>(
+    call: Question<Payload, Result>,
     { partition, payload, deadlineAt }: Asking<Payload>,
     { search, hint }: { readonly search: Search; readonly hint: LeaderHint },
-  ): Promise<Answer | Next> {
+  ): Promise<Result | Next> {
     const { clock, limits, transport, hints } = this.#ports;
     const leftMs = Math.ceil(deadlineAt - clock.monotonicMs());
     const remainingMs = Math.max(1, leftMs - limits.forwardReturnMs);
@@ -158,13 +158,13 @@ interface LeaderRequest<Payload> {
   readonly remainingMs: number;
 }
 
-type LeaderResponse<Answer> =
-  | { readonly type: 'answer'; readonly answer: Answer }
+type LeaderResponse<Result> =
+  | { readonly type: 'answer'; readonly answer: Result }
   | { readonly type: 'not_leader'; readonly hint: LeaderHint | null };
 
-function rpcOf<Payload extends Fields, Answer extends Fields>(
-  call: Question<Payload, Answer>,
-): Rpc<LeaderRequest<Payload>, LeaderResponse<Answer>> {
+function rpcOf<Payload extends Fields, Result extends Fields>(
+  call: Question<Payload, Result>,
+): Rpc<LeaderRequest<Payload>, LeaderResponse<Result>> {
   return {
     name: call.kind,
     decodeRequest(request) {

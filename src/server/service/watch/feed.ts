@@ -21,7 +21,7 @@ export interface FeedOptions {
   readonly onFinished: () => void;
 }
 
-/** Polls of the leader are short, because the local replica is not read while a frozen leader fails to answer one. */
+/** Polls of the leader are short, because the local replica is not read while a frozen leader holds one open. */
 const leaderPollMs = 500;
 
 export class Feed {
