@@ -1,0 +1,41 @@
+/** Collects a node's current readings for its metrics. */
+import { replicationStatus } from '../../../cluster/admin/status.ts';
+import type { NodeReadings } from '../../metrics/ports.ts';
+import type { WiredServices } from './services.ts';
+import type { Subsystems } from './subsystems.ts';
+
+export function nodeReadings(subsystems: Subsystems, { services, admin, reaper }: WiredServices): NodeReadings {
+  const { parts, map, levels, transport, quotas, host, watches, audit, cuts, backups } = subsystems;
+  const { auth } = subsystems.metadata;
+  return {
+    ready: admin.readiness().ready,
+    partitions: map.partitions.length + 1,
+    ...host.readings(),
+    pendingBytes: parts.storage.pendingBytes(),
+    writesUnderWay: parts.admission.underWay,
+    writesUnderWayMax: parts.admission.underWayMax,
+    watchers: watches.watchers,
+    watchQueuedBytes: watches.queuedBytes,
+    leasesActive: host.replicas.all().reduce((sum, replica) => sum + replica.activeLeases(), 0),
+    leasesExpired: reaper.expired,
+    transactions: { ...services.kv.transactions.coordinator.counts, ...host.replicas.unresolvedTransactions() },
+    lockWaiters: services.kv.locks.waiters,
+    quotaRefusals: quotas.refusals,
+    lockGrants: services.kv.locks.grants,
+    backups: { succeededAt: backups.succeededAt, open: cuts.openCuts },
+    featureLevels: levels.report(),
+    replication: replicationStatus(map),
+    restoredKeys: services.restores.importedKeys,
+    revokedCertificates: map.revoked.length,
+    auth: {
+      ...auth.figures(),
+      policyAgeMs: auth.cache.ageMs(),
+      requests: services.access.requests,
+      auditSuppressed: audit.suppressed,
+    },
+    peers: (transport.statistics?.() ?? []).map((peer) => ({
+      ...peer,
+      queuedBytes: peer.queuedBytes + peer.bulkQueuedBytes,
+    })),
+  };
+}

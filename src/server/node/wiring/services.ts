@@ -1,0 +1,76 @@
+/** Builds the services that the HTTP server calls, on top of a node's subsystems. */
+import type { RpcServer } from '../../../network/rpc/server.ts';
+import type { ServicePorts } from '../../service/backend.ts';
+import { LeaseReaper } from '../../service/leases/reaper.ts';
+import { createServices, type Services } from '../../service/services.ts';
+import { Resolver } from '../../service/transactions/resolver.ts';
+import { NodeAdmin } from '../admin.ts';
+import { NodeKvBackend } from '../kv-backend.ts';
+import { connectivityProblems } from '../lifecycle/connectivity.ts';
+import type { Rebuilding } from '../quarantine/rebuilding.ts';
+import { RestoreHost } from '../restore-host.ts';
+import type { Subsystems } from './subsystems.ts';
+
+export interface WiredServices {
+  readonly services: Services;
+  readonly servicePorts: ServicePorts;
+  readonly backend: NodeKvBackend;
+  readonly admin: NodeAdmin;
+  readonly resolver: Resolver;
+  readonly reaper: LeaseReaper;
+}
+
+interface ServiceOptions {
+  readonly server: RpcServer;
+  readonly rebuilding: Rebuilding | undefined;
+  readonly isStopped: () => boolean;
+}
+
+export function buildServices(
+  subsystems: Subsystems,
+  { server, rebuilding, isStopped }: ServiceOptions,
+): WiredServices {
+  const { parts, map, levels, transport, disks, hints, records, quotas, host } = subsystems;
+  const { ports, router, watches, transfers, reports, monitor, audit, metadata, backups } = subsystems;
+  const { config, advertised, clock, identity, storage } = parts;
+  const backend = new NodeKvBackend({
+    map,
+    levels,
+    router,
+    watches,
+    admission: parts.admission,
+    refusal: (partition) => host.replicas.refusal(partition),
+    appliedRead: (partition, key, lease) => host.replicas.appliedRead(partition, key, lease),
+  });
+  const servicePorts = { backend, clock, limits: config.limits, frameBytesMax: config.transport.frameBytesMax, quotas };
+  const resolver = new Resolver(servicePorts);
+  const reaper = new LeaseReaper(servicePorts);
+  const { auth } = metadata;
+  const admin = new NodeAdmin({
+    map,
+    missing: () =>
+      [rebuilding?.reason(), host.quarantined.reason(), auth.unreadyReason()].filter((reason) => reason !== undefined),
+    connectivity: () => connectivityProblems(transport.statistics?.() ?? [], advertised?.peer ?? ''),
+    hints,
+    host,
+    transfers,
+    metadata,
+    monitor,
+    levels,
+    reports,
+    identity,
+    clock,
+    disks,
+  });
+  const backup = { backend: backups, limits: config.backup };
+  const restore = new RestoreHost({
+    ...ports,
+    metadata: records,
+    storage,
+    isStopped,
+    onDamage: (error) => host.fail(error),
+  });
+  restore.register(server);
+  const services = createServices({ kv: servicePorts, admin, auth, backup, restore, policy: auth.cache, audit });
+  return { services, servicePorts, backend, admin, resolver, reaper };
+}

@@ -1,0 +1,81 @@
+/** The ways in which a node stops. `ComposedNode` describes `handOver`, `halt` and `close`. */
+import { sleep, type Clock } from '../../../base/clock.ts';
+import { removalAdvice } from '../../../base/removal-notice.ts';
+import type { RpcServer } from '../../../network/rpc/server.ts';
+import { isRemoved } from '../lifecycle/exclusions.ts';
+import type { WiredServices } from './services.ts';
+import type { Subsystems } from './subsystems.ts';
+
+interface NodeShutdownOptions extends Subsystems, WiredServices {
+  readonly server: RpcServer;
+  readonly stopReadinessLog: (() => void) | undefined;
+}
+
+export class NodeShutdown {
+  readonly #options: NodeShutdownOptions;
+  #halted = false;
+  #isClosing = false;
+
+  constructor(options: NodeShutdownOptions) {
+    this.#options = options;
+  }
+
+  get isStopped(): boolean {
+    return this.#halted || this.#isClosing;
+  }
+
+  handOver(): Promise<void> {
+    const { parts, admin, host, stopReadinessLog } = this.#options;
+    stopReadinessLog?.();
+    admin.leave();
+    return host.handOver(parts.identity.identity().nonce);
+  }
+
+  halt(): void {
+    const { server, host } = this.#options;
+    this.#halted = true;
+    this.#stopServices();
+    // Refuse new peer requests, without waiting for those in flight.
+    void server.drain();
+    host.halt();
+  }
+
+  haltIfRemoved(): void {
+    const { parts, nodeId, map, admin } = this.#options;
+    if (this.isStopped || !isRemoved(map, parts.identity)) return;
+    admin.leave(removalAdvice(nodeId));
+    this.halt();
+    parts.identity.saveMap(map.changesSince(0));
+    parts.onRemoved?.();
+  }
+
+  async close(): Promise<void> {
+    const { parts, transport, announcements, disks, host, metadata, formation, server, stopReadinessLog } =
+      this.#options;
+    this.#isClosing = true;
+    this.#stopServices();
+    stopReadinessLog?.();
+    announcements?.stop();
+    formation.stop();
+    metadata.stop();
+    // A halted node responds to nothing, so its peers have to retry elsewhere.
+    if (!this.#halted) await drained(server, parts.clock, parts.config.limits.drainTimeoutMs);
+    await host.stop();
+    disks.stop();
+    await transport.close();
+  }
+
+  #stopServices(): void {
+    const { admin, backend, services, cuts } = this.#options;
+    admin.shutDown();
+    backend.shutDown();
+    services.backups.stop();
+    cuts.stop();
+  }
+}
+
+/** Waits until the peer requests in flight have completed and their responses are sent. */
+async function drained(server: RpcServer, clock: Clock, timeoutMs: number): Promise<void> {
+  await Promise.race([server.drain(), sleep(clock, timeoutMs)]);
+  await sleep(clock, 1);
+}

@@ -1,0 +1,201 @@
+/** Builds the subsystems that serve peers, one layer per function. `composeNode` calls them in this order. */
+import { Quotas } from '../../../base/quotas.ts';
+import { Announcements } from '../../../cluster/addresses/announcements.ts';
+import type { EventLog } from '../../../cluster/admin/event-log.ts';
+import { LeaderTransfers } from '../../../cluster/admin/leader-transfer.ts';
+import { ClusterMonitor } from '../../../cluster/admin/monitor.ts';
+import type { NodeFigures } from '../../../cluster/admin/node-stats.ts';
+import { collectStatus, type StatusReports } from '../../../cluster/admin/status.ts';
+import { Formation } from '../../../cluster/bootstrap/formation.ts';
+import type { NodeLevels } from '../../../cluster/features/node-levels.ts';
+import type { LiveMap } from '../../../cluster/map/live-map.ts';
+import { memberNodes } from '../../../cluster/map/partition-map.ts';
+import { MetadataState } from '../../../cluster/metadata/state.ts';
+import type { ReplicaOptions } from '../../../cluster/replica/options.ts';
+import { LeaderHints } from '../../../cluster/routing/hints.ts';
+import { Router } from '../../../cluster/routing/router.ts';
+import type { NodeId } from '../../../core/ports/ids.ts';
+import { AuditLog } from '../../service/auth/audit-log.ts';
+import { BackupCoordinator } from '../../service/backup/coordinator.ts';
+import { CutSource } from '../../service/backup/source.ts';
+import { ChangeSource } from '../../service/watch/change-source.ts';
+import { clusterTag } from '../../service/watch/cursor.ts';
+import { HistoryLeases } from '../../service/watch/history-leases.ts';
+import { WatchHub } from '../../service/watch/hub.ts';
+import { DiskWatch } from '../admission/disk-watch.ts';
+import type { NodeParts, NodeTransport } from '../composition.ts';
+import { GroupHost } from '../groups/group-host.ts';
+import { MergeSpacing } from '../merge-spacing.ts';
+import { MetadataHost } from '../metadata-host.ts';
+import { Dialer, memberTransport } from './peers.ts';
+
+/** The state that exists before the transport starts. */
+export interface NodeBase {
+  readonly parts: NodeParts;
+  readonly nodeId: NodeId;
+  /** The bootstrap member list, as stored. */
+  readonly founding: string;
+  readonly map: LiveMap;
+  readonly levels: NodeLevels;
+  readonly events: EventLog;
+}
+
+export type ConnectedBase = NodeBase & { readonly transport: NodeTransport };
+type Groups = ReturnType<typeof buildGroups>;
+type Routing = ReturnType<typeof buildRouting>;
+export type Subsystems = ReturnType<typeof buildBackups>;
+
+/** Calls from the Raft groups into layers that are built later. None is made during construction. */
+interface GroupHooks extends Pick<ReplicaOptions, 'onLeasesDue' | 'onTransactionOverdue'> {
+  readonly requiresTokens: () => boolean;
+}
+
+/** The Raft groups, and the node-wide state that they share. */
+export function buildGroups(base: ConnectedBase, hooks: GroupHooks) {
+  const { parts, nodeId, map, transport } = base;
+  const { config, advertised, logger, clock, random, schedule, identity, storage, onFailure } = parts;
+  const announcements =
+    advertised === undefined ? undefined : new Announcements({ advertised, map, identity, transport, clock, logger });
+  const members = (): NodeId[] => memberNodes(map).map((node) => node.nodeId);
+  const disks = new DiskWatch({
+    nodeId,
+    dataDir: config.dataDir,
+    disk: parts.disk,
+    limits: config.storage,
+    clock,
+    transport,
+    members,
+    onChange: (isLow) => parts.onDiskChange?.(isLow),
+    onFull: parts.onDiskFull ?? onFailure,
+    logger,
+  });
+  const merges = parts.mergeCycle && new MergeSpacing({ nodeId, cycle: parts.mergeCycle, transport, members, logger });
+  const hints = new LeaderHints();
+  const records = new MetadataState({ storage, onMapChange: (change) => void map.take(change), onFailure });
+  const history = new HistoryLeases({ nodeId, map, clock, transport });
+  const quotas = new Quotas(hooks.requiresTokens);
+  const host = new GroupHost({
+    history,
+    quotas,
+    config,
+    map,
+    nodeId,
+    incarnation: identity.identity().incarnation,
+    storage,
+    transport,
+    clock,
+    random,
+    schedule,
+    logger,
+    onFailure,
+    doubts: parts.doubts,
+    onReplicaInDoubt: parts.onReplicaInDoubt,
+    metadata: records,
+    disks,
+    admission: parts.admission,
+    onLeasesDue: hooks.onLeasesDue,
+    onTransactionOverdue: hooks.onTransactionOverdue,
+  });
+  return { ...base, announcements, disks, merges, hints, records, history, quotas, host };
+}
+
+/** The paths from a request to a partition's leader. */
+export function buildRouting(groups: Groups) {
+  const { nodeId, map, hints, history, quotas, host } = groups;
+  const { config, clock, identity } = groups.parts;
+  const reachable = memberTransport(groups, host);
+  const ports = { nodeId, map, hints, replicas: host.replicas, transport: reachable, clock, limits: config.limits };
+  const router = new Router(ports);
+  const changes = new ChangeSource({ ...ports, limits: config.watch, local: host.replicas });
+  const watches = new WatchHub({
+    map,
+    source: changes,
+    keepHistory: (indexes) => history.request(indexes),
+    clock,
+    limits: config.watch,
+    quotas,
+    cluster: () => {
+      const { formation } = identity.identity();
+      // A node that has prepared a cluster id never bootstraps with another one.
+      return formation.phase === 'unformed' ? undefined : clusterTag(formation.clusterId);
+    },
+    point: (partition, deadlineAt, keys) => {
+      const scope = keys === undefined ? ({ reportsLocks: true } as const) : { keys };
+      return router.execute({ type: 'point', partition, ...scope }, { route: 'forward', hops: 0, deadlineAt });
+    },
+  });
+  const transfers = new LeaderTransfers(ports);
+  return { ...groups, ports, router, changes, watches, transfers };
+}
+
+/** Monitoring, cluster metadata and bootstrap. */
+export function buildControl(base: Routing) {
+  const { parts, nodeId, founding, map, levels, events, transport } = base;
+  const { disks, records, host, ports, router, transfers } = base;
+  const { config, logger, clock, identity, supportedLevel, onFailure } = parts;
+  const { statusTimeoutMs } = config.limits;
+  const reports = (): Promise<StatusReports> =>
+    collectStatus({ nodeId, map, transport: ports.transport, statusTimeoutMs, local: () => host.statuses() });
+  const figures = (): NodeFigures | undefined => {
+    const measured = parts.figures?.();
+    const transactions = { conflicts: host.lockWaits, ...host.replicas.unresolvedTransactions() };
+    return measured && { ...measured, disk: disks.space, transactions, auth: metadata.auth.figures() };
+  };
+  const monitor = new ClusterMonitor({ ...ports, statusTimeoutMs, events, figures });
+  const dialer = new Dialer(base);
+  const audit = new AuditLog({ logger: parts.auditLogger ?? logger, clock, linesMax: config.auth.auditLinesMax });
+  const metadata: MetadataHost = new MetadataHost({
+    audit,
+    config,
+    map,
+    state: records,
+    groups: host.groups,
+    knowledge: ports,
+    transfers,
+    reports,
+    identity,
+    knownTokens: parts.knownTokens,
+    levels,
+    founding,
+    clock,
+    logger,
+    onFailure,
+    lookAround: () => host.lifecycle.checkUnplaced(),
+    ownSerial: () => parts.ownSerial?.(),
+    isLow: (peer) => disks.low.has(peer),
+    contact: (peer, address) => dialer.contact(peer, address),
+  });
+  host.leavesBy((request, deadlineAt) => metadata.control.leave(request, deadlineAt));
+  dialer.followMap();
+  host.onLeaderChanged((partition) => {
+    router.leaderChanged(partition);
+    transfers.leaderChanged(partition);
+    metadata.leaderChanged(partition);
+    events.leaderChanged(partition, host.replicas.replica(partition));
+  });
+  const formation = new Formation({
+    store: identity,
+    supportedLevel,
+    transport,
+    clock,
+    founding,
+    founders: map.founding.nodes.map((node) => node.nodeId),
+    drawClusterId: parts.drawClusterId,
+    limits: config.limits,
+    onWaiting: (reason) => logger.info(`bootstrap: ${reason}`),
+  });
+  return { ...base, reports, monitor, dialer, audit, metadata, formation };
+}
+
+export function buildBackups(control: ReturnType<typeof buildControl>) {
+  const { parts, host, ports, router } = control;
+  const { config, clock, random } = parts;
+  const cuts = new CutSource({
+    replica: (partition) => host.replicas.replica(partition),
+    clock,
+    config,
+    onDamage: (error) => host.fail(error),
+  });
+  const backups = new BackupCoordinator({ ...ports, router, source: cuts, random, drawId: parts.drawClusterId });
+  return { ...control, cuts, backups };
+}
