@@ -1,4 +1,4 @@
-/** Where a log is compacted, and what is known of its bytes, against a model that knows the size of each entry. */
+/** Log compaction points and size estimates, checked against a model that knows the size of each entry. */
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { EntryKind, type Entry, type LogIndex, type Term } from '../../../src/core/raft/types.ts';
@@ -96,8 +96,8 @@ class SlowLog {
   }
 }
 
-describe('the sizes of a log', () => {
-  it('are known to within the bytes between two marks, whatever was appended, truncated, compacted and installed', () => {
+describe('log size estimates', () => {
+  it('are accurate to one mark interval after any appends, truncations, compactions and installs', () => {
     fc.assert(
       fc.property(fc.array(steps, { maxLength: 25 }), fc.double({ min: 0, max: 1.2, noNaN: true }), (script, part) => {
         const log = new LogSizes({ firstIndex: at(1), lastIndex: at(0), bytes: 0 });
@@ -125,7 +125,7 @@ describe('the sizes of a log', () => {
     );
   });
 
-  it('tell large entries from small ones, wherever they stand', () => {
+  it('distinguish large entries from small ones at any position', () => {
     const log = logOf(1000);
     log.written({ ...nothing, entries: Array.from({ length: 1000 }, (_, i) => entry(1001 + i, 10 * KiB)) });
     expect(Math.abs(log.bytesThrough(at(1000)) - 100_000)).toBeLessThan(markBytes);
@@ -141,7 +141,7 @@ describe('the sizes of a log', () => {
     expect(log.firstOfNewest(1024 * KiB)).toBe(102);
   });
 
-  it('that were found at start are spread evenly, and never nothing', () => {
+  it('of a recovered log are spread evenly, and never zero', () => {
     const found = new LogSizes({ firstIndex: at(11), lastIndex: at(110), bytes: 10_000 });
     expect([found.bytes(), found.bytesThrough(at(60)), found.firstOfNewest(2500)]).toEqual([10_000, 5000, 86]);
     expect(new LogSizes({ firstIndex: at(1), lastIndex: at(100), bytes: 0 }).bytes()).toBe(100 * entryOverheadBytes);
@@ -173,24 +173,24 @@ const follower = (matchIndex: number, change: object = {}) => ({
 });
 
 describe('a log is compacted', () => {
-  it('to the newest entries that are kept, in steps', () => {
+  it('down to the retained number of entries, in steps', () => {
     expect(compactionPoint(alone(logOf(109)), limits)).toBeUndefined();
     expect(compactionPoint(alone(logOf(110)), limits)).toBe(10);
   });
 
-  it('to the newest bytes that are kept, in steps of an eighth', () => {
+  it('down to the retained bytes, in steps of an eighth', () => {
     const few = { ...limits, compactEntriesMin: 1000 };
     expect(compactionPoint(alone(logOf(22, 1000)), few)).toBeUndefined();
     expect(compactionPoint(alone(logOf(23, 1000)), few)).toBe(3);
   });
 
-  it('only once it has grown beyond what is kept, which is seen without a look at who needs it', () => {
+  it('only once it exceeds its retention, which is checked without looking at followers', () => {
     expect(isCompactionDue(logOf(109), limits)).toBe(false);
     expect(isCompactionDue(logOf(110), limits)).toBe(true);
     expect(isCompactionDue(logOf(0), limits)).toBe(false);
   });
 
-  it('never beyond what is durable in the state, nor the last entry', () => {
+  it('never past the durable applied index, and never including the last entry', () => {
     const log = logOf(300);
     expect(compactionPoint({ ...alone(log), durableAppliedIndex: at(50) }, limits)).toBe(50);
     expect(compactionPoint({ ...alone(log), durableAppliedIndex: at(0) }, limits)).toBeUndefined();
@@ -198,7 +198,7 @@ describe('a log is compacted', () => {
     expect(compactionPoint(alone(logOf(1, 100_000)), { ...limits, compactEntriesMin: 1 })).toBeUndefined();
   });
 
-  it('later for a follower that is there and lags, and for a snapshot under way, but only so far', () => {
+  it('later for a responsive follower that lags and for a snapshot in flight, up to a limit', () => {
     const view = alone(logOf(500));
     expect(compactionPoint({ ...view, followers: [follower(499), follower(30)] }, limits)).toBe(30);
     expect(compactionPoint({ ...view, followers: [follower(30, { recentlyActive: false })] }, limits)).toBe(400);
@@ -210,7 +210,7 @@ describe('a log is compacted', () => {
     expect(compactionPoint({ ...long, pinnedIndex: at(40) }, limits)).toBe(200);
   });
 
-  it('as its rules say, for any log', () => {
+  it('according to its rules, for any log', () => {
     const scene = fc.record({
       bodies: fc.array(fc.integer({ min: 0, max: 2000 }), { minLength: 0, maxLength: 120, size: 'max' }),
       durable: fc.integer({ min: 0, max: 120 }),
@@ -264,7 +264,7 @@ describe('a log is compacted', () => {
   });
 });
 
-it('whether the front of a log has so many bytes is told as a search would, also of a log that was found at the start', () => {
+it('hasBytesThrough agrees with a search, also for a recovered log', () => {
   fc.assert(
     fc.property(fc.nat(50), fc.nat(1000 * KiB), bodies, (found, bytes, added) => {
       const log = new LogSizes({ firstIndex: at(1), lastIndex: at(found), bytes });

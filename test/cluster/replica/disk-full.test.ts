@@ -1,4 +1,4 @@
-/** A leader whose own disk, or that of another voter, has little room left: what it takes, and what it refuses. */
+/** Which writes a leader accepts and refuses when it or another voter is low on disk space. */
 import { expect, test } from 'vitest';
 import type { ReplicaId } from '../../../src/core/raft/types.ts';
 import type { NodeId } from '../../../src/core/ports/ids.ts';
@@ -14,7 +14,7 @@ async function ledByN1(): Promise<World> {
   return world;
 }
 
-test.each([n1, n2, n3])('with little room on %s nothing that grows is begun; all else goes on', async (low) => {
+test.each([n1, n2, n3])('with low space on %s, only writes that need space are refused', async (low) => {
   const world = await ledByN1();
   const before = world.put('n1', 'a', 'one');
   await world.settle();
@@ -41,7 +41,7 @@ test.each([n1, n2, n3])('with little room on %s nothing that grows is begun; all
   expect(after.outcomes).toMatchObject([{ type: 'result', result: { type: 'put', created: true } }]);
 });
 
-test('what was under way when the room became little comes to its end', async () => {
+test('writes in flight when space becomes low still complete', async () => {
   const world = await ledByN1();
   world.stalled.add(n2).add(n3);
   const asked = world.put('n1', 'a', 'one');
@@ -52,13 +52,13 @@ test('what was under way when the room became little comes to its end', async ()
   expect(asked.outcomes).toMatchObject([{ type: 'result' }]);
 });
 
-test('who does not lead says so, whatever its disk', async () => {
+test('a follower responds not_leader regardless of its disk', async () => {
   const world = await ledByN1();
   world.lowDisks.set(n2, 'too little');
   expect(world.put('n2', 'a', 'x').outcomes).toEqual([{ type: 'not_leader' }]);
 });
 
-test('a node that is no voter holds up nobody; one that is left out counts until that is committed', async () => {
+test('a low non-voter blocks nothing, and a removed voter counts until its removal commits', async () => {
   const world = await ledByN1();
   world.lowDisks.set('n4' as NodeId, 'too little');
   world.node('n1').changeConfiguration({ type: 'addLearner', host: 'n4' });

@@ -1,4 +1,4 @@
-/** Leadership handed over on purpose, and given up by a node that stood still. */
+/** Leadership transfer, and a leader that steps down after an event loop stall. */
 import { describe, expect, test } from 'vitest';
 import type { NodeId } from '../../../src/core/ports/ids.ts';
 import { World, type Sent } from './world.ts';
@@ -6,8 +6,8 @@ import { World, type Sent } from './world.ts';
 const [n1, n2, n3] = ['n1', 'n2', 'n3'] as NodeId[] as [NodeId, NodeId, NodeId];
 const nobody = new Set<NodeId>();
 
-describe('a leadership', () => {
-  test('moves to the node that is named, without an election timeout, and nobody waits for an answer', async () => {
+describe('a leadership transfer', () => {
+  test('reaches the named node without an election timeout, and leaves no request waiting', async () => {
     const world = await World.start();
     await world.elect('n1');
     const before = world.put('n1', 'a', '1');
@@ -24,7 +24,7 @@ describe('a leadership', () => {
     expect(get.outcomes).toMatchObject([{ type: 'value', term: 2, record: undefined }]);
   });
 
-  test('moves with all that was written before it, once that is committed', async () => {
+  test('completes once all earlier writes are committed', async () => {
     const world = await World.start();
     await world.elect('n1');
     const put = world.put('n1', 'a', '1');
@@ -37,7 +37,7 @@ describe('a leadership', () => {
     expect(get.outcomes).toEqual([expect.objectContaining({ type: 'value', record: expect.anything() as unknown })]);
   });
 
-  test('stays where it is when it is handed to itself', async () => {
+  test('to the leader itself changes nothing', async () => {
     const world = await World.start();
     await world.elect('n1');
     expect(world.node('n1').leadership.transfer(n1)).toEqual({ type: 'done' });
@@ -45,7 +45,7 @@ describe('a leadership', () => {
     expect(world.leaders.get(n1)).toEqual({ nodeId: n1, term: 1 });
   });
 
-  test('is not handed to a node without a replica, nor by one that does not lead', async () => {
+  test('is refused to a node without a replica, and on a follower', async () => {
     const world = await World.start();
     await world.elect('n1');
     expect(world.node('n1').leadership.transfer('n9' as NodeId)).toEqual({
@@ -55,7 +55,7 @@ describe('a leadership', () => {
     expect(world.node('n2').leadership.transfer(n3)).toEqual({ type: 'not_leader', leader: 1 });
   });
 
-  test('to one that lags is under way until it is given up; then certainly nothing comes of it', async () => {
+  test('to a lagging member is in flight until it is abandoned, and then certainly has no effect', async () => {
     const world = await World.start();
     const leader = await world.elect('n1');
     world.cut.add(n3);
@@ -72,7 +72,7 @@ describe('a leadership', () => {
     expect(leader.status()).toMatchObject({ role: 'leader', term });
   });
 
-  test('to one that was told to take over is in doubt once it is given up: the word may come late', async () => {
+  test('that is abandoned after TimeoutNow is in doubt, because that message may arrive late', async () => {
     const world = await World.start();
     const leader = await world.elect('n1');
     await world.settle();
@@ -90,7 +90,7 @@ describe('a leadership', () => {
     expect(leader.leadership.transferStanding(n3, term)).toBe('in_doubt');
   });
 
-  test('that another wish takes the place of comes to nothing', async () => {
+  test('that is replaced by another transfer has no effect', async () => {
     const world = await World.start();
     const leader = await world.elect('n1');
     world.cut.add(n2).add(n3);
@@ -102,7 +102,7 @@ describe('a leadership', () => {
     expect([n2, n3].map((to) => leader.leadership.transferStanding(to, term))).toEqual(['given_up', 'under_way']);
   });
 
-  test('that nobody takes stays, and writes go on', async () => {
+  test('that fails leaves the leader in place, and writes resume', async () => {
     const world = await World.start();
     await world.elect('n1');
     world.cut.add(n3);
@@ -119,7 +119,7 @@ describe('a leadership', () => {
 });
 
 describe('the best successor', () => {
-  test('is the voter that lacks least', async () => {
+  test('is the voter with the longest log', async () => {
     const world = await World.start();
     const leader = await world.elect('n1');
     await world.settle();
@@ -134,7 +134,7 @@ describe('the best successor', () => {
     expect(leader.leadership.successor(nobody)).toEqual({ type: 'found', nodeId: n2 });
   });
 
-  test('is on none of the nodes that are left out', async () => {
+  test('is never on an excluded node', async () => {
     const world = await World.start();
     const leader = await world.elect('n1');
     await world.settle();
@@ -142,7 +142,7 @@ describe('the best successor', () => {
     expect(leader.leadership.successor(new Set([n2, n3]))).toEqual({ type: 'none' });
   });
 
-  test('is found at any time while it answers, however often the leader begins to listen anew', async () => {
+  test('is found whenever it is responsive, even at the start of a quorum check interval', async () => {
     const world = await World.start(undefined, { quiesceTicks: 0 });
     const leader = await world.elect('n1');
     for (let tick = 0; tick < 30; tick += 1) {
@@ -151,7 +151,7 @@ describe('the best successor', () => {
     }
   });
 
-  test('is nobody for now when those who are left do not answer', async () => {
+  test('is unavailable for now if the eligible voters do not respond', async () => {
     const world = await World.start();
     const leader = await world.elect('n1');
     world.cut.add(n3);
@@ -160,15 +160,15 @@ describe('the best successor', () => {
     expect(leader.leadership.successor(new Set([n2]))).toEqual({ type: 'none_active' });
   });
 
-  test('is nobody at a replica that does not lead', async () => {
+  test('does not exist on a follower', async () => {
     const world = await World.start();
     await world.elect('n1');
     expect(world.node('n2').leadership.successor(nobody)).toEqual({ type: 'none' });
   });
 });
 
-describe('a leader that stood still for an election timeout', () => {
-  test('leads no more: what is asked of it is refused, and its write under way is told when it is known', async () => {
+describe('a leader that stalled for an election timeout', () => {
+  test('steps down, refuses new requests, and reports its write in flight once the outcome is known', async () => {
     const world = await World.start();
     await world.elect('n1');
     world.stalled.add(n2).add(n3);
@@ -187,7 +187,7 @@ describe('a leader that stood still for an election timeout', () => {
     expect(put.outcomes).toEqual([expect.objectContaining({ type: 'result' })]);
   });
 
-  test('hears first what has come meanwhile: a read does not overtake the word of a new leader', async () => {
+  test('processes its messages first, so that a read does not overtake the message of a new leader', async () => {
     const world = await World.start();
     await world.elect('n1');
     world.cut.add(n1);

@@ -1,4 +1,4 @@
-/** The front of a replica's log goes once it is not needed any more, and never before its state is durable. */
+/** Log entries are compacted once they are no longer needed, and never before their state is durable. */
 import { describe, expect, test } from 'vitest';
 import type { NodeId } from '../../../src/core/ports/ids.ts';
 import { World } from './world.ts';
@@ -40,7 +40,7 @@ describe('a log', () => {
     }
   });
 
-  test('keeps what is applied in memory alone: a crash would lose it', async () => {
+  test('keeps entries that are applied only in memory, because a crash would lose them', async () => {
     const world = await World.start(undefined, tiny);
     await world.elect('n1');
     await putMany(world, 20);
@@ -60,7 +60,7 @@ describe('a log', () => {
     expect(world.snapshotsDue).toEqual([]);
   });
 
-  test('goes in steps, not entry by entry: each is a write', async () => {
+  test('is compacted in steps, not entry by entry, because each step is a write', async () => {
     const world = await World.start(undefined, tiny);
     await world.elect('n1');
     await putMany(world, 11);
@@ -71,7 +71,7 @@ describe('a log', () => {
     expect(world.node('n1').status()).toMatchObject({ firstIndex: 4, lastIndex: 13 });
   });
 
-  test('is kept for a follower that answers and lags, up to a bound; then it is sent a snapshot', async () => {
+  test('is kept for a responsive follower that lags, up to a limit, after which it gets a snapshot', async () => {
     const world = await World.start(undefined, { ...tiny, logKeepBytes: 1000, logBytesMax: 4000 });
     await world.elect('n1');
     world.isLost = ({ to, message }) => to === n3 && message.type === 'AppendEntriesRequest';
@@ -95,7 +95,7 @@ describe('a log', () => {
     expect(world.node('n1').status().firstIndex).toBeGreaterThanOrEqual(111);
   });
 
-  test('is not kept for a follower that is silent', async () => {
+  test('is not kept for an unresponsive follower', async () => {
     const world = await World.start(undefined, tiny);
     await world.elect('n1');
     world.cut.add(n3);
@@ -105,7 +105,7 @@ describe('a log', () => {
     expect(world.node('n1').status()).toMatchObject({ role: 'leader', firstIndex: 42 });
   });
 
-  test('that was compacted is found again by a new start', async () => {
+  test('that was compacted is recovered after a restart', async () => {
     const world = await World.start(undefined, tiny);
     await world.elect('n1');
     await putMany(world, 50);

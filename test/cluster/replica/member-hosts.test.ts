@@ -1,4 +1,4 @@
-/** For whom a node may speak: nobody's messages are taken from a node that he does not live on. */
+/** A replica's messages are accepted only from the node that hosts it. */
 import { expect, test } from 'vitest';
 import type { Configuration, ReplicaId } from '../../../src/core/raft/types.ts';
 import { MemberHosts } from '../../../src/cluster/replica/member-hosts.ts';
@@ -23,14 +23,14 @@ function configuration(hosts: readonly (readonly [number, string])[]): Configura
   return { voters, votersOutgoing: [], learners: [], replicaIdMax, incarnation: 1, hosts: byId };
 }
 
-test('a member is heard from its own node alone', () => {
+test('a member is accepted only from its own node', () => {
   const hosts = founded();
   expect(hosts.accepts(id(2), node('n2'))).toBe(true);
   expect(hosts.accepts(id(2), node('n3'))).toBe(false);
   expect(hosts.hostOf(id(2))).toBe('n2');
 });
 
-test('a stranger is heard and can be answered, from then on from that node alone', () => {
+test('an unknown replica is accepted and can get responses, from then on only on that node', () => {
   const hosts = founded();
   expect(hosts.hostOf(id(7))).toBeUndefined();
   expect(hosts.accepts(id(7), node('n4'))).toBe(true);
@@ -38,7 +38,7 @@ test('a stranger is heard and can be answered, from then on from that node alone
   expect(hosts.accepts(id(7), node('n3'))).toBe(false);
 });
 
-test('what a configuration says counts more than who spoke first', () => {
+test('a configuration overrides the first sender', () => {
   const hosts = founded(7);
   hosts.accepts(id(7), node('n3'));
   hosts.learn(
@@ -52,7 +52,7 @@ test('what a configuration says counts more than who spoke first', () => {
   expect(hosts.accepts(id(7), node('n4'))).toBe(true);
 });
 
-test('the leader has given an id to another node than an entry here that never was committed: it is heard, and answered', () => {
+test('a sender is accepted if an uncommitted entry here gave its id to another node', () => {
   const hosts = founded();
   hosts.learn(
     configuration([
@@ -65,14 +65,14 @@ test('the leader has given an id to another node than an entry here that never w
   expect(hosts.accepts(id(2), node('n5'))).toBe(false);
 });
 
-test('who was left out by a later configuration is still known, so that he can be told', () => {
+test('a removed member is still known, so that it can be notified', () => {
   const hosts = founded();
   hosts.learn(configuration([[1, 'n1']]));
   expect(hosts.hostOf(id(2))).toBe('n2');
   expect(hosts.accepts(id(2), node('n2'))).toBe(true);
 });
 
-test('a node that invents replicas fills no memory, and shuts out no member', () => {
+test('a node that invents replicas cannot exhaust memory or lock out a member', () => {
   const hosts = founded();
   for (let replicaId = 100; replicaId < 1100; replicaId += 1) hosts.accepts(id(replicaId), node('n4'));
   expect(hosts.accepts(id(1100), node('n4'))).toBe(false);

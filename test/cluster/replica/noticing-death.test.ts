@@ -1,4 +1,4 @@
-/** When the leader's process is known to be gone, nobody waits out an election timeout; and nobody is deposed on a rumour. */
+/** Followers skip the election timeout when the leader's process is gone, but a false report deposes no leader. */
 import { describe, expect, test } from 'vitest';
 import { emptyConfiguration } from '../../../src/core/raft/configuration.ts';
 import type { ReplicaId, Term } from '../../../src/core/raft/types.ts';
@@ -22,8 +22,8 @@ function campaigners(world: World): Set<NodeId> {
   return asked;
 }
 
-describe('the process of the leader is gone', () => {
-  test('and another leads before any time has passed, and takes writes', async () => {
+describe('when the process of the leader is gone', () => {
+  test('another replica leads before any time has passed, and accepts writes', async () => {
     const world = await World.start();
     await world.elect('n1');
     await world.kill('n1');
@@ -40,7 +40,7 @@ describe('the process of the leader is gone', () => {
     expect(put.outcomes).toEqual([expect.objectContaining({ type: 'result', term: 2 })]);
   });
 
-  test('and when the first in turn can not win, the next one asks a moment later', async () => {
+  test('the next voter campaigns a moment later if the first cannot win', async () => {
     const world = await World.start(['n1', 'n2', 'n3', 'n4', 'n5']);
     await world.elect('n1');
     await world.kill('n1');
@@ -56,7 +56,7 @@ describe('the process of the leader is gone', () => {
     expect([...asked]).toEqual(['n5', 'n2']);
   });
 
-  test('and a group that had fallen silent wakes up for it', async () => {
+  test('a quiesced group wakes up', async () => {
     const world = await World.start(undefined, { quiesceTicks: 5 });
     await world.elect('n1');
     await world.ticks(20);
@@ -67,7 +67,7 @@ describe('the process of the leader is gone', () => {
     expect(world.leaders.get(n3)?.nodeId).toBe(n3);
   });
 
-  test('and the same follows when it is started anew: what it led it leads no more', async () => {
+  test('because it restarted, its leaderships end in the same way', async () => {
     const world = await World.start();
     await world.elect('n1');
     await world.kill('n1');
@@ -79,7 +79,7 @@ describe('the process of the leader is gone', () => {
   });
 });
 
-describe('nobody campaigns', () => {
+describe('no replica campaigns', () => {
   test('when the process of a follower is gone', async () => {
     const world = await World.start();
     await world.elect('n1');
@@ -89,7 +89,7 @@ describe('nobody campaigns', () => {
     expect([...asked]).toEqual([]);
   });
 
-  test('when the leader was heard again before its turn came: the word was wrong', async () => {
+  test('when the report was wrong, and the leader is heard again in time', async () => {
     const world = await World.start();
     await world.elect('n1');
     const asked = campaigners(world);
@@ -129,7 +129,7 @@ describe('nobody campaigns', () => {
   });
 });
 
-test('who comes first differs from partition to partition, and no two come at the same time', () => {
+test('the campaign order differs by partition, and no two voters campaign at once', () => {
   const voters = [1, 2, 3, 4, 5] as ReplicaId[];
   const replicaIdMax = 5 as ReplicaId;
   const configuration = { ...emptyConfiguration, voters, replicaIdMax };

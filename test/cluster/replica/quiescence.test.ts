@@ -1,4 +1,4 @@
-/** A group that nobody uses falls silent and costs nothing, and is there at once when somebody asks. */
+/** An idle group quiesces and costs nothing, and serves the next request at once. */
 import { expect, test } from 'vitest';
 import type { NodeId } from '../../../src/core/ports/ids.ts';
 import { World } from './world.ts';
@@ -33,7 +33,7 @@ test('time passes without a message, an election, or a turn of the loop', async 
   expect(world.node('n1').status()).toMatchObject({ role: 'leader', term: 1, quiesced: true });
 });
 
-test('a read is answered at once, by a round that a quorum has answered', async () => {
+test('a read is served at once, after a round that a quorum has confirmed', async () => {
   const { world, sent } = await silentWorld();
   await world.ticks(50);
   const get = world.get('n1', 'a');
@@ -42,7 +42,7 @@ test('a read is answered at once, by a round that a quorum has answered', async 
   expect(sent.length).toBeGreaterThanOrEqual(2);
 });
 
-test('a write is answered at once', async () => {
+test('a write is acknowledged at once', async () => {
   const { world } = await silentWorld();
   await world.ticks(50);
   const put = world.put('n1', 'a', 'two');
@@ -50,7 +50,7 @@ test('a write is answered at once', async () => {
   expect(put.outcomes).toEqual([expect.objectContaining({ type: 'result', term: 1 })]);
 });
 
-test('a leader that was replaced while it was cut off and silent answers no read', async () => {
+test('a quiesced leader that was replaced while isolated serves no read', async () => {
   const { world } = await silentWorld();
   world.cut.add(n1);
   for (const nodeId of [n2, n3]) world.node(nodeId).peerChanged(n1);
@@ -63,7 +63,7 @@ test('a leader that was replaced while it was cut off and silent answers no read
   expect(get.outcomes).toEqual([{ type: 'not_leader' }]);
 });
 
-test('a follower whose leader’s connection was lost counts again, and elects another', async () => {
+test('a follower that loses the connection to its leader restarts its timer and elects another', async () => {
   const { world } = await silentWorld();
   world.cut.add(n1);
   for (const nodeId of [n2, n3]) world.node(nodeId).peerChanged(n1);
@@ -72,7 +72,7 @@ test('a follower whose leader’s connection was lost counts again, and elects a
   expect([n2, n3]).toContain(world.leaders.get(n2)?.nodeId);
 });
 
-test('the connection to a node without a member of the group wakes nobody', async () => {
+test('a connection change to a node outside the group wakes no replica', async () => {
   const { world, sent } = await silentWorld();
   for (const { nodeId } of world.members) world.node(nodeId).peerChanged('n9' as NodeId);
   await world.ticks(10);
@@ -82,7 +82,7 @@ test('the connection to a node without a member of the group wakes nobody', asyn
   expect(sent.length).toBeGreaterThan(0);
 });
 
-test('a group that was woken for nothing falls silent again', async () => {
+test('a group that was woken needlessly quiesces again', async () => {
   const { world, sent } = await silentWorld();
   for (const { nodeId } of world.members) for (const peer of [n1, n2, n3]) world.node(nodeId).peerChanged(peer);
   await world.ticks(20);

@@ -1,4 +1,4 @@
-/** One member of one group, seen by those who ask it: who is answered, when, and with what. */
+/** One replica as its callers see it: which requests get which response, and when. */
 import { describe, expect, test, vi } from 'vitest';
 import { defaults } from '../../../src/config/config.ts';
 import type { Message } from '../../../src/core/raft/types.ts';
@@ -15,7 +15,7 @@ function valueOf(outcome: ReplicaOutcome | undefined): string | undefined {
 }
 
 describe('a write', () => {
-  test('is answered once it is committed, and read back by everyone who asks the leader', async () => {
+  test('is acknowledged once it is committed, and is visible to every read at the leader', async () => {
     const world = await World.start();
     await world.elect('n1');
     const put = world.put('n1', 'a', 'one');
@@ -34,7 +34,7 @@ describe('a write', () => {
     expect(get.outcomes.map(valueOf)).toEqual(['one']);
   });
 
-  test('is not answered while only the leader holds it durably', async () => {
+  test('is not acknowledged while it is durable only on the leader', async () => {
     const world = await World.start();
     await world.elect('n1');
     world.stalled.add(n2).add(n3);
@@ -46,7 +46,7 @@ describe('a write', () => {
     expect(put.outcomes).toHaveLength(1);
   });
 
-  test('is answered when both followers hold it durably, though the leader does not yet', async () => {
+  test('is acknowledged when it is durable on both followers, even before the leader', async () => {
     const world = await World.start();
     await world.elect('n1');
     world.stalled.add(n1);
@@ -55,7 +55,7 @@ describe('a write', () => {
     expect(put.outcomes).toHaveLength(1);
   });
 
-  test('is acknowledged together with those that became durable with it, by one answer', async () => {
+  test('shares one acknowledgement with the writes that became durable with it', async () => {
     const world = await World.start();
     await world.elect('n1');
     world.stalled.add(n2);
@@ -99,7 +99,7 @@ describe('a write', () => {
     expect(put.outcomes).toHaveLength(1);
   });
 
-  test("whose place another leader's entry took was certainly not applied", async () => {
+  test("whose index was taken by another leader's entry was certainly not applied", async () => {
     const world = await World.start();
     await world.elect('n1');
     world.cut.add(n1);
@@ -115,7 +115,7 @@ describe('a write', () => {
     expect(lost.outcomes).toEqual([{ type: 'not_leader' }]);
   });
 
-  test('that was committed after its leader had lost the leadership is answered as done', async () => {
+  test('that was committed after its leader was deposed is reported as done', async () => {
     const world = await World.start();
     await world.elect('n1');
     const put = world.put('n1', 'a', 'one', 60_000);
@@ -133,7 +133,7 @@ describe('a write', () => {
     expect(put.outcomes).toEqual([expect.objectContaining({ type: 'result', term: 1 })]);
   });
 
-  test('is not committed on the word of a member that was started anew since, be it heard in the same turn', async () => {
+  test('is not committed by the acknowledgement of a member that has restarted since, even in the same turn', async () => {
     const world = await World.start();
     await world.elect('n1');
     await world.ticks(4);
@@ -164,7 +164,7 @@ describe('a write', () => {
     expect(world.put('n1', 'a', '3').outcomes).toEqual([expect.objectContaining({ type: 'overloaded' })]);
   });
 
-  test('is refused as overload while too much waits for the disk', async () => {
+  test('is refused as overload while too many bytes wait for the disk', async () => {
     const world = await World.start(undefined, { pendingBytesMax: 100 });
     await world.elect('n1');
     world.stalled.add(n1);
@@ -175,7 +175,7 @@ describe('a write', () => {
 });
 
 describe('a read', () => {
-  test('waits for a quorum: with both followers silent it is never answered with a value', async () => {
+  test('waits for a quorum, and returns no value while both followers are unresponsive', async () => {
     const world = await World.start();
     await world.elect('n1');
     world.cut.add(n2).add(n3);
@@ -218,7 +218,7 @@ describe('a read', () => {
     expect(get.outcomes.map(valueOf)).toEqual([undefined]);
   });
 
-  test('an old leader that was cut off serves nothing when it is back, whatever it remembers', async () => {
+  test('is not served by a deposed leader that returns from isolation', async () => {
     const world = await World.start();
     await world.elect('n1');
     world.put('n1', 'a', 'old');
@@ -235,7 +235,7 @@ describe('a read', () => {
 });
 
 describe('the state', () => {
-  test('survives a crash of everyone with exactly what was acknowledged', async () => {
+  test('survives a crash of all replicas with exactly the acknowledged writes', async () => {
     const world = await World.start();
     await world.elect('n1');
     const put = world.put('n1', 'a', 'one');
@@ -275,7 +275,7 @@ test('a message that claims to be from a member on another node is dropped', asy
   expect(world.node('n2').status().term).toBe(term);
 });
 
-test('when the node stops, a write under way is unknown and everything else was not begun', async () => {
+test('when the node stops, a write in flight is unknown and all other requests are not applied', async () => {
   const world = await World.start();
   await world.elect('n1');
   world.stalled.add(n2).add(n3);
@@ -289,7 +289,7 @@ test('when the node stops, a write under way is unknown and everything else was 
   expect(read.outcomes).toEqual([{ type: 'not_leader' }]);
 });
 
-test('heartbeats carry log time, which a follower takes over', async () => {
+test('heartbeats carry log time, which a follower adopts', async () => {
   const world = await World.start();
   await world.elect('n1');
   await world.ticks(4);
@@ -303,7 +303,7 @@ test('heartbeats carry log time, which a follower takes over', async () => {
   expect(put.outcomes).toHaveLength(1);
 });
 
-test('one that was stopped does nothing at a tick, and asks for no turn', async () => {
+test('a stopped replica ignores ticks and requests no turn', async () => {
   const world = await World.start();
   await world.elect('n1');
   const replica = world.node('n1');
@@ -315,7 +315,7 @@ test('one that was stopped does nothing at a tick, and asks for no turn', async 
   expect(compact).not.toHaveBeenCalled();
 });
 
-test('a leader may be one tick late, and makes up for it: no heartbeat is left out', async () => {
+test('a leader that is one tick late catches up, and skips no heartbeat', async () => {
   const world = await World.start(undefined, { quiesceTicks: 0 });
   await world.elect('n1');
   await world.ticks(10);
@@ -329,10 +329,10 @@ test('a leader may be one tick late, and makes up for it: no heartbeat is left o
   expect(Math.max(...gaps)).toBeLessThanOrEqual((defaults.raft.heartbeatTicks + 1) * defaults.raft.tickMs);
 });
 
-describe('where the state is written slowly', () => {
+describe('when the state is written slowly', () => {
   const pendingBytesMax = 4000;
 
-  test('a follower keeps a bounded part of it in memory, and applies the rest from its log once there is room', async () => {
+  test('a follower keeps a bounded part in memory, and applies the rest from its log later', async () => {
     const world = await World.start(undefined, { pendingBytesMax, logCacheBytesMax: 0 });
     await world.elect('n1');
     world.stateStalled.add(n3);
@@ -374,7 +374,7 @@ describe('where the state is written slowly', () => {
     expect(world.node(n1).status().appliedIndex).toBe(world.node('n2').status().appliedIndex);
   });
 
-  test('a leader takes no more writes, and answers those that it took', async () => {
+  test('a leader refuses new writes, and completes the accepted ones', async () => {
     // One entry at a time.
     const world = await World.start(undefined, { pendingBytesMax, applyBytesMax: 1 });
     await world.elect('n1');

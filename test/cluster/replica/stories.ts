@@ -1,4 +1,4 @@
-/** What happens in more than one test. */
+/** Scenarios that several tests share. */
 import type { NodeId } from '../../../src/core/ports/ids.ts';
 import type { World } from './world.ts';
 

@@ -1,4 +1,4 @@
-/** What a leader and its members say to each other when they are compared: what was meant arrives, what makes no sense is refused. */
+/** Scrub messages: valid ones survive a round trip, and malformed ones are refused. */
 import { expect, test } from 'vitest';
 import {
   decodeDigestBeginAnswer,
@@ -15,7 +15,7 @@ const id = { partition: 0, from: 1, to: 2, term: 3, index: 4 };
 const sum = Buffer.alloc(32, 7);
 const taken = { type: 'taken', term: 3, version: 1, sum, records: 5, bytes: 600, miscounted: undefined } as const;
 
-test('what is asked arrives, and nothing besides', () => {
+test('requests are decoded, without extra fields', () => {
   expect(decodeDigestId({ ...id, more: 1 })).toEqual(id);
   expect(decodeDigestEnd({ ...id, compared: true, more: 1 })).toEqual({ ...id, compared: true });
   const differs = { ...id, version: 1, sum, holders: [1, 3] };
@@ -30,7 +30,7 @@ test.each([
   ['a replica 0', { ...id, to: 0 }],
   ['a term 0', { ...id, term: 0 }],
   ['an index that is no whole number', { ...id, index: 1.5 }],
-])('of %s nothing is asked', (_what, payload) => {
+])('a request with %s is malformed', (_what, payload) => {
   expect(decodeDigestId(payload)).toBeUndefined();
   expect(decodeDigestEnd(Array.isArray(payload) ? payload : { ...payload, compared: true })).toBeUndefined();
   expect(decodeDigestDiffers(payload)).toBeUndefined();
@@ -44,11 +44,11 @@ test.each([
   [{ ...id, version: 1, sum, holders: [0] }],
   [{ ...id, version: 1, sum, holders: 1 }],
   [{ ...id, version: 1, sum, holders: Array.from({ length: 1001 }, () => 1) }],
-])('a replica is not told that it differs by %j', (payload) => {
+])('a differs message with %j is malformed', (payload) => {
   expect(decodeDigestDiffers(payload)).toBeUndefined();
 });
 
-test('answers arrive', () => {
+test('responses are decoded', () => {
   for (const type of ['begun', 'busy', 'passed']) expect(decodeDigestBeginAnswer({ type })).toEqual({ type });
   expect(decodeDigestResultAnswer(encodeDigestResult({ type: 'reading' }))).toEqual({ type: 'reading' });
   for (const miscounted of [undefined, '1 key, and 2 are counted']) {
@@ -74,6 +74,6 @@ test.each([
   { bytes: 0.5 },
   { miscounted: 7 },
   { version: null },
-])('a digest with %j is none', (change) => {
+])('a digest with %j is malformed', (change) => {
   expect(decodeDigestResultAnswer({ ...encodeDigestResult(taken), ...change })).toBeUndefined();
 });

@@ -1,4 +1,4 @@
-/** A leader compares the replicas of its group: whom it asks what, when it gives up, and what it takes for an answer. */
+/** A leader compares the replicas of its group: its requests, when it gives up, and which responses count. */
 import { beforeEach, expect, test } from 'vitest';
 import type { Configuration, LogIndex, ReplicaId, Term } from '../../../src/core/raft/types.ts';
 import { encodeDigestResult, refusedDigest, type DigestId } from '../../../src/cluster/scrub/digest-messages.ts';
@@ -104,7 +104,7 @@ const voided = (outcome: RoundOutcome): string => (outcome.type === 'void' ? out
 const leftOut = (outcome: RoundOutcome): unknown =>
   outcome.type === 'void' ? undefined : Object.fromEntries(outcome.leftOut);
 
-test('all members are asked, and told of the end', async () => {
+test('all members are polled, and notified of the end', async () => {
   const { outcome, tookMs } = await world.run();
   expect(outcome).toMatchObject({
     type: 'compared',
@@ -119,7 +119,7 @@ test('all members are asked, and told of the end', async () => {
   expect(world.ended[0]).toEqual({ node: 'n2', partition: 1, from: 1, to: 2, term: 5, index: 77, compared: true });
 });
 
-test('who differs from a majority is named, follower, learner and leader', async () => {
+test('a follower, learner or leader that differs from a majority is identified', async () => {
   world.takes('n3', 'other');
   world.takes('n4', 'another');
   expect((await world.run()).outcome).toMatchObject({ verdict: { type: 'differ', holders: [1, 2], odd: [3, 4] } });
@@ -128,7 +128,7 @@ test('who differs from a majority is named, follower, learner and leader', async
   expect((await world.run()).outcome).toMatchObject({ verdict: { type: 'differ', holders: [2, 3], odd: [1] } });
 });
 
-test('those that are reading still are waited for, this one too', async () => {
+test('the round waits for replicas that are still reading, including the leader', async () => {
   world.results.set('n3', { type: 'reading' });
   world.own = { type: 'reading' };
   world.clock.after(2050, () => world.takes('n3', 'same'));
@@ -139,7 +139,7 @@ test('those that are reading still are waited for, this one too', async () => {
 });
 
 test.each([{ type: 'busy' }, { type: 'passed' }])(
-  'one that says %j is asked another time, and the others are let go',
+  'a member that responds %j postpones the round, and the others are released',
   async (answer) => {
     world.begins.set('n3', answer);
     const { outcome, tookMs } = await world.run();
@@ -150,13 +150,13 @@ test.each([{ type: 'busy' }, { type: 'passed' }])(
   },
 );
 
-test.each(['busy', 'passed'] as const)('when this node is %s nobody is asked', async (own) => {
+test.each(['busy', 'passed'] as const)('when this node is %s no request is sent', async (own) => {
   world.own = own;
   expect(voided((await world.run()).outcome)).toBe(`this node: ${own}`);
   expect(world.asked).toEqual([]);
 });
 
-test('members that can not take part are left out, as long as a majority of the voters does', async () => {
+test('members that cannot take part are omitted, as long as a majority of the voters remains', async () => {
   world.begins.delete('n3');
   world.results.set('n4', refusedDigest('it did not stop there'));
   const { outcome } = await world.run();
@@ -168,7 +168,7 @@ test('members that can not take part are left out, as long as a majority of the 
   expect(voided((await world.run()).outcome)).toBe('too few members are participating');
 });
 
-test('a member that answers no more is left out after a while, one that misses an answer is not', async () => {
+test('a member that stops responding is omitted after a while, but one missed response is tolerated', async () => {
   const { results } = world;
   const answer = results.get('n3');
   results.delete('n3');
@@ -180,7 +180,7 @@ test('a member that answers no more is left out after a while, one that misses a
   expect(tookMs).toBeLessThanOrEqual(limits.silenceMs + 2 * (limits.askEveryMs + limits.askTimeoutMs));
 });
 
-test('one that sums up in another way is not compared', async () => {
+test('a member with another digest version is not compared', async () => {
   world.takes('n3', 'other', { version: 2 });
   const { outcome } = await world.run();
   expect([voided(outcome), leftOut(outcome)]).toEqual(['agree', { 3: 'it uses digest version 2' }]);
@@ -191,19 +191,19 @@ test.each<[string, Partial<LedGroup> | undefined]>([
   ['it leads in another term', { term: 6 as Term }],
   ['its members are other ones', { configurationIndex: 78 as LogIndex }],
   ['a membership change is in progress', { settled: false }],
-])('it comes to nothing when %s', async (_what, change) => {
+])('the round is abandoned when %s', async (_what, change) => {
   world.takes('n3', 'other');
   world.clock.after(50, () => (world.group = change && world.group && { ...world.group, ...change }));
   expect(voided((await world.run()).outcome)).toBe('the leader or the membership changed');
   expect(world.ended[0]).toMatchObject({ compared: false });
 });
 
-test('it comes to nothing when a member knows of a newer term', async () => {
+test('the round is abandoned when a member is in a newer term', async () => {
   world.takes('n3', 'other', { term: 6 });
   expect(voided((await world.run()).outcome)).toBe('a member is already in term 6');
 });
 
-test('nobody is asked while the members are being changed, or where this node does not lead', async () => {
+test('no request is sent during a membership change, or if this node does not lead', async () => {
   world.group = world.group && { ...world.group, settled: false };
   expect(voided((await world.run()).outcome)).toBe('a membership change is in progress');
   world.group = undefined;
@@ -211,7 +211,7 @@ test('nobody is asked while the members are being changed, or where this node do
   expect(world.asked).toEqual([]);
 });
 
-test('it ends when this node can not read its own, when it takes too long, and when it is broken off', async () => {
+test('the round ends on a local read failure, a timeout or cancellation', async () => {
   world.own = { type: 'failed', reason: 'cancelled' };
   expect(voided((await world.run()).outcome)).toBe('this node: cancelled');
   world.own = { type: 'reading' };

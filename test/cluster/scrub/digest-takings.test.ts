@@ -1,4 +1,4 @@
-/** What a node does when a leader elsewhere asks for the digest of its replica: for whom, one at a time, and what it believes in the end. */
+/** Digest jobs for a remote leader: who may start one, one at a time, and when a replica accepts that it differs. */
 import { beforeEach, expect, test } from 'vitest';
 import { defaults } from '../../../src/config/config.ts';
 import { DigestTakings } from '../../../src/cluster/scrub/digest-takings.ts';
@@ -84,7 +84,7 @@ beforeEach(async () => {
   world = await World.start();
 });
 
-test('it is taken at the bounded rate, and told as often as it is asked for', async () => {
+test('a digest is computed at the limited rate, and can be fetched repeatedly', async () => {
   expect(world.ask('begin')).toEqual({ type: 'begun' });
   await world.clock.advance(500);
   expect(world.ask('result')).toEqual({ type: 'reading' });
@@ -96,7 +96,7 @@ test('it is taken at the bounded rate, and told as often as it is asked for', as
   expect(world.compared).toEqual([p1]);
 });
 
-test('one at a time: another partition has to wait, and the same question again does no harm', async () => {
+test('one job runs at a time: another partition must wait, and a repeated request is harmless', async () => {
   expect(world.ask('begin')).toEqual({ type: 'begun' });
   expect(world.ask('begin')).toEqual({ type: 'begun' });
   expect(world.ask('begin', { partition: p2, index: 1 })).toEqual({ type: 'busy' });
@@ -106,7 +106,7 @@ test('one at a time: another partition has to wait, and the same question again 
   expect(world.ask('result').type).toBe('taken');
 });
 
-test('an index that lies behind is said to, one that is not reached in time is given up', async () => {
+test('a passed index is reported, and one that is not reached in time is given up', async () => {
   expect(world.ask('begin', { index: 9 })).toEqual({ type: 'passed' });
   expect(world.ask('begin', { index: 11 })).toEqual({ type: 'begun' });
   expect(await world.taken({ index: 11 })).toEqual({
@@ -116,7 +116,7 @@ test('an index that lies behind is said to, one that is not reached in time is g
   expect(world.ask('begin')).toEqual({ type: 'begun' });
 });
 
-test('a round that its leader has ended, or that nobody asks for any more, makes room', async () => {
+test('a job that its leader has ended or stopped polling frees the slot', async () => {
   world.ask('begin');
   world.ask('end', { compared: false });
   await world.clock.advance(1);
@@ -138,10 +138,10 @@ test('a round that its leader has ended, or that nobody asks for any more, makes
 test.each<[string, object, NodeId, string]>([
   ['of a replica that is not on this node', { to: third }, n1, 'replica 3 is not on this node'],
   ['of a partition that is not here', { partition: 7 }, n1, 'replica 2 is not on this node'],
-  ['in the name of a replica that lives elsewhere', {}, n2, 'replica 1 is not hosted on n2'],
+  ['on behalf of a replica that is hosted elsewhere', {}, n2, 'replica 1 is not hosted on n2'],
   ['by a leader of an earlier term', { term: 4 }, n1, 'term 4 is stale: the current term is 5'],
-  ['without sense', { index: -1 }, n1, 'malformed request'],
-])('nothing is done when it is asked for one %s', (_what, more, from, reason) => {
+  ['that is malformed', { index: -1 }, n1, 'malformed request'],
+])('no job starts for a request %s', (_what, more, from, reason) => {
   const rest = { compared: true, version: 1, sum: otherSum, holders: [leader, third] };
   for (const kind of ['begin', 'result', 'end', 'differs']) {
     expect(world.ask(kind, { ...rest, ...more }, from)).toEqual({ type: 'refused', reason });
@@ -149,7 +149,7 @@ test.each<[string, object, NodeId, string]>([
   expect([world.told, world.compared]).toEqual([[], []]);
 });
 
-test('it believes that it differs from a majority', async () => {
+test('a replica accepts that it differs from a majority', async () => {
   world.ask('begin');
   await world.taken();
   const differs = { version: 1, sum: otherSum, holders: [leader, third] };
@@ -157,7 +157,7 @@ test('it believes that it differs from a majority', async () => {
   expect(world.told).toEqual(['1: its state at index 10 differs from that of replicas 1, 3, which agree']);
 });
 
-test('it believes nobody about a digest that it has not taken, or holds itself, nor a minority', async () => {
+test('a replica rejects a claim about a digest that it has not computed, that equals its own, or from a minority', async () => {
   const differs = { version: 1, sum: otherSum, holders: [leader, third] };
   const refusedAs = (change: object): string | undefined => world.ask('differs', { ...differs, ...change }).reason;
   expect(refusedAs({})).toBe('this replica has no digest of index 10');
@@ -175,7 +175,7 @@ test('it believes nobody about a digest that it has not taken, or holds itself, 
   expect(world.told).toEqual([]);
 });
 
-test('a record that can not be believed is a failure of the node', async () => {
+test('a corrupt record is a failure of the node', async () => {
   const [key, value] = [...world.storage.records.state].find(([stored]) => stored.endsWith('key 3')) ?? [
     '',
     Buffer.alloc(0),
@@ -188,7 +188,7 @@ test('a record that can not be believed is a failure of the node', async () => {
   expect(world.failures).toMatchObject([{ name: 'StorageDamage', partition: 1 }]);
 });
 
-test('a node that stops begins nothing, and what it reads ends', async () => {
+test('a stopping node starts no job, and ends the running one', async () => {
   world.ask('begin');
   await world.takings.stop();
   expect(world.ask('begin')).toEqual({ type: 'refused', reason: 'the node is shutting down' });
@@ -196,7 +196,7 @@ test('a node that stops begins nothing, and what it reads ends', async () => {
   expect(world.failures).toEqual([]);
 });
 
-test('a replica that is no more is asked for nothing', async () => {
+test('a replica that has ended gets no requests', async () => {
   world.ask('begin');
   world.takings.end(p1);
   await world.clock.advance(1);

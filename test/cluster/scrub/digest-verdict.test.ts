@@ -1,4 +1,4 @@
-/** Who is doubted, and when nobody can tell. */
+/** Which replicas count as diverged, and when that cannot be decided. */
 import { expect, test } from 'vitest';
 import fc from 'fast-check';
 import type { ReplicaId } from '../../../src/core/raft/types.ts';
@@ -38,7 +38,7 @@ test.each<[string, number[], string, Verdict]>([
   expect(verdictOf(ids(...voters), digests(answers))).toEqual(verdict);
 });
 
-test('whoever is doubted holds something else than a majority of all voters, and no two majorities are found', () => {
+test('a diverged replica differs from a majority of all voters, and there are never two majorities', () => {
   const replica = fc.integer({ min: 1, max: 9 });
   const answers = fc.uniqueArray(fc.record({ replicaId: replica, sum: fc.constantFrom('a', 'b', 'c') }), {
     selector: ({ replicaId }) => replicaId,

@@ -1,6 +1,6 @@
 /**
- * Replicas are compared, read from their disks: who is alone against a majority is told, and nobody else ever is. On virtual time, with
- * whole nodes; `world.digests` judges each sum that any of them takes.
+ * Scrubbing on whole nodes in virtual time: exactly the replicas that differ from a majority are notified.
+ * `world.digests` checks every digest that is computed.
  */
 import { describe, expect, test } from 'vitest';
 import { encodeCommand } from '../../../src/core/kv/command.ts';
@@ -61,8 +61,8 @@ async function write(nodes: Nodes, at: string, command: Command, name?: string):
 
 const told = ({ nodes }: DigestWorld): string[] => [...new Set(nodes.differing.map(({ nodeId }) => nodeId))];
 
-describe('of replicas that hold the same', () => {
-  test('each is compared again and again, and none is told anything', async () => {
+describe('with identical replicas', () => {
+  test('each is compared repeatedly, and none is reported', async () => {
     const world = await start();
     const { nodes } = world;
     const before = nodes.world.digests.count;
@@ -73,7 +73,7 @@ describe('of replicas that hold the same', () => {
     expect(told(world)).toEqual([]);
   });
 
-  test('a group that has fallen silent stays so', async () => {
+  test('a quiesced group stays quiesced', async () => {
     const world = await start();
     const { nodes } = world;
     await nodes.until(() => nodes.all.every(({ nodeId }) => nodes.replica(nodeId).status().quiesced));
@@ -88,7 +88,7 @@ describe('of replicas that hold the same', () => {
     expect(nodes.network.counts.messages).toBe(messages);
   });
 
-  test('nobody is told anything while keys come, expire and go, snapshots are installed and members change', async () => {
+  test('none is reported during writes, expiries, deletes, snapshots and membership changes', async () => {
     const nodes = await Nodes.start({
       nodes: 5,
       replicationFactor: 3,
@@ -170,7 +170,7 @@ async function watched(nodes: Nodes, seen: Seen, ms: number): Promise<void> {
   seen.compared.set(how, (seen.compared.get(how) ?? 0) + nodes.world.digests.count - before);
 }
 
-describe('a follower alone against a majority is told', () => {
+describe('a follower that differs from a majority is notified', () => {
   test('when a value vanished', async () => {
     const world = await start();
     const { nodes, leader } = world;
@@ -184,7 +184,7 @@ describe('a follower alone against a majority is told', () => {
     );
   });
 
-  test('when an older value is back, whose record is whole', async () => {
+  test('when an older value with a valid checksum is back', async () => {
     const world = await start();
     const { nodes } = world;
     const before = older(nodes, 'n2', 'key-7');
@@ -196,7 +196,7 @@ describe('a follower alone against a majority is told', () => {
     expect(told(world)).toEqual(['n2']);
   });
 
-  test('while writes go on', async () => {
+  test('while writes continue', async () => {
     const world = await start();
     const { nodes } = world;
     const clients = new Clients(nodes, new Random(2, 'clients'));
@@ -207,7 +207,7 @@ describe('a follower alone against a majority is told', () => {
     expect(told(world)).toEqual(['n3']);
   });
 
-  test('whoever leads by then, and once: whoever lives there next is whole', async () => {
+  test('once, under any leader, and its replacement is intact', async () => {
     const world = await start();
     const { nodes } = world;
     nodes.rot('n3', 'key-7', () => undefined);
@@ -219,8 +219,8 @@ describe('a follower alone against a majority is told', () => {
   });
 });
 
-describe('a leader alone against a majority', () => {
-  test('hands over to one of them, and is told then', async () => {
+describe('a leader that differs from a majority', () => {
+  test('transfers leadership to that majority, and is then notified', async () => {
     const world = await start();
     const { nodes } = world;
     nodes.rot('n1', 'key-7', () => undefined);
@@ -242,7 +242,7 @@ describe('nothing is concluded', () => {
     expect(told(world)).toEqual([]);
   });
 
-  test('of two, when the third is down, until it is back', async () => {
+  test('from two replicas while the third is down, until it is back', async () => {
     const world = await start();
     const { nodes } = world;
     nodes.node('n2').kill();
@@ -267,7 +267,7 @@ describe('a round that takes seconds', () => {
     }, roundsMs);
   }
 
-  test('comes to nothing when its leader is another one, and one is begun anew', async () => {
+  test('is abandoned when the leader changes, and a new one starts', async () => {
     const world = await start(slowly);
     const { nodes } = world;
     nodes.rot('n3', 'key-7', () => undefined);
@@ -280,7 +280,7 @@ describe('a round that takes seconds', () => {
     expect(nodes.asked).toContain('n2>n3 digest.differs');
   });
 
-  test('ends when its leader dies: the others are not busy with it for as long as it would take', async () => {
+  test('ends when its leader dies, and the others stop their jobs early', async () => {
     const world = await start({ scrub: { ...slowly.scrub, bytesPerSecondMax: 100 } });
     const { nodes } = world;
     await underWay(world);
@@ -290,7 +290,7 @@ describe('a round that takes seconds', () => {
     await nodes.until(() => nodes.asked.some(isNext), scrub.silenceMs + 3 * scrub.everyMs);
   });
 
-  test('goes on without a member that dies, and is done again soon', async () => {
+  test('continues without a member that dies, and is repeated soon', async () => {
     const world = await start(slowly);
     const { nodes } = world;
     await underWay(world);
@@ -314,7 +314,7 @@ describe('a round that takes seconds', () => {
   });
 });
 
-test('with everyMs 0 nobody is compared', async () => {
+test('with everyMs 0 no replica is compared', async () => {
   const nodes = await Nodes.start({ settings: { scrub: { ...scrub, everyMs: 0 } } });
   await nodes.run(roundsMs);
   expect(nodes.asked.filter((asked) => asked.includes('digest'))).toEqual([]);

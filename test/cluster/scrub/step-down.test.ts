@@ -1,4 +1,4 @@
-/** A leader that doubts itself: whom it hands over to, and that it does not wait for ever. */
+/** A diverged leader transfers its leadership, within a time limit. */
 import { expect, test } from 'vitest';
 import { stepDown, type StepDownOptions } from '../../../src/cluster/scrub/step-down.ts';
 import type { TransferResult } from '../../../src/core/raft/types.ts';
@@ -38,13 +38,13 @@ class Led {
   }
 }
 
-test('the first that can takes over', async () => {
+test('the first transferee that can takes over', async () => {
   const led = new Led(['n2', 'n3']);
   expect(await led.clock.until(led.stepDown(), 1000)).toEqual({ outcome: true, tookMs: 10 });
   expect(led.asked).toEqual(['n2']);
 });
 
-test('when one does not take it in time, another is asked', async () => {
+test('when one does not take over in time, the next is tried', async () => {
   const led = new Led(['n3']);
   const { outcome, tookMs } = await led.clock.until(led.stepDown(), 2000);
   expect([outcome, led.asked]).toEqual([true, heirs]);
@@ -57,14 +57,14 @@ test('one that is refused is not waited for', async () => {
   expect(led.asked).toEqual(heirs);
 });
 
-test('when nobody takes it, that is said after each was given its time', async () => {
+test('failure is reported after every transferee has had its time', async () => {
   const led = new Led([]);
   const { outcome, tookMs } = await led.clock.until(led.stepDown(), 3000);
   expect([outcome, led.asked]).toEqual([false, heirs]);
   expect(tookMs).toBeLessThanOrEqual(2 * (attemptMs + 10));
 });
 
-test('who leads no more asks nobody', async () => {
+test('a replica that no longer leads starts no transfer', async () => {
   const led = new Led(['n2']);
   led.leads = false;
   expect(await led.clock.until(led.stepDown(), 100)).toEqual({ outcome: true, tookMs: 0 });

@@ -1,4 +1,4 @@
-/** Storage, as far as snapshots go, over maps in memory: one that notices when it is misused. */
+/** In-memory fakes of the snapshot parts of storage, which detect misuse. */
 import type { MachineState } from '../../../src/core/kv/types.ts';
 import type { PartitionId } from '../../../src/core/ports/ids.ts';
 import type { StateSnapshot, StoredConfiguration } from '../../../src/core/ports/storage.ts';

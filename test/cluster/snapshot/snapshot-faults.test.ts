@@ -1,4 +1,4 @@
-/** Snapshot transfers that are cancelled, and ones that meet everything at once. Storage snapshots never leak. */
+/** Snapshot transfers under cancellation and combined faults. Storage snapshots never leak. */
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import type { PartitionId } from '../../../src/core/ports/ids.ts';
@@ -9,7 +9,7 @@ import { limits, p1, target, World, type Fate } from './snapshot-world.ts';
 const installed = { type: 'installed', index: 100 };
 
 describe('a transfer that is cancelled', () => {
-  it.each([0, 3, 8, 15, 30])('closes its snapshot and tells once, after %i ms', async (ms) => {
+  it.each([0, 3, 8, 15, 30])('closes its snapshot and reports once, after %i ms', async (ms) => {
     const world = new World();
     world.source().readMs = 5;
     world.send();
@@ -39,7 +39,7 @@ describe('a transfer that is cancelled', () => {
     expect(world.outcomes).toEqual([{ type: 'cancelled' }, installed]);
   });
 
-  it('gives way to one of a later term, whoever asks from within', async () => {
+  it('yields to one of a later term, even if the callback sends again', async () => {
     const world = new World();
     world.source();
     const told: unknown[] = [];
@@ -54,7 +54,7 @@ describe('a transfer that is cancelled', () => {
     expect(world.openSnapshots()).toBe(0);
   });
 
-  it('stop() resolves once a read that is under way has ended and every snapshot is closed', async () => {
+  it('stop() resolves once the read in flight has ended and every snapshot is closed', async () => {
     const world = new World();
     world.source().readMs = 50;
     world.send();
@@ -81,8 +81,8 @@ const moments = fc.array(
   { maxLength: 4 },
 );
 
-describe('whatever happens, in whatever order', () => {
-  it('what is installed is the whole state of its index, nothing leaks, and it ends well once the network does', async () => {
+describe('under any faults in any order', () => {
+  it('the installed state is complete, nothing leaks, and the transfer succeeds once the network heals', async () => {
     await fc.assert(
       fc.asyncProperty(fc.array(fates, { maxLength: 60 }), moments, async (script, events) => {
         const world = new World();

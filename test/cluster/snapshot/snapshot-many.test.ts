@@ -1,4 +1,4 @@
-/** Several snapshot transfers at once: their number, their rate, and two leaders who each send theirs. */
+/** Concurrent snapshot transfers: their number, their rate, and two competing leaders. */
 import { describe, expect, it } from 'vitest';
 import type { ReplicaId } from '../../../src/core/raft/types.ts';
 import { ByteRate } from '../../../src/base/byte-rate.ts';
@@ -9,8 +9,8 @@ import { limits, n2, n3, p1, target, World } from './snapshot-world.ts';
 
 const installed = { type: 'installed', index: 100 };
 
-describe('the rate of bytes', () => {
-  it('counts what was read, not what was asked for, and lets nobody overtake', async () => {
+describe('the byte rate', () => {
+  it('counts the bytes read, not those requested, and grants in order', async () => {
     const clock = new VirtualClock();
     const rate = new ByteRate(clock, { bytesPerSecondMax: 1000, burstBytes: 100 });
     const granted: number[] = [];
@@ -30,7 +30,7 @@ describe('the rate of bytes', () => {
 });
 
 describe('several transfers', () => {
-  it('go on so many at a time, the others in the order they were asked for', async () => {
+  it('run a limited number at a time, in order of request', async () => {
     const world = new World();
     const partitions = [1, 2, 3, 4] as PartitionId[];
     for (const partition of partitions) world.source(partition);
@@ -54,7 +54,7 @@ describe('several transfers', () => {
     expect(world.openSnapshots()).toBe(0);
   });
 
-  it('keep together to the rate', async () => {
+  it('share one rate limit', async () => {
     const rate = 100_000;
     const world = new World({ bytesPerSecondMax: rate, chunkTimeoutMs: 5000 });
     for (const [partition, nodeId] of [
@@ -83,7 +83,7 @@ describe('several transfers', () => {
     expect(world.sender.status().bytesSent).toBe(total);
   });
 
-  it('are taken so many at a time by a receiver; one that broke off holds nobody up', async () => {
+  it('are limited at the receiver, where an interrupted one holds no slot', async () => {
     const world = new World();
     const other = world.newSender(n3);
     const outcomes: unknown[] = [];

@@ -1,4 +1,4 @@
-/** What a receiver answers, message by message, to a sender that may be late, wrong or hostile. */
+/** A receiver's response to each message from a sender that may be late, wrong or hostile. */
 import { describe, expect, it } from 'vitest';
 import type { NodeId } from '../../../src/core/ports/ids.ts';
 import { AssertionError } from '../../../src/base/assert.ts';
@@ -42,7 +42,7 @@ const staged = { type: 'staged' };
 const refusal = { type: 'refused', reason: expect.any(String) as string };
 
 describe('a receiver', () => {
-  it('answers a repeated begin, chunk and end as the first', async () => {
+  it('responds to a repeated begin, chunk and end as to the original', async () => {
     const scene = new Scene();
     const begins = [scene.start('begin', begin), scene.start('begin', begin)];
     await scene.clock.advance(5);
@@ -63,7 +63,7 @@ describe('a receiver', () => {
     expect(scene.node.staging.overlaps).toEqual([]);
   });
 
-  it('refuses what its disk has no room for, also on the way, and goes on when there is', async () => {
+  it('refuses a snapshot while its disk lacks space, also midway, and resumes when there is enough', async () => {
     const scene = new Scene();
     const noRoom = { type: 'refused', reason: expect.stringMatching(/^no room for/) as string };
     scene.node.roomBytes = state.bytes - 1;
@@ -83,7 +83,7 @@ describe('a receiver', () => {
     expect(await scene.ask('end', end)).toEqual({ type: 'installed' });
   });
 
-  it('counts what other transfers will still bring', async () => {
+  it('counts the outstanding bytes of other transfers', async () => {
     const scene = new Scene();
     scene.node.roomBytes = 2 * state.bytes - 1;
     expect(await scene.ask('begin', begin)).toEqual(go(null, 0));
@@ -96,7 +96,7 @@ describe('a receiver', () => {
     expect(await scene.ask('begin', other)).toEqual(go(null, 0));
   });
 
-  it('refuses chunks that are out of order, of other content, or early', async () => {
+  it('refuses chunks that are out of order, conflicting or early', async () => {
     const scene = new Scene();
     expect(await scene.ask('chunk', first)).toEqual(refusal);
     const beginning = scene.start('begin', begin);
@@ -129,7 +129,7 @@ describe('a receiver', () => {
     expect(await scene.ask('end', end)).toEqual({ type: 'installed' });
   });
 
-  it('takes a later term or index, refuses an earlier one, and then the chunks of what gave way', async () => {
+  it('accepts a later term or index, and refuses an earlier one and the chunks of the replaced transfer', async () => {
     const scene = new Scene();
     await scene.ask('begin', begin);
     const staging = scene.start('chunk', first);
@@ -148,7 +148,7 @@ describe('a receiver', () => {
     expect(await scene.ask('begin', later, n3)).toEqual(refusal);
   });
 
-  it('begins nothing while a snapshot is being installed, and then asks again whether it is wanted', async () => {
+  it('begins nothing during an installation, and then checks again whether the snapshot is needed', async () => {
     const scene = new Scene();
     scene.node.installMs = 300;
     await scene.ask('begin', begin);
@@ -161,7 +161,7 @@ describe('a receiver', () => {
     expect(scene.node.staging.begun).toBe(1);
   });
 
-  it('drops what was staged once it is not needed any more', async () => {
+  it('drops the staged data once it is no longer needed', async () => {
     const scene = new Scene();
     await scene.ask('begin', begin);
     await scene.ask('chunk', first);
@@ -172,7 +172,7 @@ describe('a receiver', () => {
     expect(scene.node.receiver.status()).toEqual([]);
   });
 
-  it('forgets what nobody went on with, on disk too', async () => {
+  it('discards an abandoned transfer, on disk too', async () => {
     const scene = new Scene();
     await scene.ask('begin', begin);
     await scene.clock.advance(limits.resumeMs - 100);
@@ -197,13 +197,13 @@ describe('a receiver', () => {
     expect(answer.after.buffer.byteLength).toBe(1);
   });
 
-  it('does not make a refusal of a bug', async () => {
+  it('does not turn a bug into a refusal', async () => {
     const scene = new Scene();
     scene.node.staging.beginSnapshot = () => Promise.reject(new AssertionError('impossible'));
     await expect(scene.start('begin', begin)).rejects.toThrow('impossible');
   });
 
-  it('refuses the end when its replica has stopped: nothing was taken, and it may be sent again', async () => {
+  it('refuses the end if its replica has stopped, so that the snapshot can be sent again', async () => {
     const scene = new Scene();
     scene.node.installs = 'stopped';
     await scene.ask('begin', begin);
@@ -215,7 +215,7 @@ describe('a receiver', () => {
     expect(await scene.ask('begin', begin)).toEqual(go(null, 0));
   });
 
-  it('answers nothing but refusals after stop', async () => {
+  it('refuses everything after stop', async () => {
     const scene = new Scene();
     await scene.ask('begin', begin);
     const waiting = scene.start('begin', { ...begin, term: 6 });
@@ -227,7 +227,7 @@ describe('a receiver', () => {
   });
 });
 
-describe('what is malformed is refused', () => {
+describe('malformed messages are refused', () => {
   const broken = (whole: Readonly<Record<string, unknown>>, field: string): [string, unknown][] =>
     [undefined, null, -1, 1.5, 2 ** 53, '1', {}, [], new Uint8Array(5000)].map((value) => [
       `${field} ${value instanceof Uint8Array ? 'of 5000 bytes' : JSON.stringify(value)}`,

@@ -1,4 +1,4 @@
-/** A leader sends its state to a replica that lacks too much of the log, over a network that does what networks do. */
+/** A leader sends its state to a replica that needs compacted entries, over an unreliable network. */
 import { describe, expect, it } from 'vitest';
 import { decodeConfiguration } from '../../../src/core/raft/configuration.ts';
 import { machineState, stateOf } from './snapshot-fakes.ts';
@@ -36,7 +36,7 @@ describe('a snapshot transfer', () => {
     expect(world.clock.pendingTimers()).toBeLessThanOrEqual(world.sent.length); // of the requests alone
   });
 
-  it('leaves both ends to others between two chunks, the longer the longer a chunk took', async () => {
+  it('pauses between chunks, in proportion to the time that a chunk took', async () => {
     const pausesAt = async (messageMs: number): Promise<number[]> => {
       const world = new World({ pauseFactor: 2, bytesPerSecondMax: 1e9 });
       world.source();
@@ -85,7 +85,7 @@ describe('a snapshot transfer', () => {
     expect(world.openSnapshots()).toBe(0);
   });
 
-  it('ends without an install when the replica says so at the end, and drops what was staged', async () => {
+  it('ends without an install if the replica no longer needs it, and drops the staged data', async () => {
     const world = new World();
     world.source();
     world.node().installs = 'not_needed';
@@ -95,7 +95,7 @@ describe('a snapshot transfer', () => {
     expect(world.node().staging.staged.get(p1)?.size).toBe(0);
   });
 
-  it('tells of a failure only after a while, and ignores whoever asks again before', async () => {
+  it('reports a failure after a delay, and ignores new requests until then', async () => {
     const world = new World();
     world.source();
     world.node().wanted = { type: 'refused', reason: 'no such replica' };
@@ -110,7 +110,7 @@ describe('a snapshot transfer', () => {
   });
 });
 
-describe('a transfer that breaks off', () => {
+describe('an interrupted transfer', () => {
   /** The connection is lost at the third chunk, once. */
   async function broken(fate: Fate = 'cut'): Promise<World> {
     const world = new World();
@@ -139,7 +139,7 @@ describe('a transfer that breaks off', () => {
     expect(world.sender.pinnedIndex(p1)).toBeUndefined();
   });
 
-  it('leaves the chunk that was not answered alone: it may still be being sent', async () => {
+  it('does not reuse the buffer of an unacknowledged chunk, which may still be queued', async () => {
     const world = await broken('lost');
     const records = () => world.sent.flatMap(({ payload }) => (payload['records'] as Uint8Array | undefined) ?? []);
     const unanswered = records()[2] as Uint8Array;
@@ -152,7 +152,7 @@ describe('a transfer that breaks off', () => {
     expect(memory.map((buffer) => memory.indexOf(buffer))).toEqual([0, 0, 0, 3, 3, 3]);
   });
 
-  it('starts over, from a new snapshot, when nobody asks again in time', async () => {
+  it('starts over from a new snapshot if it is not resumed in time', async () => {
     const world = await broken();
     await world.clock.advance(limits.resumeMs);
     expect(world.openSnapshots()).toBe(0);
@@ -164,7 +164,7 @@ describe('a transfer that breaks off', () => {
     expect(world.outcomes[1]).toEqual({ type: 'installed', index: 105 });
   });
 
-  it('starts over when the term is another: the leader has changed', async () => {
+  it('starts over in a new term', async () => {
     const world = await broken();
     world.source().index = 105;
     world.send({ term: 6 });
@@ -174,7 +174,7 @@ describe('a transfer that breaks off', () => {
     expect(world.openSnapshots()).toBe(0);
   });
 
-  it('starts over, from the same snapshot, when the receiver was started anew', async () => {
+  it('starts over from the same snapshot if the receiver has restarted', async () => {
     const world = await broken();
     world.node().restart();
     world.send();
@@ -185,7 +185,7 @@ describe('a transfer that breaks off', () => {
     expect(world.node().installed[0]?.state).toEqual(stateOf(40));
   });
 
-  it('does not go on in a receiver that was started anew in the middle', async () => {
+  it('does not continue in a receiver that restarted midway', async () => {
     const world = new World();
     world.source();
     let chunks = 0;
@@ -199,7 +199,7 @@ describe('a transfer that breaks off', () => {
     expect(world.node().installed).toEqual([]);
   });
 
-  it('learns at once that it is not needed when only the answer to the end was lost', async () => {
+  it('learns at once that it is not needed if only the response to the end was lost', async () => {
     const world = new World();
     world.source();
     world.fate = ({ kind }) => (kind === 'snapshot.end' ? 'answer_lost' : 'arrives');
@@ -226,7 +226,7 @@ describe('a transfer that breaks off', () => {
     expect(world.node().installed[0]?.state).toEqual(stateOf(40));
   });
 
-  it('says so when this node can not read its own storage', async () => {
+  it('reports that local storage is unreadable', async () => {
     const world = new World();
     world.source().fails = true;
     world.send();

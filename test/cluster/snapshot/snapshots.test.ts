@@ -1,4 +1,4 @@
-/** A follower that needs what the log no longer has gets a snapshot, and goes on as if it had never been away. */
+/** A follower that needs compacted entries gets a snapshot, and continues as if it had never been away. */
 import { describe, expect, test } from 'vitest';
 import type { NodeId } from '../../../src/core/ports/ids.ts';
 import { World } from '../replica/world.ts';
@@ -34,7 +34,7 @@ function requestsOf(world: World): string[] {
 }
 
 describe('a follower that lacks compacted entries', () => {
-  test('makes the leader ask for a snapshot, which brings it back: state, log, clock and what follows', async () => {
+  test('gets a snapshot that restores its state, log and clock, and then the later entries', async () => {
     const world = await worldWithLaggard();
     const kinds = requestsOf(world);
     const leader = world.node('n1');
@@ -77,7 +77,7 @@ describe('a follower that lacks compacted entries', () => {
     expect(outcome?.type === 'value' && Buffer.from(outcome.record?.value ?? []).toString()).toBe('v42');
   });
 
-  test('goes on from the log time of the snapshot: its own stood still while it did not run', async () => {
+  test('continues from the log time of the snapshot, because its own paused while it was down', async () => {
     const world = await worldWithLaggard();
     await world.kill('n3');
     await world.ticks(200);
@@ -98,7 +98,7 @@ describe('a follower that lacks compacted entries', () => {
     expect(world.node('n3').machineState().logTime).toBeGreaterThan(logTime);
   });
 
-  test('holds all of it after a crash that follows', async () => {
+  test('keeps the whole snapshot after a crash', async () => {
     const world = await worldWithLaggard();
     world.cut.delete(n3);
     await world.ticks(aWhile);
@@ -113,7 +113,7 @@ describe('a follower that lacks compacted entries', () => {
     expect(world.snapshotsDue).toHaveLength(1);
   });
 
-  test('comes back in many chunks while writes go on', async () => {
+  test('catches up in many chunks while writes continue', async () => {
     const world = await worldWithLaggard({ chunkBytes: 200 });
     const kinds = requestsOf(world);
     world.cut.delete(n3);
@@ -127,7 +127,7 @@ describe('a follower that lacks compacted entries', () => {
     expect(world.node('n3').machineState()).toEqual(world.node('n1').machineState());
   });
 
-  test('is asked again when a transfer broke off, and goes on where it was', async () => {
+  test('resumes an interrupted transfer', async () => {
     const whole = await worldWithLaggard({ chunkBytes: 200 });
     const wholeKinds = requestsOf(whole);
     whole.cut.delete(n3);
@@ -154,7 +154,7 @@ describe('a follower that lacks compacted entries', () => {
     expect(kinds.filter((kind) => kind === 'chunk')).toEqual(wholeKinds.filter((kind) => kind === 'chunk'));
   });
 
-  test('keeps the log of the leader from where its snapshot ends, however long the transfer takes', async () => {
+  test('pins the log of the leader at the snapshot index, however long the transfer takes', async () => {
     const world = await worldWithLaggard({ chunkBytes: 200, bytesPerSecondMax: 2000 });
     world.cut.delete(n3);
     await world.ticks(1);
@@ -172,7 +172,7 @@ describe('a follower that lacks compacted entries', () => {
     expect(world.snapshotsDue).toHaveLength(1);
   });
 
-  test('is left alone by the next leader’s predecessor: with the leadership its transfers end', async () => {
+  test('gets no more chunks from a deposed leader', async () => {
     const world = await worldWithLaggard({ chunkBytes: 200, bytesPerSecondMax: 2000 });
     world.cut.delete(n3);
     await world.ticks(2);
@@ -186,7 +186,7 @@ describe('a follower that lacks compacted entries', () => {
   });
 });
 
-describe('whoever waits at a replica that takes over a snapshot', () => {
+describe('a client of a replica that installs a snapshot', () => {
   /** n1 led, was cut off with a write that nobody got, and comes back to a log that n2 has compacted. */
   async function oldLeaderWithWrite(): Promise<{
     readonly world: World;
@@ -205,7 +205,7 @@ describe('whoever waits at a replica that takes over a snapshot', () => {
     return { world, lost };
   }
 
-  test('learns that the outcome of a write below it is unknown: here it can’t be told any more', async () => {
+  test('gets an unknown outcome for a write that the snapshot covers', async () => {
     const { world, lost } = await oldLeaderWithWrite();
     world.cut.clear();
     await world.ticks(aWhile);
@@ -228,7 +228,7 @@ describe('whoever waits at a replica that takes over a snapshot', () => {
 });
 
 describe('a replica that is offered a snapshot', () => {
-  test('wants it only if it is for itself, of no older term, and beyond what it has applied', async () => {
+  test('wants it only if it is the addressee, the term is not stale, and the index is not applied yet', async () => {
     const world = await worldWithLaggard();
     const follower = world.node('n3');
     const offer = { to: 3 as never, term: 1 as never, index: 40 as never };
@@ -239,7 +239,7 @@ describe('a replica that is offered a snapshot', () => {
     expect(follower.wantsSnapshot({ ...offer, index: appliedIndex })).toEqual({ type: 'not_needed' });
   });
 
-  test('takes no installation that a stop came before or after, and lets nobody wait for it', async () => {
+  test('installs nothing around a stop, and leaves no caller waiting', async () => {
     const world = await worldWithLaggard();
     const machineState = world.node('n1').machineState();
     const staged = { partition: 1 as never, request: {} as never, machineState };

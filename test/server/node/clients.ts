@@ -1,4 +1,4 @@
-/** Clients of a simulated cluster that go on writing, each a new key every time, and know what was acknowledged. */
+/** Clients of a simulated cluster that keep writing new keys, and record which writes were acknowledged. */
 import { encodeCommand } from '../../../src/core/kv/command.ts';
 import { unconditional } from '../../../src/core/kv/types.ts';
 import type { Random } from '../../../src/testing/sim/random.ts';

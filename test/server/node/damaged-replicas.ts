@@ -1,4 +1,4 @@
-/** Three nodes with a damaged record or two in the tables of some of them. */
+/** Three nodes, some with corrupt records in their tables. */
 import { Random } from '../../../src/testing/sim/random.ts';
 import { Clients } from './clients.ts';
 import { Nodes } from './world.ts';

@@ -1,4 +1,4 @@
-/** Whole nodes of which some have little room left on their disks: who refuses what, and what is moved where. */
+/** Whole nodes that are low on disk space: which writes are refused, and where replicas are placed. */
 import { describe, expect, test } from 'vitest';
 import type { KvOutcome } from '../../../src/cluster/routing/requests.ts';
 import { encodeCommand } from '../../../src/core/kv/command.ts';
@@ -25,7 +25,7 @@ async function outcomes(nodes: Nodes, command: Command): Promise<string[]> {
   return results;
 }
 
-describe('little room on one voter', () => {
+describe('low space on one voter', () => {
   test.each(['leader', 'follower'])(
     'the %s: through every node puts are refused, and deletes are not',
     async (role) => {
@@ -48,7 +48,7 @@ describe('little room on one voter', () => {
     },
   );
 
-  test('a leader that has just begun to lead knows of it as well', async () => {
+  test('a new leader knows of it too', async () => {
     const nodes = await Nodes.start();
     await nodes.lead('n1');
     nodes.node('n3').disk.setFreeBytes(lowBytes);
@@ -57,7 +57,7 @@ describe('little room on one voter', () => {
     expect(await write(nodes, 'n2', put('k', 'x'))).toMatchObject({ type: 'disk_full' });
   });
 
-  test('a node that has just started hears of it with the next look', async () => {
+  test('a node that has just started learns of it at the next check', async () => {
     const nodes = await Nodes.start();
     nodes.node('n3').disk.setFreeBytes(lowBytes);
     nodes.node('n1').kill();
@@ -65,7 +65,7 @@ describe('little room on one voter', () => {
     await nodes.until(() => nodes.node('n1').admin()?.readiness().warnings?.length === 1, 5000);
   });
 
-  test('one that dies holds up nobody for long', async () => {
+  test('blocks writes only briefly once that node dies', async () => {
     const nodes = await Nodes.start();
     await nodes.lead('n1');
     nodes.node('n3').disk.setFreeBytes(lowBytes);
@@ -76,7 +76,7 @@ describe('little room on one voter', () => {
     expect(await write(nodes, 'n1', put('k', 'x'))).toMatchObject({ type: 'done' });
   });
 
-  test('where it has no replica it holds up nobody', async () => {
+  test('does not affect partitions without a replica there', async () => {
     const nodes = await Nodes.start({ nodes: 4, replicationFactor: 3 });
     const [outsider = ''] = nodes.others;
     nodes.node(outsider).disk.setFreeBytes(lowBytes);
@@ -85,7 +85,7 @@ describe('little room on one voter', () => {
   });
 });
 
-test('with hardly any room left a node says that it must stop', async () => {
+test('a node whose disk is nearly full reports that it must stop', async () => {
   const nodes = await Nodes.start();
   nodes.node('n2').disk.setFreeBytes(diskFreeBytesStop - 1);
   await expect(nodes.run(knownWithinMs)).rejects.toThrow('a node needs at least 256 MiB');
@@ -101,14 +101,14 @@ async function drain(nodes: Nodes, at: string, nodeId: string): Promise<unknown>
   return (await nodes.done(asked)).outcome;
 }
 
-test('with little room everywhere the cluster can still be changed: what helps is not refused', async () => {
+test('with low space everywhere, cluster changes are still accepted', async () => {
   const nodes = await Nodes.start({ nodes: 4, replicationFactor: 3 });
   for (const node of nodes.all) node.disk.setFreeBytes(lowBytes);
   await nodes.run(knownWithinMs);
   expect(await drain(nodes, 'n1', 'n2')).toMatchObject({ type: 'accepted' });
 });
 
-test('a node with little room is given no replica; with room again it is', async () => {
+test('a node that is low on space gets no replica until it recovers', async () => {
   const nodes = await Nodes.start({ nodes: 4, replicationFactor: 3 });
   const [leaving = ''] = nodes.members;
   const [outsider = ''] = nodes.others;

@@ -1,4 +1,4 @@
-/** A node whose data directory can't be believed any more: until it has closed, nothing that it has stored decides anything. */
+/** A node whose data directory can no longer be trusted does not act on any stored data until it has closed. */
 import { expect, test } from 'vitest';
 import { encodeCommand } from '../../../src/core/kv/command.ts';
 import { unconditional } from '../../../src/core/kv/types.ts';
@@ -10,7 +10,7 @@ type Three = [NodeId, NodeId, NodeId];
 const key = Buffer.from('key');
 const options = { route: 'forward', hops: 0 } as const;
 
-test('it leads no more, and the others go on', async () => {
+test('it stops leading, and the others continue', async () => {
   const nodes = await Nodes.start();
   const [leader] = nodes.members as Three;
   await nodes.lead(leader);
@@ -20,7 +20,7 @@ test('it leads no more, and the others go on', async () => {
   expect(nodes.replica(leader).status().term).toBe(term);
 });
 
-test('it neither votes nor acknowledges: with it alone nobody is elected', async () => {
+test('it neither votes nor acknowledges, so it completes no quorum', async () => {
   const nodes = await Nodes.start();
   const [leader, halted, other] = nodes.members as Three;
   await nodes.lead(leader);
@@ -33,7 +33,7 @@ test('it neither votes nor acknowledges: with it alone nobody is elected', async
   await nodes.until(() => nodes.leaders().length > 0);
 });
 
-test('it answers nothing, stale reads included, is not ready, and closes although somebody waits for it', async () => {
+test('it serves nothing, not even stale reads, is not ready, and closes despite waiting requests', async () => {
   const nodes = await Nodes.start();
   const [leader, asker, third] = nodes.members as Three;
   await nodes.lead(leader);

@@ -1,4 +1,4 @@
-/** A node that was asked to stop, among others that go on: what it says of itself, what it begins, and what is asked of it. */
+/** A node that shuts down while the others continue: its readiness, its leaderships, and the requests that it gets. */
 import { describe, expect, test } from 'vitest';
 import type { ReplicaId } from '../../../src/core/raft/types.ts';
 import type { NodeId } from '../../../src/core/ports/ids.ts';
@@ -6,8 +6,8 @@ import { Nodes } from './world.ts';
 
 type Three = [NodeId, NodeId, NodeId];
 
-describe('a node that leaves', () => {
-  test('is not ready from that moment on, while it still answers', async () => {
+describe('a node that is shutting down', () => {
+  test('is not ready from that moment on, but still serves requests', async () => {
     const nodes = await Nodes.start();
     const node = nodes.node('n1');
     expect(node.admin()?.readiness()).toEqual({ ready: true, reasons: [] });
@@ -16,7 +16,7 @@ describe('a node that leaves', () => {
     await nodes.until(() => node.state() === 'down');
   });
 
-  test('leaves it to the others to lead, also when it would be the first to ask', async () => {
+  test('leaves elections to the others, even if it would campaign first', async () => {
     const nodes = await Nodes.start({ nodes: 4, replicationFactor: 3 });
     // In partition 1, with its first replica gone, the third one is the first in turn.
     const [leader, second, first] = nodes.members as Three;
@@ -32,7 +32,7 @@ describe('a node that leaves', () => {
     expect([...led]).toEqual([second]);
   });
 
-  test('is given no leadership: not by a leader that leaves as well, nor because someone wishes it', async () => {
+  test('gets no leadership, either from another stopping leader or on request', async () => {
     const nodes = await Nodes.start({ nodes: 4, replicationFactor: 3 });
     const [leader, leaving, heir] = nodes.members as Three;
     const [outsider = ''] = nodes.others;
@@ -47,7 +47,7 @@ describe('a node that leaves', () => {
     expect(nodes.replica(heir).status().term).toBe(term + 1);
   });
 
-  test('is sent no request any more, though it is connected and the hint still names it', async () => {
+  test('gets no more requests, although it is connected and the hint still names it', async () => {
     const nodes = await Nodes.start({ nodes: 5, replicationFactor: 3 });
     const [leader] = nodes.members as Three;
     const [asker = '', outsider = ''] = nodes.others;
@@ -65,7 +65,7 @@ describe('a node that leaves', () => {
     expect(nodes.asked).not.toContain(`${asker}>${leader} forward`);
   });
 
-  test('that comes back is asked again, and given what it is wished to lead', async () => {
+  test('gets requests and leaderships again after it restarts', async () => {
     const nodes = await Nodes.start();
     await nodes.lead('n2');
     nodes.node('n1').shutDown();
@@ -81,13 +81,13 @@ interface Told {
   readonly origin: { readonly term: number };
 }
 
-describe('a leader that leaves while its group changes its voters', () => {
+describe('a leader that shuts down while its group changes its voters', () => {
   // Replicas 1, 2, 3 were founded; 1 leads, 4 is new.
   test.each([
     ['one of the others is replaced', [1, 3, 4], [3, 4]],
     ['it is itself replaced', [2, 3, 4], [2, 3, 4]],
     ['only the newcomer stays', [4], [4]],
-  ])('%s: a voter to be takes over at once and ends the change', async (_what, next, heirs) => {
+  ])('%s: an incoming voter takes over at once and completes the change', async (_what, next, heirs) => {
     const nodes = await Nodes.start({ nodes: 4, replicationFactor: 3 });
     const [leader] = nodes.members as Three;
     const [newcomer = ''] = nodes.others;

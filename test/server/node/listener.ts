@@ -1,4 +1,4 @@
-/** One who watches at simulated nodes, and comes back with its last cursor wherever it is told to. */
+/** A watcher of simulated nodes that reconnects with its last cursor at a given node. */
 import { parseCursor, type WatchTarget } from '../../../src/server/service/watch/cursor.ts';
 import type { WatchOutcome } from '../../../src/server/service/watch/hub.ts';
 import type { WatchSink } from '../../../src/server/service/watch/watcher.ts';

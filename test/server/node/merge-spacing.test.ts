@@ -1,4 +1,4 @@
-/** Nodes whose merges begin at the same time come apart, and stay so. */
+/** Nodes that compact at the same time become staggered, and stay so. */
 import { describe, expect, test } from 'vitest';
 import { silentLogger } from '../../../src/base/logger.ts';
 import { MergeSpacing } from '../../../src/server/node/merge-spacing.ts';
@@ -87,12 +87,12 @@ class World {
   }
 }
 
-describe('nodes that fill up alike', () => {
+describe('nodes that fill up at the same rate', () => {
   test.each([
     [2, 0.45],
     [3, 0.2],
     [5, 0.1],
-  ])('%i come apart by an early merge on all but one, once, and stay so', async (count, distance) => {
+  ])('%i are staggered for good by one early compaction on all but one', async (count, distance) => {
     const world = new World(Array.from({ length: count }, () => 100));
     await world.run(3);
     expect(world.distance()).toBeLessThan(0.05);
@@ -106,7 +106,7 @@ describe('nodes that fill up alike', () => {
     expect(world.earlyMerges()).toEqual(moved);
   });
 
-  test('stay as they are once no place is left that would be further from the others', async () => {
+  test('do not move once no position is further from the others', async () => {
     const world = new World(Array.from({ length: 12 }, () => 100));
     await world.run(100);
     const moved = world.earlyMerges();
@@ -114,7 +114,7 @@ describe('nodes that fill up alike', () => {
     expect(world.earlyMerges()).toEqual(moved);
   });
 
-  test('stay as they are where nobody hears of the others', async () => {
+  test('do not move if no announcement arrives', async () => {
     const world = new World([100, 100, 100]);
     world.isConnected = false;
     await world.run(30);
@@ -123,7 +123,7 @@ describe('nodes that fill up alike', () => {
   });
 });
 
-test('nodes that fill up at different rates merge early seldom, however often they are in step', async () => {
+test('nodes that fill up at different rates rarely compact early, however often they are in step', async () => {
   const world = new World([100, 93, 86, 79, 72]);
   await world.run(200);
   for (const { level, beganAt } of world.nodes) expect(level.earlyMerges).toBeLessThanOrEqual(beganAt.length / 8);

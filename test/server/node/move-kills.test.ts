@@ -1,7 +1,6 @@
 /**
- * Whoever takes part in a move may die at any step of it, right before and right behind each entry that it consists of. Once it is back, the
- * move comes to its end: the directory says what the groups do, each acknowledged write is on all members, and whoever lost its replica has
- * nothing left of it.
+ * Any participant of a replica move may die at any step, just before or after each of its entries. Once it is back, the
+ * move completes: the map matches the groups, every acknowledged write is on all members, and the source keeps no data.
  */
 import { describe, expect, test } from 'vitest';
 import type { MoveStep } from '../../../src/cluster/admin/change-types.ts';
@@ -50,7 +49,7 @@ const whole = [
 describe('a node is drained', () => {
   kills({ ...apart, different: 4, moments: whole });
 
-  test('and each step that a move has was among them', () => {
+  test('and the cases covered every step of a move', () => {
     const steps: Readonly<Record<Exclude<MoveStep, 'waiting'>, true>> = {
       learner: true,
       catch_up: true,
@@ -95,7 +94,7 @@ describe('a node is drained, and the leader of the partition is dead already', (
   kills({ ...apart, begin, moments: [next], roles: ['leader'] });
 });
 
-describe('the node that was to gain it is drained as well', () => {
+describe('the destination of the move is drained as well', () => {
   const begin = async (world: MovingWorld): Promise<void> => {
     drain(world, apart.source);
     await comes(world, 'the state is being sent', arrival(apart));
@@ -104,7 +103,7 @@ describe('the node that was to gain it is drained as well', () => {
   kills({ ...apart, begin, moments: givingUp(apart) });
 });
 
-describe('a node comes back with nothing', () => {
+describe('a node comes back empty', () => {
   const parts = { ...apart, target: 'n9' };
   const begin = (world: MovingWorld): Promise<void> => {
     world.nodes.replaceMachine(parts.source).start();
@@ -117,7 +116,7 @@ describe('a node comes back with nothing', () => {
   kills({ ...parts, begin, moments, roles: ['mover', 'source', 'leader'] });
 });
 
-test('a drained node whose disk is slow is a member until what it was told is durable', async () => {
+test('a drained node with a slow disk stays a member until its tombstones are durable', async () => {
   const world = await MovingWorld.start({ ...apart, seed: 1 });
   const { nodes } = world;
   const source = nodes.node(apart.source);
@@ -134,7 +133,7 @@ test('a drained node whose disk is slow is a member until what it was told is du
   expect(world.standingOf(apart.source)).toBe('removed');
 });
 
-describe('whoever dies for good is replaced', () => {
+describe('a node that dies for good is replaced', () => {
   const names = [
     'the learner is committed',
     'the state is being sent',

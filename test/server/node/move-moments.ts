@@ -1,4 +1,4 @@
-/** The moments of a move at which someone may die: behind which event of the simulated world each of them has come. */
+/** The points in a move at which a node may die, each identified by the simulator event that it follows. */
 import { metadataPartition, partitionKey } from '../../../src/cluster/map/records.ts';
 import type { MoveStep } from '../../../src/cluster/admin/change-types.ts';
 import type { Configuration } from '../../../src/core/raft/types.ts';

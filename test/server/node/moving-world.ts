@@ -1,6 +1,6 @@
 /**
- * A simulated cluster whose only partition is to move while it is written to. The partition and the metadata group share no node, so that
- * whoever moves it, loses it, gains it and leads it are four different ones.
+ * A simulated cluster whose only partition moves under writes. The partition and the metadata group share no node, so
+ * the controller, the source, the destination and the leader are four different nodes.
  */
 import { metadataPartition, moveKey, nodeKey, type MoveRecord } from '../../../src/cluster/map/records.ts';
 import { nextStep } from '../../../src/cluster/metadata/move.ts';

@@ -1,4 +1,4 @@
-/** Network and disks of small simulated worlds: they do nothing wrong by themselves. */
+/** Fault-free network and disk settings for small simulated worlds. */
 import type { DiskFaults } from '../../../src/testing/sim/world/disk.ts';
 import type { LinkQuality } from '../../../src/testing/sim/world/network.ts';
 

@@ -1,4 +1,4 @@
-/** What a node says of its replica while that is being filled. */
+/** The state that a node reports for a replica that is receiving a snapshot. */
 import { expect, test } from 'vitest';
 import { Random } from '../../../src/testing/sim/random.ts';
 import { Clients } from './clients.ts';

@@ -1,4 +1,4 @@
-/** A node that stood still for an election timeout finds that out by itself, and leads nothing on the strength of what was. */
+/** A node that stalled for an election timeout detects that by itself, and gives up its leaderships. */
 import { expect, test } from 'vitest';
 import { defaults } from '../../../src/config/config.ts';
 import { Nodes } from './world.ts';
@@ -23,7 +23,7 @@ async function standStill(nodes: Nodes, ms: number): Promise<void> {
   await nodes.run(1);
 }
 
-test('its leaderships are given up, and somebody is elected anew', async () => {
+test('it steps down, and new leaders are elected', async () => {
   const nodes = await silent();
   const { term } = nodes.replica('n1').status();
   await standStill(nodes, electionMs + tickMs);

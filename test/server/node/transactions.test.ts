@@ -222,7 +222,7 @@ describe('after the response and before a participant has finished', () => {
     expect(await other.values([keys[1]])).toEqual(['second']);
   });
 
-  test('a waiting batch holds its place for its other keys, but not behind a stalled transaction', async () => {
+  test('a waiting batch holds its place for its other keys, but not while it waits for a stalled transaction', async () => {
     const { nodes, other, keys } = await unfinished(([a, b]) => [put(a, 'txn'), put(b, 'txn')]);
     const free = other.keys('f')[1];
     const operations = [put(keys[1], 'batch'), put(free, 'batch')];

@@ -1,6 +1,6 @@
 /**
- * Watching changes at whole nodes, on virtual time: whatever happens to leaders, connections and logs, each watcher hears every change
- * once and in order, or hears that it can't.
+ * Watches on whole nodes, in virtual time. Whatever happens to leaders, connections and logs, each watcher gets every
+ * change once and in order, or an error.
  */
 import { describe, expect, test } from 'vitest';
 import type { NodeId } from '../../../src/core/ports/ids.ts';
@@ -26,8 +26,8 @@ const remove = (key: string) => ({ type: 'delete', key: Buffer.from(key), condit
 
 const acknowledged = (clients: Clients): string[] => [...clients.written.keys()].map((key) => `put ${key}`);
 
-describe('what a watcher hears', () => {
-  test('each kind of change, of keys that it asked for, and nothing of what changed nothing', async () => {
+describe('a watcher receives', () => {
+  test('every kind of change to its keys, and no event for writes that changed nothing', async () => {
     const nodes = await Nodes.start();
     const everything = new Listener(nodes);
     const some = new Listener(nodes, { type: 'prefix', bytes: Buffer.from('a') });
@@ -61,7 +61,7 @@ describe('what a watcher hears', () => {
     expect([narrow.told, wide.told]).toEqual([['put a{tag}1'], ['put a{tag}1']]);
   });
 
-  test('it begins behind all that was acknowledged before, at a node that lags as well', async () => {
+  test('only changes after all earlier acknowledged writes, also at a lagging node', async () => {
     const nodes = await Nodes.start();
     await nodes.lead('n1');
     await nodes.run(500);
@@ -76,7 +76,7 @@ describe('what a watcher hears', () => {
     expect(listener.told).toEqual([]);
   });
 
-  test('a bookmark comes at least every five seconds, and says only what is so', async () => {
+  test('an accurate bookmark at least every five seconds', async () => {
     const nodes = await Nodes.start();
     const listener = new Listener(nodes);
     await listener.watch('n1');
@@ -87,8 +87,8 @@ describe('what a watcher hears', () => {
   });
 });
 
-describe('nothing is missing and nothing comes twice', () => {
-  test('while leaders are killed, watchers go on at other nodes', async () => {
+describe('no event is lost or duplicated', () => {
+  test('while leaders are killed, watchers continue at other nodes', async () => {
     const nodes = await Nodes.start();
     const random = new Random(3, 'kills');
     const clients = new Clients(nodes, new Random(3, 'clients'));
@@ -119,7 +119,7 @@ describe('nothing is missing and nothing comes twice', () => {
     }
   });
 
-  test('a cursor holds through the restart of all nodes, also in the middle of an entry that changed several keys', async () => {
+  test('a cursor survives a restart of all nodes, also in the middle of an entry that changed several keys', async () => {
     const nodes = await Nodes.start();
     const listener = new Listener(nodes);
     await listener.watch('n1');
@@ -138,7 +138,7 @@ describe('nothing is missing and nothing comes twice', () => {
     expect(listener.told).toEqual(['put x', 'put y', 'put z', 'put after']);
   });
 
-  test('who takes nothing holds nobody up, and is told the rest once it does', async () => {
+  test('a watcher that does not read blocks no other, and gets the rest once it does', async () => {
     const nodes = await Nodes.start();
     const [slow, quick] = [new Listener(nodes), new Listener(nodes)];
     await slow.watch('n1');
@@ -159,7 +159,7 @@ describe('nothing is missing and nothing comes twice', () => {
   });
 });
 
-describe('who can be told no more hears so', () => {
+describe('a watch that cannot continue reports that', () => {
   const short = { logKeepEntries: 10, logKeepBytes: 2000, logBytesMax: 4000, compactEntriesMin: 5 };
 
   test('a cursor from before all logs is too old; one from after them is not', async () => {
@@ -174,7 +174,7 @@ describe('who can be told no more hears so', () => {
     expect(await late.watch('n1')).toBe('watching');
   });
 
-  test('at a node whose state a snapshot replaced, what lies between is told by another one whose log still has it, or nothing is', async () => {
+  test('after a snapshot install, the gap is read from another node’s log, or the watch fails', async () => {
     const nodes = await Nodes.start({ settings: { raft: short } });
     await nodes.lead('n1');
     const listener = new Listener(nodes);

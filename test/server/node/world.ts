@@ -1,4 +1,4 @@
-/** A few whole nodes on the simulator's virtual time. Network and disks do nothing wrong by themselves. */
+/** A few whole nodes on the simulator's virtual time, with a fault-free network and disks. */
 import { defaults, type Config } from '../../../src/config/config.ts';
 import { buildPartitionMap } from '../../../src/cluster/map/partition-map.ts';
 import type { TransferOutcome } from '../../../src/cluster/admin/transfer-types.ts';

@@ -1,4 +1,4 @@
-/** Log time goes on by monotonic time from what was heard, applied or stored; a wall clock counts only where nobody knows anything. */
+/** Log time advances monotonically from received, applied or stored times. Wall time is used only if none is known. */
 import { describe, expect, test } from 'vitest';
 import { encodeCommand, stampCommand } from '../../../../src/core/kv/command.ts';
 import { unconditional } from '../../../../src/core/kv/types.ts';
@@ -30,8 +30,8 @@ function entry(term: number, logTime: number, kind: Entry['kind'] = EntryKind.co
   return { index: 1 as LogIndex, term: term as Term, kind, body };
 }
 
-describe('a replica that knows nothing', () => {
-  test('begins at wall time if it leads, and goes on by monotonic time', () => {
+describe('a replica with no log time', () => {
+  test('starts at wall time if it leads, and advances by monotonic time', () => {
     const time = { now: 5 };
     const clock = clockWith(unknown, time);
     expect(clock.reading()).toEqual(at(0, 0));
@@ -40,7 +40,7 @@ describe('a replica that knows nothing', () => {
     expect(clock.now()).toBe(wall + 10);
   });
 
-  test('takes over what it hears first, though its wall clock is hours ahead', () => {
+  test('adopts the first reading that it receives, although its wall clock is hours ahead', () => {
     const time = { now: 5 };
     const clock = clockWith(unknown, time);
     clock.follow(at(0, 0));
@@ -49,15 +49,15 @@ describe('a replica that knows nothing', () => {
     expect(clock.reading()).toEqual(at(3, 1020));
   });
 
-  test('learns it from what is stored and not applied; a no-op does not tell it', () => {
+  test('learns it from stored, unapplied commands, but not from a no-op', () => {
     const clock = clockWith(unknown);
     clock.stored([entry(2, 7777, EntryKind.noop), entry(2, 1000), entry(2, 1200), entry(2, 1100)]);
     expect(clock.reading()).toEqual(at(2, 1200));
   });
 });
 
-describe('what is heard', () => {
-  test('counts within a term when it is later', () => {
+describe('a received reading', () => {
+  test('wins within a term if it is higher', () => {
     const clock = clockWith(at(2, 2000));
     clock.follow(at(2, 1000));
     expect(clock.now()).toBe(2000);
@@ -65,7 +65,7 @@ describe('what is heard', () => {
     expect(clock.now()).toBe(2500);
   });
 
-  test('counts of a later term though it is earlier: keys were given their ends by it', () => {
+  test('wins from a later term even if it is lower, because expiry times derive from it', () => {
     const clock = clockWith(at(2, 1000));
     clock.follow(at(2, 5000));
     clock.follow(at(3, 3000));
@@ -76,7 +76,7 @@ describe('what is heard', () => {
     expect(clock.reading()).toEqual(at(4, 2000));
   });
 
-  test('counts again from where a later term set it back to', () => {
+  test('is compared with the time that a later term set the clock back to', () => {
     const clock = clockWith(at(2, 1000));
     clock.follow(at(2, 5000));
     expect(clock.now()).toBe(5000);
@@ -88,7 +88,7 @@ describe('what is heard', () => {
     expect(clock.reading()).toEqual(at(4, 3500));
   });
 
-  test('never goes below what was applied', () => {
+  test('never goes below the applied time', () => {
     const clock = clockWith(at(2, 1000));
     clock.applied(at(2, 4000));
     clock.follow(at(3, 3000));
@@ -97,7 +97,7 @@ describe('what is heard', () => {
     expect(clock.reading()).toEqual(at(3, 4500));
   });
 
-  test('is of no weight to who leads in a later term', () => {
+  test('is ignored by the leader of a later term', () => {
     const clock = clockWith(at(2, 1000));
     clock.lead(5 as Term);
     clock.follow(at(4, 8000));

@@ -1,4 +1,6 @@
-/** Keys with a time to live, and results kept for repeats: gone when due, by the log clock, whoever leads; never earlier, never shown later. */
+/**
+ * Keys with a TTL and idempotency records expire by log time under any leader: never early, and never visible later.
+ */
 import { describe, expect, test } from 'vitest';
 import type { NodeId } from '../../../../src/core/ports/ids.ts';
 import { del, named, put } from '../../../core/kv/partition.ts';
@@ -35,8 +37,8 @@ async function otherLeader(world: World): Promise<NodeId> {
   return leader as NodeId;
 }
 
-describe('a key that is due', () => {
-  test('is there until then, and gone on all members soon after', async () => {
+describe('a key with a TTL', () => {
+  test('exists until it expires, and is removed on all members soon after', async () => {
     const world = await ledByN1();
     world.propose('n1', put('a', 'one', { ttlMs: 1000 }));
     world.put('n1', 'b', 'two');
@@ -48,7 +50,7 @@ describe('a key that is due', () => {
     expect(await valueOf(world, 'n1', 'b')).toBe('two');
   });
 
-  test('that took the place of another one while a read waited for that is taken out as well before the read says that it is gone', async () => {
+  test('that replaced an expired key during a read is also removed before the read reports it absent', async () => {
     const world = await ledByN1();
     world.propose('n1', put('a', 'one', { ttlMs: 100 }));
     await world.settle();
@@ -69,7 +71,7 @@ describe('a key that is due', () => {
     expect(keysOn(world, 'n1')).toEqual({ keys: 0, expiring: 0 });
   });
 
-  test('is not read as present once its time has come, although nobody has taken it out', async () => {
+  test('is not returned once it has expired, even before a sweep', async () => {
     const world = await ledByN1();
     world.propose('n1', put('a', 'one', { ttlMs: 1000 }));
     await world.settle();
@@ -82,7 +84,7 @@ describe('a key that is due', () => {
     for (const name of [n2, n3]) expect(keysOn(world, name).keys).toBe(0);
   });
 
-  test('stays as long as it was told to under the next leader, and no longer', async () => {
+  test('keeps its TTL under the next leader', async () => {
     const world = await ledByN1();
     world.propose('n1', put('soon', 'one', { ttlMs: 1000 }));
     world.propose('n1', put('late', 'two', { ttlMs: 60_000 }));
@@ -98,7 +100,7 @@ describe('a key that is due', () => {
     expect(await valueOf(world, leader, 'late')).toBeUndefined();
   });
 
-  test('lives on when it is put anew before it was taken out, though that was on its way', async () => {
+  test('survives if it is put again while its removal is in flight', async () => {
     const world = await ledByN1();
     world.propose('n1', put('a', 'one', { ttlMs: 1000 }));
     await world.settle();
@@ -112,7 +114,7 @@ describe('a key that is due', () => {
     expect(await valueOf(world, 'n1', 'a')).toBe('renewed');
   });
 
-  test('is there for good after a put without a time, and gone at once after a delete', async () => {
+  test('becomes permanent after a put without a TTL, and is gone at once after a delete', async () => {
     const world = await ledByN1();
     for (const key of ['a', 'b']) world.propose('n1', put(key, 'one', { ttlMs: 1000 }));
     await world.settle();
@@ -125,7 +127,7 @@ describe('a key that is due', () => {
   });
 });
 
-test('many keys that are due at once go some at a time, and writes find their place between', async () => {
+test('many keys that expire together are removed in batches, with writes in between', async () => {
   const world = await ledByN1({ sweepItemsUnhurried: 10 });
   for (let key = 0; key < 95; key += 1) world.propose('n1', put(`key ${key}`, 'v', { ttlMs: 500 }));
   await world.settle();
@@ -142,7 +144,7 @@ test('many keys that are due at once go some at a time, and writes find their pl
   expect(Math.max(...steps)).toBeLessThanOrEqual(10);
 });
 
-test('an entry that took long is followed by a rest; what is due for very long does not wait for it', async () => {
+test('a slow sweep is followed by a pause, except for keys that are long overdue', async () => {
   const world = await ledByN1({ sweepItemsUnhurried: 10, sweepItemsMax: 20, sweepPercent: 10, sweepLateMs: 4000 });
   for (let key = 0; key < 95; key += 1) world.propose('n1', put(`key ${key}`, 'v', { ttlMs: 500 }));
   await world.settle();
@@ -168,7 +170,7 @@ test('an entry that took long is followed by a rest; what is due for very long d
   expect(left()).toBe(0);
 });
 
-test('a group without anything due is quiesced between clock checkpoints', async () => {
+test('a group without expired keys is quiesced between clock checkpoints', async () => {
   const world = await ledByN1({ quiesceTicks: 4 });
   world.propose('n1', put('a', 'one', { ttlMs: 60_000 }), { dedup: named('first') });
   await world.ticks(40);

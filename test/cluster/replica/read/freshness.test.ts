@@ -1,4 +1,4 @@
-/** How old a replica's state is said to be: never younger than it is. */
+/** A replica never underestimates the age of its state. */
 import { describe, expect, test } from 'vitest';
 import type { NodeId } from '../../../../src/core/ports/ids.ts';
 import { put } from '../../../core/kv/partition.ts';
@@ -21,7 +21,7 @@ function staleOf(world: World, name: string): { value: string | undefined; stale
 }
 
 describe('a stale read', () => {
-  test('is young on leader and followers while they hear from each other', async () => {
+  test('is fresh on leader and followers while they are connected', async () => {
     const world = await ledByN1();
     world.put('n1', 'a', 'one');
     await world.ticks(10);
@@ -33,7 +33,7 @@ describe('a stale read', () => {
     }
   });
 
-  test('is young while entries come, which leave heartbeats nothing to say', async () => {
+  test('is fresh while entries replace heartbeats', async () => {
     const world = await ledByN1();
     const writeFor = async (ticks: number): Promise<void> => {
       for (let tick = 1; tick <= ticks; tick += 1) {
@@ -54,7 +54,7 @@ describe('a stale read', () => {
     }
   });
 
-  test('needs no heartbeats where entries come now and then, and is told by one of the last', async () => {
+  test('needs no heartbeats with occasional entries, and takes its age from a recent one', async () => {
     const world = await ledByN1({ quiesceTicks: 0 });
     let heartbeats = 0;
     const writeEvery = async (ticks: number, times: number): Promise<void> => {
@@ -75,7 +75,7 @@ describe('a stale read', () => {
     expect(heartbeats).toBeGreaterThan(30);
   });
 
-  test('sends a heartbeat to whoever leaves entries unanswered, however many others come', async () => {
+  test('sends a heartbeat to a follower that does not acknowledge entries, however many follow', async () => {
     const world = await ledByN1({ quiesceTicks: 0 });
     const writeFor = async (ticks: number): Promise<void> => {
       for (let tick = 1; tick <= ticks; tick += 1) {
@@ -95,7 +95,7 @@ describe('a stale read', () => {
     expect(staleOf(world, 'n3').value).toBe('4');
   });
 
-  test('is not called young for entries of long ago, by one that was told of no time since it started', async () => {
+  test('is not reported fresh from old entries by a replica that has received no log time since it started', async () => {
     const world = await ledByN1({ quiesceTicks: 0 });
     world.put('n1', 'a', 'one');
     await world.ticks(10);
@@ -116,7 +116,7 @@ describe('a stale read', () => {
     expect(staleOf(world, 'n3')).toMatchObject({ value: 'two', estimated: false });
   });
 
-  test('grows old on a follower that is cut off, by as much as it misses', async () => {
+  test('ages on an isolated follower by the time that it misses', async () => {
     const world = await ledByN1({ quiesceTicks: 0 });
     world.put('n1', 'a', 'one');
     await world.ticks(10);
@@ -134,7 +134,7 @@ describe('a stale read', () => {
     expect(staleOf(world, 'n3').stalenessMs).toBeLessThanOrEqual(4 * tickMs);
   });
 
-  test('is not called young by a leader that nobody follows any more, nor by who still follows it', async () => {
+  test('is not reported fresh by a deposed leader, or by its remaining follower', async () => {
     const world = await World.start(['n1', 'n2', 'n3', 'n4', 'n5']);
     await world.elect('n1');
     world.put('n1', 'a', 'one');
@@ -148,7 +148,7 @@ describe('a stale read', () => {
       expect(staleOf(world, name).stalenessMs).toBeGreaterThanOrEqual(before + 9 * tickMs);
   });
 
-  test('is older on a follower that hears from its leader and lacks what was committed', async () => {
+  test('is older on a follower that gets heartbeats but lacks committed entries', async () => {
     const world = await ledByN1();
     world.put('n1', 'a', 'one');
     await world.ticks(10);
@@ -160,7 +160,7 @@ describe('a stale read', () => {
     expect(staleOf(world, 'n2').value).toBe('two');
   });
 
-  test('is not called young by a new leader that does not know yet what the one before has committed', async () => {
+  test('is not reported fresh by a new leader that does not know its predecessor’s commit index yet', async () => {
     const world = await ledByN1({ quiesceTicks: 0 });
     const { value, stalenessMs } = await staleUnderUnknowingLeader(world);
     expect(value).toBe('one');
@@ -172,7 +172,7 @@ describe('a stale read', () => {
     expect(staleOf(world, 'n3').stalenessMs).toBeLessThanOrEqual(4 * tickMs);
   });
 
-  test('wakes a group that has fallen silent, so that the next reader knows more', async () => {
+  test('wakes a quiesced group, so that the next read gets a tighter bound', async () => {
     const world = await ledByN1({ quiesceTicks: 5 });
     world.put('n1', 'a', 'one');
     await world.ticks(60);
@@ -187,7 +187,7 @@ describe('a stale read', () => {
     expect(world.leaders.get('n2' as NodeId)?.nodeId).toBe('n1');
   });
 
-  test('does not show what is due', async () => {
+  test('does not return an expired key', async () => {
     const world = await ledByN1({ quiesceTicks: 0 });
     world.propose('n1', put('a', 'one', { ttlMs: 1000 }));
     await world.ticks(10);
@@ -197,7 +197,7 @@ describe('a stale read', () => {
     expect(staleOf(world, 'n2').value).toBeUndefined();
   });
 
-  test('of one that has heard of nobody since it started is an estimate; one that never had anything gives none', async () => {
+  test('has an estimated age until a leader is heard, and is not served by an empty replica', async () => {
     const world = await ledByN1();
     world.put('n1', 'a', 'one');
     await world.ticks(5);

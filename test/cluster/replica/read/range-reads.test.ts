@@ -1,4 +1,4 @@
-/** Ranges read from a replica: linearizable, in order, and without what is due. */
+/** Range reads from a replica are linearizable, ordered, and omit expired keys. */
 import { describe, expect, test } from 'vitest';
 import { del, get, put } from '../../../core/kv/partition.ts';
 import type { NodeId } from '../../../../src/core/ports/ids.ts';
@@ -31,8 +31,8 @@ async function rangeOf(world: World, name = 'n1', range?: Parameters<World['rang
   return shown(await settled(world, world.range(name, range)));
 }
 
-describe('a range', () => {
-  test('shows what was written before it was asked for, in order and up to its limit', async () => {
+describe('a range read', () => {
+  test('returns all earlier writes, in order and up to its limit', async () => {
     const world = await ledByN1();
     for (const key of ['c', 'a', 'b']) world.put('n1', key, `of ${key}`);
     await world.settle();
@@ -42,7 +42,7 @@ describe('a range', () => {
     expect(await rangeOf(world, 'n2')).toBe('not_leader');
   });
 
-  test('waits until a quorum confirms that nobody else leads', async () => {
+  test('waits until a quorum confirms the leadership', async () => {
     const world = await ledByN1();
     world.put('n1', 'a', 'old');
     await world.settle();
@@ -54,7 +54,7 @@ describe('a range', () => {
     expect(shown(asked)).toBe('not_leader');
   });
 
-  test('does not show what is due, and takes it out before it says so', async () => {
+  test('removes expired keys before it omits them', async () => {
     const world = await ledByN1();
     world.propose('n1', put('b', 'soon', { ttlMs: 1000 }));
     world.put('n1', 'a', 'stays');
@@ -68,7 +68,7 @@ describe('a range', () => {
     expect(world.node('n1').machineState()).toMatchObject({ keys: 2, expiring: 1 });
   });
 
-  test('does not say so while it is not certain that it was taken out', async () => {
+  test('does not omit an expired key while its removal is uncertain', async () => {
     const world = await ledByN1();
     world.propose('n1', put('b', 'soon', { ttlMs: 1000 }));
     await world.settle();
@@ -83,7 +83,7 @@ describe('a range', () => {
     expect(shown(await settled(world, asked))).toBe('');
   });
 
-  test('is read anew when what was due was put anew before it was taken out', async () => {
+  test('is repeated if an expired key was put again before its removal', async () => {
     const world = await ledByN1();
     world.propose('n1', put('b', 'old', { ttlMs: 1000 }));
     world.put('n1', 'c', 'of c');
@@ -116,7 +116,7 @@ describe('a range', () => {
     expect(shown(await settled(world, asked))).toBe('c=new');
   });
 
-  test('passes over more that is due than one entry takes out', async () => {
+  test('passes over more expired keys than one entry removes', async () => {
     const world = await ledByN1({ sweepItemsMax: 2 });
     for (const key of ['a', 'b', 'c', 'd', 'e']) world.propose('n1', put(key, 'soon', { ttlMs: 1000 }));
     world.put('n1', 'f', 'stays');

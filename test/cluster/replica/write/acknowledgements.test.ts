@@ -26,7 +26,7 @@ test('the leader records an acknowledgement that arrives after the commit withou
   expect(progress.map(({ matchIndex }) => matchIndex)).toEqual([lastIndex, lastIndex]);
 });
 
-test('a follower that lags is sent what it lacks without waiting for a tick', async () => {
+test('a lagging follower gets its missing entries without waiting for a tick', async () => {
   const world = await World.start(names, { inflightMessagesMax: 1 });
   await world.elect('n1');
   world.stalled.add('n3' as NodeId);
@@ -63,7 +63,7 @@ async function answersOfSlow(world: World): Promise<readonly Message[]> {
   return answers;
 }
 
-test('whoever is in a new term by then does not answer for the old one', async () => {
+test('a replica that has entered a new term meanwhile does not acknowledge for the old one', async () => {
   const world = await ledByN1();
   const { term, lastIndex } = world.node('n1').status();
   const answers = await answersOfSlow(world);
@@ -82,7 +82,7 @@ test('whoever is in a new term by then does not answer for the old one', async (
   expect(answers.filter((answer) => answer.term === term)).toEqual([]);
 });
 
-test('a replica that was stopped by then does not answer at all', async () => {
+test('a replica that has stopped meanwhile does not acknowledge', async () => {
   const world = await ledByN1();
   const answers = await answersOfSlow(world);
   world.node('n2').stop();

@@ -26,16 +26,16 @@ function entries(
   });
 }
 
-test('what came together shares an entry, in its order', () => {
+test('writes that arrive together share an entry, in order', () => {
   expect(entries([proposed(put('b', '1')), proposed(del('a')), proposed(put('c', '3'))])).toEqual([['b', 'a', 'c']]);
 });
 
-test('no entry has two writes of a key: they could not be told apart by their revision', () => {
+test('no entry has two writes of one key, because they would share a revision', () => {
   const keys = ['a', 'b', 'a', 'a', 'c'];
   expect(entries(keys.map((key) => proposed(put(key, 'x'))))).toEqual([['a', 'b'], ['a'], ['a', 'c']]);
 });
 
-test('named requests, and what is no single write, stand alone where they came', () => {
+test('idempotent requests and other commands get their own entry, in order', () => {
   const sweep: Command = { type: 'sweep', expire: [], forget: [] };
   const proposals = [proposed(put('a', '1')), proposed(put('b', '2'), { name: 'n' }), proposed(put('c', '3'))];
   expect(entries([...proposals, proposed(sweep), proposed(put('d', '4')), proposed(put('e', '5'))])).toEqual([
@@ -47,7 +47,7 @@ test('named requests, and what is no single write, stand alone where they came',
   ]);
 });
 
-test('an entry has its bound, large values are not copied, and a bound of 0 lets none share one', () => {
+test('an entry has a size limit, large values are not copied, and a limit of 0 disables batching', () => {
   const small = ['a', 'b', 'c', 'd'].map((key) => proposed(put(key, 'x'.repeat(200))));
   const large = proposed(put('large', 'x'.repeat(8000)));
   expect(entries([...small.slice(0, 2), large, ...small.slice(2)])).toEqual([['a', 'b'], ['large'], ['c', 'd']]);
@@ -58,13 +58,13 @@ test('an entry has its bound, large values are not copied, and a bound of 0 lets
   expect(entries(small, 0)).toEqual([['a'], ['b'], ['c'], ['d']]);
 });
 
-test('writes whose deadlines lie far apart do not wait for each other', () => {
+test('writes whose deadlines are far apart do not wait for each other', () => {
   const times = [1000, 1050, 1051, 5000];
   const proposals = times.map((deadlineAt, i) => proposed(put(`k${i}`, 'x'), { deadlineAt }));
   expect(entries(proposals)).toEqual([['k0', 'k1'], ['k2'], ['k3']]);
 });
 
-test('each of those that share an entry is answered by itself', async () => {
+test('each write in a shared entry gets its own result', async () => {
   const world = await World.start(['n1', 'n2', 'n3'], limits);
   await world.elect('n1');
   world.put('n1', 'there', 'x');
@@ -88,7 +88,7 @@ test('each of those that share an entry is answered by itself', async () => {
   ]);
 });
 
-test('whoever shares an entry that is not confirmed in time hears the same as alone', async () => {
+test('the writes in a shared entry that times out get the same outcome as a single write', async () => {
   const world = await World.start(['n1', 'n2', 'n3'], limits);
   await world.elect('n1');
   for (const node of world.replicas.keys()) if (node !== 'n1') world.stalled.add(node);
@@ -97,7 +97,7 @@ test('whoever shares an entry that is not confirmed in time hears the same as al
   expect(late.map(({ outcomes }) => outcomes.map(({ type }) => type))).toEqual([['unknown'], ['unknown']]);
 });
 
-test("whoever shares an entry whose place another leader's took was certainly not applied", async () => {
+test("the writes in a shared entry that another leader's replaced were certainly not applied", async () => {
   const world = await World.start(['n1', 'n2', 'n3'], limits);
   await world.elect('n1');
   world.cut.add('n1' as NodeId);

@@ -31,7 +31,7 @@ test('the retry of an applied write gets its result, without a log entry', async
   ]);
 });
 
-test('the retry of a write in flight is told so', async () => {
+test('the retry of a write in flight reports that', async () => {
   const { world, fillDisk } = await start();
   world.propose('n1', put('a', 'x'), { dedup });
   fillDisk();

@@ -1,4 +1,4 @@
-/** Requests with idempotency keys: what their repeats are told, while the first is under way and afterwards, and when there is no more room. */
+/** Retries with idempotency keys: during and after the original request, and when the table of records is full. */
 import { describe, expect, test } from 'vitest';
 import { sessionName, sessionRequestName, sessionUseMsMax } from '../../../../src/core/kv/sessions.ts';
 import type { CommandResult } from '../../../../src/core/kv/types.ts';
@@ -22,8 +22,8 @@ function resultOf([outcome, ...more]: readonly ReplicaOutcome[]): { result: Comm
   return { result: outcome.result, replayed: outcome.replayed };
 }
 
-describe('a repeat', () => {
-  test('gets the first answer again, and changes nothing', async () => {
+describe('a retry', () => {
+  test('gets the original result, and changes nothing', async () => {
     const world = await ledByN1();
     const first = world.propose('n1', put('a', 'one'), increments);
     await world.settle();
@@ -53,7 +53,7 @@ describe('a repeat', () => {
     expect(resultOf(repeat.outcomes)).toEqual({ result: resultOf(first.outcomes).result, replayed: true });
   });
 
-  test('of a request that is under way waits for it', async () => {
+  test('of a request in flight waits for it', async () => {
     const world = await ledByN1();
     world.stalled.add(n2).add(n3);
     const asked = [1, 2, 3].map(() => world.propose('n1', put('a', 'one'), increments));
@@ -66,7 +66,7 @@ describe('a repeat', () => {
     for (const repeat of repeats) expect(repeat).toEqual({ result: first?.result, replayed: true });
   });
 
-  test('that runs out of time hears, before its deadline, that the first is still under way', async () => {
+  test('that times out reports, before its deadline, that the original is still in flight', async () => {
     const world = await ledByN1();
     world.stalled.add(n2).add(n3);
     const first = world.propose('n1', put('a', 'one'), { ...increments, timeoutMs: 2000 });
@@ -86,7 +86,7 @@ describe('a repeat', () => {
     expect(late.outcomes).toMatchObject([{ type: 'unknown' }]);
   });
 
-  test('with another content is refused', async () => {
+  test('with different content is refused', async () => {
     const world = await ledByN1();
     world.propose('n1', put('a', 'one'), increments);
     const other = world.propose('n1', put('a', 'two'), { dedup: named('increment', 2) });
@@ -95,10 +95,10 @@ describe('a repeat', () => {
   });
 });
 
-describe('when as many results are kept as may be', () => {
+describe('when the table of records is full', () => {
   const limits = { idempotencyEntriesMax: 3, idempotencyRetentionMs: 1000 };
 
-  test('new requests with a name are refused, repeats and all others are taken', async () => {
+  test('new requests with an idempotency key are refused, and retries and other writes are accepted', async () => {
     const world = await ledByN1(limits);
     for (const name of ['1', '2']) world.propose('n1', put('a', name), { dedup: named(name) });
     await world.settle();
@@ -115,7 +115,7 @@ describe('when as many results are kept as may be', () => {
     expect(resultOf(plain.outcomes).result.type).toBe('put');
   });
 
-  test('there is room again once the first were kept long enough', async () => {
+  test('space is freed once the oldest records expire', async () => {
     const world = await ledByN1(limits);
     for (const name of ['1', '2', '3']) world.propose('n1', put('a', name), { dedup: named(name) });
     await world.settle();

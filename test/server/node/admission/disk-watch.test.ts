@@ -1,4 +1,4 @@
-/** A node that looks at its disk, says when that has little room left, and hears it of others. */
+/** A node measures its disk, announces low space, and receives the announcements of its peers. */
 import { describe, expect, test } from 'vitest';
 import { silentLogger } from '../../../../src/base/logger.ts';
 import { DiskWatch } from '../../../../src/server/node/admission/disk-watch.ts';
@@ -71,7 +71,7 @@ const says = (...free: (number | null)[]): string[] =>
   free.flatMap((one) => [n2, n3].map((to) => `${to} disk ${JSON.stringify({ freeBytes: one && one * MiB })}`));
 
 describe('its own disk', () => {
-  test('with room: nothing is said, and nothing refused', async () => {
+  test('with enough space, nothing is announced or refused', async () => {
     const world = await World.start();
     await world.left(100);
     expect(world.low()).toEqual([]);
@@ -80,7 +80,7 @@ describe('its own disk', () => {
     expect(world.logged).toEqual([]);
   });
 
-  test('is low from the first bound on, and well only some way above it; each turn is logged once', async () => {
+  test('is low below the first threshold, recovers only above a margin, and logs each change once', async () => {
     const world = await World.start();
     await world.left(99);
     expect(world.low()).toEqual([n1]);
@@ -98,13 +98,13 @@ describe('its own disk', () => {
     expect(world.logged).toHaveLength(2);
   });
 
-  test('is low from the start on, where a node starts so', async () => {
+  test('is low at once if the node starts with little space', async () => {
     const world = await World.start(99);
     expect(world.low()).toEqual([n1]);
     expect(world.changes).toEqual([true]);
   });
 
-  test('all in reach are told at each look that it is low, and once that it is well', async () => {
+  test('is announced to connected peers at each check while low, and once when it recovers', async () => {
     const world = await World.start();
     await world.left(90);
     expect(world.told).toEqual(says(90));
@@ -116,7 +116,7 @@ describe('its own disk', () => {
     expect(world.told).toEqual([]);
   });
 
-  test('from the last bound on the node must stop, and says so once; until it has, the others are told', async () => {
+  test('stops the node once below the second threshold, and is still announced until then', async () => {
     const world = await World.start();
     await world.left(30);
     expect(world.failures).toEqual([]);
@@ -129,7 +129,7 @@ describe('its own disk', () => {
     expect(world.told).toEqual(says(28));
   });
 
-  test('when the system does not say, what was known holds, and it is logged once', async () => {
+  test('keeps its last state if it cannot be measured, which is logged once', async () => {
     const world = await World.start();
     await world.left(undefined);
     await world.left(undefined);
@@ -139,14 +139,14 @@ describe('its own disk', () => {
     expect([world.low(), world.told]).toEqual([[n1], says(90)]);
   });
 
-  test('once it is stopped it is looked at no more', async () => {
+  test('is not checked after stop', async () => {
     const world = await World.start();
     world.watch.stop();
     await world.left(90);
     expect([world.low(), world.clock.pendingTimers()]).toEqual([[], 0]);
   });
 
-  test('takes in a state only if it is not low behind it, and none while it is low', async () => {
+  test('accepts a snapshot only if enough space remains, and none while it is low', async () => {
     const world = await World.start(150);
     expect(world.watch.refusal(50 * MiB)).toBeUndefined();
     expect(world.watch.refusal(51 * MiB)).toMatch('n1 has 150 MiB left on its disk, too little to receive 51 MiB');
@@ -162,7 +162,7 @@ describe('its own disk', () => {
 });
 
 describe("another node's disk", () => {
-  test('is low by its word, and well by its word', async () => {
+  test('is low or recovered as that node announces', async () => {
     const world = await World.start();
     expect(await serve(world.watch, 'disk', { freeBytes: 90 * MiB }, n2)).toBeNull();
     expect(world.watch.low.get(n2)).toMatch(/^n2 has 90 MiB left on its disk/);
@@ -172,7 +172,7 @@ describe("another node's disk", () => {
     expect([world.told, world.changes]).toEqual([[], []]);
   });
 
-  test('is well again when nothing is heard of it any more: it may be dead', async () => {
+  test('counts as recovered when the announcements stop, because the node may be dead', async () => {
     const world = await World.start();
     await serve(world.watch, 'disk', { freeBytes: 90 * MiB }, n2);
     await world.clock.advance(limits.diskToldMs - 1);
@@ -185,7 +185,7 @@ describe("another node's disk", () => {
     expect(world.low()).toEqual([n3]);
   });
 
-  test('stays what it was by a word that makes no sense', async () => {
+  test('is unchanged by a malformed announcement', async () => {
     const world = await World.start();
     await serve(world.watch, 'disk', { freeBytes: 90 * MiB }, n2);
     for (const word of [{ freeBytes: -1 }, { freeBytes: 'none' }, {}, null, 7])

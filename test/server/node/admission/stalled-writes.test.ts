@@ -21,8 +21,8 @@ beforeEach(() => {
   stalled = new StalledWrites({ admission, limits, now: () => at });
 });
 
-describe('while the disk stands still', () => {
-  test('writes wait for it, and are taken on in their order once it goes on', () => {
+describe('while the disk stalls', () => {
+  test('writes wait, and are admitted in order once it resumes', () => {
     take(slot);
     const durable = stall(300);
     come(300);
@@ -44,7 +44,7 @@ describe('while the disk stands still', () => {
     expect(stalled.size).toBe(0);
   });
 
-  test('no more are under way than one long flush leaves room for', () => {
+  test('no more writes are in flight than a long flush allows', () => {
     take(slot);
     stall(300)();
     // It is over, and nobody waited.
@@ -55,7 +55,7 @@ describe('while the disk stands still', () => {
     expect(admission.underWay).toBe(slot);
   });
 
-  test('nobody waits for longer than `stallWaitMs`, nor who would not wait so long', () => {
+  test('no write waits longer than `stallWaitMs`, and one with an earlier deadline does not wait', () => {
     take(slot);
     stall(100);
     come(1);
@@ -70,7 +70,7 @@ describe('while the disk stands still', () => {
     expect(fates).toEqual([expect.stringMatching(refusal), expect.stringMatching(refusal), undefined]);
   });
 
-  test('who waited in vain is told of the stall, also when it has just ended', () => {
+  test('a write that times out reports the stall, even if it has just ended', () => {
     take(slot);
     const durable = stall(300);
     come(1);
@@ -80,7 +80,7 @@ describe('while the disk stands still', () => {
     expect(fates).toEqual(["128 writes are waiting for this node's disk, which stalled"]);
   });
 
-  test('who would not wait out a stall may join a line that is moving', () => {
+  test('a write with a short deadline may join a queue that is moving', () => {
     take(slot);
     const durable = stall(300);
     come(300);
@@ -96,7 +96,7 @@ describe('while the disk stands still', () => {
     expect(new Set(fates)).toEqual(new Set(['started']));
   });
 
-  test('those who wait take no more than `stalledBytesMax`', () => {
+  test('queued writes total no more than `stalledBytesMax`', () => {
     take(slot);
     const durable = stall(100);
     come(1, { bytes: limits.stalledBytesMax });
@@ -111,7 +111,7 @@ describe('while the disk stands still', () => {
     expect(stalled.isOpen).toBe(true);
   });
 
-  test('whoever waits hears that the node stops', () => {
+  test('queued writes are refused when the node stops', () => {
     take(slot);
     stall(100);
     come(2);
@@ -120,8 +120,8 @@ describe('while the disk stands still', () => {
   });
 });
 
-describe('a disk that is slow', () => {
-  test('has nobody wait', () => {
+describe('a slow disk', () => {
+  test('queues no writes', () => {
     take(slot);
     for (let batch = 0; batch < 9; batch += 1) flush(100);
     stall(100);
@@ -130,7 +130,7 @@ describe('a disk that is slow', () => {
     expect(fates).toEqual([expect.stringMatching(refusal)]);
   });
 
-  test('that turns out to be so while writes wait has room for some of them; the last are refused', () => {
+  test('that is detected while writes wait admits some of them, and refuses the newest', () => {
     take(slot);
     const durable = stall(100);
     come(500);

@@ -11,7 +11,7 @@ beforeEach(() => {
   admission = new WriteAdmission({ limits, now: () => at });
 });
 
-test('what the disk takes is not known at first, and nothing refused', () => {
+test('nothing is refused before the disk is measured', () => {
   take(10_000);
   expect(admission.underWay).toBe(10_000);
   expect(admission.underWayMax).toBe(Infinity);
@@ -19,7 +19,7 @@ test('what the disk takes is not known at first, and nothing refused', () => {
 });
 
 describe('while writes queue', () => {
-  test('as many are taken on as the disk serves in the time that one may wait', () => {
+  test('as many are admitted as the disk serves within the allowed wait', () => {
     take(100);
     // 100 writes in 100 ms: 1 ms for each.
     for (let batch = 0; batch < 3; batch += 1) flush({ ms: 100, writes: 100 });
@@ -31,7 +31,7 @@ describe('while writes queue', () => {
     expect(admission.begin()).toBeUndefined();
   });
 
-  test('flushes that answer few writes count together', () => {
+  test('flushes that complete few writes count together', () => {
     take(100);
     for (let batch = 0; batch < 39; batch += 1) flush({ ms: 20, writes: 5 });
     expect(admission.underWayMax).toBe(Infinity);
@@ -47,7 +47,7 @@ describe('while writes queue', () => {
     expect(admission.waitMs).toBe(20 * 100);
   });
 
-  test('one flush that stalled counts for nothing, several do', () => {
+  test('one stalled flush has no effect, but several do', () => {
     take(100);
     for (let batch = 0; batch < 5; batch += 1) flush({ ms: 100, writes: 100 });
     flush({ ms: 6000, writes: 100 });
@@ -56,7 +56,7 @@ describe('while writes queue', () => {
     expect(admission.underWayMax).toBe(20);
   });
 
-  test('nor does one of the first flushes of all', () => {
+  test('one stall among the very first flushes has no effect either', () => {
     take(100);
     flush({ ms: 100, writes: 100 });
     flush({ ms: 6000, writes: 100 });
@@ -65,7 +65,7 @@ describe('while writes queue', () => {
     expect(admission.underWayMax).toBe(150);
   });
 
-  test('a disk that is quick again is known as soon', () => {
+  test('a disk that is fast again is recognized as quickly', () => {
     take(100);
     for (let batch = 0; batch < 9; batch += 1) flush({ ms: 1000, writes: 100 });
     for (let batch = 0; batch < 5; batch += 1) flush({ ms: 10, writes: 100 });
@@ -86,8 +86,8 @@ describe('while writes queue', () => {
   });
 });
 
-describe('a flush that lasts', () => {
-  test('is a sign by itself, while it lasts', () => {
+describe('a long flush', () => {
+  test('lowers the limit by itself while it is in flight', () => {
     take(100);
     const durable = longFlush(100);
     expect(admission.underWayMax).toBe(150);
@@ -100,13 +100,13 @@ describe('a flush that lasts', () => {
     expect(admission.begin()).toBeUndefined();
   });
 
-  test('is none of a slow disk as long as hardly anybody waits', () => {
+  test('does not indicate a slow disk while few writes wait', () => {
     take(2);
     longFlush(100);
     expect(admission.underWayMax).toBe(128);
   });
 
-  test('makes the last one before it count, though it was the first that was slow', () => {
+  test('makes the latest sample count, even if that was the first slow one', () => {
     take(100);
     for (let batch = 0; batch < 9; batch += 1) flush({ ms: 10, writes: 100 });
     flush({ ms: 400, writes: 100 });
@@ -115,13 +115,13 @@ describe('a flush that lasts', () => {
     expect(admission.underWayMax).toBe(Math.floor(150 / (400 / 100)));
   });
 
-  test('says nothing before it is long', () => {
+  test('has no effect before it is long', () => {
     take(100);
     longFlush(50);
     expect(admission.underWayMax).toBe(Infinity);
   });
 
-  test('is not held to last while the event loop is busy', () => {
+  test('is not inferred from a busy event loop', () => {
     take(100);
     admission.turn();
     admission.flushBegun();
@@ -131,13 +131,13 @@ describe('a flush that lasts', () => {
   });
 });
 
-test('a disk is not held slow for what few writes take', () => {
+test('a disk is not considered slow from only a few writes', () => {
   take(10);
   for (let batch = 0; batch < 20; batch += 1) flush({ ms: 50, writes: 1 });
   expect(admission.underWayMax).toBe(Infinity);
 });
 
-test('what was measured of an earlier queue is not joined to the next', () => {
+test('a partial sample of an earlier queue does not carry over to the next', () => {
   take(100);
   flush({ ms: 1000, writes: 5 });
   for (let write = 0; write < 95; write += 1) admission.end();

@@ -20,10 +20,10 @@ function turnThatFails({ contain }: { readonly contain: boolean }): readonly str
   return did;
 }
 
-test('what fails as a turn begins, and is seen to, costs no other its turn', () => {
+test('a contained error at the start of a turn costs no replica its turn', () => {
   expect(turnThatFails({ contain: true })).toEqual(['driven', 'sent', 'written']);
 });
 
-test('otherwise the node fails, and nothing of that turn leaves it', () => {
+test('any other error fails the node, and nothing of that turn is flushed', () => {
   expect(turnThatFails({ contain: false })).toEqual(['failed: damaged']);
 });

@@ -1,4 +1,4 @@
-/** Replicas that come to a node and go from it: who may come into being, and that the dead stay dead. */
+/** Replicas are added to and removed from a node: which may be created, and that removed ones never return. */
 import { expect, test, vi } from 'vitest';
 import { defaults, type Config } from '../../../../src/config/config.ts';
 import { LiveMap } from '../../../../src/cluster/map/live-map.ts';
@@ -149,7 +149,7 @@ async function removedWorld(): Promise<World> {
   return world;
 }
 
-test('a removed founder stops, its data go, and nobody waits for it', async () => {
+test('a removed initial replica stops, its data is deleted, and nothing waits for it', async () => {
   const world = await removedWorld();
   expect(world.living()).toBeUndefined();
   const statuses = world.host.statuses().filter(({ partition: id }) => id === p);
@@ -161,7 +161,7 @@ test('a removed founder stops, its data go, and nobody waits for it', async () =
   expect(world.storage.group(p).hardState).toEqual(hardState(0, 0));
 });
 
-test('one that fell silent looks around once the map places it nowhere here any more', async () => {
+test('a quiesced replica checks its membership once the map no longer places it here', async () => {
   const world = await World.start();
   world.receive('Heartbeat', founder, leader, true);
   await world.clock.advance(10_000);
@@ -176,7 +176,7 @@ test('one that fell silent looks around once the map places it nowhere here any 
   expect(asked()).toBeGreaterThan(0);
 });
 
-test('one whose voters were all left out after it asks those whom the map names, and hears that it is over', async () => {
+test('a replica whose known voters were all removed learns of its removal from the members in the map', async () => {
   const world = await World.start();
   world.map.take({
     nodes: [],
@@ -215,7 +215,7 @@ test('one whose voters were all left out after it asks those whom the map names,
   expect(world.living()).toBeUndefined();
 });
 
-test('a founder that is dead is founded at no later start, though the map still places it here', async () => {
+test('a removed initial replica is never started again, although the map still places it here', async () => {
   let world = await removedWorld();
   for (let start = 0; start < 3; start += 1) {
     world = await world.restart();
@@ -228,7 +228,7 @@ test('a founder that is dead is founded at no later start, though the map still 
   }
 });
 
-test('another comes into being where it was, only above all dead ids, and is there again after a restart', async () => {
+test('a successor is created only with an id above all removed ones, and survives a restart', async () => {
   const world = await removedWorld();
   world.receive('PreVoteRequest', 7);
   world.receive('Heartbeat', founder);
@@ -250,7 +250,7 @@ test('another comes into being where it was, only above all dead ids, and is the
   expect(restarted.living()).toBe(8);
 });
 
-test('a newcomer waits while its predecessor is being destroyed, over a restart too', async () => {
+test('a new replica waits while its predecessor is being deleted, also across a restart', async () => {
   const world = await World.start(await openMemoryStorage({ automatic: false }));
   world.storage.appendLog(logWrite(p, { hardState: hardState(2), entries: entries(1, 2, 2) }), () => undefined);
   world.storage.flush();
@@ -270,7 +270,7 @@ test('a newcomer waits while its predecessor is being destroyed, over a restart 
   expect(restarted.living()).toBe(7);
 });
 
-test('a message of a leader to a successor tells the one that lives here that it was left out', async () => {
+test('a message from a leader to a successor tells the current replica that it was removed', async () => {
   const world = await World.start();
   world.receive('PreVoteRequest', 7);
   await rest();
@@ -281,7 +281,7 @@ test('a message of a leader to a successor tells the one that lives here that it
   expect(world.living()).toBe(7);
 });
 
-test('in the name of the dead nothing is said, but to others that were left out by what they knew to be committed', async () => {
+test('a removed replica responds only to candidates that its last committed configuration excludes', async () => {
   const storage = await openMemoryStorage({ automatic: true });
   await storage.destroyGroup(p, { replicaId: founder, configuration: encodeConfiguration(without) });
   const world = await World.start(storage);
@@ -296,7 +296,7 @@ test('in the name of the dead nothing is said, but to others that were left out 
   expect(world.sent).toEqual([{ to: n2, message: { type: 'ReplicaRemoved', from: founder, to: 5, term: 3 } }]);
 });
 
-test('and to those that a successor of the dead knows to be left out: a newcomer that heard nothing knows only founders', async () => {
+test('or that its successor knows to be removed, since an empty new member knows only the initial ones', async () => {
   const world = await removedWorld();
   world.receive('Heartbeat', 7);
   const learners = [7 as ReplicaId];
@@ -324,7 +324,7 @@ test('and to those that a successor of the dead knows to be left out: a newcomer
   expect(world.sent).toEqual([{ to: n2, message: { type: 'ReplicaRemoved', from: founder, to: 9, term: 3 } }]);
 });
 
-test('one that meets a damaged record at a tick ends alone: all others have theirs', async () => {
+test('a replica that meets a corrupt record in a tick ends alone, and all others get their tick', async () => {
   const world = await World.start(undefined, { ...bootstrap, partitions: 2 });
   // While all others are whole, damage is the whole node's matter.
   world.connected = false;
@@ -339,7 +339,7 @@ test('one that meets a damaged record at a tick ends alone: all others have thei
   expect(ticked).toHaveBeenCalledTimes(1);
 });
 
-test('once it is halted it acknowledges nothing more, not even what its disk was just writing', async () => {
+test('a halted node acknowledges nothing, not even the log write in flight', async () => {
   const world = await World.start(await openMemoryStorage({ automatic: false }));
   const write = async (): Promise<void> => {
     await rest();

@@ -1,4 +1,4 @@
-/** What a write is refused for before its body is read: only where it would be refused here for certain. */
+/** A write is refused before its body is read only if this node would certainly refuse it. */
 import { expect, test } from 'vitest';
 import type { LiveMap } from '../../../../src/cluster/map/live-map.ts';
 import { NodeKvBackend, type NodeKvBackendOptions } from '../../../../src/server/node/kv-backend.ts';
@@ -44,13 +44,13 @@ function node() {
   return { admission, stalled, backend, refusal };
 }
 
-test('a full node refuses what it leads, and says for how long', () => {
+test('a full node refuses writes to the partitions that it leads, with a retry delay', () => {
   const { refusal } = node();
   const overloaded = { type: 'overloaded', partition: led, detail: '40 writes wait', retryAfterMs: 120 };
   expect(refusal(led)).toEqual(overloaded);
 });
 
-test('who is led elsewhere is to hear that, and of no queue here', () => {
+test('a follower redirects instead of reporting its load', () => {
   const { refusal } = node();
   expect([refusal(followed), refusal(elsewhere)]).toEqual([undefined, undefined]);
 });
@@ -61,7 +61,7 @@ test('a node that is not full refuses nothing', () => {
   expect(refusal(led)).toBeUndefined();
 });
 
-test('nor does one whose disk stands still for a moment: the write will wait for it', () => {
+test('a node whose disk stalls briefly refuses nothing, because the write will wait', () => {
   const { stalled, refusal } = node();
   stalled.isOpen = true;
   expect(refusal(led)).toBeUndefined();

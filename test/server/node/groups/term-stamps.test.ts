@@ -1,4 +1,4 @@
-/** One question to another node for the reads of all groups: what confirms them, and what never does. */
+/** One request to a peer confirms the reads of all groups: which responses confirm them, and which never do. */
 import { describe, expect, it } from 'vitest';
 import { TermStamps } from '../../../../src/server/node/groups/term-stamps.ts';
 import type { NodeId } from '../../../../src/core/ports/ids.ts';
@@ -59,7 +59,7 @@ class Start {
 }
 
 describe('reads of a turn', () => {
-  it('share one question to a node, whose answer confirms those that go by its stamp', () => {
+  it('share one request to a node, whose response confirms those with a matching stamp', () => {
     const start = new Start();
     start.ask('one', 7);
     start.ask('other', 7);
@@ -71,7 +71,7 @@ describe('reads of a turn', () => {
     expect(start.heard).toEqual(['one same', 'other same', 'old changed']);
   });
 
-  it('are not confirmed by the answer to a question that was asked before they came', () => {
+  it('are not confirmed by the response to a request sent before they arrived', () => {
     const start = new Start();
     start.ask('early', 7);
     const [first] = start.turn();
@@ -83,7 +83,7 @@ describe('reads of a turn', () => {
     expect(start.heard).toEqual(['early same']);
   });
 
-  it('are confirmed by the answer to a later question when their own was lost', () => {
+  it('are confirmed by the response to a later request if their own was lost', () => {
     const start = new Start();
     start.ask('lost', 7);
     start.turn();
@@ -93,7 +93,7 @@ describe('reads of a turn', () => {
     expect(start.heard).toEqual(['lost same', 'later same']);
   });
 
-  it('are not confirmed by what an earlier start of this node had asked', () => {
+  it('are not confirmed by the response to an earlier start of this node', () => {
     const start = new Start(5);
     start.ask('now', 7);
     const [round] = start.turn();
@@ -103,7 +103,7 @@ describe('reads of a turn', () => {
     expect(start.heard).toEqual(['now same']);
   });
 
-  it('go on when what one of them finds is damaged', () => {
+  it('continue when one of them finds a corrupt record', () => {
     const start = new Start();
     start.stamps.ask(n2, 7, () => {
       throw new Error('a damaged record');
@@ -116,8 +116,8 @@ describe('reads of a turn', () => {
   });
 });
 
-describe('a node that does not answer', () => {
-  it('is given up after some ticks, and asked for nothing until it is back', () => {
+describe('a node that does not respond', () => {
+  it('times out after some ticks, and is not used until it is back', () => {
     const start = new Start();
     start.ask('one', 7);
     start.turn();
@@ -136,7 +136,7 @@ describe('a node that does not answer', () => {
     expect(start.ask('more', 7)).toBe(true);
   });
 
-  it('is not asked while there is no connection, and what was on its way is lost with it', () => {
+  it('is not asked while disconnected, and requests in flight fail with the connection', () => {
     const start = new Start();
     start.ask('asked', 7);
     start.turn();
@@ -148,7 +148,7 @@ describe('a node that does not answer', () => {
     expect(start.ask('more', 7)).toBe(false);
   });
 
-  it('keeps nobody waiting when this node stops', () => {
+  it('leaves no read waiting when this node stops', () => {
     const start = new Start();
     start.ask('asked', 7);
     start.turn();
@@ -159,7 +159,7 @@ describe('a node that does not answer', () => {
 });
 
 describe('a stamp', () => {
-  it('is told at once, as it is when the question comes', () => {
+  it('is returned at once, with its value when the request arrives', () => {
     const start = new Start();
     const answers = [8, 9].map((round) => {
       const termStamp = start.stamps.current;
@@ -172,7 +172,7 @@ describe('a stamp', () => {
     expect(start.flushed).toBe(2);
   });
 
-  it('is never one of another start, and never 0', () => {
+  it('never equals one of another start, and is never 0', () => {
     const [first, second] = [new Start(0).stamps, new Start(1).stamps];
     expect(first.current).toBeGreaterThan(0);
     for (let i = 0; i < 1000; i += 1) first.termEntered();

@@ -1,4 +1,4 @@
-/** A node that is about to stop: who leads what it leads, and for how long it tries. */
+/** A node that is about to stop: where its leaderships go, and for how long it tries. */
 import { expect, test } from 'vitest';
 import { handOver, type LeadingReplica } from '../../../../src/server/node/lifecycle/hand-over.ts';
 import type { NodeId, PartitionId } from '../../../../src/core/ports/ids.ts';
@@ -84,7 +84,7 @@ class World {
   }
 }
 
-test('all that is led here is handed over at once, each once, and the peers are told', async () => {
+test('all leaderships are transferred at once, each once, and the peers are notified', async () => {
   const world = new World(3);
   expect(await world.run()).toBeLessThanOrEqual(15);
   expect(world.asked()).toEqual([[n2], [n2], [n2]]);
@@ -92,20 +92,20 @@ test('all that is led here is handed over at once, each once, and the peers are 
   expect(world.told).toEqual([n2, n3].map((peer) => [peer, { nonce: 'of this start' }]));
 });
 
-test('with nothing to hand over it only tells the peers', async () => {
+test('without leaderships it only notifies the peers', async () => {
   const world = new World(0);
   expect(await world.run()).toBe(0);
   expect(world.told).toEqual([n2, n3].map((peer) => [peer, { nonce: 'of this start' }]));
 });
 
-test('the only node of a cluster has nobody to hand over to', async () => {
+test('the only node of a cluster has no transferee', async () => {
   const world = new World(2);
   world.voters.length = 0;
   expect(await world.run()).toBe(0);
   expect(world.asked()).toEqual([[], []]);
 });
 
-test('when one does not take it in time, another is tried', async () => {
+test('when a transferee does not take over in time, another is tried', async () => {
   const world = new World(2);
   world.unable.add(n2);
   expect(await world.run()).toBeLessThanOrEqual(attemptMs + 20);
@@ -115,7 +115,7 @@ test('when one does not take it in time, another is tried', async () => {
   ]);
 });
 
-test('when nobody takes it, all are tried again, until the time is over', async () => {
+test('when none takes over, all are tried again until the timeout', async () => {
   const world = new World(1);
   world.unable.add(n2).add(n3);
   const tookMs = await world.run();
@@ -125,14 +125,14 @@ test('when nobody takes it, all are tried again, until the time is over', async 
   expect(world.asked()[0]).toHaveLength(4);
 });
 
-test('a node that leaves as well is asked to lead nothing', async () => {
+test('a node that is also stopping gets no leadership', async () => {
   const world = new World(1);
   world.leaving.add(n2);
   await world.run();
   expect(world.asked()).toEqual([[n3]]);
 });
 
-test('one that says while it is asked that it leaves as well is not waited for', async () => {
+test('a transferee that announces its own shutdown is not waited for', async () => {
   const world = new World(1);
   world.unable.add(n2);
   const done = world.clock.until(world.handOver(), 10_000);
@@ -141,7 +141,7 @@ test('one that says while it is asked that it leaves as well is not waited for',
   expect(world.asked()).toEqual([[n2, n3]]);
 });
 
-test('when all others leave as well it ends: nobody is left to lead', async () => {
+test('it ends when all other nodes are stopping too', async () => {
   const world = new World(1);
   world.unable.add(n2).add(n3);
   const done = world.clock.until(world.handOver(), 10_000);
@@ -149,7 +149,7 @@ test('when all others leave as well it ends: nobody is left to lead', async () =
   expect((await done).tookMs).toBeLessThanOrEqual(5);
 });
 
-test('a leader that has just begun to listen anew waits until it hears of somebody', async () => {
+test('a leader at the start of a quorum check interval waits until a follower responds', async () => {
   const world = new World(1);
   world.silent.add(n2).add(n3);
   world.clock.after(100, () => world.silent.delete(n3));
@@ -159,7 +159,7 @@ test('a leader that has just begun to listen anew waits until it hears of somebo
   expect(world.asked()).toEqual([[n3]]);
 });
 
-test('a peer that does not answer, or can not be reached, holds nobody up for longer than an attempt', async () => {
+test('an unresponsive or unreachable peer delays it by at most one attempt', async () => {
   const world = new World(1);
   world.answerLeaving = (peer) =>
     peer === n3

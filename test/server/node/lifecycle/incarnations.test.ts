@@ -1,4 +1,4 @@
-/** A node remembers how often its peers have started: an old copy of a disk must not speak for its newer self. */
+/** A node records the incarnations of its peers, so that a stale copy of a disk cannot replace the current one. */
 import { beforeEach, expect, test } from 'vitest';
 import { givenUpNonce, incarnationOf } from '../../../../src/cluster/map/records.ts';
 import { laterStart, seenAnswer, verifyIncarnation } from '../../../../src/server/node/lifecycle/incarnations.ts';
@@ -52,32 +52,32 @@ test('the same start connects as often as it likes, and nothing is written for i
   expect(store.saved).toEqual([]);
 });
 
-test('a later start is remembered before it is talked to, and leaders hear of it', () => {
+test('a later start is recorded before it is accepted, and leaders are notified', () => {
   const store = storeKnowing({ incarnation: 4, nonce: 'a' });
   expect(verify(store, hello(5, 'b'))).toBeUndefined();
   expect(store.saved).toEqual([{ incarnation: 5, nonce: 'b' }]);
   expect(restarted).toEqual([peer]);
 });
 
-test('an older start is an old copy of the disk, and is refused', () => {
+test('an older start is a stale copy of the disk, and is refused', () => {
   const store = storeKnowing({ incarnation: 4, nonce: 'a' });
   expect(verify(store, hello(3, 'a'))).toMatch('its data directory is a stale copy');
   expect(store.saved).toEqual([]);
 });
 
-test('two starts of one number are two copies of one disk: the second is refused', () => {
+test('two starts with one incarnation are copies of one disk: the second is refused', () => {
   const store = storeKnowing({ incarnation: 4, nonce: 'a' });
   expect(verify(store, hello(4, 'b'))).toMatch('copies of one data directory');
 });
 
-test('an emptied founder may ask how far the founding is, and what is remembered of it stays', () => {
+test('a wiped initial member may query the bootstrap state, and its record is kept', () => {
   const store = storeKnowing({ incarnation: 4, nonce: 'a' });
   expect(verify(store, hello(1, 'z', null))).toBeUndefined();
   expect(store.saved).toEqual([]);
   expect(verify(store, hello(1, 'z'))).toMatch('stale copy');
 });
 
-test('an emptied node has started anew: what its earlier start had said is over', () => {
+test('a wiped node counts as restarted, so the state of its earlier start is dropped', () => {
   const store = storeKnowing({ incarnation: 4, nonce: 'a' });
   verify(store, hello(4, 'a', null));
   expect(restarted, 'the same start, before the cluster is formed').toEqual([]);
@@ -85,7 +85,7 @@ test('an emptied node has started anew: what its earlier start had said is over'
   expect(restarted).toEqual([peer]);
 });
 
-test('starts that were never let in are forgotten: the one that is comes with whatever number it has', () => {
+test('starts that were never admitted are not recorded, so the admitted one may have any incarnation', () => {
   const store = storeKnowing(undefined);
   expect(verify(store, hello(1, 'a', null))).toBeUndefined();
   expect(store.saved).toEqual([]);
@@ -95,7 +95,7 @@ test('starts that were never let in are forgotten: the one that is comes with wh
   expect(store.saved).toEqual([{ incarnation: 1, nonce: 'b' }]);
 });
 
-test('a node that was given up for lost is refused with all of its starts, hears why, and is let back in its next stay', () => {
+test('all starts of a node that was declared lost are refused with the reason, until it is admitted again', () => {
   const givenUp = { incarnation: incarnationOf(1), nonce: givenUpNonce };
   const store = storeKnowing(givenUp);
   expect(verify(store, hello(7, 'a'))).toMatch('was declared lost');

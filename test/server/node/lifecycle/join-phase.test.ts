@@ -1,4 +1,4 @@
-/** A node that waits to be let in: what it is told is durable before it says so, and only its own start is let in. */
+/** A joining node makes its admission durable before acknowledging it, and accepts only one for its current start. */
 import { describe, expect, test } from 'vitest';
 import { encodeAdmission } from '../../../../src/cluster/metadata/join-messages.ts';
 import { incarnationOf } from '../../../../src/cluster/map/records.ts';
@@ -8,7 +8,7 @@ import { settle } from '../../../cluster/virtual-clock.ts';
 import { admission, clusterId, founding, JoinWorld, p1, p2, without } from './join-world.ts';
 
 describe('while it waits', () => {
-  test('it says who it is, as a node of no cluster, and does nothing else', async () => {
+  test('it identifies itself as a node without a cluster, and does nothing else', async () => {
     const world = await JoinWorld.start();
     expect(world.ended).toEqual(['listening']);
     expect(world.binding()?.self).toEqual({
@@ -31,15 +31,15 @@ describe('while it waits', () => {
   });
 });
 
-describe('refused', () => {
-  test('while it waits, it waits no longer', async () => {
+describe('a refusal', () => {
+  test('during the wait ends it', async () => {
     const world = await JoinWorld.start();
     world.refuse(new Error('the name n4 is taken'));
     await settle();
     expect(world.ended).toEqual(['listening', 'closed', 'Error: the name n4 is taken']);
   });
 
-  test('just after it was let in, as its name is taken, by itself, it is a member all the same', async () => {
+  test('just after the admission, because the node itself has taken the name, is ignored', async () => {
     const world = await JoinWorld.start();
     expect(await world.admit()).toEqual({ type: 'admitted' });
     world.refuse(new Error('the name n4 is taken'));
@@ -48,8 +48,8 @@ describe('refused', () => {
   });
 });
 
-describe('let in', () => {
-  test('it has the cluster, the map, the dead and a new incarnation, and its connections end behind the answer', async () => {
+describe('once admitted', () => {
+  test('it has the cluster id, the map, the tombstones and a new incarnation, and disconnects after responding', async () => {
     const world = await JoinWorld.start();
     expect(await world.admit()).toEqual({ type: 'admitted' });
     expect(world.dead()).toEqual([5, 3]);
@@ -71,14 +71,14 @@ describe('let in', () => {
     expect(world.ended).toEqual(['listening', 'closed', 'member']);
   });
 
-  test('for the first time there are no dead', async () => {
+  test('for the first time, it has no tombstones', async () => {
     const world = await JoinWorld.start();
     expect(await world.admit({ stay: 0, tombstones: [] })).toEqual({ type: 'admitted' });
     expect(world.identity.identity().incarnation).toBe(1);
     expect(world.dead()).toEqual([0, 0]);
   });
 
-  test('the dead are durable before it counts as formed, and before it is said', async () => {
+  test('the tombstones are durable before it is recorded as a member, and before it responds', async () => {
     const world = await JoinWorld.start({ automatic: false });
     let answered: unknown;
     const asked = world.admit().then((answer) => (answered = answer));
@@ -104,7 +104,7 @@ describe('let in', () => {
     expect([p1, p2].map((partition) => crashed.dead(partition).through)).toEqual([5, 3]);
   });
 
-  test('no id that was given out before ever comes into being there; the next one may', async () => {
+  test('it never creates a replica with an id that was allocated earlier, but may with the next one', async () => {
     const world = await JoinWorld.start();
     await world.admit();
     const storage = await world.storage.crash({ automatic: true });
@@ -113,7 +113,7 @@ describe('let in', () => {
     expect(() => storage.foundGroup(p2, 4 as ReplicaId)).not.toThrow();
   });
 
-  test('the dead of an admission that a crash broke off are not buried twice', async () => {
+  test('it does not rewrite the tombstones of an admission that a crash interrupted', async () => {
     const world = await JoinWorld.start();
     const buried: number[] = [];
     await world.storage.destroyGroup(p1, { replicaId: 7 as ReplicaId, configuration: Buffer.from('more') });
@@ -126,7 +126,7 @@ describe('let in', () => {
     expect([buried, world.dead()]).toEqual([[p2], [7, 3]]);
   });
 
-  test('asked again, at once or later, it gives the same answer and does nothing twice', async () => {
+  test('it gives the same response to a retry, at once or later, and does nothing twice', async () => {
     const world = await JoinWorld.start();
     const answers = await Promise.all([world.admit(), world.admit(), world.admit()]);
     answers.push(await world.admit());
@@ -137,7 +137,7 @@ describe('let in', () => {
   });
 });
 
-describe('what is not for it is refused, and it goes on to wait', () => {
+describe('an invalid admission is refused, and the node keeps waiting', () => {
   async function refused(world: JoinWorld, asked: Promise<unknown>): Promise<unknown> {
     const answer = await asked;
     await world.clock.advance(1000);
@@ -154,7 +154,7 @@ describe('what is not for it is refused, and it goes on to wait', () => {
     expect(await world.admit({ nonce: 'second' })).toEqual({ type: 'admitted' });
   });
 
-  test('a founders’ list that it can’t read', async () => {
+  test('an unreadable bootstrap member list', async () => {
     const world = await JoinWorld.start();
     expect(await refused(world, world.admit({ founding: '{}' }))).toEqual({
       type: 'refused',
@@ -177,14 +177,14 @@ describe('what is not for it is refused, and it goes on to wait', () => {
     { ...encoded, tombstones: [{ partition: 1, configuration: Buffer.from([9]) }] },
     { ...encoded, tombstones: [{ partition: -1, configuration: Buffer.from([1, 0, 0, 0, 5, 0, 0]) }] },
   ];
-  test.each(malformed)('%# what is malformed', async (payload) => {
+  test.each(malformed)('%# a malformed request', async (payload) => {
     const world = await JoinWorld.start();
     const answer = await refused(world, world.ask('join.admit', payload));
     expect(answer).toEqual({ type: 'refused', reason: 'the admission is malformed' });
   });
 });
 
-test('a disk that fails ends the wait: nobody is told that it was let in', async () => {
+test('a disk failure ends the wait, and the admission is not acknowledged', async () => {
   const world = await JoinWorld.start();
   world.broken = true;
   await expect(world.admit()).rejects.toThrow('the disk failed');

@@ -1,4 +1,4 @@
-/** A node that waits to be let in, on a disk and a clock that tests look into. */
+/** A joining node, with a disk and a clock that tests can inspect. */
 import { canonicalFounding } from '../../../../src/cluster/bootstrap/founding.ts';
 import { encodeAdmission, type Admission } from '../../../../src/cluster/metadata/join-messages.ts';
 import { silentLogger } from '../../../../src/base/logger.ts';

@@ -1,4 +1,4 @@
-/** A node that comes back asks, before all else, whether anybody has seen a later start of it than its disk knows. */
+/** A restarting node first asks its peers whether they have seen a later start than its disk knows. */
 import { describe, expect, test } from 'vitest';
 import { hostAndPort } from '../../../../src/base/addresses.ts';
 import { canonicalFounding } from '../../../../src/cluster/bootstrap/founding.ts';
@@ -77,8 +77,8 @@ const seen = (incarnation: number, nonce: string): Answer => {
 const thisStart = seen(own.incarnation, own.nonce);
 const nothing: Answer = () => ({ seen: null });
 
-describe('the newest', () => {
-  test('is known as soon as all have answered, over connections that name no cluster', async () => {
+describe('a current directory', () => {
+  test('is accepted as soon as all members have responded, over connections without a cluster id', async () => {
     const world = await new World().start([
       [n2, thisStart],
       [n3, nothing],
@@ -89,7 +89,7 @@ describe('the newest', () => {
     expect(world.clock.pendingTimers()).toBe(0);
   });
 
-  test('is taken for that when those in reach know nothing later, and the others were waited for', async () => {
+  test('is accepted after the wait if the reachable members know of no later start', async () => {
     const world = await new World().start([[n2, thisStart]]);
     await world.clock.advance(oldCopyWaitMs - 1);
     expect([world.found, world.events.includes('closed')]).toEqual(['waiting', false]);
@@ -97,7 +97,7 @@ describe('the newest', () => {
     expect([world.found, world.events.at(-1)]).toEqual([undefined, 'closed']);
   });
 
-  test('has nobody to ask in a cluster of one', async () => {
+  test('needs no check in a cluster of one', async () => {
     const alone = identityOf({ formation: { ...formation, founding: canonicalFounding(bootstrap(1)) } });
     expect(otherMembers(alone)).toEqual([]);
     const startTransport = (): Promise<never> => Promise.reject(new Error('it listens'));
@@ -106,16 +106,16 @@ describe('the newest', () => {
   });
 });
 
-describe('an old copy', () => {
+describe('a stale copy', () => {
   test.each([
     ['a later start', seen(6, 'other'), 'n3 has seen start 6 of this node, but this data directory is from start 5'],
     ['another start of the same count', seen(5, 'other'), 'n3 has seen another start 5 of this node'],
-  ])('is found by %s, whoever else can’t be asked', async (_, answer, reason) => {
+  ])('is detected by %s, even if other members are unreachable', async (_, answer, reason) => {
     const world = await new World().start([[n3, answer]]);
     expect([world.found, world.events.at(-1)]).toEqual([expect.stringContaining(reason), 'closed']);
   });
 
-  test('is found by one, though all others know nothing of it', async () => {
+  test('is detected by one member, although no other knows of the later start', async () => {
     const world = await new World().start([
       [n2, thisStart],
       [n3, seen(6, 'other')],
@@ -123,7 +123,7 @@ describe('an old copy', () => {
     expect(world.found).toContain('n3 has seen start 6');
   });
 
-  test('is found by a member that could not answer at first', async () => {
+  test('is detected by a member that could not respond at first', async () => {
     let starting = true;
     const world = await new World().start([
       [n2, thisStart],
@@ -135,7 +135,7 @@ describe('an old copy', () => {
     expect(world.found).toContain('n3 has seen start 6');
   });
 
-  test('is found by a member that comes up while the others are waited for', async () => {
+  test('is detected by a member that starts during the wait', async () => {
     const world = await new World().start([[n2, thisStart]]);
     world.answers.set(n3, seen(6, 'other'));
     world.binding.handlers.onPeerUp(n3);
@@ -144,7 +144,7 @@ describe('an old copy', () => {
   });
 });
 
-test('while it asks it tells others what it has seen of them, and answers nothing else', async () => {
+test('during the check, the node reports the starts that it has seen and serves nothing else', async () => {
   const world = await new World().start([]);
   const ask = (kind: string): Promise<unknown> => world.binding.handlers.onRequest(n2, kind, null, 'main');
   expect(await ask('member.seen')).toEqual({ seen: null });
@@ -153,7 +153,7 @@ test('while it asks it tells others what it has seen of them, and answers nothin
   await expect(ask('forward')).rejects.toThrow('about to start');
 });
 
-test('others are the founders and those who came later, where they are now; not who was removed', () => {
+test('the other members are the initial and later ones at their current addresses, without removed ones', () => {
   const change = ofNodes(
     [nodeRecord('n2', { peer: 'elsewhere:1' }), 9],
     [nodeRecord('n3', { standing: 'removed' }), 10],

@@ -1,4 +1,4 @@
-/** Whom a node asks to be let in by whose own data directory can't be believed, and until when it is not ready. */
+/** Which members a node with a quarantined directory asks for admission, and how long it stays unready. */
 import { describe, expect, test } from 'vitest';
 import { LiveMap } from '../../../../src/cluster/map/live-map.ts';
 import { encodeMapChange } from '../../../../src/cluster/map/records.ts';
@@ -12,8 +12,8 @@ import type { RebuildNote } from '../../../../src/storage/directory/set-aside.ts
 
 const [, second, third] = founders.nodes.map(({ http }) => http);
 
-describe('a node in doubt asks to be let in by', () => {
-  test('the members that its disk knows, those who came later first, and the founders', () => {
+describe('a quarantined node rejoins through', () => {
+  test('the members in its stored map, later ones first, and the initial members', () => {
     const identity = identityOf();
     identity.saveMap(encodeMapChange(ofNodes([nodeRecord('n4'), 9], [nodeRecord('n2', { standing: 'removed' }), 10])));
     const known = addressesOfOthers({ config: { ...config, bootstrap: undefined }, identity, joinAt: undefined });
@@ -21,7 +21,7 @@ describe('a node in doubt asks to be let in by', () => {
     expect(known).toContain(third);
   });
 
-  test('those whom its configuration names, when its disk says nothing', () => {
+  test('the members in its configuration, if its disk names none', () => {
     expect(addressesOfOthers({ config, identity: undefined, joinAt: undefined })).toEqual([second, third]);
     const join = { ...config, bootstrap: undefined, join: ['http://a:1'] };
     expect(addressesOfOthers({ config: join, identity: undefined, joinAt: ['http://b:1'] })).toEqual([
@@ -30,12 +30,12 @@ describe('a node in doubt asks to be let in by', () => {
     ]);
   });
 
-  test('those, too, when it is the map that is damaged', () => {
+  test('those too, if the stored map is corrupt', () => {
     const identity = { identity: () => identityOf().identity(), map: () => throwDamage() };
     expect(addressesOfOthers({ config, identity, joinAt: undefined })).toEqual([second, third]);
   });
 
-  test('nobody, where each partition has a single replica: what is there is all that is left', () => {
+  test('no member if each partition has a single replica, because it holds the only copy', () => {
     expect(rebuildSources({ config, identity: identityOf(1), joinAt: undefined })).toEqual([]);
     expect(irreplaceable('/data/n1', { kind: 'damaged', reason: 'a table is corrupt' })).toMatch(
       /^a table is corrupt; data directory \/data\/n1 was left in place because no other node can rebuild it/,
@@ -62,7 +62,7 @@ describe('after the replication factor has changed, a corrupt directory', () => 
   });
 });
 
-describe('a node that is filled again', () => {
+describe('a node that is being rebuilt', () => {
   const damaged: RebuildNote = {
     kind: 'damaged',
     reason: 'a table is corrupt',
@@ -83,7 +83,7 @@ describe('a node that is filled again', () => {
     return { map, rebuilding, told };
   }
 
-  test('is not ready, and says why: until it is let in, and until nothing lacks a replica', () => {
+  test('is not ready, and says why, until it is admitted and no partition lacks a replica', () => {
     const { map, rebuilding, told } = world();
     expect(rebuilding.reason()).toBe('rebuilding (a table is corrupt): waiting to be added to the cluster');
     map.take(ofNodes([nodeRecord('n1'), 4]));
@@ -97,7 +97,7 @@ describe('a node that is filled again', () => {
     ]);
   });
 
-  test('is no more ready when it came with an empty directory: of what it had held nobody has a copy yet', () => {
+  test('is not ready after joining with an empty directory either, because its replicas are not replaced yet', () => {
     const { map, rebuilding, told } = world(empty);
     map.take(ofNodes([nodeRecord('n1'), 4]));
     expect(rebuilding.reason()).toBe('rebuilding (the data directory was empty): partitions 1 lack a replica');
@@ -106,7 +106,7 @@ describe('a node that is filled again', () => {
     expect(told).toEqual(['forgotten', 'rebuild complete']);
   });
 
-  test('stays whole, whatever moves later', () => {
+  test('stays ready during later moves', () => {
     const { map, rebuilding, told } = world();
     map.take(ofNodes([nodeRecord('n1'), 4]));
     map.take(ofPartitions([partitionRecord(1, 3, ['n1', 'n2', 'n3']), 5]));

@@ -1,6 +1,7 @@
 /**
- * One replica's records can't be believed, and the rest of its node's can: it says nothing more, its group goes on without it, and another one comes in
- * its place. `world.judge` sees to it that nobody speaks for a dead one, and `world.digests` that who comes is whole.
+ * One replica is corrupt while the rest of its node is intact: it stops, its group continues without it, and it is
+ * replaced. The world's checkers verify that no message comes from a removed replica, and that the replacement is
+ * intact.
  */
 import { expect, test } from 'vitest';
 import { encodeCommand } from '../../../../src/core/kv/command.ts';
@@ -34,33 +35,36 @@ async function put(nodes: Nodes, at: string, value: string): Promise<string> {
   return told;
 }
 
-test.each(['n3', 'n1'])('%s differs from a majority: its node stays, and has a whole replica again', async (name) => {
-  const nodes = await startDamageable();
-  const before = idOn(nodes, name) ?? 0;
-  nodes.rot(name, 'key-7', () => undefined);
-  await nodes.until(() => inDoubt(nodes).length > 0, withinMs);
-  expect(idOn(nodes, name)).toBeUndefined();
-  expect(statusOf(nodes, name)).toMatchObject({
-    ready: false,
-    reasons: expect.stringMatching(/partition 1: the local replica was quarantined .*differs from that of/) as string,
-  });
-  await nodes.until(() => isWhole(nodes, name), withinMs);
-  expect(idOn(nodes, name)).toBeGreaterThan(before);
-  await nodes.until(() => nodes.leaders().length > 0);
-  expect(await put(nodes, name, 'later')).toBe('done');
-  await nodes.run(3 * scrub.everyMs);
-  expect(inDoubt(nodes)).toEqual([name]);
-  expect(nodes.node(name).starts).toBe(2);
-});
+test.each(['n3', 'n1'])(
+  '%s differs from a majority: its node stays, and gets an intact replica again',
+  async (name) => {
+    const nodes = await startDamageable();
+    const before = idOn(nodes, name) ?? 0;
+    nodes.rot(name, 'key-7', () => undefined);
+    await nodes.until(() => inDoubt(nodes).length > 0, withinMs);
+    expect(idOn(nodes, name)).toBeUndefined();
+    expect(statusOf(nodes, name)).toMatchObject({
+      ready: false,
+      reasons: expect.stringMatching(/partition 1: the local replica was quarantined .*differs from that of/) as string,
+    });
+    await nodes.until(() => isWhole(nodes, name), withinMs);
+    expect(idOn(nodes, name)).toBeGreaterThan(before);
+    await nodes.until(() => nodes.leaders().length > 0);
+    expect(await put(nodes, name, 'later')).toBe('done');
+    await nodes.run(3 * scrub.everyMs);
+    expect(inDoubt(nodes)).toEqual([name]);
+    expect(nodes.node(name).starts).toBe(2);
+  },
+);
 
-test("a damaged record is its whole disk's matter while all others are whole", async () => {
+test('a corrupt record quarantines the whole directory while all other nodes are healthy', async () => {
   const nodes = await startDamageable();
   turnBit(nodes, 'n3');
   await expect(nodes.run(withinMs)).rejects.toThrow('value of key "key-7" is corrupt');
   expect(inDoubt(nodes)).toEqual([]);
 });
 
-test('it stays silent over any number of starts, and is replaced once a majority is there', async () => {
+test('the replica stays stopped across restarts, and is replaced once a majority is available', async () => {
   const nodes = await startDamageable();
   const before = idOn(nodes, 'n3') ?? 0;
   nodes.node('n2').kill();
@@ -85,7 +89,7 @@ test('it stays silent over any number of starts, and is replaced once a majority
   expect(idOn(nodes, 'n3')).toBeGreaterThan(before);
 });
 
-test('a scan that meets a damaged record ends the one replica while another node is away', async () => {
+test('a scan that meets a corrupt record ends only that replica while another node is down', async () => {
   const nodes = await startDamageable();
   nodes.node('n2').kill();
   await nodes.run(50);
@@ -118,7 +122,7 @@ test('so does a snapshot for a follower', async () => {
   expect(statusOf(nodes, 'n1').reasons).toMatch(/value of key "key-7" is corrupt/);
 });
 
-test('a majority in doubt stops that partition, and says so; the metadata group goes on', async () => {
+test('a quarantined majority stops that partition and is reported, and the metadata group continues', async () => {
   const nodes = await startDamageable();
   nodes.node('n1').kill();
   await nodes.run(50);
