@@ -48,7 +48,7 @@ export class DigestHost {
       request: (...request) => transport.request(...request),
       led: () => [...replicas()].filter((replica) => replica.leader()?.nodeId === nodeId),
       takeOwn: (replica, index) => this.#jobs.take(replica, index),
-      onLeaderDiffers: (replica, heirs, reason) => this.#leaderDiffers(replica, heirs, reason),
+      onLeaderDiffers: (replica, transferees, reason) => this.#leaderDiffers(replica, transferees, reason),
     });
   }
 
@@ -74,12 +74,13 @@ export class DigestHost {
     await this.#jobs.stop();
   }
 
-  async #leaderDiffers(replica: Replica, heirs: readonly NodeId[], reason: string): Promise<void> {
+  async #leaderDiffers(replica: Replica, transferees: readonly NodeId[], reason: string): Promise<void> {
     const { clock, config, logger, onDiffers } = this.#options;
     const { partition } = replica;
     const attemptMs = config.raft.electionTicksMin * config.raft.tickMs;
-    const steppedDown = await stepDown({ clock, replica, heirs, attemptMs });
-    if (!steppedDown) logger.warn({ partition, heirs }, 'could not transfer leadership away from a diverged replica');
+    const steppedDown = await stepDown({ clock, replica, transferees, attemptMs });
+    if (!steppedDown)
+      logger.warn({ partition, heirs: transferees }, 'could not transfer leadership away from a diverged replica');
     // The partition may have another replica here by now.
     if (!this.#stopped && this.#options.replica(partition) === replica) onDiffers(partition, reason);
   }

@@ -39,7 +39,7 @@ export interface LedGroup {
 }
 
 export interface OwnTaking {
-  readonly standing: TakingStanding;
+  readonly status: TakingStanding;
   cancel(): void;
 }
 
@@ -71,7 +71,7 @@ interface Member {
   readonly id: DigestId;
   readonly node: NodeId;
   respondedAt: number;
-  standing: DigestResultAnswer | { readonly type: 'left_out'; readonly reason: string };
+  status: DigestResultAnswer | { readonly type: 'left_out'; readonly reason: string };
 }
 
 export class DigestRound {
@@ -111,8 +111,8 @@ export class DigestRound {
     const answers = await Promise.all(members.map((member) => this.#begin(member)));
     if (answers.includes('later')) return abandoned('a member is busy or has already applied past the index');
     for (;;) {
-      const standing = this.#progress(group, own, members);
-      if (standing !== 'waiting') return standing;
+      const status = this.#progress(group, own, members);
+      if (status !== 'waiting') return status;
       if (this.#now() - this.#startedAt > limits.timeoutMs)
         return abandoned(`not all members finished within ${limits.timeoutMs} ms`);
       await this.#pause(limits.askEveryMs);
@@ -123,24 +123,24 @@ export class DigestRound {
   #progress(group: LedGroup, own: OwnTaking, members: readonly Member[]): RoundOutcome | 'waiting' {
     if (this.#cancelled) return abandoned('cancelled');
     if (!isSame(group, this.#ports.group())) return abandoned('the leader or the membership changed');
-    const newest = Math.max(...members.map(({ standing }) => (standing.type === 'taken' ? standing.term : 0)));
+    const newest = Math.max(...members.map(({ status }) => (status.type === 'taken' ? status.term : 0)));
     if (newest > group.term) return abandoned(`a member is already in term ${newest}`);
-    if (own.standing.type === 'failed') return abandoned(`this node: ${own.standing.reason}`);
+    if (own.status.type === 'failed') return abandoned(`this node: ${own.status.reason}`);
     const { voters } = group.configuration;
-    const present = members.filter(({ standing }) => standing.type === 'reading' || standing.type === 'taken');
+    const present = members.filter(({ status }) => status.type === 'reading' || status.type === 'taken');
     const presentVoters = [group.self, ...present.map(({ id }) => id.to)].filter((id) => voters.includes(id));
     if (!isMajority(presentVoters.length, voters.length)) return abandoned('too few members are participating');
-    if (own.standing.type === 'reading' || members.some(isReading)) return 'waiting';
-    return this.#compare(group, own.standing.digest, members);
+    if (own.status.type === 'reading' || members.some(isReading)) return 'waiting';
+    return this.#compare(group, own.status.digest, members);
   }
 
   #compare(group: LedGroup, digest: StateDigest, members: readonly Member[]): RoundOutcome {
     const digests: TakenDigest[] = [{ replicaId: group.self, sum: digest.sum }];
     const leftOut = new Map<ReplicaId, string>();
-    for (const { id, standing } of members) {
-      if (standing.type !== 'taken') leftOut.set(id.to, 'reason' in standing ? standing.reason : standing.type);
-      else if (standing.version !== digest.version) leftOut.set(id.to, `it uses digest version ${standing.version}`);
-      else digests.push({ replicaId: id.to, sum: standing.sum });
+    for (const { id, status } of members) {
+      if (status.type !== 'taken') leftOut.set(id.to, 'reason' in status ? status.reason : status.type);
+      else if (status.version !== digest.version) leftOut.set(id.to, `it uses digest version ${status.version}`);
+      else digests.push({ replicaId: id.to, sum: status.sum });
     }
     const verdict = verdictOf(group.configuration.voters, digests);
     const tookMs = Math.round(this.#now() - this.#startedAt);
@@ -169,14 +169,14 @@ export class DigestRound {
     const answer = await this.#request(member, digestResultRpc, member.id);
     if (answer !== undefined) {
       member.respondedAt = this.#now();
-      member.standing = answer;
+      member.status = answer;
     } else if (this.#now() - member.respondedAt > silenceMs) {
       this.#exclude(member, 'it stopped responding');
     }
   }
 
   #exclude(member: Member, reason: string): 'left_out' {
-    member.standing = { type: 'left_out', reason };
+    member.status = { type: 'left_out', reason };
     return 'left_out';
   }
 
@@ -201,7 +201,7 @@ export class DigestRound {
         id: { partition: this.#partition, from: self, to, term, index: lastIndex },
         node: configuration.hosts.get(to) as NodeId,
         respondedAt: this.#now(),
-        standing: { type: 'reading' },
+        status: { type: 'reading' },
       }));
   }
 
@@ -221,8 +221,8 @@ export class DigestRound {
   }
 }
 
-function isReading({ standing }: Member): boolean {
-  return standing.type === 'reading';
+function isReading({ status }: Member): boolean {
+  return status.type === 'reading';
 }
 
 /** Whether the term and the membership are unchanged. */

@@ -26,7 +26,7 @@ export class DigestTaking {
   readonly ended: Promise<void>;
   readonly #ports: TakingPorts;
   readonly #barrier: StateTrap;
-  #standing: TakingStanding = { type: 'reading' };
+  #status: TakingStanding = { type: 'reading' };
   #cancelled = false;
   #endWait: () => void = () => undefined;
 
@@ -37,8 +37,8 @@ export class DigestTaking {
     this.ended = this.#run();
   }
 
-  get standing(): TakingStanding {
-    return this.#standing;
+  get status(): TakingStanding {
+    return this.#status;
   }
 
   cancel(): void {
@@ -54,7 +54,7 @@ export class DigestTaking {
   async #run(): Promise<void> {
     try {
       const digest = await this.#compute();
-      this.#standing =
+      this.#status =
         digest === undefined
           ? {
               type: 'failed',
@@ -62,7 +62,7 @@ export class DigestTaking {
             }
           : { type: 'taken', digest };
     } catch (error) {
-      this.#standing = { type: 'failed', reason: errorMessage(error) };
+      this.#status = { type: 'failed', reason: errorMessage(error) };
       if (!this.#isCancelled()) this.#ports.onFailure(error);
     }
   }

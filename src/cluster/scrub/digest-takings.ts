@@ -44,12 +44,12 @@ export interface DigestTakingsOptions {
 
 interface LatestJob {
   readonly replicaId: ReplicaId;
-  readonly taking: DigestTaking;
+  readonly job: DigestTaking;
 }
 
 interface RunningJob {
   readonly partition: PartitionId;
-  readonly taking: DigestTaking;
+  readonly job: DigestTaking;
   /** Cancels the timer that ends the job when its leader stops polling. */
   cancelTimer: () => void;
 }
@@ -74,12 +74,12 @@ export class DigestTakings {
     if (this.#running !== undefined || this.#stopped) return 'busy';
     const barrier = storage.trapState(partition, index);
     if (barrier === undefined) return 'passed';
-    const taking = new DigestTaking({ clock, limits, rate: this.#rate, onFailure }, index, barrier);
-    const running = { partition, taking, cancelTimer: () => undefined };
+    const job = new DigestTaking({ clock, limits, rate: this.#rate, onFailure }, index, barrier);
+    const running = { partition, job, cancelTimer: () => undefined };
     this.#running = running;
-    this.#newest.set(partition, { replicaId, taking });
-    void taking.ended.then(() => this.#ended(running));
-    return taking;
+    this.#newest.set(partition, { replicaId, job });
+    void job.ended.then(() => this.#ended(running));
+    return job;
   }
 
   register(server: RpcRegistry): void {
@@ -91,16 +91,16 @@ export class DigestTakings {
 
   /** The local replica has ended. */
   end(partition: PartitionId): void {
-    if (this.#running?.partition === partition) this.#running.taking.cancel();
+    if (this.#running?.partition === partition) this.#running.job.cancel();
     this.#newest.delete(partition);
   }
 
   /** Resolves once no job uses storage. */
   async stop(): Promise<void> {
     this.#stopped = true;
-    const taking = this.#running?.taking;
-    taking?.cancel();
-    await taking?.ended;
+    const job = this.#running?.job;
+    job?.cancel();
+    await job?.ended;
   }
 
   /** A request must address the replica on this node, and come from a node that may be its leader. */
@@ -117,29 +117,29 @@ export class DigestTakings {
   #begin(id: DigestId): DigestBeginAnswer {
     const { partition, to: replicaId, index } = id;
     const known = this.#jobOf(id);
-    if (known !== undefined && known === this.#running?.taking) return { type: 'begun' };
+    if (known !== undefined && known === this.#running?.job) return { type: 'begun' };
     // That job belongs to an abandoned round whose 'digest.end' was lost.
-    if (this.#running?.partition === partition) this.#running.taking.cancel();
-    const taking = this.take({ partition, replicaId }, index);
-    if (taking === 'busy' || taking === 'passed') return { type: taking };
-    this.#keepAlive(taking);
+    if (this.#running?.partition === partition) this.#running.job.cancel();
+    const job = this.take({ partition, replicaId }, index);
+    if (job === 'busy' || job === 'passed') return { type: job };
+    this.#keepAlive(job);
     return { type: 'begun' };
   }
 
   #result(id: DigestId): DigestResultAnswer {
-    const taking = this.#jobOf(id);
-    if (taking === undefined) return refusedDigest(`no digest job for index ${id.index} on this node`);
-    this.#keepAlive(taking);
-    const { standing } = taking;
-    switch (standing.type) {
+    const job = this.#jobOf(id);
+    if (job === undefined) return refusedDigest(`no digest job for index ${id.index} on this node`);
+    this.#keepAlive(job);
+    const { status } = job;
+    switch (status.type) {
       case 'reading':
         return { type: 'reading' };
       case 'failed':
-        return refusedDigest(standing.reason);
+        return refusedDigest(status.reason);
       case 'taken':
-        return { type: 'taken', term: this.#options.replica(id.partition)?.status().term ?? 0, ...standing.digest };
+        return { type: 'taken', term: this.#options.replica(id.partition)?.status().term ?? 0, ...status.digest };
       default:
-        return unreachable(standing);
+        return unreachable(status);
     }
   }
 
@@ -151,9 +151,9 @@ export class DigestTakings {
 
   #differs(differs: DigestDiffers): DigestDiffersAnswer {
     const { partition, to, index, sum, version, holders } = differs;
-    const standing = this.#jobOf(differs)?.standing;
-    if (standing?.type !== 'taken') return refusedDigest(`this replica has no digest of index ${index}`);
-    const { digest } = standing;
+    const status = this.#jobOf(differs)?.status;
+    if (status?.type !== 'taken') return refusedDigest(`this replica has no digest of index ${index}`);
+    const { digest } = status;
     if (digest.version !== version) return refusedDigest(`this node uses digest version ${digest.version}`);
     if (Buffer.compare(digest.sum, sum) === 0) return refusedDigest('this replica has the same digest');
     const { voters = [], votersOutgoing = [] } = this.#options.replica(partition)?.committedConfiguration() ?? {};
@@ -167,16 +167,16 @@ export class DigestTakings {
 
   #jobOf({ partition, to, index }: DigestId): DigestTaking | undefined {
     const latest = this.#newest.get(partition);
-    return latest?.replicaId === to && latest.taking.index === index ? latest.taking : undefined;
+    return latest?.replicaId === to && latest.job.index === index ? latest.job : undefined;
   }
 
   /** The leader still wants the result, so restart the idle timer. */
-  #keepAlive(taking: DigestTaking): void {
+  #keepAlive(job: DigestTaking): void {
     const running = this.#running;
-    if (running?.taking !== taking) return;
+    if (running?.job !== job) return;
     running.cancelTimer();
     const { clock, limits } = this.#options;
-    running.cancelTimer = clock.after(limits.silenceMs, () => taking.cancel());
+    running.cancelTimer = clock.after(limits.silenceMs, () => job.cancel());
   }
 
   #ended(running: RunningJob): void {

@@ -6,7 +6,7 @@ import type { Replica } from '../replica/replica.ts';
 export interface StepDownOptions {
   readonly clock: Clock;
   readonly replica: Pick<Replica, 'status'> & { readonly leadership: Pick<Replica['leadership'], 'transfer'> };
-  readonly heirs: readonly NodeId[];
+  readonly transferees: readonly NodeId[];
   /** The time allowed for each transferee. */
   readonly attemptMs: number;
 }
@@ -15,9 +15,9 @@ export interface StepDownOptions {
 const pollMs = 5;
 
 /** Tries each transferee in turn. Resolves with whether this replica has stopped leading. */
-export async function stepDown({ clock, replica, heirs, attemptMs }: StepDownOptions): Promise<boolean> {
+export async function stepDown({ clock, replica, transferees, attemptMs }: StepDownOptions): Promise<boolean> {
   const leads = (): boolean => replica.status().role === 'leader';
-  for (const transferee of heirs) {
+  for (const transferee of transferees) {
     if (!leads()) break;
     const endsAt = clock.monotonicMs() + attemptMs;
     const begun = replica.leadership.transfer(transferee);

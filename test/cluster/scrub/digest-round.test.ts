@@ -77,10 +77,10 @@ class World {
 
   #takeOwn(): OwnTaking | 'busy' | 'passed' {
     if (this.own === 'busy' || this.own === 'passed') return this.own;
-    const standing = (): TakingStanding => this.own as TakingStanding;
+    const status = (): TakingStanding => this.own as TakingStanding;
     return {
-      get standing() {
-        return standing();
+      get status() {
+        return status();
       },
       cancel: () => (this.ownCancelled = true),
     };

@@ -5,7 +5,7 @@ import type { TransferResult } from '../../../src/core/raft/types.ts';
 import type { NodeId } from '../../../src/core/ports/ids.ts';
 import { VirtualClock } from '../virtual-clock.ts';
 
-const heirs = ['n2', 'n3'] as NodeId[];
+const transferees = ['n2', 'n3'] as NodeId[];
 const attemptMs = 600;
 
 /** It leads until one of those that are able has been asked for 10 ms. */
@@ -34,7 +34,7 @@ class Led {
         },
       },
     } as unknown as StepDownOptions['replica'];
-    return stepDown({ clock: this.clock, replica, heirs, attemptMs });
+    return stepDown({ clock: this.clock, replica, transferees, attemptMs });
   }
 }
 
@@ -47,20 +47,20 @@ test('the first transferee that can takes over', async () => {
 test('when one does not take over in time, the next is tried', async () => {
   const led = new Led(['n3']);
   const { outcome, tookMs } = await led.clock.until(led.stepDown(), 2000);
-  expect([outcome, led.asked]).toEqual([true, heirs]);
+  expect([outcome, led.asked]).toEqual([true, transferees]);
   expect(tookMs).toBeLessThanOrEqual(attemptMs + 20);
 });
 
 test('one that is refused is not waited for', async () => {
   const led = new Led([], { type: 'refused', reason: 'it is no voter' });
   expect(await led.clock.until(led.stepDown(), 1000)).toEqual({ outcome: false, tookMs: 0 });
-  expect(led.asked).toEqual(heirs);
+  expect(led.asked).toEqual(transferees);
 });
 
 test('failure is reported after every transferee has had its time', async () => {
   const led = new Led([]);
   const { outcome, tookMs } = await led.clock.until(led.stepDown(), 3000);
-  expect([outcome, led.asked]).toEqual([false, heirs]);
+  expect([outcome, led.asked]).toEqual([false, transferees]);
   expect(tookMs).toBeLessThanOrEqual(2 * (attemptMs + 10));
 });
 
